@@ -122,7 +122,8 @@ impl Program {
             return Child(None);
         }
         let (name, Executables { mut paths, root }) = (self.0.name.clone(), Executables::provided());
-        let path = Some(self.0.path.clone()).filter(|path| path.is_absolute()).or_else(|| paths.remove(&name));
+        let declared = paths.remove(&*self.0.path.to_string_lossy());
+        let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
         let process = path.ok_or_else(undeclared).and_then(|path| {
             (self.0.path, self.0.root) = (path, root);

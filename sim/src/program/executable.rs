@@ -15,8 +15,8 @@ pub struct Executable {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Source {
-    /// The folder of a Cargo package or workspace.
-    Cargo(PathBuf),
+    /// The folder of a Cargo package or workspace, and a binary target.
+    Cargo(PathBuf, String),
     /// A name to search for, or a path.
     Installed(PathBuf),
 }
@@ -54,13 +54,19 @@ impl Executable {
     /// A binary target of the Cargo package or workspace in a folder. It is built in the profile `dev`, with counted
     /// atomics and without other `rustflags`, in the folder `programs` of its target directory.
     pub fn cargo(folder: impl Into<PathBuf>, bin: &str) -> Executable {
-        Executable { name: bin.to_owned(), source: Source::Cargo(folder.into()) }
+        Executable { name: bin.to_owned(), source: Source::Cargo(folder.into(), bin.to_owned()) }
     }
 
     /// An executable that exists already: a name in `PATH`, or a path. Its name is that of the file.
     pub fn installed(path: impl Into<PathBuf>) -> Executable {
         let path = path.into();
         Executable { name: file_name(&path), source: Source::Installed(path) }
+    }
+
+    /// Gives it another name, such as `v2/server`, to tell it from another release. Signatures have only the last part.
+    #[must_use]
+    pub fn named(self, name: &str) -> Executable {
+        Executable { name: name.to_owned(), ..self }
     }
 
     /// The name by which [`Program::new`](super::Program::new) starts it.
@@ -70,7 +76,7 @@ impl Executable {
 
     /// Whether [`prepare`](Executable::prepare) builds it, which may take minutes.
     pub fn is_built(&self) -> bool {
-        matches!(self.source, Source::Cargo(_))
+        matches!(self.source, Source::Cargo(..))
     }
 
     /// Builds or finds the executable, once in a process, and returns its path without symbolic links. From then on
@@ -96,7 +102,7 @@ impl Executable {
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
         loader::check_platform().map_err(|error| ExecutableError(error.0))?;
         let path = match &self.source {
-            Source::Cargo(folder) => super::cargo::build(folder, &self.name)?,
+            Source::Cargo(folder, bin) => super::cargo::build(folder, bin)?,
             Source::Installed(path) if path.components().count() > 1 => path.clone(),
             Source::Installed(name) => {
                 let folders = std::env::var_os("PATH").unwrap_or_default();

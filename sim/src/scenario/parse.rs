@@ -64,6 +64,11 @@ impl Draft {
         Some((name.get_ref().as_str()?.to_owned(), name.span()))
     }
 
+    /// The span of the first string with this value.
+    pub fn place_of(&self, text: &str) -> Option<Range<usize>> {
+        locate::Places::of(&self.tree).find(&(0..usize::MAX), |item| item == locate::Item::Text(text))
+    }
+
     /// The file.
     pub fn source(&self) -> &Source {
         &self.source

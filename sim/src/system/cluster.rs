@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     /// Rejects a combination of parameters: the scenario is an error, with this explanation. Use schema bounds for
-    /// single parameters.
+    /// single parameters. A further line such as `key: quorum` puts the caret on that parameter.
     ///
     /// ```
     /// use sim::Cluster;

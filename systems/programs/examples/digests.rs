@@ -7,7 +7,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let name = args.next().ok_or("expected a system and seeds")?;
     let scenario = Scenario::load(format!("scenarios/{name}/swarm.toml").as_ref())?;
     let system = programs::systems().into_iter().find(|system| system.description().name == scenario.system());
-    let system = system.unwrap_or_else(|| Box::new(tools::Programs::of(scenario.draft())));
+    let system = system.or_else(|| builtin::of(scenario.draft())).ok_or("unknown system")?;
     for seed in args {
         let report = sim::run(&*system, &scenario, seed.parse()?, RunOptions::default())?;
         let failure = report.failure.map_or(String::new(), |failure| failure.signature);

@@ -5,7 +5,6 @@ use sim::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
-use crate::runner::programs::Programs;
 use crate::runner::registry::Registry;
 
 /// The end of the help.
@@ -23,11 +22,9 @@ parameters of the systems, so make it again when they change.";
 ///
 /// If the output cannot be written.
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    let mut systems: Vec<&dyn DynSystem> = registry.entries().iter().map(|entry| entry.system).collect();
-    let programs = Programs::default();
-    if registry.is_built_in(Programs::NAME) {
-        systems.push(&programs);
-    }
+    let built_in = builtin::all();
+    let built_in = built_in.iter().map(|system| &**system).filter(|it| registry.is_built_in(&it.description().name));
+    let systems: Vec<&dyn DynSystem> = registry.entries().iter().map(|entry| entry.system).chain(built_in).collect();
     let schema = sim::scenario::schema(&systems);
     console.print_verbatim(&(serde_json::to_string_pretty(&schema).context("cannot write the schema")? + "\n"))?;
     Ok(Exit::Passed)

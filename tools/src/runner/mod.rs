@@ -3,7 +3,6 @@
 //! | module | contents |
 //! |---|---|
 //! | `registry`, `scenarios`, `target` | what to run: systems, scenario files, planted bugs |
-//! | `programs` | the system that is only a scenario |
 //! | `observer` | the receiver of messages and progress |
 //! | `executables`, `kept` | the programs of systems: their current builds, and the copies in a bundle |
 //! | `worker` | the processes that make the runs |
@@ -34,7 +33,6 @@ pub(crate) mod metrics;
 pub(crate) mod nearest;
 pub(crate) mod observer;
 pub(crate) mod pool;
-pub(crate) mod programs;
 pub(crate) mod recording;
 pub(crate) mod registry;
 pub(crate) mod results;

@@ -5,7 +5,6 @@ use sim::system::{Description, PlantedInfo};
 use sim::{DynSystem, Mutation};
 
 use crate::base::exit::BadInput;
-use crate::runner::programs::Programs;
 
 /// All systems with their descriptions.
 pub(crate) struct Registry<'a> {
@@ -43,13 +42,12 @@ impl<'a> Registry<'a> {
     pub(crate) fn of(&self, draft: &Draft) -> Option<&Entry<'a>> {
         let (name, _) = draft.system()?;
         // An entry lives as long as the command, and a command reads few files.
-        let declared = || &*Box::leak(Box::new(Entry::new(Box::leak(Box::new(Programs::of(draft))))));
-        self.get(&name).or_else(|| (name == Programs::NAME).then(declared))
+        self.get(&name).or_else(|| Some(Box::leak(Box::new(Entry::new(Box::leak(builtin::of(draft)?))))))
     }
 
     /// Whether the name means the system that a scenario itself declares.
     pub(crate) fn is_built_in(&self, name: &str) -> bool {
-        name == Programs::NAME && self.get(name).is_none()
+        builtin::names().any(|known| known == name) && self.get(name).is_none()
     }
 
     /// The names of all systems.

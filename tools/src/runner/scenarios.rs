@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use sim::Scenario;
+use sim::program::Executable;
 use sim::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
 use sim::scenario::{Frozen, Replay};
 use twox_hash::XxHash3_128;
@@ -13,7 +14,6 @@ use twox_hash::XxHash3_128;
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::text;
 use crate::runner::kept;
-use crate::runner::programs::Programs;
 use crate::runner::registry::{Entry, Registry};
 
 /// The default folder of scenarios.
@@ -208,6 +208,16 @@ pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'
     examine_draft(&Draft::load(path), registry)
 }
 
+/// An error for each command of a scenario that this machine cannot run. Nothing is built.
+fn unusable(draft: &Draft, entry: &Entry<'_>) -> Vec<Diagnostic> {
+    let problem = |executable: &Executable| {
+        let problem = Diagnostic::error(executable.prepare().err()?.to_string());
+        let place = draft.place_of(executable.name()).or(draft.system().map(|(_, place)| place))?;
+        Some(problem.at(place).label("cannot run").help("give a name in PATH, or a path from the working directory"))
+    };
+    entry.description.executables.iter().filter(|executable| !executable.is_built()).filter_map(problem).collect()
+}
+
 fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
     let system = draft.system();
     let entry = registry.of(draft);
@@ -215,16 +225,17 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
         sim::scenario::examine(draft, entry.map(|entry| entry.system));
     // A bundle has its own copies of the executables.
     let is_kept = || Path::new(draft.source().path()).with_file_name(kept::MANIFEST).exists();
-    if system.as_ref().is_some_and(|(name, _)| registry.is_built_in(name)) && !findings.has_errors() && !is_kept() {
-        let unusable = Programs::of(draft).unusable();
-        if !unusable.is_empty() {
-            findings = ScenarioError::new(draft.source().clone(), unusable);
-        }
+    if let Some(entry) = entry.filter(|entry| registry.is_built_in(&entry.description.name))
+        && !findings.has_errors()
+        && !is_kept()
+        && let unusable @ [_, ..] = &unusable(draft, entry)[..]
+    {
+        findings = ScenarioError::new(draft.source().clone(), unusable.to_vec());
     }
     if let (Some((name, place)), None) = (system, entry)
         && !name.is_empty()
     {
-        let known = suggest(&name, "systems", registry.names().chain([Programs::NAME]));
+        let known = suggest(&name, "systems", registry.names().chain(builtin::names().map(|name| -> &str { name })));
         let problem = Diagnostic::error(format!("unknown system `{name}`")).at(place);
         let all = findings.diagnostics().iter().cloned().chain([problem.label("no system has this name").help(known)]);
         findings = ScenarioError::new(draft.source().clone(), all.collect());

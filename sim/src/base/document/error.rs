@@ -82,11 +82,13 @@ impl std::error::Error for ReadError {}
 
 impl de::Error for ReadError {
     /// Serde passes only one string, so a label and a help text follow the title as lines that begin with `label: ` and
-    /// `help: `.
+    /// `help: `. A line such as `key: roles.server` leads from the type's table to the wrong value.
     fn custom<T: fmt::Display>(message: T) -> ReadError {
         let message = message.to_string();
         let line = |prefix| message.lines().find_map(|line| line.strip_prefix(prefix)).map(str::to_owned);
-        ErrorKind::Custom { title: line("").unwrap_or_default(), label: line("label: "), help: line("help: ") }.into()
+        let (title, label, help) = (line("").unwrap_or_default(), line("label: "), line("help: "));
+        let path = line("key: ").iter().flat_map(|path| path.split('.')).map(|key| Step::Key(key.into())).collect();
+        ReadError { path, ..ErrorKind::Custom { title, label, help }.into() }
     }
 
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> ReadError {

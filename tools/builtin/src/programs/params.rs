@@ -19,7 +19,7 @@ pub(super) const CLIENT: &str = "client";
 /// The programs of a scenario.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Params {
+pub(crate) struct Params {
     /// What the nodes run, by role. Workloads run on the role `client`; all others are servers.
     #[serde(deserialize_with = "roles")]
     pub(super) roles: BTreeMap<String, Role>,
@@ -93,7 +93,11 @@ fn one() -> usize {
 }
 
 pub(super) fn executable(command: Option<&str>, bin: Option<&str>, workspace: Option<&str>) -> Option<Executable> {
-    command.map(Executable::installed).or(bin.map(|bin| Executable::cargo(workspace.unwrap_or("."), bin)))
+    let built = |bin| match workspace {
+        Some(folder) => Executable::cargo(folder, bin).named(&format!("{folder}/{bin}")),
+        None => Executable::cargo(".", bin),
+    };
+    command.map(|command| Executable::installed(command).named(command)).or(bin.map(built))
 }
 
 impl Role {

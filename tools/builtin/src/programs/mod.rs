@@ -15,25 +15,26 @@ mod redis;
 mod template;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use serde::Deserialize;
 use sim::check::Linearizable;
 use sim::models::{Kv, KvOp};
 use sim::program::Executable;
-use sim::scenario::{Diagnostic, Draft, suggest};
+use sim::scenario::suggest;
 use sim::{Cluster, Manifest, Phase, System};
-use toml::{Spanned, Value};
+use toml::Value;
 
 use output::{Event, READY};
 use params::{CLIENT, Params};
+
+pub(crate) const NAME: &str = "programs";
 
 /// The system of a scenario that says `name = "programs"`: see `scenarios/README.md`.
 ///
 /// Its roles, executables and events are those of one file. The default has none, and serves for the schema.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Programs {
+pub(crate) struct Programs {
     roles: BTreeMap<String, Declared>,
     events: BTreeMap<String, Value>,
 }
@@ -41,53 +42,23 @@ pub struct Programs {
 /// What a role declares for all seeds. Any value is accepted here, since [`Params`] reports the wrong ones.
 #[derive(Debug, Deserialize)]
 struct Declared {
-    command: Option<Spanned<Value>>,
-    bin: Option<Spanned<Value>>,
+    command: Option<Value>,
+    bin: Option<Value>,
     workspace: Option<Value>,
     ready: Option<Value>,
     redis: Option<Value>,
 }
 
 impl Declared {
-    fn executable(&self) -> Option<(Executable, Range<usize>)> {
-        let [command, bin] = [&self.command, &self.bin].map(|value| value.as_ref()?.get_ref().as_str());
-        let executable = params::executable(command, bin, self.workspace.as_ref().and_then(Value::as_str))?;
-        Some((executable, self.command.as_ref().or(self.bin.as_ref())?.span()))
+    fn executable(&self) -> Option<Executable> {
+        let [command, bin, workspace] = [&self.command, &self.bin, &self.workspace].map(|it| it.as_ref()?.as_str());
+        params::executable(command, bin, workspace)
     }
 }
 
 impl Programs {
-    pub(crate) const NAME: &str = "programs";
-
-    /// The system that a file declares. [`sim::validate`] reports the mistakes of the file.
-    pub fn of(draft: &Draft) -> Programs {
-        #[derive(Deserialize)]
-        struct File {
-            system: Programs,
-        }
-        toml::from_str(draft.source().text()).map(|file: File| file.system).unwrap_or_default()
-    }
-
-    fn executables(&self) -> impl Iterator<Item = (Executable, Range<usize>)> {
+    fn executables(&self) -> impl Iterator<Item = Executable> {
         self.roles.values().filter_map(Declared::executable)
-    }
-
-    /// An error for each command that this machine cannot run. Nothing is built.
-    pub(crate) fn unusable(&self) -> Vec<Diagnostic> {
-        let problem = |(executable, place): (Executable, Range<usize>)| {
-            let name = executable.name();
-            let (first, _) = self.executables().find(|(other, _)| other.name() == name)?;
-            let problem = if first != executable {
-                Diagnostic::error(format!("two executables are named `{name}`")).help("rename one of the files")
-            } else if executable.is_built() {
-                return None;
-            } else {
-                let help = "give a name in PATH, or a path from the working directory; `bin` names a binary of Cargo";
-                Diagnostic::error(executable.prepare().err()?.to_string()).help(help)
-            };
-            Some(problem.at(place).label("cannot run"))
-        };
-        self.executables().filter_map(problem).collect()
     }
 }
 
@@ -95,7 +66,7 @@ impl System for Programs {
     type Params = Params;
 
     fn describe(m: &mut Manifest<Self>) {
-        m.name(Self::NAME, "The executables that the scenario names");
+        m.name(NAME, "The executables that the scenario names");
         m.ops::<KvOp>().check::<Linearizable<Kv>>().invariant::<nodes::Complaints>();
     }
 
@@ -105,7 +76,7 @@ impl System for Programs {
             m.role(name, move |params| nodes::serve(params, role.clone()));
         }
         m.client_role(CLIENT);
-        self.executables().for_each(|(executable, _)| _ = m.executable(executable));
+        self.executables().for_each(|executable| _ = m.executable(executable));
         for (name, event) in &self.events {
             let event = event.clone().try_into::<Event>().unwrap_or_default();
             m.named_event(&output::event_name(name), &event.field_names(), !event.optional);
@@ -128,7 +99,7 @@ impl System for Programs {
         let (clients, servers): (Vec<_>, Vec<_>) = params.roles.iter().partition(|(name, _)| *name == CLIENT);
         for (name, role) in servers.iter().chain(&clients) {
             cluster.nodes(name, role.count);
-            if role.executable().is_some_and(|used| self.executables().all(|(declared, _)| declared != used)) {
+            if role.executable().is_some_and(|used| self.executables().all(|declared| declared != used)) {
                 let help = "`command`, `bin` and `workspace` can be neither drawn nor changed by a fault";
                 cluster.refuse(format!("the executable of `{name}` is not the same in every run\nhelp: {help}"));
             }

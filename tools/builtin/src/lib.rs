@@ -1,0 +1,44 @@
+//! The systems that every `dst` has. Their scenarios name the executables, so nobody writes Rust for them.
+//!
+//! | system | its nodes run |
+//! |---|---|
+//! | `programs` | servers and clients as they ship |
+
+mod programs;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use sim::scenario::Draft;
+use sim::{DynSystem, System};
+
+/// Makes a system from the text of its scenario.
+type Read = fn(&str) -> Box<dyn DynSystem>;
+
+const SYSTEMS: &[(&str, Read)] = &[(programs::NAME, read::<programs::Programs>)];
+
+/// The names of the systems.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    SYSTEMS.iter().map(|(name, _)| *name)
+}
+
+/// All systems, as an empty scenario declares them: with their settings, but without executables.
+pub fn all() -> Vec<Box<dyn DynSystem>> {
+    SYSTEMS.iter().map(|(_, read)| read("")).collect()
+}
+
+/// The system that a scenario declares, with its roles, executables and events; `None` if it is not built in.
+/// [`sim::validate`] reports the mistakes of the file.
+pub fn of(draft: &Draft) -> Option<Box<dyn DynSystem>> {
+    let (name, _) = draft.system()?;
+    SYSTEMS.iter().find(|(known, _)| *known == name).map(|(_, read)| read(draft.source().text()))
+}
+
+/// The type of a system has those keys of `[system]` that are the same for all seeds. It accepts any value for them,
+/// since the type of its parameters reports the wrong ones.
+fn read<S: System + Default + DeserializeOwned>(text: &str) -> Box<dyn DynSystem> {
+    #[derive(Deserialize)]
+    struct File<S> {
+        system: S,
+    }
+    Box::new(toml::from_str(text).map_or_else(|_| S::default(), |file: File<S>| file.system))
+}
