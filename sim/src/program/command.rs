@@ -19,9 +19,8 @@ pub struct Program(Spawn);
 impl Program {
     /// The executable with this [name](super::Executable::name), or at this absolute path.
     pub fn new(executable: impl AsRef<Path>) -> Program {
-        let (path, (args, env, mounts, root, causes)) = (executable.as_ref().to_owned(), Default::default());
-        let (name, (files, published)) = (file_name(&path), Default::default());
-        Program(Spawn { name, path, root, args, env, mounts, files, published, cpus: 2, causes, is_server: false })
+        let path = executable.as_ref().to_owned();
+        Program(Spawn { name: file_name(&path), path, cpus: 2, ..Spawn::default() })
     }
 
     /// Adds an argument.
@@ -85,6 +84,16 @@ impl Program {
         self
     }
 
+    /// Lets the program panic. By default the [panic](super#panics) of any thread or task fails the node, even if the
+    /// program would catch it.
+    ///
+    /// Use it for a program that judges its panics itself, as an executable of libtest does. A panic is then only
+    /// output, and what follows decides: the exit code 101, an abort, or nothing.
+    pub fn allow_panics(mut self) -> Program {
+        self.0.allows_panics = true;
+        self
+    }
+
     /// Runs the program as the server of the calling node, with an empty standard input. It never returns.
     ///
     /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the
@@ -141,7 +150,7 @@ impl Program {
 
 /// A running program. Dropping it kills the process, as does a crash of its node.
 ///
-/// A fault or an abort of the program fails its node, as for a server. Its exit code is left to the caller.
+/// A panic, a fault or an abort of the program fails its node, as for a server. Its exit code is left to the caller.
 #[must_use = "dropping it kills the process"]
 pub struct Child(Option<Rc<Process>>);
 

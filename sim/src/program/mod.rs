@@ -87,6 +87,7 @@
 //! | signature | the program | the explanation has |
 //! |---|---|---|
 //! | `program:NAME:exit-CODE` | is a server, and has exited unasked; see also [`Program::exit_cause`] | its last output |
+//! | `program:NAME:panic:FILE` | has [panicked](#panics) in any thread; the identity adds `:LINE` | the message, the backtrace, and its last output |
 //! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | has died | the backtrace, and its last output |
 //! | `program:NAME:cannot-load` | is no position-independent executable for x86-64 | what to do |
 //! | `boundary:CALL:NAME` | has made a call that is refused | the backtrace, and what to do |
@@ -94,10 +95,20 @@
 //! | `livelock:NAME` | has a thread that ran for 5 virtual seconds without waiting | each thread and its backtrace |
 //! | `process:hang` | loops without system calls and counted atomics | the place |
 //!
-//! The first two are failures of the node, which `panics = "restart"` turns into restarts. A failure of liveness lists
-//! the threads and connections of the programs too. A panic that ends only one thread or task is just output.
+//! The first three are failures of the node, which `panics = "restart"` turns into restarts. A failure of liveness lists
+//! the threads and connections of the programs too.
 //! A handler of a signal such as `SIGTERM` could wake a thread, so the deadlock of such a program, like that of only
 //! some threads, shows as a failure of liveness.
+//!
+//! # Panics
+//!
+//! A panic of a Rust program fails its node at once, in any thread or task, even if the program would catch it.
+//! [`Program::allow_panics`] turns that off. A panic counts when a thread prints `panicked at` and a place in std's
+//! format, while its stack points to std's record of that place. So a program that only logs such words passes, and
+//! neither symbols nor unwinding are needed. A hook that prints its `PanicHookInfo`, or calls std's hook, is seen too.
+//!
+//! A panic escapes if a hook prints other words or none, or if the words reach neither standard output nor standard
+//! error from the same thread. Then only an exit or an abort that follows is a failure.
 //!
 //! # Limits
 //!

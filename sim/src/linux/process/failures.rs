@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use loader::Frame;
 
+use super::panics::Panic;
 use super::{End, Process};
 use crate::api::node;
 use crate::base::failure::short;
@@ -28,6 +29,10 @@ fn signal_name(signal: i32) -> String {
     names.split(' ').nth(signal as usize - 1).map_or_else(|| format!("signal-{signal}"), |name| format!("SIG{name}"))
 }
 
+fn is_file_of_std(file: &str) -> bool {
+    file.starts_with("/rustc/") || file.contains("/rustlib/") || file.starts_with("library/")
+}
+
 /// Whether a frame belongs to the program, and not to std or the C library.
 fn is_own(frame: &Frame) -> bool {
     let is_std = |name: &str| {
@@ -35,9 +40,7 @@ fn is_own(frame: &Frame) -> bool {
     };
     frame.is_in_executable
         && match &frame.site {
-            Some((file, _)) => {
-                !file.starts_with("/rustc/") && !file.contains("/rustlib/") && !file.starts_with("library/")
-            }
+            Some((file, _)) => !is_file_of_std(file),
             None => !is_std(frame.function.trim_start_matches('<')) && !["main", "_start"].contains(&&*frame.function),
         }
 }
@@ -201,7 +204,7 @@ impl Thread {
         }
     }
 
-    fn frames(&self) -> Vec<Frame> {
+    pub(super) fn frames(&self) -> Vec<Frame> {
         self.process.backtraces(&[self]).concat()
     }
 
@@ -272,6 +275,18 @@ impl Thread {
         let place = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
         self.process.fail_node(how, place, &format!("died: {} {what}{}", self.title(), show(frames)));
         self.process.end(End::Signaled(signal));
+    }
+
+    /// As for a native panic, the line is only in the identity, and a place in std gives way to its caller.
+    #[cold]
+    pub(super) fn fail_panicked(&self, Panic { file, line, column, message }: &Panic<'_>, frames: &[Frame]) {
+        let caller =
+            frames.iter().filter(|frame| is_file_of_std(file) && is_own(frame)).find_map(|it| it.site.as_ref());
+        let (culprit, at) = caller.map_or((*file, line), |(file, line)| (file, line));
+        let message = message.trim_end().lines().map(printable).collect::<Vec<_>>().join("\n  ");
+        let text = format!("panicked at {file}:{line}:{column}: {message}\n  in {}{}", self.title(), show(frames));
+        self.process.fail_node(&format!("panic:{}", short(culprit)), Some(&at.to_string()), &text);
+        self.process.end(End::Exited(101));
     }
 
     #[cold]

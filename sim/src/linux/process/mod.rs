@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `threads` | a thread as a task of the kernel: its time slices, its start and its end |
 //! | `failures` | how a program fails a run, and what its threads were doing |
+//! | `panics` | how the panic of a Rust program is noticed |
 //! | `mappings` | shared mappings of files, and how their stores reach the disk |
 //! | `futex`, `signals`, `memory`, `time`, `system` | the calls of these families |
 
@@ -11,6 +12,7 @@ mod failures;
 mod futex;
 mod mappings;
 mod memory;
+mod panics;
 mod signals;
 mod system;
 mod threads;
@@ -41,7 +43,7 @@ pub(super) const USER: u32 = 1000;
 const PER_NODE: usize = 4;
 
 /// What a program is started with.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Spawn {
     /// The name in its arguments, and in failures.
     pub name: String,
@@ -62,6 +64,8 @@ pub(crate) struct Spawn {
     pub causes: Vec<(String, String)>,
     /// Whether it is the node's server. Otherwise its standard output has a reader.
     pub is_server: bool,
+    /// Whether a panic is only output.
+    pub allows_panics: bool,
 }
 
 /// How a process has ended.

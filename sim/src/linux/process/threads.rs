@@ -52,6 +52,8 @@ pub(crate) struct Thread {
     is_in_linker: Cell<bool>,
     /// Why that call was refused.
     refusal: Cell<String>,
+    /// What it has printed of a line, or of the report of a panic.
+    pub(super) unfinished_output: Cell<String>,
     /// The steps that are left of its slice, and all that it has taken.
     budget: Cell<i64>,
     pub(super) steps: Cell<u64>,
@@ -98,7 +100,7 @@ impl Drop for Thread {
 
 impl Thread {
     pub(super) fn new(process: Rc<Process>, id: i32, memory: Memory, context: Option<loader::Thread>) -> Rc<Thread> {
-        let (scratch, name, signals, call, is_in_linker, refusal) = Default::default();
+        let (scratch, name, signals, call, is_in_linker, refusal, unfinished_output) = Default::default();
         let (budget, steps, draws, clear_on_exit, task, has_exited) = Default::default();
         let (context, waker) = (RefCell::new(context), RefCell::new(Waker::noop().clone()));
         Rc::new(Thread {
@@ -112,6 +114,7 @@ impl Thread {
             call,
             is_in_linker,
             refusal,
+            unfinished_output,
             budget,
             steps,
             draws,

@@ -126,8 +126,8 @@ pub(crate) struct Output {
 }
 
 impl Stream for Output {
-    fn write(&self, _: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
-        self.console.print(self.is_error, bytes);
+    fn write(&self, thread: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+        thread.print(bytes, || self.console.print(self.is_error, bytes));
         Ok(bytes.len())
     }
 

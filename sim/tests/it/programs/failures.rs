@@ -18,7 +18,7 @@ fn each_failure_has_its_signature_and_its_place() {
     let rows = [
         ("exit", "program:subject:exit-3", "subject on a exited with code 3\n  its last output:\n    about to exit"),
         ("return", "program:subject:exit-0", "exited with code 0"),
-        ("panic", "program:subject:exit-101", "    on purpose"),
+        ("panic", "program:subject:panic:src/bin/subject/failures.rs", ": on purpose\n  in the main thread\n    at "),
         (
             "abort",
             "program:subject:SIGABRT",

@@ -6,6 +6,7 @@ mod images;
 mod linux;
 mod mappings;
 mod nodes;
+mod panics;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

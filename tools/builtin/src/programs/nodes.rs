@@ -40,6 +40,7 @@ pub(super) fn program(role: &Role) -> Program {
     let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill()));
     let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill()));
     let program = role.exit_causes.iter().fold(program, |program, (cause, text)| program.exit_cause(cause, text));
+    let program = if role.allow_panics { program.allow_panics() } else { program };
     role.publish.iter().copied().fold(program, Program::publish)
 }
 

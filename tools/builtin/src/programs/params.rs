@@ -64,6 +64,9 @@ pub(super) struct Role {
     /// Texts in the last output of a server that exits, each by the name that it adds to the failure's signature.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub exit_causes: BTreeMap<String, String>,
+    /// Whether a panic of a Rust program is only output. By default it fails the node, in any thread or task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_panics: bool,
 }
 
 /// The built-in client for Redis' protocol.
@@ -114,6 +117,7 @@ impl Role {
             ("env", !self.env.is_empty()),
             ("files", !self.files.is_empty()),
             ("publish", !self.publish.is_empty()),
+            ("allow_panics", self.allow_panics),
         ];
         let of_server = [("ready", self.ready.is_some()), ("exit_causes", !self.exit_causes.is_empty())];
         let rules: [(_, &[_], _); 5] = [

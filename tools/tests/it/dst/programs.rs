@@ -169,3 +169,10 @@ fn the_schema_has_its_keys() {
     let schema: Value = serde_json::from_str(&dst("schema").expect(Exit::Passed).out).unwrap();
     assert!(schema["definitions"]["Role"]["properties"]["publish"].is_object());
 }
+
+#[test]
+fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
+    let panicking = format!("{}{REDIS}", CACHE.replace("[\"cache\"]", "[\"panics\", \"thread\"]"));
+    assert_has(&failure(&panicking), &[":panic:src/bin/subject/panics.rs: "]);
+    assert_has(&failure(&panicking.replace("publish", "allow_panics = true\npublish")), &[":exit-0: "]);
+}

@@ -3,6 +3,7 @@
 mod failures;
 mod files;
 mod mappings;
+mod panics;
 mod signals;
 mod sockets;
 mod threads;
@@ -38,6 +39,7 @@ fn main() {
         "neighbour" => mappings::neighbour(),
         "sparse" => mappings::sparse(),
         "register" => files::register(args[1] == "syncs"),
+        "panics" => panics::panics(&args[1]),
         "signals" => signals::signals(),
         "graceful" => signals::graceful(args[1].parse().unwrap()),
         "threads" => threads::threads(),

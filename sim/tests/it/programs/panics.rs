@@ -1,0 +1,83 @@
+//! A panic in any thread fails the node, and nothing else does.
+
+use std::process::Command;
+
+use super::*;
+
+const IDENTITY: &str = "program:subject:panic:src/bin/subject/panics.rs:8";
+
+/// Each panic of the subject that is noticed, with the end of its place and what follows.
+const NOTICED: [(&str, &str); 5] = [
+    ("thread", ":8:5: first\n  second\n  in thread 101 (worker)\n"),
+    ("empty", ":8:5: \n  in thread 101 (worker)\n"),
+    ("long", " long long\n  in thread 102 (worker)\n"),
+    ("caught", ":8:5: caught\n  in the main thread\n"),
+    ("logged", ":8:5: logged\n  in thread 101 (worker)\n"),
+];
+
+fn failures_of(program: Program, seed: u64) -> Vec<sim::Failure> {
+    let run = printed(seed, |sim| drop(sim.wait(sim.client("a", output(program)), SECOND)));
+    assert_eq!(run.value.contains(&"survived".to_owned()), run.failures.is_empty());
+    run.failures
+}
+
+fn assert_noticed(executable: &std::path::Path, identity: &str) {
+    for (how, text) in NOTICED {
+        let failures = failures_of(Program::new(executable).args(["panics", how]), 1);
+        let [failure] = &failures[..] else { panic!("{how}: {failures:?}") };
+        assert!(failure.identity == identity && failure.explanation.contains(text), "{how}: {failure:?}");
+    }
+    assert_eq!(failures_of(Program::new(executable).args(["panics", "words"]), 1), []);
+}
+
+#[test]
+fn a_panic_that_the_program_would_survive_fails_its_node() {
+    assert_noticed(&built("subject"), IDENTITY);
+    let failure = failures_of(subject("panics logged"), 1).remove(0);
+    assert_eq!(failure.signature, "program:subject:panic:src/bin/subject/panics.rs");
+    let innermost = "(worker)\n    at programs/src/bin/subject/panics.rs:8 in subject::panics::fail\n";
+    assert!(failure.explanation.contains(innermost), "{}", failure.explanation);
+}
+
+#[test]
+fn so_does_one_of_a_stripped_executable_whose_threads_print_at_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let stripped = folder.path().join("subject");
+    assert!(Command::new("strip").arg("-o").arg(&stripped).arg(built("subject")).status().unwrap().success());
+    assert_noticed(&stripped, IDENTITY);
+    for seed in 0..20 {
+        assert_eq!(failures_of(Program::new(&stripped).args(["panics", "long"]), seed)[0].identity, IDENTITY);
+    }
+}
+
+#[test]
+fn what_is_not_printed_by_a_panic_is_no_failure() {
+    for how in ["caller", "resumed", "silent"] {
+        assert_eq!(failures_of(subject("panics").arg(how), 1), [], "{how}");
+    }
+}
+
+#[test]
+fn allowed_panics_are_only_output() {
+    assert_eq!(failures_of(subject("panics thread").allow_panics(), 1), []);
+    assert_eq!(run(&subject("panic").allow_panics(), 1, Policy::Random).value.1, 101);
+}
+
+#[test]
+#[ignore = "compiles with each rustc in the variable COMPILERS: see .ci/programs"]
+fn panics_are_noticed_with_other_compilers_and_flags() {
+    let folder = tempfile::tempdir().unwrap();
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/src/bin/subject/panics.rs");
+    std::fs::copy(source, folder.path().join("panics.rs")).unwrap();
+    let main = "mod panics; fn main() { panics::panics(&std::env::args().nth(2).unwrap()) }";
+    std::fs::write(folder.path().join("subject.rs"), main).unwrap();
+    for rustc in std::env::var("COMPILERS").unwrap_or("rustc".to_owned()).split_whitespace() {
+        for flags in ["-g", "-O -Cpanic=abort", "-O -Clto -Cstrip=symbols", "-O -Ctarget-feature=+crt-static"] {
+            println!("{rustc} {flags}");
+            let mut build = Command::new(rustc);
+            build.current_dir(folder.path()).args(["--edition=2021", "subject.rs"]).args(flags.split(' '));
+            assert!(build.status().unwrap().success());
+            assert_noticed(&folder.path().join("subject"), "program:subject:panic:panics.rs:8");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Panics that do not end the process, and words that only look like one. It builds with Rust 1.63 too.
+
+use std::panic::{self, Location};
+use std::thread;
+
+#[inline(never)]
+fn fail(message: &str) {
+    panic!("{}", message)
+}
+
+pub fn panics(how: &str) {
+    let in_thread = |message: String| {
+        let worker = thread::Builder::new().name("worker".into()).spawn(move || fail(&message));
+        drop(worker.unwrap().join());
+    };
+    match how {
+        "thread" => in_thread("first\nsecond".into()),
+        "empty" => in_thread(String::new()),
+        // std writes this one in pieces, and the other thread prints in between.
+        "long" => {
+            thread::spawn(|| (0..100).for_each(|_| eprintln!("noise")));
+            in_thread("long ".repeat(200) + "\n");
+        }
+        "caught" => drop(panic::catch_unwind(|| fail("caught"))),
+        "logged" => {
+            panic::set_hook(Box::new(|info| println!("ERROR {info}")));
+            in_thread("logged".into());
+        }
+        "silent" => {
+            panic::set_hook(Box::new(|_| {}));
+            in_thread("silent".into());
+        }
+        "resumed" => drop(panic::catch_unwind(|| panic::resume_unwind(Box::new(())))),
+        "words" => {
+            eprintln!("\nthread 'worker' (101) panicked at {}:8:5:\nfirst", file!());
+            eprintln!("thread 'worker' panicked at 'first', {}:8:5", file!());
+        }
+        "caller" => eprintln!("thread 'main' panicked at {}:\nfirst", Location::caller()),
+        _ => unreachable!(),
+    }
+    println!("survived");
+}
