@@ -28,6 +28,8 @@ pub struct History {
     skipped: usize,
     /// Whether the file has invocations, and not only completions.
     pub(super) has_invocations: bool,
+    /// Whether it is that of a [`Recorder`](super::Recorder), and has no file.
+    pub(super) is_recorded: bool,
 }
 
 /// How the operations of a history ended.
@@ -162,8 +164,8 @@ pub(super) fn operations<'h, O, R>(
 
 /// The history so far, and the state of each process.
 #[derive(Default)]
-struct Pairing {
-    history: History,
+pub(super) struct Pairing {
+    pub history: History,
     current: FixedMap<Value, Process>,
 }
 
@@ -176,7 +178,7 @@ struct Process {
 }
 
 impl Pairing {
-    fn add(&mut self, place: Place, event: Value) -> Result<(), ParseError> {
+    pub(super) fn add(&mut self, place: Place, event: Value) -> Result<(), ParseError> {
         let Pairing { history, current } = self;
         let event = if let Value::Tagged(record) = event { record.1 } else { event };
         let Value::Map(fields) = event else { return Err(place.error(event.is_not("an event: a map with `:type`"))) };
@@ -358,7 +360,10 @@ impl History {
     /// A position as a place in the file: `line 7`, or `line 1:95` where events share a line.
     pub fn place(&self, position: u64) -> String {
         let Some(index) = self.index(position) else { return "the start".to_owned() };
-        let Mark { line, column, .. } = self.marks[index];
+        let Mark { line, column, time, .. } = self.marks[index];
+        if let Some(time) = time.filter(|_| self.is_recorded) {
+            return Stamp(time).to_string();
+        }
         let before = index.checked_sub(1).map(|before| self.marks[before]);
         let is_shared = before.is_some_and(|before| before.line == line && before.column != column);
         if is_shared { format!("line {line}:{column}") } else { format!("line {line}") }
@@ -366,8 +371,18 @@ impl History {
 
     /// The place with the event's `:time`, if it has one: `line 7 at 0.000000120s`.
     pub(super) fn moment(&self, position: u64) -> String {
-        let time = self.mark(position).and_then(|mark| mark.time);
+        let time = self.mark(position).and_then(|mark| mark.time).filter(|_| !self.is_recorded);
         self.place(position) + &time.map_or(String::new(), |time| format!(" at {}", Stamp(time)))
+    }
+
+    /// The recorded event with this number, from 1: `the event at 0.000000120s`.
+    pub(super) fn event(&self, number: usize) -> String {
+        format!("the event at {}", self.place(self.marks[number - 1].position))
+    }
+
+    /// The number of the operation that is invoked at a position.
+    pub(super) fn invocation_at(&self, position: u64) -> Option<usize> {
+        self.pairs.iter().position(|pair| pair.invoked == position)
     }
 
     /// The number of the last event at or before a position.
@@ -401,6 +416,7 @@ impl History {
     /// The name of a process in explanations. The process of the initial state has no number in the file.
     pub(super) fn process(&self, number: u32) -> String {
         match self.processes.get(number as usize) {
+            Some(Value::Seq(name)) if self.is_recorded => name[0].to_string(),
             Some(Value::Nil) => "the process".to_owned(),
             Some(name) => format!("process {}", name.short()),
             None => "initially".to_owned(),

@@ -58,6 +58,9 @@ pub struct Judgement {
     /// Whether `details` has times in nanoseconds in place of positions, as the checks of a system give them.
     #[serde(skip)]
     pub has_times: bool,
+    /// The violation of a model, without its details. Its time is a position.
+    #[serde(skip)]
+    pub(super) violation: Option<Violation>,
 }
 
 /// An anomaly of transactions, in the terms of the file.
@@ -252,9 +255,9 @@ impl<'h> Judge<'h> {
         }
         (judgement.verdict, judgement.explanation) = match (earliest, unknown) {
             _ if judgement.counts.ok == 0 => (Verdict::Unknown, NOTHING_SUCCEEDED.to_owned()),
-            (Some(violation), _) => {
-                judgement.details = violation.details;
-                (Verdict::Fail, violation.explanation)
+            (Some(mut violation), _) => {
+                judgement.details = violation.details.take();
+                (Verdict::Fail, judgement.violation.insert(violation).explanation.clone())
             }
             (None, Some(why)) => (Verdict::Unknown, why),
             (None, None) if model == Model::Bank => (Verdict::Pass, "every read has the same total".to_owned()),
@@ -314,9 +317,11 @@ impl<'h> Judge<'h> {
         let Wanted { name, weaker, stronger } = wanted;
         let (verdict, text) = if let Some(worst) = report.worst(weaker) {
             let details = Some(Box::new(Details::Cycle(worst.cycle.clone())));
-            let mut violation = Violation { details, ..Violation::new("") };
+            let text = format!("the transactions are not {name}\n{}", worst.explanation);
+            let mut violation = Violation { details, ..Violation::about(worst.name(), text).at(worst.at) };
             legend.restore(&mut violation);
-            judgement.details = violation.details;
+            judgement.details = violation.details.take();
+            judgement.violation = Some(violation);
             (Verdict::Fail, format!("not {name}"))
         } else if report.holds(stronger) {
             (Verdict::Pass, name)

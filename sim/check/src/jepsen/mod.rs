@@ -37,6 +37,7 @@
 //! | `legend` | values become integers for the checkers, and values again in explanations |
 //! | `objects`, `multi_register`, `set`, `counter`, `queue`, `bank`, `transactions` | each model's events and check |
 //! | `options`, `judge` | the choice of a check, and the verdict |
+//! | `recorder` | a history that grows while its clients run |
 //! | `write`, `system` | the export of a simulated run, and its operations that have no general model |
 
 mod bank;
@@ -49,6 +50,7 @@ mod multi_register;
 mod objects;
 mod options;
 mod queue;
+mod recorder;
 mod set;
 mod syntax;
 mod system;
@@ -61,6 +63,7 @@ mod write;
 pub use history::{Counts, History};
 pub use judge::{Anomaly, Judgement, Verdict};
 pub use options::{Error, Model, Options};
+pub use recorder::{Recorder, Rejected};
 pub use system::{Event, Export, Exported, Findings};
 pub use transactions::Workload;
 pub use value::Value;

@@ -1,0 +1,95 @@
+//! A history that grows while its clients run.
+
+use super::history::Pairing;
+use super::syntax::Place;
+use super::{Error, Options, Value, Verdict};
+use crate::{Details, Violation};
+
+/// Collects events as clients report them. Its explanations name clients and times, in place of lines of a file.
+///
+/// ```
+/// use check::jepsen::{Model, Recorder, Rejected};
+///
+/// let mut recorder = Recorder::default();
+/// recorder.add("alice", 0, 100, "{:process 0, :type :invoke, :f :read}".parse()?)?;
+/// recorder.add("alice", 0, 250, "{:process 0, :type :ok, :f :read, :value 7}".parse()?)?;
+/// let Err(Rejected::Violated(violation)) = recorder.check(&Model::Register.into(), &|_| 0) else { panic!() };
+/// assert_eq!(violation.at_ns, Some(250));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Default)]
+pub struct Recorder {
+    pairing: Pairing,
+    events: usize,
+}
+
+/// Why a recorded history does not pass.
+#[derive(Clone, Debug)]
+pub enum Rejected {
+    /// It violates the property.
+    Violated(Violation),
+    /// Nothing could be checked, or the search was incomplete.
+    Unknown(String),
+    /// An event or an option does not fit the model.
+    Misfit(String),
+}
+
+impl Recorder {
+    /// Adds an event that happened after all others, at a time in nanoseconds. Its `:process` is a name only within
+    /// this `session` of the `client`.
+    ///
+    /// # Errors
+    ///
+    /// What was expected, if the event is malformed or does not fit the open operation of its process.
+    pub fn add(&mut self, client: &str, session: i64, at_ns: u64, event: Value) -> Result<(), String> {
+        let Value::Map(fields) = event else { return Err(event.is_not("an event: a map with `:type`")) };
+        let mut fields = fields.into_vec();
+        for (_, process) in fields.iter_mut().filter(|(key, _)| key.name() == Some("process")) {
+            *process = Value::Seq([Value::Symbol(client.into()), Value::Int(session), std::mem::take(process)].into());
+        }
+        // Of two fields with one name, the later counts.
+        fields.push((Value::Keyword("time".into()), Value::Int(at_ns as i64)));
+        self.events += 1;
+        self.pairing.history.is_recorded = true;
+        // Positions leave a gap, for the time at which a process becomes idle.
+        let place = Place { offset: 2 * self.events, line: self.events, column: 1 };
+        self.pairing.add(place, Value::Map(fields.into())).map_err(|error| error.message)
+    }
+
+    /// Checks the history so far. `process_of` numbers the process of the nth invocation, for diagrams.
+    ///
+    /// # Errors
+    ///
+    /// Unless it passes.
+    pub fn check(&self, options: &Options, process_of: &dyn Fn(usize) -> u32) -> Result<(), Rejected> {
+        let history = &self.pairing.history;
+        let time = |position| history.mark(position).and_then(|mark| mark.time).unwrap_or(0);
+        let judgement = history.check(options).map_err(|error| match error {
+            Error::Event(error) => Rejected::Misfit(format!("{}: {}", history.event(error.line), error.message)),
+            options => Rejected::Misfit(options.to_string()),
+        })?;
+        let violation = match judgement.verdict {
+            Verdict::Pass => return Ok(()),
+            Verdict::Unknown => return Err(Rejected::Unknown(judgement.explanation)),
+            Verdict::Fail => judgement.violation.expect("a failure has its violation"),
+        };
+        let convert = |process: &mut u32, invoked: &mut u64, ended: &mut Option<u64>| {
+            *process = history.invocation_at(*invoked).map_or(u32::MAX, process_of);
+            (*invoked, *ended) = (time(*invoked), ended.map(time));
+        };
+        let mut details = judgement.details;
+        match details.as_deref_mut() {
+            Some(Details::Linearization(data)) => {
+                data.at_ns = time(data.at_ns);
+                let steps = data.operations.iter_mut();
+                steps.for_each(|step| convert(&mut step.process, &mut step.invoked_ns, &mut step.ended_ns));
+            }
+            Some(Details::Cycle(cycle)) => {
+                let all = cycle.transactions.iter_mut();
+                all.for_each(|one| convert(&mut one.process, &mut one.invoked_ns, &mut one.ended_ns));
+            }
+            None => {}
+        }
+        Err(Rejected::Violated(Violation { at_ns: violation.at_ns.map(time), details, ..violation }))
+    }
+}
