@@ -26,6 +26,11 @@ pub fn invoke<O: Op>(op: O) -> Call<O> {
     Call { index: begin(op.kind(), ValueHasher::hash(&op), Rc::new(op)), op: PhantomData }
 }
 
+/// The time of an operation that begins or ends now, in virtual nanoseconds. No skew of a node's clock acts on it.
+pub fn now_ns() -> u64 {
+    world::now()
+}
+
 impl<O: Op> Call<O> {
     /// The operation returned `ret`.
     pub fn ok(mut self, ret: O::Ret) {

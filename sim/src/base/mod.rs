@@ -15,6 +15,7 @@
 //! | `effects` | counters of the effects of faults |
 //! | `errno` | Linux's error numbers |
 //! | `wait_queue` | the readiness of an object, and those who wait for it |
+//! | `intern` | names that are read at run time, as static strings |
 //! | `slab` | values in slots that are reused, under names that are not |
 //! | [`seed`] | one seed, many keyed streams of draws |
 //! | [`codec`] | the one place where values become bytes |
@@ -30,6 +31,7 @@ mod errno;
 pub(crate) mod failure;
 mod glob;
 mod ids;
+mod intern;
 mod latency;
 mod nodes;
 mod phase;
@@ -47,6 +49,7 @@ pub(crate) use errno::Errno;
 pub use failure::Failure;
 pub(crate) use glob::glob_matches;
 pub use ids::{Addr, GroupId, NodeId};
+pub(crate) use intern::intern;
 pub use latency::Latency;
 pub use nodes::NodeSpec;
 pub(crate) use nodes::{OPERATOR, ZONES, of_role};

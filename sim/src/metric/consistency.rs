@@ -32,10 +32,23 @@ struct Measured<T> {
 /// Subscribes a [`Consistency`]. Its state is `T`.
 pub struct Watch<T>(On<Measured<T>>);
 
-impl<T: Consistency> Watch<T> {
+impl<T: Default + 'static> Watch<T> {
     /// Calls `step` at each event of type `E`.
     pub fn event<E: Event>(&mut self, step: impl Fn(&mut T, &mut Spans, &Moment, &E) + 'static) -> &mut Self {
         self.0.fold(move |of, moment, event| step(&mut of.state, &mut of.spans, moment, event));
+        self
+    }
+
+    /// Calls `step` at each event of a name: see [`On::named`].
+    pub fn named(
+        &mut self,
+        name: &str,
+        step: impl Fn(&mut T, &mut Spans, &Moment, &toml::Table) + 'static,
+    ) -> &mut Self {
+        self.0.named(name, move |of, moment, fields| {
+            step(&mut of.state, &mut of.spans, moment, fields);
+            Ok(())
+        });
         self
     }
 
@@ -55,10 +68,10 @@ const OWNER: &str = "consistency";
 /// Returns the measurements of a fold after the run: one for each group, if the fold is declared per group.
 pub(crate) type Outcomes = Rc<dyn Fn(&History) -> Vec<Visibility>>;
 
-/// Subscribes `C` to the run that is about to begin.
-pub(crate) fn install<C: Consistency>(scope: Scope) -> Outcomes {
-    let folds = Folds::<Measured<C>>::new(scope);
-    C::subscribe(&mut Watch(On::new(folds.clone(), OWNER)));
+/// Subscribes a fold to the run that is about to begin.
+pub(crate) fn install<T: Default + 'static>(scope: Scope, subscribe: impl Fn(&mut Watch<T>)) -> Outcomes {
+    let folds = Folds::<Measured<T>>::new(scope);
+    subscribe(&mut Watch(On::new(folds.clone(), OWNER)));
     Rc::new(move |history| folds.each(|of| of.spans.outcome(history)))
 }
 

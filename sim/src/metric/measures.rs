@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::{Metrics, Outcomes, SCALE, balance, recovery};
-use crate::api::event::{EventKind, Scope};
+use crate::api::event::Scope;
 use crate::base::NodeId;
 use crate::base::{OPERATOR, of_role};
 use crate::check::Finished;
@@ -29,12 +29,12 @@ struct Work {
 }
 
 impl Work {
-    fn count(kinds: &[&'static EventKind]) -> Work {
+    fn count(events: &[&str]) -> Work {
         let done: Rc<RefCell<Vec<u64>>> = Rc::default();
-        for kind in kinds {
+        for event in events {
             let done = done.clone();
-            world::subscribe(
-                kind,
+            world::subscribe_by_name(
+                event,
                 "work",
                 Scope::System,
                 Rc::new(move |moment, _| {
@@ -46,8 +46,7 @@ impl Work {
                 }),
             );
         }
-        let names: Vec<&str> = kinds.iter().map(|kind| kind.name).collect();
-        Work { name: names.join(" + "), done }
+        Work { name: events.join(" + "), done }
     }
 
     fn of(&self, node: NodeId) -> u64 {
@@ -65,8 +64,8 @@ impl Measures {
     pub(crate) fn new(
         consistency: Vec<Outcomes>,
         recovery: Vec<(&'static str, Outcomes)>,
-        work: &[&'static EventKind],
-        shares: &[(&'static str, [&'static EventKind; 2])],
+        work: &[&str],
+        shares: &[(&'static str, [&str; 2])],
     ) -> Measures {
         let work = (!work.is_empty()).then(|| Work::count(work));
         let shares = shares.iter().map(|(name, kinds)| (*name, kinds.map(|kind| Work::count(&[kind])))).collect();

@@ -38,7 +38,7 @@ pub(crate) struct Listeners {
     /// By the event's position in the catalogue.
     events: Vec<Option<Rc<Vec<Subscription>>>>,
     /// The listeners for events without a type, by name.
-    pub named: Rc<Vec<(String, Subscription)>>,
+    pub named: Rc<Vec<(&'static str, Subscription)>>,
     /// The listeners for notes, by type of note.
     pub notes: Rc<Vec<(TypeId, Subscription<dyn Any>)>>,
     /// Called with the kind of each invoked operation.
@@ -84,6 +84,7 @@ impl Listeners {
         let is_subscribed =
             |kind: &&'static EventKind| self.of(kind).is_some_and(|all| all.iter().any(|one| one.owner == owner));
         let mut names: Vec<_> = EVENTS.iter().filter(is_subscribed).map(|kind| kind.name).collect();
+        names.extend(self.named.iter().filter(|(_, one)| one.owner == owner).map(|(name, _)| name));
         names.sort_unstable();
         names
     }

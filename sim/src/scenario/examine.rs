@@ -14,7 +14,7 @@ use super::parse::{Draft, Findings, MAX_PASSES, Sample, Scenario, args_span};
 use super::plan::{Plan, What};
 use super::recovery::Suppressed;
 use super::warnings::Warnings;
-use crate::base::document::{ReadError, Step, Table};
+use crate::base::document::{ErrorKind, ReadError, Step, Table};
 use crate::fault::Fault;
 use crate::system::{Description, DynSystem, Instance, check_replaced};
 
@@ -166,7 +166,7 @@ impl SystemCheck<'_> {
     ) {
         for _ in 0..MAX_ERRORS {
             let Err(error) = read(&table) else { return };
-            let lacks = error.missing_key().is_some();
+            let lacks = error.is_conflict || matches!(*error.kind, ErrorKind::MissingKey(_) | ErrorKind::NotOneKey);
             let problem = self.draft.in_table(span.clone(), &error);
             let is_follow_up = (lacks && damaged) || self.suppressed.hides(&problem);
             if !is_follow_up {

@@ -7,14 +7,14 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 
-use super::description::{EventInfo, Suggested};
+use super::description::Suggested;
 use super::images::{self, InstallImageCheck};
 use super::import::Reader;
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
 use super::shared::{Install, PerGroup, Shared};
 use super::{Client, OPERATOR, Protect, ReadError, Selector, System};
-use crate::api::event::{Event, EventKind, Scope};
+use crate::api::event::{Event, Scope};
 use crate::api::history::{Import, Op};
 use crate::base::Phase;
 use crate::check::{Check, Finished, ImageCheck, Invariant, Verdict};
@@ -103,8 +103,8 @@ pub struct Manifest<S: System> {
     pub(super) checks: Vec<NamedCheck>,
     pub(super) image_checks: Vec<(&'static str, InstallImageCheck<S::Params>)>,
     pub(super) recoveries: Vec<(&'static str, Install<Outcomes>)>,
-    pub(super) work: Vec<&'static EventKind>,
-    pub(super) shares: Vec<(&'static str, [&'static EventKind; 2])>,
+    pub(super) work: Vec<&'static str>,
+    pub(super) shares: Vec<(&'static str, [&'static str; 2])>,
 }
 
 impl<S: System> Manifest<S> {
@@ -168,14 +168,6 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Declares an event of [`observe_named`](crate::event::observe_named). If it is required, a run without it fails as
-    /// if `[expect.run]` asked for one.
-    pub fn named_event(&mut self, name: &str, fields: &[String], is_required: bool) -> &mut Self {
-        let fields = fields.iter().map(|field| field.clone().into()).collect();
-        self.shared.description.events.push(EventInfo { name: name.to_owned(), fields, types: &[], is_required });
-        self
-    }
-
     /// Declares `E` and all other events of its module. If only some of the systems that share a module report an
     /// event, give that event a module of its own, so that no system declares an event that it never reports.
     pub fn events_in_module_of<E: Event>(&mut self) -> &mut Self {
@@ -191,7 +183,7 @@ impl<S: System> Manifest<S> {
 
     /// Declares a selector, such as `leader`, which scenarios can use as a target.
     pub fn selector<T: Selector>(&mut self) -> &mut Self {
-        self.shared.add_selector::<T>(Scope::System);
+        self.shared.add_selector(T::NAME, Scope::System, T::subscribe, T::nodes);
         self
     }
 
@@ -333,33 +325,33 @@ impl<S: System> Manifest<S> {
 
     /// Declares an invariant, which is checked at each event that it subscribes to.
     pub fn invariant<I: Invariant>(&mut self) -> &mut Self {
-        self.shared.add_invariant::<I>(Scope::System);
+        self.shared.add_invariant(I::NAME, Scope::System, I::subscribe);
         self
     }
 
     /// Declares when an operation is visible on all required nodes, which enables consistency latency: see [`metric`].
     pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
-        self.shared.add_consistency::<C>(Scope::System);
+        self.shared.add_consistency(Scope::System, C::subscribe);
         self
     }
 
     /// Declares spans of unavailability that only the system can see, such as that of a shard while it moves. They
     /// count as fault recovery times of the kind `kind`. See [`metric`].
     pub fn recovery<C: Consistency>(&mut self, kind: &'static str) -> &mut Self {
-        self.recoveries.push((kind, Rc::new(|| metric::install::<C>(Scope::System))));
+        self.recoveries.push((kind, Rc::new(|| metric::install(Scope::System, C::subscribe))));
         self
     }
 
     /// Declares an event as a unit of work for load balance: see [`metric`]. By default, work is the datagrams that
     /// reach a node.
     pub fn work<E: Event>(&mut self) -> &mut Self {
-        self.work.push(E::kind());
+        self.work.push(E::kind().name);
         self
     }
 
     /// Declares a metric: the fraction of `Part` among the events of both types, from 0 to 1. See [`metric`].
     pub fn share<Part: Event, Rest: Event>(&mut self, name: &'static str) -> &mut Self {
-        self.shares.push((name, [Part::kind(), Rest::kind()]));
+        self.shares.push((name, [Part::kind().name, Rest::kind().name]));
         self
     }
 

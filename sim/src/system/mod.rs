@@ -15,6 +15,7 @@ mod images;
 mod import;
 pub(crate) mod instance;
 pub(crate) mod manifest;
+mod named;
 mod names;
 mod planted;
 mod read;

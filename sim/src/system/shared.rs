@@ -8,7 +8,7 @@ use super::{Protect, Protected, Selector};
 use crate::api::event::{Folds, On, Scope};
 use crate::base::NodeId;
 use crate::check::Invariant;
-use crate::metric::{self, Consistency, Outcomes};
+use crate::metric::{self, Consistency, Outcomes, Watch};
 use crate::world;
 
 /// A [`Selector`] that is subscribed to the events of a run.
@@ -32,21 +32,27 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn add_selector<T: Selector>(&mut self, scope: Scope) {
-        self.description.selectors.push(T::NAME.to_owned());
+    pub(super) fn add_selector<T: Default + 'static>(
+        &mut self,
+        name: &'static str,
+        scope: Scope,
+        subscribe: impl Fn(&mut On<T>) + 'static,
+        nodes_of: fn(&T) -> Vec<NodeId>,
+    ) {
+        self.description.selectors.push(name.to_owned());
         self.selectors.push(Rc::new(move || {
             let folds = Folds::<T>::new(scope);
-            T::subscribe(&mut On::new(folds.clone(), T::NAME));
+            subscribe(&mut On::new(folds.clone(), name));
             let nodes = move || {
                 let mut nodes: Vec<NodeId> = Vec::new();
-                for node in folds.each(T::nodes).into_iter().flatten() {
+                for node in folds.each(nodes_of).into_iter().flatten() {
                     if !nodes.contains(&node) {
                         nodes.push(node);
                     }
                 }
                 nodes
             };
-            NamedSelector { name: T::NAME, nodes: Rc::new(nodes) }
+            NamedSelector { name, nodes: Rc::new(nodes) }
         }));
     }
 
@@ -61,18 +67,27 @@ impl Shared {
         }));
     }
 
-    pub(super) fn add_invariant<I: Invariant>(&mut self, scope: Scope) {
-        self.description.checks.push(I::NAME.to_owned());
-        self.description.invariants.push(I::NAME.to_owned());
+    pub(super) fn add_invariant<T: Default + 'static>(
+        &mut self,
+        name: &'static str,
+        scope: Scope,
+        subscribe: impl Fn(&mut On<T>) + 'static,
+    ) {
+        self.description.checks.push(name.to_owned());
+        self.description.invariants.push(name.to_owned());
         self.invariants.push(Rc::new(move || {
-            if world::with(|world| world.is_checked(I::NAME)) {
-                I::subscribe(&mut On::new(Folds::new(scope), I::NAME));
+            if world::with(|world| world.is_checked(name)) {
+                subscribe(&mut On::new(Folds::new(scope), name));
             }
         }));
     }
 
-    pub(super) fn add_consistency<C: Consistency>(&mut self, scope: Scope) {
-        self.consistencies.push(Rc::new(move || metric::install::<C>(scope)));
+    pub(super) fn add_consistency<T: Default + 'static>(
+        &mut self,
+        scope: Scope,
+        subscribe: impl Fn(&mut Watch<T>) + 'static,
+    ) {
+        self.consistencies.push(Rc::new(move || metric::install(scope, &subscribe)));
     }
 }
 
@@ -88,7 +103,7 @@ pub struct PerGroup<'m>(pub(super) &'m mut Shared);
 impl PerGroup<'_> {
     /// As [`Manifest::selector`](crate::Manifest::selector). The selector matches the union of its nodes in all groups.
     pub fn selector<T: Selector>(&mut self) -> &mut Self {
-        self.0.add_selector::<T>(Scope::Group);
+        self.0.add_selector(T::NAME, Scope::Group, T::subscribe, T::nodes);
         self
     }
 
@@ -100,14 +115,14 @@ impl PerGroup<'_> {
 
     /// As [`Manifest::invariant`](crate::Manifest::invariant).
     pub fn invariant<I: Invariant>(&mut self) -> &mut Self {
-        self.0.add_invariant::<I>(Scope::Group);
+        self.0.add_invariant(I::NAME, Scope::Group, I::subscribe);
         self
     }
 
     /// As [`Manifest::consistency`](crate::Manifest::consistency). Keys of operations are local to a group. A client names the group of its command
     /// with [`note_of`](crate::event::note_of).
     pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
-        self.0.add_consistency::<C>(Scope::Group);
+        self.0.add_consistency(Scope::Group, C::subscribe);
         self
     }
 }

@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use std::rc::Rc;
 
 use super::{World, guarded, try_with, with};
-use crate::base::{Failure, GroupId, NodeId, Violation};
-use crate::observation::event::{AnyEvent, Event, EventKind, Moment};
+use crate::base::{Failure, GroupId, NodeId, Violation, intern};
+use crate::observation::event::{AnyEvent, EVENTS, Event, EventKind, Moment};
 use crate::observation::listeners::{Listener, Scope, Subscription};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::Kind;
@@ -118,9 +118,12 @@ pub(crate) fn subscribe(kind: &'static EventKind, owner: &'static str, scope: Sc
     with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener }));
 }
 
-/// As [`subscribe`], for the events of [`observe_named`].
-pub(crate) fn subscribe_to_named(name: &str, owner: &'static str, scope: Scope, listener: Listener<dyn AnyEvent>) {
-    let subscription = (name.to_owned(), Subscription { owner, scope, listener });
+/// As [`subscribe`], for the events of a name: those of a type, and those of [`observe_named`].
+pub(crate) fn subscribe_by_name(name: &str, owner: &'static str, scope: Scope, listener: Listener<dyn AnyEvent>) {
+    for kind in EVENTS.iter().filter(|kind| kind.name == name) {
+        subscribe(kind, owner, scope, listener.clone());
+    }
+    let subscription = (intern(name), Subscription { owner, scope, listener });
     with(|world| Rc::make_mut(&mut world.listeners.named).push(subscription));
 }
 
@@ -176,7 +179,7 @@ pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
         Some((observation, world.listeners.named.clone()))
     });
     let Some((observation, listeners)) = observed.flatten() else { return };
-    listeners.iter().filter(|(of, _)| of == name).for_each(|(_, to)| call(to, "events", &observation.moment, event));
+    listeners.iter().filter(|(of, _)| *of == name).for_each(|(_, to)| call(to, "events", &observation.moment, event));
     observation.fire_if_due();
 }
 

@@ -54,7 +54,7 @@ pub(crate) use context::{Passthrough, context, enter, try_with, with, with_if_re
 pub(crate) use disks::announce_disk_change;
 pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{
-    format_if_shown, note, observe, observe_named, subscribe, subscribe_to_named, subscribe_to_notes,
+    format_if_shown, note, observe, observe_named, subscribe, subscribe_by_name, subscribe_to_notes,
 };
 pub(crate) use lifecycle::{Crash, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;

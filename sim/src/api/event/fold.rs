@@ -7,7 +7,7 @@ use std::rc::Rc;
 use crate::base::Violation;
 use crate::observation::event::{Event, Moment};
 use crate::observation::listeners::Scope;
-use crate::world::{subscribe, subscribe_to_notes};
+use crate::world::{subscribe, subscribe_by_name, subscribe_to_notes};
 
 /// The states of a fold: one, or one for each group.
 pub(crate) struct Folds<T> {
@@ -79,6 +79,22 @@ impl<T: Default + 'static> On<T> {
                 Some(event) => folds.at(moment, |state| step(state, moment, event)),
                 None => Ok(()),
             }),
+        );
+        self
+    }
+
+    /// As [`On::event`], for the events of a name, such as those of [`observe_named`](super::observe_named).
+    pub fn named(
+        &mut self,
+        name: &str,
+        step: impl Fn(&mut T, &Moment, &toml::Table) -> Result<(), Violation> + 'static,
+    ) -> &mut Self {
+        let folds = self.folds.clone();
+        subscribe_by_name(
+            name,
+            self.owner,
+            folds.scope,
+            Rc::new(move |moment, event| folds.at(moment, |state| step(state, moment, &event.fields()))),
         );
         self
     }

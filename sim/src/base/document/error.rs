@@ -14,6 +14,8 @@ pub struct ReadError {
     /// Leads to the wrong key or value, or to the table that lacks a key.
     pub(crate) path: Vec<Step>,
     pub(crate) span: Option<Range<usize>>,
+    /// Whether the value is wrong only together with others, so that a missing one may be the cause.
+    pub(crate) is_conflict: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -61,7 +63,7 @@ impl ReadError {
 
 impl From<ErrorKind> for ReadError {
     fn from(kind: ErrorKind) -> ReadError {
-        ReadError { kind: Box::new(kind), path: Vec::new(), span: None }
+        ReadError { kind: Box::new(kind), path: Vec::new(), span: None, is_conflict: false }
     }
 }
 
@@ -88,7 +90,7 @@ impl de::Error for ReadError {
         let line = |prefix| message.lines().find_map(|line| line.strip_prefix(prefix)).map(str::to_owned);
         let (title, label, help) = (line("").unwrap_or_default(), line("label: "), line("help: "));
         let path = line("key: ").iter().flat_map(|path| path.split('.')).map(|key| Step::Key(key.into())).collect();
-        ReadError { path, ..ErrorKind::Custom { title, label, help }.into() }
+        ReadError { path, is_conflict: line("key: ").is_some(), ..ErrorKind::Custom { title, label, help }.into() }
     }
 
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> ReadError {

@@ -26,10 +26,7 @@ impl Injector {
                     }
                     Ok(())
                 });
-                match kind {
-                    Some(kind) => world::subscribe(kind, "scenario", Scope::System, listener),
-                    None => world::subscribe_to_named(name, "scenario", Scope::System, listener),
-                }
+                world::subscribe_by_name(name, "scenario", Scope::System, listener);
             }
             ops.extend(when.get_ref().op.clone().map(|op| (index, op)));
         }
