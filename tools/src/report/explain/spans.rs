@@ -124,7 +124,7 @@ fn is_later_term(record: &Record, began: &Record) -> bool {
 /// The new role of a node, such as `leader, term 3`, and the field that numbers its terms.
 fn role(record: &Record) -> Option<(String, Option<(&str, u64)>)> {
     let (name, fields) = record.text.split_once(' ').unwrap_or((&record.text, ""));
-    let role = name.split('.').next_back()?.strip_prefix("became_")?;
+    let role = name.split('.').next_back()?.strip_prefix("became")?.strip_prefix(['_', '-'])?;
     let first = fields.trim_start_matches("{ ").split([',', ' ']).next().and_then(|field| field.strip_suffix(':'));
     let since = first.and_then(|field| Some((field, number(fields, field)?)));
     let text = since.map_or(role.to_owned(), |(field, since)| format!("{role}, {field} {since}"));

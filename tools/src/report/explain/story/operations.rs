@@ -75,7 +75,9 @@ impl<'a> Narrator<'a> {
         let ended = line.ended_ns.unwrap_or(end).min(end);
         let first = run.records.partition_point(|record| record.at_ns < line.invoked_ns);
         let of_client = run.records.iter().enumerate().skip(first).take_while(move |(_, record)| record.at_ns <= ended);
-        of_client.filter(|(_, record)| record.node.as_deref() == Some(&*line.node))
+        let of_client = of_client.filter(|(_, record)| record.node.as_deref() == Some(&*line.node));
+        // The reply to the previous operation may arrive at the same time.
+        of_client.skip_while(|(_, record)| record.kind != Kind::Op || !record.text.starts_with("invoke"))
     }
 
     /// Describes an operation from its invocation to its response.
