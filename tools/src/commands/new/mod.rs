@@ -1,5 +1,6 @@
 //! `dst new`: files to start from.
 
+mod programs;
 mod scenario;
 mod system;
 
@@ -64,6 +65,9 @@ pub(crate) struct NewScenarioArgs {
     /// The name of the file, without `.toml`
     #[arg(value_name = "NAME")]
     pub name: String,
+    /// The server, if the scenario is to name its programs.
+    #[command(flatten)]
+    pub server: programs::ServerArgs,
 }
 
 const EXAMPLES: &str = "\
@@ -72,6 +76,8 @@ Examples:
   cargo dst new scenario kv slow-leader
   cargo dst check scenarios/kv/slow-leader.toml
   cargo dst replay scenarios/kv/slow-leader.toml 1
+  # write scenarios/programs/cache.toml: a server as it ships, under crashes and partitions
+  cargo dst new scenario programs cache --port 6379 --client redis -- mini-redis-server
   # write the crate my_lock beside this workspace; its README has the two commands to begin with
   cargo dst new system my_lock --into ../my_lock
   # a crate for GitHub Actions, with the address from which you cloned Seedbed
@@ -90,19 +96,22 @@ pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) ->
 }
 
 fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    let Some(entry) = registry.get(&args.system) else {
-        let help = suggest(&args.system, "systems", registry.names());
+    let entry = registry.get(&args.system);
+    if entry.is_none() && args.system != programs::SYSTEM {
+        let help = suggest(&args.system, "systems", registry.names().chain([programs::SYSTEM]));
         return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
-    };
+    } else if entry.is_some() && !args.server.command.is_empty() {
+        return Err(BadInput::error(format!("`{}` runs no given command", args.system), "name the system `programs`"));
+    }
     let name = args.name.strip_suffix(".toml").unwrap_or(&args.name);
     let is_plain = |c: char| c.is_alphanumeric() || "-_.+".contains(c);
     if name.is_empty() || name.starts_with(['.', '-']) || !name.chars().all(is_plain) {
         let help = "give letters, digits, `-` and `_`, such as slow-leader: it becomes scenarios/SYSTEM/NAME.toml";
         return Err(BadInput::error(format!("{:?} is not a plain name of a file", args.name), help));
     }
-    let file = scenarios::of(&entry.description.name, name);
+    let file = scenarios::of(&args.system, name);
     let path = file.display().to_string();
-    let text = scenario::text(entry, name)?;
+    let text = entry.map_or_else(|| programs::text(&args.server), |entry| scenario::text(entry, name))?;
     let cannot = || format!("cannot write `{path}`");
     fs::create_dir_all(files::folder(&file)).with_context(cannot)?;
     if files::write(&file, &text, false).with_context(cannot)? == Written::Taken {
