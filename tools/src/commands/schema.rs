@@ -22,9 +22,8 @@ parameters of the systems, so make it again when they change.";
 ///
 /// If the output cannot be written.
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    let built_in = builtin::all();
-    let built_in = built_in.iter().map(|system| &**system).filter(|it| registry.is_built_in(&it.description().name));
-    let systems: Vec<&dyn DynSystem> = registry.entries().iter().map(|entry| entry.system).chain(built_in).collect();
+    let entries = registry.entries().iter().chain(registry.built_in());
+    let systems: Vec<&dyn DynSystem> = entries.map(|entry| entry.system).collect();
     let schema = sim::scenario::schema(&systems);
     console.print_verbatim(&(serde_json::to_string_pretty(&schema).context("cannot write the schema")? + "\n"))?;
     Ok(Exit::Passed)

@@ -1,5 +1,8 @@
 //! The systems, by name.
 
+use std::collections::{BTreeMap, btree_map};
+use std::sync::{LazyLock, Mutex, PoisonError};
+
 use sim::scenario::{Draft, suggest};
 use sim::system::{Description, PlantedInfo};
 use sim::{DynSystem, Mutation};
@@ -9,6 +12,8 @@ use crate::base::exit::BadInput;
 /// All systems with their descriptions.
 pub(crate) struct Registry<'a> {
     entries: Vec<Entry<'a>>,
+    /// The built-in systems that have been read, each by its table `[system]`.
+    declared: Mutex<BTreeMap<String, &'static Entry<'static>>>,
 }
 
 /// One system.
@@ -25,7 +30,7 @@ impl<'a> Registry<'a> {
     /// Asks each system for its description once.
     pub(crate) fn new(systems: &'a [Box<dyn DynSystem>]) -> Registry<'a> {
         let entries = systems.iter().map(|system| Entry::new(&**system));
-        Registry { entries: entries.collect() }
+        Registry { entries: entries.collect(), declared: Mutex::default() }
     }
 
     /// All, in the order in which they were given.
@@ -41,8 +46,24 @@ impl<'a> Registry<'a> {
     /// The system of a scenario: one of the registry, or else the one that the file itself declares.
     pub(crate) fn of(&self, draft: &Draft) -> Option<&Entry<'a>> {
         let (name, _) = draft.system()?;
-        // An entry lives as long as the command, and a command reads few files.
-        self.get(&name).or_else(|| Some(Box::leak(Box::new(Entry::new(Box::leak(builtin::of(draft)?))))))
+        self.get(&name).or_else(|| {
+            let table = draft.source().text().parse::<toml::Table>().ok().and_then(|mut file| file.remove("system"));
+            let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
+            match declared.entry(table.map_or(name, |table| table.to_string())) {
+                btree_map::Entry::Occupied(known) => Some(known.get()),
+                // An entry lives as long as the command.
+                btree_map::Entry::Vacant(new) => {
+                    Some(new.insert(Box::leak(Box::new(Entry::new(Box::leak(builtin::of(draft)?))))))
+                }
+            }
+        })
+    }
+
+    /// The built-in systems as they are without a scenario, unless a system of the registry has their name.
+    pub(crate) fn built_in(&self) -> impl Iterator<Item = &Entry<'a>> {
+        static ALL: LazyLock<Vec<Entry<'_>>> =
+            LazyLock::new(|| builtin::all().into_iter().map(|system| Entry::new(Box::leak(system))).collect());
+        ALL.iter().filter(|entry| self.get(&entry.description.name).is_none()).map(|entry| -> &Entry<'a> { entry })
     }
 
     /// Whether the name means the system that a scenario itself declares.

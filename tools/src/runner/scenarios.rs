@@ -235,7 +235,11 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
     if let (Some((name, place)), None) = (system, entry)
         && !name.is_empty()
     {
-        let known = suggest(&name, "systems", registry.names().chain(builtin::names().map(|name| -> &str { name })));
+        let known = suggest(
+            &name,
+            "systems",
+            registry.names().chain(registry.built_in().map(|entry| &*entry.description.name)),
+        );
         let problem = Diagnostic::error(format!("unknown system `{name}`")).at(place);
         let all = findings.diagnostics().iter().cloned().chain([problem.label("no system has this name").help(known)]);
         findings = ScenarioError::new(draft.source().clone(), all.collect());

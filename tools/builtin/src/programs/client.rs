@@ -1,15 +1,16 @@
-//! A program as a client: it prints its operations as the events of a history of the model `kv`.
+//! A program as a client: it prints its operations as the events of a history, as `dst check-history` reads them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use check::jepsen::Value;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sim::Client;
-use sim::history::{self, Call, Op};
-use sim::models::{KvOp, KvRet};
+use sim::history::{self, Call};
+use sim::{Client, node};
 
+use super::history::{Answer, Log, Printed};
 use super::nodes::{self, complain};
 use super::output;
 use super::params::{CLIENT, Params};
@@ -25,13 +26,16 @@ pub(super) struct ClientArgs {
 
 /// Runs the program of the role `client` until it exits, or prints a line after the end of its phase.
 pub(super) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
-    let mut child = nodes::program(&cx.params.roles[CLIENT]).args(args.iter().map(Template::fill)).spawn();
-    let (params, open) = (cx.params.clone(), RefCell::default());
+    let params = cx.params.clone();
+    let mut child = nodes::program(&params, CLIENT).args(args.iter().map(Template::fill)).spawn();
+    let log = params.log.get_or_init(|| Rc::new(Log::new(params.roles[CLIENT].history.clone().unwrap_or_default())));
+    let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), open: BTreeMap::new() });
     child.close_stdin();
     child.watch(move |line, is_error| {
-        if !is_error && let Err(expected) = record(&mut open.borrow_mut(), line) {
-            let (line, help) = (line.chars().take(400).collect::<String>(), "print all else to standard error");
-            complain("bad-history", format!("expected {expected}, found the line `{line}`; {help}"));
+        if !is_error && let Err(expected) = session.borrow_mut().record(line) {
+            let line = line.chars().take(400).collect::<String>();
+            let help = "print all else to standard error, or set `history.model = \"none\"`";
+            complain("bad-history", format!("{expected}\n  in the line: {line}\n  {help}"));
         }
         output::observe(&params.events, line);
     });
@@ -45,41 +49,39 @@ pub(super) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     }
 }
 
-/// The operation that each process of a program has invoked, and not completed.
-type Open = BTreeMap<Value, (KvOp, Call<KvOp>)>;
+/// One execution of a client program.
+struct Session {
+    log: Rc<Log>,
+    number: i64,
+    /// The operation that each process has invoked, and not completed.
+    open: BTreeMap<Value, Call<Printed>>,
+}
 
-/// Records an invocation or a completion. An error says what was expected.
-fn record(open: &mut Open, line: &str) -> Result<(), &'static str> {
-    let event: Value = line.parse().map_err(|_| "an event of a history, in JSON or EDN")?;
-    let field = |name| event.field(name).unwrap_or(&Value::Nil);
-    let text = |name| match field(name) {
-        Value::Nil => None,
-        Value::String(text) => Some(text.to_string()),
-        other => Some(format!("<{other}>")),
-    };
-    let what = field("type").name().filter(|what| ["invoke", "ok", "fail", "info"].contains(what));
-    let what = what.ok_or("a `type` that is invoke, ok, fail or info")?;
-    let process = event.field("process").ok_or("a `process`")?;
-    if what == "invoke" {
-        let (key, value) = (text("key").ok_or("a `key`")?, text("value").ok_or("a `value`"));
-        let op = match field("f").name() {
-            Some("get") => KvOp::Get { key },
-            Some("put") => KvOp::Put { key, value: value? },
-            Some("append") => KvOp::Append { key, value: value? },
-            _ => return Err("an `f` that is get, put or append"),
-        };
-        let earlier = open.insert(process.clone(), (op.clone(), history::invoke(op)));
-        return earlier.map_or(Ok(()), |_| Err("the completion of the open operation of this process"));
+impl Session {
+    /// Records an invocation or a completion. An error says what was expected.
+    fn record(&mut self, line: &str) -> Result<(), String> {
+        if !self.log.has_model() {
+            history::invoke(Printed::line(&self.log, line)).ok(Answer(None));
+            return Ok(());
+        }
+        if line.trim().is_empty() {
+            return Ok(());
+        }
+        let event = line.parse::<Value>().ok().filter(|event| matches!(event, Value::Map(_)));
+        let event = event.ok_or("expected an event of a history: an object in JSON, or a map in EDN")?;
+        let process = event.field("process").cloned().ok_or("expected a `process`")?;
+        let what = event.field("type").and_then(Value::name).unwrap_or_default();
+        let call = self.open.remove(&process);
+        if call.is_none() && ["ok", "fail", "info"].contains(&what) {
+            return Err("expected an invocation of this process before a completion".to_owned());
+        }
+        self.log.add(&node::this().name(), self.number, event.clone())?;
+        match (call, what) {
+            (None, _) => _ = self.open.insert(process, history::invoke(Printed::of(&self.log, &event))),
+            (Some(call), "ok") => call.ok(Answer(event.field("value").cloned())),
+            (Some(call), "fail") => call.fail(),
+            (Some(call), _) => call.unknown(),
+        }
+        Ok(())
     }
-    let (op, call) = open.remove(process).ok_or("an invocation of this process before a completion")?;
-    if field("f").name() != Some(op.kind()) || text("key").is_some_and(|key| key != op.key()) {
-        return Err("the `f` and the `key` of the invocation");
-    }
-    match (what, op) {
-        ("ok", KvOp::Get { .. }) => call.ok(KvRet::Value(text("value").unwrap_or_default())),
-        ("ok", _) => call.ok(KvRet::Done),
-        ("fail", _) => call.fail(),
-        _ => call.unknown(),
-    }
-    Ok(())
 }

@@ -10,8 +10,10 @@ use sim::event::{self, On};
 use sim::program::Program;
 use sim::{Client, Time, node, time};
 
+use super::connect;
 use super::output::{self, READY};
-use super::params::{Params, Role};
+use super::params::Params;
+use super::role::{Ready, Version};
 use super::template::Template;
 
 /// Fails the run with the signature `program:ABOUT`.
@@ -34,9 +36,13 @@ impl Invariant for Complaints {
 }
 
 /// The command line of a role on the running node.
-pub(super) fn program(role: &Role) -> Program {
-    let executable = role.executable().expect("only the built-in client has no executable");
-    let program = Program::new(executable.name()).args(role.args.iter().map(Template::fill));
+pub(super) fn program(params: &Params, role: &str) -> Program {
+    let role = &params.roles[role];
+    let version = role.versions.get(&params.version);
+    let executable = version.and_then(Version::executable).or(role.executable());
+    let executable = executable.expect("only a built-in client has no executable");
+    let args = version.and_then(|version| version.args.as_ref()).unwrap_or(&role.args);
+    let program = Program::new(executable.name()).args(args.iter().map(Template::fill));
     let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill()));
     let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill()));
     let program = role.exit_causes.iter().fold(program, |program, (cause, text)| program.exit_cause(cause, text));
@@ -46,9 +52,9 @@ pub(super) fn program(role: &Role) -> Program {
 
 /// The code of a server.
 pub(super) async fn serve(params: Rc<Params>, role: String) {
-    let server = program(&params.roles[&role]);
+    let server = program(&params, &role);
     let watcher = move |line: &str, _| {
-        if params.roles[&role].ready.as_ref().is_some_and(|ready| ready.0.is_match(line)) {
+        if matches!(&params.roles[&role].ready, Some(Ready::Line(pattern)) if pattern.0.is_match(line)) {
             params.ready.borrow_mut().insert(node::this());
             event::observe_named(&output::event_name(READY), toml::Table::new());
         }
@@ -60,34 +66,40 @@ pub(super) async fn serve(params: Rc<Params>, role: String) {
 /// Arguments of `ready`.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Ready {
+pub(super) struct Patience {
     /// How long the servers may take. It must be less than `setup` of `[run]`.
     within: Time,
 }
 
-impl Default for Ready {
-    fn default() -> Ready {
-        Ready { within: Time::new(Duration::from_secs(9)) }
+impl Default for Patience {
+    fn default() -> Patience {
+        Patience { within: Time::new(Duration::from_secs(9)) }
     }
 }
 
-/// Waits until each node of a role with `ready` has printed that line.
-pub(super) async fn await_ready(cx: Client<Params>, Ready { within }: Ready) {
-    let late = || {
-        cx.params.roles.iter().find_map(|(name, role)| {
-            let late = node::of_role(name).into_iter().find(|node| !cx.params.ready.borrow().contains(node));
-            late.zip(role.ready.as_ref())
-        })
-    };
-    let wait = async {
-        while late().is_some() {
-            time::sleep(Duration::from_millis(10)).await;
+/// Waits for each node of a role with `ready`.
+pub(super) async fn await_ready(cx: Client<Params>, Patience { within }: Patience) {
+    let deadline = time::now() + within.duration();
+    for (name, ready) in cx.params.roles.iter().filter_map(|(name, role)| Some((name, role.ready.as_ref()?))) {
+        for node in node::of_role(name) {
+            let wait = async {
+                while !match ready {
+                    Ready::Line(_) => cx.params.ready.borrow().contains(&node),
+                    Ready::Port(port) => connect::open(node, *port).await.is_ok(),
+                } {
+                    time::sleep(Duration::from_millis(10)).await;
+                }
+            };
+            if time::timeout_at(deadline, wait).await.is_err() {
+                let (lack, help) = match ready {
+                    Ready::Line(pattern) => (format!("printed no line that matches `{}`", pattern.0), ""),
+                    Ready::Port(port) => {
+                        (format!("accepted no connection on port {port}"), "a port on loopback needs `publish`, and ")
+                    }
+                };
+                let help = format!("{help}`replay --kind log` shows what it has printed");
+                return complain("not-ready", format!("{} has {lack} within {within}\n  {help}", node.name()));
+            }
         }
-    };
-    _ = time::timeout(within.duration(), wait).await;
-    if let Some((node, pattern)) = late() {
-        let (node, pattern) = (node.name(), &pattern.0);
-        let help = "`replay --kind log` shows what it has printed";
-        complain("not-ready", format!("{node} has printed no line that matches `{pattern}` within {within}; {help}"));
     }
 }

@@ -10,14 +10,34 @@ use sim::net::TcpStream;
 use sim::{Client, NoArgs, OpError, Time, node, rand, time};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
+use super::connect::{self, TIMEOUT};
 use super::nodes::complain;
-use super::params::{CLIENT, Params, Redis};
-
-/// For a connection, and for a reply.
-const TIMEOUT: Duration = Duration::from_secs(1);
+use super::params::{CLIENT, Params};
 
 /// Errors that say that the scenario does not fit the server. A run that went on would test less than it claims.
 const MISFITS: [&str; 3] = ["-ERR unknown command", "-NOAUTH", "-DENIED"];
+
+/// The built-in client for Redis' protocol.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Redis {
+    /// A node, or a role of which each connection draws a node.
+    pub server: String,
+    /// Its port.
+    #[schemars(range(min = 1))]
+    port: u16,
+    /// The number of keys.
+    #[schemars(range(min = 1, max = 100))]
+    keys: u64,
+    /// Whether four in five writes are APPEND, so that a read shows many earlier writes. Otherwise all are SET.
+    append: bool,
+}
+
+impl Default for Redis {
+    fn default() -> Redis {
+        Redis { server: connect::server(), port: 6379, keys: 3, append: false }
+    }
+}
 
 /// Arguments of `mixed`.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -77,17 +97,10 @@ impl Connection<'_> {
         Connection { redis, stream: None }
     }
 
-    async fn connect(&self) -> Option<BufReader<TcpStream>> {
-        let Redis { server, port, .. } = self.redis;
-        let nodes = node::lookup(server).map_or_else(|| node::of_role(server), |node| vec![node]);
-        let to = nodes[rand::below(nodes.len() as u64) as usize].port(*port);
-        time::timeout(TIMEOUT, TcpStream::connect(to)).await.ok()?.ok().map(BufReader::new)
-    }
-
     async fn execute(&mut self, op: &KvOp) -> Result<KvRet, OpError> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
-            None => self.connect().await.ok_or(OpError::Failed)?,
+            None => BufReader::new(connect::open(connect::draw(&self.redis.server), self.redis.port).await?),
         };
         let Ok(Ok(outcome)) = time::timeout(TIMEOUT, exchange(&mut stream, op)).await else {
             return Err(OpError::Unknown);

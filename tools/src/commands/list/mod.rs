@@ -85,7 +85,7 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
             Err(error) => errors.push(error),
         }
     }
-    let systems = registry.entries().iter();
+    let systems = registry.entries().iter().chain(registry.built_in());
     let systems = systems.map(|entry| System { description: &entry.description, settings: Settings::of(entry.system) });
     let systems = systems.collect();
     let mutations = sim::Mutation::ALL.iter().map(|mutation| mutation.name()).collect();

@@ -60,7 +60,7 @@ fn lost_data_is_found_and_shrunk_to_one_client_with_the_same_program() {
 #[test]
 fn lines_are_events_that_trigger_faults_at_once() {
     let server = r#"count = 3
-ready = "^up"
+ready.line = "^up"
 files."/etc/banner" = """
 up: {name} at {ip} of {nodes} with {peers:7} {{index}
 term {index} begins
@@ -91,39 +91,172 @@ kill = 1
 
 #[test]
 fn a_line_that_never_comes_is_a_failure() {
-    assert_has(&failure(&format!("{CACHE}ready = 'up'\n{REDIS}")), &["program:not-ready: ", "server-0", "`up`"]);
+    assert_has(&failure(&format!("{CACHE}ready.line = 'up'\n{REDIS}")), &["program:not-ready: ", "server-0", "`up`"]);
+    assert_has(&failure(&format!("{CACHE}ready.port = 1\n{REDIS}")), &["program:not-ready: ", "port 1"]);
     assert_has(&failure(&format!("{CACHE}{REDIS}[system.events]\nup.line = 'up'")), &["expect:program.up"]);
+}
+
+/// Three servers that print a text at each boot, and this table `[system.events]`.
+fn printing_servers(text: &str, events: &str) -> String {
+    format!("{CACHE}count = 3\nfiles.'/etc/banner' = \"{text}\\n\"\n{REDIS}[system.events]\n{events}\n")
+}
+
+#[test]
+fn a_selector_follows_events_and_crashes() {
+    let events = "won.line = 'won (?<term>.)'\nlost.line = 'lost 2'\n[system.selectors]\nleader.event = 'won'";
+    let struck = |keys: &str, before: &str| {
+        let fault = "[[fault]]\nat = '100ms'\nfor = '1ms'\ndo.pause = 'leader'";
+        let scenario = printing_servers("won {index}\\nlost {index}", &format!("{events}\n{keys}\n{before}\n{fault}"));
+        let trace = on(&scenario, "replay FILE 1 --kind fault").expect(Exit::Passed).out;
+        trace.lines().find_map(|line| Some(line.split_once("pause ")?.1.to_owned())).unwrap()
+    };
+    let down = "[[fault]]\nat = '50ms'\nfor = '100ms'\ndo.kill = 'server-2'";
+    assert_has(&struck("", ""), &["server-0 server-1 server-2"]);
+    assert!(struck("leader.highest = 'term'", "").starts_with("server-2"));
+    assert!(struck("leader.highest = 'term'", down).starts_with("server-1"));
+    assert!(struck("leader.highest = 'term'\nleader.until = 'lost'", "").starts_with("server-1"));
+}
+
+#[test]
+fn each_rule_of_an_invariant_rejects_and_accepts() {
+    let restart = "[[fault]]\nat = '100ms'\ndo.restart = 'server-1'";
+    let with = |text: &str, rule: &str| {
+        let invariant = format!("[system.invariants]\nit = {{ event = 'at', {rule} }}");
+        printing_servers(text, &format!("at.line = 'at (?<n>.+)'\n{invariant}\n{restart}"))
+    };
+    for (text, rule) in [
+        ("at {index}", "one_node_per = 'n'"),
+        ("at 1\\nat 1", "never_decreases = 'n'"),
+        ("at 1\\nat 2", "never_decreases = 'n', volatile = true"),
+        ("nothing", "never = true"),
+    ] {
+        on(&with(text, rule), "replay FILE 1").expect(Exit::Passed);
+    }
+    for (text, rule, expected) in [
+        ("at 7", "one_node_per = 'n'", "`at` with n 7, as on server-"),
+        ("at 1\\nat 2", "never_decreases = 'n'", "server-1: `at` with n 1, after 2"),
+        ("at 2\\nat 1", "never_decreases = 'n', volatile = true", "n 1, after 2"),
+        ("at noon", "never_decreases = 'n'", "invariant:it:bad-field"),
+        ("at all", "never = true", "must never happen"),
+    ] {
+        assert_has(&failure(&with(text, rule)), &["invariant:it", expected]);
+    }
+    let story = on(&with("at 7", "one_node_per = 'n'"), "explain FILE 1 --text").out;
+    assert_has(&story, &["reports program.at { n: 7 }"]);
+}
+
+#[test]
+fn events_feed_the_metrics() {
+    let events = "has.line = 'has (?<id>.)'\nfirst.line = 'has 0'\n[system.metrics]\nwork = 'first'";
+    let events = format!("{events}\nconsistency = {{ from = 'has', to = 'has', key = 'id' }}");
+    let run = on(&printing_servers("has {index}\\nhas x", &events), "replay FILE 1 --json").expect(Exit::Passed).last();
+    let Value::Object(metrics) = &run["metrics"] else { panic!("{run}") };
+    assert_eq!(metrics["balance"]["work"], "program.first", "{run}");
+    assert_eq!(metrics["consistency"]["never_visible"], 3, "{run}");
+    assert_eq!(metrics["consistency"]["latency_ns"]["count"], 1, "{run}");
+}
+
+#[test]
+fn a_node_restarts_as_another_file_of_the_same_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let [old, new] = [("old", "/bin/sleep"), ("new", "/bin/false")].map(|(release, program)| {
+        fs::create_dir(folder.path().join(release)).unwrap();
+        let file = folder.path().join(release).join("server");
+        fs::copy(program, &file).unwrap();
+        file.display().to_string()
+    });
+    let server = format!("[system.roles.server]\ncommand = '{old}'\nargs = ['99']\nversions.v2.command = '{new}'\n");
+    let upgrade = "[[fault]]\nat = '100ms'\ndo.restart_as = { nodes = 'server', version = 'v2' }\n";
+    let client = printing("history.model = 'none'", &["any line"]);
+    on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
+    assert_has(&failure(&format!("{server}{client}{upgrade}")), &["program:server:exit-1"]);
+    assert_has(&failure(&format!("version = 'v2'\n{server}{client}")), &["program:server:exit-1"]);
+}
+
+#[test]
+fn a_server_that_does_not_come_back_fails_the_client_that_connects() {
+    let client = "[system.roles.client]\nconnect.port = 6379\n";
+    let upgrade = "[[fault]]\nat = '100ms'\ndo.restart_as = { nodes = 'server-1', version = 'mute' }\n";
+    let server =
+        format!("{CACHE}count = 2\nready.port = 6379\nversions.mute = {{ command = 'sleep', args = ['99'] }}\n");
+    on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
+    assert_has(&failure(&format!("{server}{client}{upgrade}")), &["liveness:final"]);
+}
+
+/// A client with these keys, which prints these lines in the final phase.
+fn printing(keys: &str, lines: &[&str]) -> String {
+    let workloads =
+        "[[workload]]\nname = 'ready'\n[[workload]]\nname = 'program'\nphase = 'final'\nargs.args = ['/h']\n";
+    format!("[system.roles.client]\ncommand = 'cat'\nfiles.'/h' = '''{}'''\n{keys}\n{workloads}", lines.join("\n"))
+}
+
+#[test]
+fn any_model_judges_a_client_and_its_export() {
+    let pair = |f: &str, asked: &str, got: &str| {
+        format!(
+            "{{:process 0, :type :invoke, :f :{f}, :value {asked}}}\n{{:process 0, :type :ok, :f :{f}, :value {got}}}"
+        )
+    };
+    let cases = [
+        ("model = 'register'", pair("write", "3", "3"), pair("read", "nil", "X"), ["3", "4"], "linearizable"),
+        ("model = 'counter'", pair("add", "3", "3"), pair("read", "nil", "X"), ["3", "0"], "linearizable"),
+        (
+            "model = 'set', level = 'eventual'",
+            pair("add", "3", "3"),
+            pair("read", "nil", "X"),
+            ["[3]", "[]"],
+            "history",
+        ),
+        (
+            "model = 'list-append'",
+            pair("txn", "[[:append :x 1]]", "[[:append :x 1]]"),
+            pair("txn", "[[:r :x nil]]", "[[:r :x X]]"),
+            ["[1]", "[2]"],
+            "isolation:",
+        ),
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    for (settings, write, read, [good, bad], signature) in cases {
+        let [good, bad] = [good, bad]
+            .map(|value| printing(&format!("history = {{ {settings} }}"), &[&write, &read.replace('X', value)]));
+        on(&good, "replay FILE 1").expect(Exit::Passed);
+        assert!(failure(&bad).starts_with(signature), "{}", failure(&bad));
+        for (scenario, verdict) in [(good, Exit::Passed), (bad, Exit::BugFound)] {
+            let file = folder.path().join("history.edn").display().to_string();
+            on(&scenario, &format!("export FILE 1 --history {file} --force"));
+            dst(&format!("check-history {file}")).expect(verdict);
+        }
+    }
 }
 
 #[test]
 fn what_a_client_prints_is_its_history() {
-    let printing = |file: &str, lines: &[&str]| {
-        let workload = format!("[[workload]]\nname = \"program\"\nphase = \"final\"\nargs.args = [\"{file}\"]\n");
-        let idle = "[[workload]]\nname = \"ready\"\n";
-        format!("[system.roles.client]\ncommand = \"cat\"\nfiles.\"/h\" = '''{}'''\n{idle}{workload}", lines.join("\n"))
-    };
     let get = r#"{"process": 0, "type": "invoke", "f": "get", "key": "k"}"#;
     let put = r#"{:process 1, :type :invoke, :f :put, :key "k", :value "a"}"#;
     let got = r#"{"process": 0, "type": "ok", "f": "get", "value": "a"}"#;
     let put_ends = |how| format!("{{:process 1, :type :{how}, :f :put}}");
-    on(&printing("/h", &[put, &put_ends("info"), get, got]), "replay FILE 1").expect(Exit::Passed);
+    on(&printing("", &[put, &put_ends("info"), get, got]), "replay FILE 1").expect(Exit::Passed);
+    let story = on(&printing("", &[get, got]), "explain FILE 1 --text").out;
+    assert_has(&story, &["client-0 begins get { key: \"k\" }, which cannot be linearized"]);
     for (lines, expected) in [
         (&[put, &put_ends("fail"), get, got][..], "linearizable"),
-        (&[put, get, got, "hello"], "program:bad-history: client-0: expected a `type`"),
+        (&[put, get, got, "hello"], "program:bad-history: client-0: expected an event"),
         (&[got], "expected an invocation"),
-        (&[get, get], "expected the completion"),
-        (&[put, &put_ends("ok").replace(":put", ":get")], "expected the `f`"),
+        (&[get, get], "is open"),
+        (&[put, &put_ends("ok").replace(":put", ":get")], "expected the completion of `:put`"),
+        (&[&get.replace("get", "fly"), &got.replace("get", "fly")], "check-error:linearizable"),
         (&[], "vacuous"),
     ] {
-        assert_has(&failure(&printing("/h", lines)), &[expected]);
+        assert_has(&failure(&printing("", lines)), &[expected]);
     }
-    assert_has(&failure(&printing("/missing", &[])), &["program:client-exit", "code 1"]);
+    assert_has(&failure(&printing("args = ['/missing']", &[])), &["program:client-exit", "code 1"]);
 }
 
 #[test]
 fn a_client_begins_when_the_server_is_ready_and_ends_with_its_phase() {
     let client = CACHE.replace("roles.server", "roles.client").replace("cache", "writer");
-    let scenario = format!("{CACHE}ready = 'up'\nfiles.'/etc/banner' = \"up\\n\"\n{client}[expect.run]\nops_ok = 5\n");
+    let scenario =
+        format!("{CACHE}ready.line = 'up'\nfiles.'/etc/banner' = \"up\\n\"\n{client}[expect.run]\nops_ok = 5\n");
     on(&scenario, "sweep FILE --seeds 2").expect(Exit::Passed);
     let at_once = "[[fault]]\nwhen = { op = 'put', nth = 2 }\nfor = '1ms'\ndo = { kill = 'self' }\n";
     let again = "[[workload]]\nname = 'program'\nrestart = true\n";
@@ -141,11 +274,18 @@ fn each_mistake_is_one_error() {
         cat("bin = \"cat\""),
         cat("count = 0"),
         cat("args = [\"a\", \"{pers}\"]"),
-        cat("ready = \"(\""),
-        cat("[system.roles.third]\nbin = \"cat\""),
+        cat("ready.line = \"(\""),
+        cat("history.model = 'kv'"),
         cat("[system.events]\nup.line = \"up\"\n[[fault]]\nwhen.event = \"program.pu\"\ndo.kill = \"self\""),
         cat("").replace("server-0", "server-1"),
         cat("").replace(REDIS, ""),
+        cat("[system.events]\nup.line = { one_of = ['a', 'b'] }"),
+        cat("[system.events]\nup.line = '(?<term>.)'\n[system.selectors]\nit = { event = 'up', highest = 'trem' }"),
+        cat("[system.events]\nup.line = 'up'\n[system.invariants]\nit = { event = 'pu', never = true }"),
+        cat("[system.events]\nup.line = 'up'\n[system.invariants]\nit = { event = 'up' }"),
+        cat("[[fault]]\nat = '1ms'\ndo.restart_as = { nodes = 'server', version = 'v2' }"),
+        printing("history.model = 'regster'", &[]),
+        printing("history.level = 'serializable'", &[]),
     ];
     let errors = mistakes.map(|scenario| on(&scenario, "check FILE").expect(Exit::BadInput).out);
     errors.iter().for_each(|error| assert_has(error, &["1 error in 1"]));
@@ -153,15 +293,11 @@ fn each_mistake_is_one_error() {
 }
 
 #[test]
-fn the_examples_of_the_reference_work() {
-    let blocks = include_str!("../../../../scenarios/README.md").split("```");
-    let examples: Vec<_> =
-        blocks.filter_map(|block| block.strip_prefix("toml\n[system]\nname = \"programs\"")).collect();
-    let [crashes, events] = examples[..] else { panic!("expected two examples, found {examples:?}") };
-    on(events, "check --deny-warnings FILE").expect(Exit::Passed);
-    let (_, rest) = crashes.split_once("publish = [6379]").unwrap();
-    let rest = rest.replace("[run]\nmain = \"3s\"\nmax_down = \"all\"", "").replace("\"1s\"", "\"290ms\"");
-    assert_has(&failure(&format!("{CACHE}{rest}")), &["linearizable"]);
+fn the_example_of_the_reference_is_valid() {
+    let example = include_str!("../../../../scenarios/programs.md").split("```").nth(1).unwrap();
+    let example = example.strip_prefix("toml\n[system]\nname = \"programs\"").unwrap();
+    let example = example.replace("releases/1.0/my-server", "cat").replace("every = \"2s\"", "every = \"20ms\"");
+    on(&example.replace("every = \"3s\"", "every = \"30ms\""), "check FILE").expect(Exit::Passed);
 }
 
 #[test]

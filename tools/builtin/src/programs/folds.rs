@@ -1,0 +1,213 @@
+//! Selectors, invariants and metrics that a scenario declares over its events.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::check::Violation;
+use sim::event::{Crashed, Moment, On};
+use sim::metric::Watch;
+use sim::{NodeId, Stamp};
+use toml::{Table, Value};
+
+use super::output::event_name;
+
+/// An event that a declaration names, or a field of it, with the key that names it.
+pub(super) struct Use<'a> {
+    pub key: &'static str,
+    pub event: &'a str,
+    pub field: Option<&'a str>,
+}
+
+fn uses<'a>(key: &'static str, event: &'a str, field_key: &'static str, field: Option<&'a String>) -> Vec<Use<'a>> {
+    let field = field.map(|field| Use { key: field_key, event, field: Some(field) });
+    [Use { key, event, field: None }].into_iter().chain(field).collect()
+}
+
+/// The nodes that have printed an event, and have not crashed since.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Selector {
+    /// The event.
+    event: String,
+    /// An event with which a node gives that up.
+    until: Option<String>,
+    /// A field with a number, such as a term: only the nodes with its highest value count.
+    highest: Option<String>,
+}
+
+/// The rank of each candidate of a [`Selector`].
+#[derive(Default)]
+pub(super) struct Candidates(BTreeMap<NodeId, i64>);
+
+impl Candidates {
+    pub(super) fn nodes(&self) -> Vec<NodeId> {
+        let highest = self.0.values().max();
+        self.0.iter().filter(|(_, rank)| Some(*rank) == highest).map(|(node, _)| *node).collect()
+    }
+}
+
+impl Selector {
+    pub(super) fn uses(&self) -> Vec<Use<'_>> {
+        let mut all = uses("event", &self.event, "highest", self.highest.as_ref());
+        all.extend(self.until.iter().map(|event| Use { key: "until", event, field: None }));
+        all
+    }
+
+    pub(super) fn subscribe(&self, on: &mut On<Candidates>) {
+        on.fold::<Crashed>(|this, moment, _| _ = this.0.remove(&moment.node));
+        if let Some(until) = &self.until {
+            on.named(&event_name(until), |this, moment, _| {
+                this.0.remove(&moment.node);
+                Ok(())
+            });
+        }
+        let highest = self.highest.clone();
+        on.named(&event_name(&self.event), move |this, moment, fields| {
+            this.0.insert(moment.node, highest.as_ref().map_or(Ok(0), |field| number(fields, field))?);
+            Ok(())
+        });
+    }
+}
+
+/// A property of an event. It has one of `one_node_per`, `never_decreases` and `never`.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Invariant {
+    /// The event.
+    pub event: String,
+    /// A field: at most one node prints the event with each of its values.
+    one_node_per: Option<String>,
+    /// A field with a number, which never decreases on a node, not even in a crash.
+    never_decreases: Option<String>,
+    /// Whether that number begins anew with each boot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    volatile: bool,
+    /// Whether the event must not happen.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub never: bool,
+}
+
+/// What an [`Invariant`] has seen, each with its time.
+#[derive(Default)]
+pub(super) struct Seen {
+    owners: BTreeMap<String, (NodeId, u64)>,
+    numbers: BTreeMap<NodeId, (i64, u64)>,
+}
+
+impl Invariant {
+    pub(super) fn uses(&self) -> Vec<Use<'_>> {
+        match &self.one_node_per {
+            Some(field) => uses("event", &self.event, "one_node_per", Some(field)),
+            None => uses("event", &self.event, "never_decreases", self.never_decreases.as_ref()),
+        }
+    }
+
+    /// What is wrong with its keys.
+    pub(super) fn mistake(&self) -> Option<String> {
+        let rules = [self.one_node_per.is_some(), self.never_decreases.is_some(), self.never];
+        match rules.into_iter().filter(|is_set| *is_set).count() {
+            1 if self.volatile && self.never_decreases.is_none() => Some("`volatile` needs `never_decreases`".into()),
+            1 => None,
+            count => Some(format!("expected one of `one_node_per`, `never_decreases` and `never`, found {count}")),
+        }
+    }
+
+    pub(super) fn subscribe(&self, on: &mut On<Seen>) {
+        let (rule, is_volatile) = (self.clone(), self.volatile);
+        on.named(&event_name(&self.event), move |seen, moment, fields| rule.check(seen, moment, fields));
+        if self.never_decreases.is_some() {
+            on.fold::<Crashed>(move |seen, moment, crash| {
+                if is_volatile || crash.wiped {
+                    seen.numbers.remove(&moment.node);
+                }
+            });
+        }
+    }
+
+    fn check(&self, seen: &mut Seen, moment: &Moment, fields: &Table) -> Result<(), Violation> {
+        let event = &self.event;
+        let broken = if let Some(field) = &self.one_node_per {
+            let value = value(fields, field)?.to_string();
+            let (owner, at) = *seen.owners.entry(value.clone()).or_insert((moment.node, moment.at_ns));
+            let is_shared = owner != moment.node;
+            is_shared.then(|| format!("`{event}` with {field} {value}, as on {} at {}", owner.name(), Stamp(at)))
+        } else if let Some(field) = &self.never_decreases {
+            let now = number(fields, field)?;
+            let higher = seen.numbers.insert(moment.node, (now, moment.at_ns)).filter(|(before, _)| *before > now);
+            higher.map(|(before, at)| format!("`{event}` with {field} {now}, after {before} at {}", Stamp(at)))
+        } else {
+            Some(format!("`{event}` must never happen"))
+        };
+        broken.map_or(Ok(()), |text| Err(Violation::new(text)))
+    }
+}
+
+fn value<'t>(fields: &'t Table, field: &str) -> Result<&'t Value, Violation> {
+    fields.get(field).ok_or_else(|| Violation::about("bad-field", format!("expected the field `{field}`, found none")))
+}
+
+fn number(fields: &Table, field: &str) -> Result<i64, Violation> {
+    let value = value(fields, field)?;
+    let misfit = || Violation::about("bad-field", format!("expected an integer in the field `{field}`, found {value}"));
+    value.as_integer().ok_or_else(misfit)
+}
+
+/// The events behind the metrics. Fault recovery time needs none.
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Metrics {
+    /// The event that is a unit of work for load balance. By default, that is a packet that reaches a node.
+    pub work: Option<String>,
+    /// The events of consistency latency.
+    pub consistency: Option<Consistency>,
+}
+
+/// The time from the first event `from` until all nodes of a role have printed `to`, with the same value of a field.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Consistency {
+    /// A write begins. On a client, the time counts from the invocation of its operation.
+    from: String,
+    /// A node has the write.
+    to: String,
+    /// The field of both that identifies the write.
+    key: String,
+}
+
+/// The number of each write, and the nodes that have it.
+#[derive(Default)]
+pub(super) struct Writes(BTreeMap<String, (u64, BTreeSet<NodeId>)>);
+
+impl Metrics {
+    pub(super) fn uses(&self) -> Vec<Use<'_>> {
+        let mut all: Vec<_> = self.work.iter().map(|event| Use { key: "work", event, field: None }).collect();
+        if let Some(Consistency { from, to, key }) = &self.consistency {
+            all.extend(uses("consistency.from", from, "consistency.key", Some(key)));
+            all.extend(uses("consistency.to", to, "consistency.key", Some(key)));
+        }
+        all
+    }
+}
+
+impl Consistency {
+    pub(super) fn subscribe(&self, on: &mut Watch<Writes>) {
+        let key = self.key.clone();
+        on.named(&event_name(&self.from), move |Writes(writes), spans, moment, fields| {
+            let number = writes.len() as u64;
+            if let Some(write) = fields.get(&key).map(Value::to_string).filter(|write| !writes.contains_key(write)) {
+                writes.insert(write, (number, BTreeSet::new()));
+                spans.begin(moment, number);
+            }
+        });
+        let key = self.key.clone();
+        on.named(&event_name(&self.to), move |Writes(writes), spans, moment, fields| {
+            if let Some((number, nodes)) = fields.get(&key).and_then(|write| writes.get_mut(&write.to_string()))
+                && nodes.insert(moment.node)
+                && nodes.len() == moment.group.nodes().len()
+            {
+                spans.end(moment, *number);
+            }
+        });
+    }
+}

@@ -1,0 +1,217 @@
+//! The history that client programs print, and its check.
+
+use std::cell::{Cell, RefCell};
+use std::fmt::{self, Debug};
+use std::hash::{Hash, Hasher};
+use std::rc::Rc;
+
+use check::jepsen::{self, Model, Options, Recorder, Rejected, Value};
+use check::transactions::Level;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::check::{Check, Finished, Verdict};
+use sim::history::Op;
+use sim::scenario::suggest;
+
+/// The model of a client whose lines are no history.
+const NONE: &str = "none";
+
+/// How the output of client programs is judged: as by the flags of `dst check-history`.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct History {
+    /// The data that the operations read and write. With "none", each line is an operation that nothing judges.
+    model: String,
+    /// An isolation level of Elle, or for some objects "eventual" or "bounds". By default the strongest.
+    level: Option<String>,
+    /// Whether each value is `[key value]`, with one object for each key. By default, where that is unambiguous.
+    independent: Option<bool>,
+    /// The initial value, count or elements of each object; for a bank, the total.
+    initial: Option<serde_json::Value>,
+    /// Whether the balances of a bank may be negative.
+    allow_negative_balances: bool,
+}
+
+impl Default for History {
+    fn default() -> History {
+        let (level, independent, initial) = (None, None, None);
+        History { model: "kv".to_owned(), level, independent, initial, allow_negative_balances: false }
+    }
+}
+
+impl History {
+    fn options(&self) -> Options {
+        let History { level, independent, allow_negative_balances, .. } = self.clone();
+        let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
+        let model = Model::named(&self.model);
+        Options { model, level, independent, initial, allow_negative_balances, ..Options::default() }
+    }
+
+    /// What is wrong with its keys, with a line of help.
+    pub(super) fn mistake(&self) -> Option<String> {
+        let options = self.options();
+        if self.model == NONE {
+            return (options != Options::default()).then(|| "the model none has no settings".to_owned());
+        } else if options.model.is_none() {
+            let help = suggest(&self.model, "models", Model::ALL.iter().map(|model| model.names()[0]).chain([NONE]));
+            return Some(format!("unknown model `{}`\nhelp: {help}", self.model));
+        }
+        match jepsen::History::default().check(&options).err()? {
+            jepsen::Error::Options { mistake, help } => Some(format!("{mistake}\nhelp: {help}")),
+            error => Some(error.to_string()),
+        }
+    }
+
+    /// The index of its check in [`CHECKS`]. The names are those of native systems.
+    fn check(&self) -> Option<usize> {
+        Some(match Model::named(&self.model)? {
+            Model::ListAppend | Model::RwRegister => 1,
+            Model::Bank => 2,
+            _ if self.level.as_ref().is_some_and(|level| level != "linearizable") => 2,
+            _ => 0,
+        })
+    }
+}
+
+/// What all client programs of a run have printed, in order.
+pub(super) struct Log {
+    settings: History,
+    recorder: RefCell<Recorder>,
+    sessions: Cell<i64>,
+}
+
+impl Log {
+    pub(super) fn new(settings: History) -> Log {
+        Log { settings, recorder: RefCell::default(), sessions: Cell::new(0) }
+    }
+
+    pub(super) fn has_model(&self) -> bool {
+        self.settings.model != NONE
+    }
+
+    pub(super) fn begin_session(&self) -> i64 {
+        self.sessions.replace(self.sessions.get() + 1)
+    }
+
+    pub(super) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
+        self.recorder.borrow_mut().add(client, session, sim::history::now_ns(), event)
+    }
+}
+
+/// An operation of a client program. The checker reads the log, and this stands for it in traces and reports.
+#[derive(Clone, Serialize)]
+pub(super) struct Printed {
+    kind: &'static str,
+    text: String,
+    #[serde(skip)]
+    log: Rc<Log>,
+}
+
+impl Printed {
+    pub(super) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
+        let f = invocation.field("f").and_then(Value::name).unwrap_or("txn");
+        let kind = Printed::KINDS.iter().find(|kind| **kind == f).unwrap_or(&"other");
+        let field = |name| Some((name, invocation.field(name).filter(|value| **value != Value::Nil)?));
+        let fields = ["key", "value"].into_iter().filter_map(field);
+        let fields: Vec<String> = fields.map(|(name, value)| format!("{name}: {:?}", AsRust(value))).collect();
+        let text = if fields.is_empty() { f.to_owned() } else { format!("{f} {{ {} }}", fields.join(", ")) };
+        Printed { kind, text, log: log.clone() }
+    }
+
+    pub(super) fn line(log: &Rc<Log>, line: &str) -> Printed {
+        Printed { kind: "line", text: format!("{line:?}"), log: log.clone() }
+    }
+}
+
+impl Debug for Printed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl Hash for Printed {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
+
+impl Op for Printed {
+    type Ret = Answer;
+    #[rustfmt::skip]
+    const KINDS: &'static [&'static str] = &[
+        "get", "put", "append", "cas", "delete", "scan", "read", "write", "add", "fetch-add", "remove", "contains",
+        "insert", "pop", "enqueue", "dequeue", "drain", "acquire", "try-acquire", "release", "transfer", "txn", "line",
+        "other",
+    ];
+
+    fn kind(&self) -> &'static str {
+        self.kind
+    }
+
+    fn model(&self) -> Option<&'static str> {
+        Model::named(&self.log.settings.model).map(|model| model.names()[0])
+    }
+
+    fn level(&self) -> Option<Level> {
+        Level::named(self.log.settings.level.as_ref()?)
+    }
+}
+
+/// The `value` of an `ok`, if it has one.
+#[derive(Clone, Hash)]
+pub(super) struct Answer(pub Option<Value>);
+
+impl Debug for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Some(value) => AsRust(value).fmt(f),
+            None => f.write_str("Done"),
+        }
+    }
+}
+
+/// A value in the syntax of `Debug`, from which exports read it back.
+struct AsRust<'v>(&'v Value);
+
+impl Debug for AsRust<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Value::Nil => f.write_str("None"),
+            Value::String(text) | Value::Keyword(text) => text.fmt(f),
+            Value::Seq(items) | Value::Set(items) => f.debug_list().entries(items.iter().map(AsRust)).finish(),
+            Value::Map(map) => f.debug_map().entries(map.iter().map(|(key, to)| (AsRust(key), AsRust(to)))).finish(),
+            other => write!(f, "{other}"),
+        }
+    }
+}
+
+const CHECKS: [&str; 3] = ["linearizable", "isolation", "history"];
+
+/// The check of the log, if its settings ask for the one with this index in [`CHECKS`].
+pub(super) struct Judged<const CHECK: usize>;
+
+impl<const CHECK: usize> Check for Judged<CHECK> {
+    const NAME: &'static str = CHECKS[CHECK];
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        judge(run, CHECK)
+    }
+}
+
+fn judge(run: &Finished, check: usize) -> Result<Verdict, String> {
+    let operations = run.history.of::<Printed>();
+    let Some(log) = operations.first().map(|first| &first.op.log).filter(|log| log.settings.check() == Some(check))
+    else {
+        return Ok(Verdict::Pass);
+    };
+    if let Some(verdict) = run.without_a_success::<Printed>() {
+        return Ok(verdict);
+    }
+    let options = Options { budget: run.budget, ..log.settings.options() };
+    match log.recorder.borrow().check(&options, &|nth| operations.get(nth).map_or(u32::MAX, |it| it.process)) {
+        Ok(()) => Ok(Verdict::Pass),
+        Err(Rejected::Violated(violation)) => Ok(Verdict::Fail(violation)),
+        Err(Rejected::Unknown(why)) => Ok(Verdict::Unknown(why)),
+        Err(Rejected::Misfit(why)) => Err(format!("a client has printed no history of {}: {why}", log.settings.model)),
+    }
+}

@@ -1,0 +1,177 @@
+//! The keys of a role.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::program::Executable;
+
+use super::connect::Connect;
+use super::history::History;
+use super::output::Pattern;
+use super::redis::Redis;
+use super::template::Template;
+
+/// The nodes of a role, and their program.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Role {
+    /// The number of nodes.
+    #[serde(default = "one")]
+    #[schemars(range(min = 1, max = 100))]
+    pub count: usize,
+    /// An executable: a name in PATH, or a path from the working directory.
+    command: Option<String>,
+    /// In place of `command`: a binary of a Cargo workspace, which is built with counted atomics.
+    bin: Option<String>,
+    /// The folder of that workspace, if it is not the working directory.
+    workspace: Option<String>,
+    /// The arguments.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub args: Vec<Template>,
+    /// The whole environment.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, Template>,
+    /// Read-only files: the text of each, by its absolute path.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, Template>,
+    /// Ports that other nodes can reach although the program binds them on loopback.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub publish: Vec<u16>,
+    /// When a server is ready. The main phase begins when all are.
+    pub ready: Option<Ready>,
+    /// Texts in the last output of a server that exits, each by the name that it adds to the failure's signature.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub exit_causes: BTreeMap<String, String>,
+    /// Whether a panic of a Rust program is only output. By default it fails the node, in any thread or task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_panics: bool,
+    /// Other releases of a server, by the name that the fault `restart_as` gives.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<String, Version>,
+    /// For a program of the role `client`: how its standard output is judged.
+    pub history: Option<History>,
+    /// For the role `client`, in place of a program: the built-in client for Redis' protocol.
+    pub redis: Option<Redis>,
+    /// For the role `client`, in place of a program: the built-in client that only connects.
+    pub connect: Option<Connect>,
+}
+
+fn one() -> usize {
+    1
+}
+
+/// What shows that a server is ready.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Ready {
+    /// It has printed a line that matches.
+    Line(Pattern),
+    /// It accepts connections on this TCP port.
+    Port(u16),
+}
+
+/// Another release of a role's program. It keeps the role's other keys.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Version {
+    /// As for the role.
+    command: Option<String>,
+    /// As for the role.
+    bin: Option<String>,
+    /// As for the role.
+    workspace: Option<String>,
+    /// In place of the role's arguments.
+    pub args: Option<Vec<Template>>,
+}
+
+/// An executable is named as it is written, so that two files of one name differ.
+pub(super) fn executable([command, bin, workspace]: [Option<&str>; 3]) -> Option<Executable> {
+    let built = |bin| match workspace {
+        Some(folder) => Executable::cargo(folder, bin).named(&format!("{folder}/{bin}")),
+        None => Executable::cargo(".", bin),
+    };
+    command.map(|command| Executable::installed(command).named(command)).or(bin.map(built))
+}
+
+/// The wrong one of `command`, `bin` and `workspace`, if any, and why.
+fn source_mistake([command, bin, workspace]: [Option<&str>; 3]) -> Option<(&'static str, &'static str)> {
+    match (command, bin, workspace) {
+        (Some(_), Some(_), _) => Some(("bin", "there is either `command` or `bin`")),
+        (_, None, Some(_)) => Some(("workspace", "it needs `bin`")),
+        _ => None,
+    }
+}
+
+impl Version {
+    fn source(&self) -> [Option<&str>; 3] {
+        [&self.command, &self.bin, &self.workspace].map(Option::as_deref)
+    }
+
+    pub(super) fn executable(&self) -> Option<Executable> {
+        executable(self.source())
+    }
+}
+
+impl Role {
+    fn source(&self) -> [Option<&str>; 3] {
+        [&self.command, &self.bin, &self.workspace].map(Option::as_deref)
+    }
+
+    pub(super) fn executable(&self) -> Option<Executable> {
+        executable(self.source())
+    }
+
+    /// The servers of a built-in client, with the key that names them.
+    pub(super) fn servers(&self) -> Option<(&'static str, &str)> {
+        let redis = self.redis.as_ref().map(|redis| ("redis.server", &*redis.server));
+        redis.or(self.connect.as_ref().map(|connect| ("connect.server", &*connect.server)))
+    }
+
+    /// The first wrong key, with the message.
+    pub(super) fn mistake(&self, is_client: bool) -> Option<(String, String)> {
+        let in_vain = |(key, why): (&str, &str)| (key.to_owned(), format!("`{key}` has no effect here\nhelp: {why}"));
+        let in_version = |(name, version): (&String, &Version)| match source_mistake(version.source()).map(in_vain) {
+            None if version.executable().is_none() && version.args.is_none() => {
+                Some((format!("versions.{name}"), "expected `command`, `bin` or `args`, found none".to_owned()))
+            }
+            mistake => mistake.map(|(key, message)| (format!("versions.{name}.{key}"), message)),
+        };
+        let relative = self.files.keys().find(|path| !path.starts_with('/'));
+        let nothing_runs = self.executable().is_none() && self.servers().is_none();
+        (self.key_in_vain(is_client).or(source_mistake(self.source())).map(in_vain))
+            .or(nothing_runs.then(|| (String::new(), "expected `command` or `bin`, found neither".to_owned())))
+            .or(relative.map(|path| ("files".to_owned(), format!("expected an absolute path, found `{path}`"))))
+            .or_else(|| self.versions.iter().find_map(in_version))
+            .or_else(|| Some(("history".to_owned(), self.history.as_ref()?.mistake()?)))
+    }
+
+    /// The first key that would have no effect, and why.
+    fn key_in_vain(&self, is_client: bool) -> Option<(&'static str, &'static str)> {
+        let of_program = [
+            ("command", self.command.is_some()),
+            ("bin", self.bin.is_some()),
+            ("args", !self.args.is_empty()),
+            ("env", !self.env.is_empty()),
+            ("files", !self.files.is_empty()),
+            ("publish", !self.publish.is_empty()),
+            ("allow_panics", self.allow_panics),
+            ("history", self.history.is_some()),
+        ];
+        let of_server = [
+            ("ready", self.ready.is_some()),
+            ("exit_causes", !self.exit_causes.is_empty()),
+            ("versions", !self.versions.is_empty()),
+        ];
+        let of_client =
+            [("connect", self.connect.is_some()), ("redis", self.redis.is_some()), ("history", self.history.is_some())];
+        let rules: [(_, &[_], _); 4] = [
+            (!is_client, &of_client, "only the role `client` can have it"),
+            (is_client, &of_server, "only a server can have it"),
+            (self.redis.is_some(), &of_client[..1], "there is either `redis` or `connect`"),
+            (self.servers().is_some(), &of_program, "a built-in client runs no program"),
+        ];
+        let mut applying = rules.into_iter().filter(|(applies, ..)| *applies);
+        applying.find_map(|(_, keys, why)| Some((keys.iter().find(|(_, is_set)| *is_set)?.0, why)))
+    }
+}
