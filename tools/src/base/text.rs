@@ -1,5 +1,8 @@
 //! Small pieces of text that several commands print.
 
+use std::env;
+use std::sync::LazyLock;
+
 /// How wide a block of text is at most: files are so wide, and a terminal if it is not narrower.
 pub(crate) const WIDTH: usize = 110;
 
@@ -21,9 +24,27 @@ pub(crate) fn short(ns: u64) -> String {
     format!("{:.decimals$}{unit}", value(per))
 }
 
+/// How the user starts this program: as `dst` if it is the one in `PATH`, and otherwise through Cargo's alias.
+pub(crate) fn dst() -> &'static str {
+    static IS_INSTALLED: LazyLock<bool> = LazyLock::new(|| {
+        let folders = env::var_os("PATH").unwrap_or_default();
+        let installed = env::split_paths(&folders).find_map(|folder| folder.join("dst").canonicalize().ok());
+        installed.is_some() && installed == env::current_exe().ok()
+    });
+    if *IS_INSTALLED { "dst" } else { ALIAS }
+}
+
+/// The start of each command in help and hints.
+pub(crate) const ALIAS: &str = "cargo dst";
+
+/// A text whose commands begin as [`dst`] says.
+pub(crate) fn with_dst(text: &str) -> String {
+    text.replace(ALIAS, dst())
+}
+
 /// The command that replays a run.
 pub(crate) fn replay_line(scenario: &str, seed: u64, planted: &[String]) -> String {
-    format!("cargo dst replay {} {seed}{}", quoted(scenario), planted_flags(planted))
+    format!("{} replay {} {seed}{}", dst(), quoted(scenario), planted_flags(planted))
 }
 
 /// The flags that switch planted bugs on, each with a space before it.

@@ -19,11 +19,10 @@ pub(crate) struct CompletionsArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  # in ~/.bashrc: `dst` as a command, with its completions
-  dst() { cargo dst \"$@\"; }
-  source <(cargo dst completions bash)
+  # in ~/.bashrc, with a `dst` that is installed, or a function of that name that calls Cargo
+  source <(dst completions bash)
 
-The script completes the command `dst`, not `cargo dst`.";
+The script completes the command `dst`, and no alias of Cargo.";
 
 /// Prints the completions of a shell.
 ///

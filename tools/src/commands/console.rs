@@ -15,7 +15,7 @@ use indicatif::ProgressBar;
 use serde::Serialize;
 
 use crate::base::escape;
-use crate::base::text::WIDTH;
+use crate::base::text::{self, WIDTH};
 use crate::commands::wrap::wrap;
 
 type Stream = AutoStream<Box<dyn Write + Send>>;
@@ -166,7 +166,7 @@ impl Console {
 }
 
 fn fit(text: &str, columns: Option<usize>) -> String {
-    columns.map_or_else(|| text.to_owned(), |columns| wrap(text, columns))
+    text::with_dst(&columns.map_or_else(|| text.to_owned(), |columns| wrap(text, columns)))
 }
 
 fn write(stream: &Mutex<Stream>, text: &str) -> io::Result<()> {

@@ -38,6 +38,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use sim::DynSystem;
 
 use crate::base::exit::Exit;
+use crate::base::text;
 use crate::report::{bundle, partial};
 use crate::runner::kept;
 use crate::runner::registry::Registry;
@@ -163,7 +164,7 @@ pub(crate) fn run(args: Vec<OsString>, systems: &[Box<dyn DynSystem>], console: 
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => Err(error::Usage(error).into()),
         Err(help) => console
-            .print_verbatim(&wrap::wrap(&help.render().ansi().to_string(), console.width()))
+            .print_verbatim(&text::with_dst(&wrap::wrap(&help.render().ansi().to_string(), console.width())))
             .map(|()| Exit::Passed),
         // `describe` or `build` of a system may panic. The panic's message is printed by then.
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))

@@ -5,8 +5,7 @@
 
 use anstream::adapter::strip_str;
 
-/// The start of every command that the tool suggests.
-const COMMAND: &str = "cargo dst";
+use crate::base::text::ALIAS;
 
 /// Wraps each line that is wider than `width`. Colour codes have no width.
 pub(crate) fn wrap(text: &str, width: usize) -> String {
@@ -62,7 +61,8 @@ fn words(line: &str) -> Vec<(usize, &str)> {
     while !rest.is_empty() {
         let text = rest.trim_start_matches(' ');
         let word_end = |from: usize| text[from..].find(' ').map_or(text.len(), |space| from + space);
-        let end = match text.find(COMMAND).filter(|start| *start < word_end(0)) {
+        let end = match text.find(ALIAS).or(text.starts_with("dst ").then_some(0)).filter(|start| *start < word_end(0))
+        {
             Some(start) => word_end(start + command_len(&text[start..])),
             None => word_end(0),
         };

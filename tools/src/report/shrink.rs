@@ -50,7 +50,7 @@ impl Output<'_> {
     /// The command that replays the result.
     pub(crate) fn replay(&self, file: Option<&Path>) -> String {
         let name = file.map_or_else(|| "FILE".to_owned(), |file| file.display().to_string());
-        format!("cargo dst replay {}", text::quoted(&name))
+        format!("{} replay {}", text::dst(), text::quoted(&name))
     }
 
     /// How the result differs from the original, other than by being smaller.

@@ -82,10 +82,7 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
         _ => ControlFlow::Continue(()),
     })?;
     let Some(nth) = found else {
-        let help = format!(
-            "from when on it always fails: cargo dst likelihood {}",
-            replay.trim_start_matches("cargo dst replay ")
-        );
+        let help = format!("from when on it always fails: {}", replay.replacen("replay", "likelihood", 1));
         return Err(BadInput::error(format!("none of {} runs like this one passes", runs.len()), help));
     };
     // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.

@@ -315,7 +315,7 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
             "| `{PAGE}` | the run for a browser: the story of the failure, and every event with its causes |\n"
         );
         let frozen = text::quoted(&place.join("frozen.toml").display().to_string());
-        text += &format!("| `frozen.toml` | the run with all draws fixed: `cargo dst replay {frozen}` |\n");
+        text += &format!("| `frozen.toml` | the run with all draws fixed: `{} replay {frozen}` |\n", text::dst());
         text += "| `report.json` | verdict, digests, faults and counters |\n";
     }
     if folder.join(kept::MANIFEST).exists() {

@@ -60,7 +60,7 @@ impl Summary {
             _ => first.saturating_add(runs.max(needed)),
         };
         let flags = text::planted_flags(&row.planted) + if self.demands.strict { " --strict" } else { "" };
-        let replay = format!("cargo dst sweep {} --seeds {first}..{end}{flags}", text::quoted(&row.path));
+        let replay = format!("{} sweep {} --seeds {first}..{end}{flags}", text::dst(), text::quoted(&row.path));
         let (scenario, name) = (row.path.clone(), name.to_owned());
         (Unmet { scenario, name, expected, found, runs, too_short, explanation, replay }, excuse.is_none())
     }

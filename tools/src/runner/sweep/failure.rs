@@ -60,7 +60,7 @@ impl Failure {
     /// The commands for debugging the failure: to replay or find the smallest scenario, and to explain the run.
     pub(crate) fn next_steps(&self) -> Vec<String> {
         let shrink = self.shrink();
-        let explain = shrink.as_ref().map(|shrink| shrink.replacen("cargo dst shrink ", "cargo dst explain ", 1));
+        let explain = shrink.as_ref().map(|shrink| shrink.replacen("dst shrink ", "dst explain ", 1));
         self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
     }
 
@@ -68,7 +68,7 @@ impl Failure {
     pub(crate) fn shrink(&self) -> Option<String> {
         let is_bug =
             !["process:", "vacuous:", "unknown:", "expect:"].iter().any(|kind| self.signature.starts_with(kind));
-        (self.repeats && is_bug).then(|| self.replay.replacen("cargo dst replay ", "cargo dst shrink ", 1))
+        (self.repeats && is_bug).then(|| self.replay.replacen("dst replay ", "dst shrink ", 1))
     }
 
     /// The command that replays the run, or that none does.

@@ -45,7 +45,7 @@ impl<'a> Task<'a> {
         let is_this_run = |replay: Replay| replay.seed == seed && replay.planted == self.planted;
         let plan = self.scenario.plan(seed);
         let line = if plan.is_ok_and(|plan| plan.frozen.is_some() || plan.replay.is_some_and(is_this_run)) {
-            format!("cargo dst replay {}", text::quoted(self.scenario.path()))
+            format!("{} replay {}", text::dst(), text::quoted(self.scenario.path()))
         } else {
             text::replay_line(self.scenario.path(), seed, &self.planted)
         };
