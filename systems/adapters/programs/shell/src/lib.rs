@@ -1,0 +1,1 @@
+//! Makes a program of a storage engine.
