@@ -3,8 +3,9 @@
 //! | block | test |
 //! |---|---|
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
+//! | the same, if it begins with `cargo install` | is run only by an ignored test, with the installed programs in `PATH` |
 //! | `toml` | is written to the file that its first line names, for later commands |
-//! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs' systems |
+//! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
 //! | `yaml` | is an excerpt of its nightly workflow |
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
 //!
@@ -27,15 +28,39 @@ fn every_block_is_real() {
     assert!(commands >= 20, "{commands}");
 }
 
+#[test]
+#[ignore = "builds `dst` in the profile `release`: the step `installed` of .ci/run"]
+fn the_blocks_of_an_installed_dst_are_real() {
+    let prefix = Path::new(env!("CARGO_TARGET_TMPDIR")).join("installed");
+    let setup = format!("export CARGO_INSTALL_ROOT='{}'; PATH=$CARGO_INSTALL_ROOT/bin:$PATH; ", prefix.display());
+    let mut commands = 0;
+    for text in pages().iter().map(|page| fs::read_to_string(page).unwrap()) {
+        let folder = tempfile::tempdir().unwrap();
+        for (command, shown) in text.split("```").filter(|block| block.starts_with(INSTALLED)).flat_map(steps) {
+            let command = command.replace("--path ", &format!("--path {}/", root().display()));
+            check_command(folder.path(), &(setup.clone() + &command), shown);
+            commands += 1;
+        }
+    }
+    assert!(commands >= 9, "{commands}");
+}
+
+const INSTALLED: &str = "console\n$ cargo install ";
+
+/// Each command of a block, with the output that is shown.
+fn steps(block: &str) -> impl Iterator<Item = (&str, &str)> {
+    block.split("\n$ ").skip(1).map(|step| step.split_once('\n').unwrap_or((step, "")))
+}
+
 /// Returns the number of commands.
 fn check_page(text: &str) -> usize {
     let folder = scratch();
     let mut commands = 0;
     for block in text.split("```").skip(1).step_by(2) {
         match block.split_once('\n').unwrap() {
+            ("console", _) if block.starts_with(INSTALLED) => {}
             ("console", _) => {
-                for step in block.split("\n$ ").skip(1) {
-                    let (command, shown) = step.split_once('\n').unwrap_or((step, ""));
+                for (command, shown) in steps(block) {
                     check_command(folder.path(), command, shown);
                     commands += 1;
                 }
@@ -52,6 +77,7 @@ fn check_page(text: &str) -> usize {
             (kind @ ("rust" | "yaml"), body) => {
                 let file = match kind {
                     "rust" if body.contains("Program::") => "systems/programs/src/apps.rs",
+                    "rust" if body.contains("invoke") => "systems/programs/apps/axum/src/bin/history-client.rs",
                     "rust" => "tools/template/main.rs",
                     _ => "tools/template/nightly.yml",
                 };
@@ -80,7 +106,8 @@ fn check_command(folder: &Path, command: &str, shown: &str) {
     let output =
         Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_dst")]).current_dir(folder).output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout).replace(&format!("{}/", root().display()), "");
-    let fails = shown.lines().any(|line| line.starts_with("FAIL"));
+    // A story is no verdict.
+    let fails = shown.lines().any(|line| line.starts_with("FAIL")) && !command.contains("dst explain ");
     assert_eq!(output.status.code(), Some(i32::from(fails)), "the exit code of `{command}`\n{printed}");
     if is_gdb {
         // Line numbers change with every edit of the system, and the alignment changes with them.
