@@ -15,6 +15,7 @@
 //! reported too.
 
 use crate::base::{Failure, NodeId};
+pub use crate::observation::assertion::MissedProbe;
 pub use crate::observation::probe::{PROBES, Probe, ProbeKind};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::Kind;

@@ -21,7 +21,7 @@ mod transfer;
 
 pub(crate) use descriptors::FIRST_OF_BLOCKING;
 pub(crate) use files::descriptor_in;
-pub(crate) use process::{End, Process, Spawn, Thread};
+pub(crate) use process::{End, Process, Spawn, Thread, assertions};
 pub(crate) use syscalls::x86_64::Sysno;
 
 use crate::base::Errno;

@@ -49,7 +49,7 @@ impl Coverage {
     }
 
     /// Adds the probes that held, and returns all buckets in order.
-    pub(crate) fn finish(mut self, probes: &[&str]) -> Vec<u16> {
+    pub(crate) fn finish(mut self, probes: &[String]) -> Vec<u16> {
         probes.iter().for_each(|name| self.add(Feature::Probe, 0, hash_bytes(name.as_bytes())));
         let mut buckets = Vec::new();
         for (index, mut word) in (0u16..).zip(self.buckets) {

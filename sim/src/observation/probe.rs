@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use super::assertion::Assertions;
 use super::event::{self, EVENTS, EventKind};
 use crate::base::seed::{Key, Probability, Purpose, Seed};
 use crate::base::{Counters, NodeId};
@@ -55,6 +56,7 @@ pub(crate) struct Probes {
     events: Vec<u64>,
     /// How often each event without a type happened.
     pub named_events: Counters,
+    pub of_programs: Assertions,
     /// How often each site held (sometimes, reachable) or fired (buggify, planted).
     hits: Vec<u64>,
     planted: Vec<bool>,
@@ -81,6 +83,7 @@ impl Probes {
             catalogue: &PROBES,
             events: vec![0; EVENTS.len()],
             named_events: Counters::new(),
+            of_programs: Assertions::default(),
             hits: vec![0; PROBES.len()],
             planted: vec![false; PROBES.len()],
             buggify: vec![Buggify { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],
@@ -188,13 +191,14 @@ impl Probes {
         EVENTS.iter().zip(&self.events).filter(|(_, count)| **count > 0).map(|(kind, count)| (kind.name, *count))
     }
 
-    /// The names of `sometimes!` and `reachable!` sites that held, sorted.
-    pub(crate) fn held(&self) -> Vec<&'static str> {
-        let mut held: Vec<&'static str> = PROBES
+    /// The names of `sometimes!` and `reachable!` sites that held, and of the assertions of programs, sorted.
+    pub(crate) fn held(&self) -> Vec<String> {
+        let mut held: Vec<String> = PROBES
             .iter()
             .zip(&self.hits)
             .filter(|(probe, hits)| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable) && **hits > 0)
-            .map(|(probe, _)| probe.name)
+            .map(|(probe, _)| probe.name.to_owned())
+            .chain(self.of_programs.held.iter().cloned())
             .collect();
         held.sort_unstable();
         held.dedup();

@@ -8,7 +8,7 @@ use super::Executables;
 use super::executable::file_name;
 use crate::api::node;
 use crate::base::Failure;
-use crate::linux::{End, Process, Spawn};
+use crate::linux::{End, Process, Spawn, assertions};
 use crate::world::{self, Crash};
 
 /// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
@@ -21,6 +21,7 @@ impl Program {
     pub fn new(executable: impl AsRef<Path>) -> Program {
         let path = executable.as_ref().to_owned();
         Program(Spawn { name: file_name(&path), path, cpus: 2, ..Spawn::default() })
+            .env(assertions::VARIABLE, assertions::PATH)
     }
 
     /// Adds an argument.
@@ -34,7 +35,7 @@ impl Program {
         self
     }
 
-    /// Sets a variable of the environment, which is empty otherwise.
+    /// Sets a variable of the environment, which otherwise has only that for [assertions](super#assertions).
     pub fn env(mut self, name: &str, value: impl ToString) -> Program {
         self.0.env.retain(|variable| variable.split_once('=').is_none_or(|(known, _)| known != name));
         self.0.env.push(format!("{name}={}", value.to_string()));
@@ -163,6 +164,9 @@ impl Child {
     /// Calls a function with each further line of output, without its colours, and with whether it is of standard
     /// error. The call happens inside of the program's `write`. So a fault that it triggers comes before the thread's
     /// next step, and an operation that it records begins before its request is sent.
+    ///
+    /// The JSON lines of `setup_complete` and `send_event` of [Antithesis' SDK](super#assertions) come too, as if they
+    /// were of standard error.
     pub fn watch(&mut self, watcher: impl Fn(&str, bool) + 'static) {
         if let Some(process) = &self.0 {
             process.watch(Some(Rc::new(watcher)));

@@ -89,6 +89,8 @@
 //! | `program:NAME:exit-CODE` | is a server, and has exited unasked; see also [`Program::exit_cause`] | its last output |
 //! | `program:NAME:panic:FILE` | has [panicked](#panics) in any thread; the identity adds `:LINE` | the message, the backtrace, and its last output |
 //! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | has died | the backtrace, and its last output |
+//! | `always:MESSAGE` | has an [assertion](#assertions) that does not hold | its place and its details |
+//! | `program:NAME:bad-assertion` | has written something else to the file of assertions | the line, and what is wrong |
 //! | `program:NAME:cannot-load` | is no position-independent executable for x86-64 | what to do |
 //! | `boundary:CALL:NAME` | has made a call that is refused | the backtrace, and what to do |
 //! | `deadlock:NAME` | has only threads that wait for each other | each thread, its futex and its backtrace |
@@ -109,6 +111,23 @@
 //!
 //! A panic escapes if a hook prints other words or none, or if the words reach neither standard output nor standard
 //! error from the same thread. Then only an exit or an abort that follows is a failure.
+//!
+//! # Assertions
+//!
+//! The assertions of Antithesis' SDK, the crate `antithesis_sdk`, work without a change: see `sim/guide/assertions.md`.
+//! Each program has the variable `ANTITHESIS_SDK_LOCAL_OUTPUT`, which names the device `/dev/antithesis`. No fault acts
+//! on it, and each line takes effect inside of its `write`. Set the variable to `/dev/null` to ignore the assertions.
+//!
+//! | line | becomes |
+//! |---|---|
+//! | an `always` that does not hold, an `unreachable` that is reached | the violation `always:MESSAGE`, as of [`always!`](crate::always) |
+//! | an entry of the catalogue | the probe `antithesis:MESSAGE`, which is [missed](crate::Report::missed_probes) if it must be hit and is not |
+//! | the first pass of an assertion in a process | a hit of that probe, and the event `antithesis.passed { message, with }` |
+//! | `setup_complete` | the event `antithesis.setup_complete { with }`, and a line for the [watcher](Child::watch) |
+//! | `send_event` | the event `antithesis.event { name, with }`, and a line for the watcher |
+//!
+//! Each system that declares an executable has these events. `with` has the details, as JSON. Guidance is ignored. The
+//! machine's `/usr/lib/libvoidstar.so` is hidden, since the SDK would prefer it to the file.
 //!
 //! # Limits
 //!

@@ -18,7 +18,7 @@ use super::liveness::{await_progress, await_workloads};
 use super::prepare::Prepared;
 use super::warnings;
 use crate::api::history::{self, History};
-use crate::api::probe::ProbeKind;
+use crate::api::probe::{MissedProbe, ProbeKind};
 use crate::base::collections::Map;
 use crate::base::{Counters, Failure, NodeId, Phase};
 use crate::check::Finished;
@@ -35,7 +35,8 @@ pub(super) struct Ended<'a> {
     pub world: u128,
     pub events: u64,
     pub counters: Counters,
-    pub held_probes: Vec<&'static str>,
+    pub held_probes: Vec<String>,
+    pub missed_probes: Vec<MissedProbe>,
     pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
     pub machine_files: Map<PathBuf, u128>,
@@ -162,7 +163,10 @@ impl<'a> Prepared<'a> {
             let mut counters: Counters =
                 world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
             counters.append(&mut world.probes.named_events);
-            let warnings = warnings::all(&self.run.description, &returned, &counters, &history);
+            let mut warnings = warnings::all(&self.run.description, &returned, &counters, &history);
+            if world.failures.is_empty() {
+                warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
+            }
             world.effects.add_to(&mut counters);
             if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.fired {
                 counters.insert("planted".to_owned(), fired);
@@ -175,8 +179,8 @@ impl<'a> Prepared<'a> {
             let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
             let held_probes = world.probes.held();
             let expect = &self.run.plan.expect;
-            let is_expected = |probe: &&&str| expect.run.contains_key(**probe) || expect.sweep.contains_key(**probe);
-            counters.extend(held_probes.iter().filter(is_expected).map(|&probe| (probe.to_owned(), 1)));
+            let is_expected = |probe: &&String| expect.run.contains_key(*probe) || expect.sweep.contains_key(*probe);
+            counters.extend(held_probes.iter().filter(is_expected).map(|probe| (probe.clone(), 1)));
             Ended {
                 prepared: self,
                 finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },
@@ -185,6 +189,7 @@ impl<'a> Prepared<'a> {
                 counters,
                 coverage: world.coverage.take().map(|coverage| coverage.finish(&held_probes)),
                 held_probes,
+                missed_probes: world.probes.of_programs.missed(),
                 warnings,
                 machine_files: std::mem::take(&mut world.machine_files),
             }

@@ -10,6 +10,7 @@ use super::judge::{Judged, is_unknown};
 use super::phases::Ended;
 use super::prepare::{Prepared, Run};
 use crate::api::history;
+use crate::api::probe::MissedProbe;
 use crate::base::{Counters, Failure};
 use crate::metric::Metrics;
 use crate::scenario::freeze::FrozenFault;
@@ -61,8 +62,12 @@ pub struct Report {
     pub counters: Counters,
     /// Consistency latency, recovery time and load balance.
     pub metrics: Metrics,
-    /// The names of the `sometimes!` and `reachable!` probes that held.
+    /// The names of the `sometimes!` and `reachable!` probes that held, and of such [assertions of
+    /// programs](crate::program#assertions).
     pub held_probes: Vec<String>,
+    /// The assertions that programs have declared, and that must be hit in some run, but were not in this one.
+    #[serde(default)]
+    pub missed_probes: Vec<MissedProbe>,
     /// The coverage as sorted hashes, if it was requested. Its features are probes that held, consecutive events of a
     /// node, neighbouring events of two nodes, and each fault with the last event of its node.
     pub coverage: Option<Vec<u16>>,
@@ -109,6 +114,7 @@ impl Report {
             counters: Counters::new(),
             metrics: Metrics::default(),
             held_probes: Vec::new(),
+            missed_probes: Vec::new(),
             coverage: None,
             warnings: Vec::new(),
             draws: Vec::new(),
@@ -138,6 +144,7 @@ impl Judged<'_> {
             events,
             counters,
             held_probes,
+            missed_probes,
             coverage,
             warnings,
             machine_files,
@@ -164,7 +171,8 @@ impl Judged<'_> {
             events,
             counters,
             metrics: self.metrics,
-            held_probes: held_probes.into_iter().map(str::to_owned).collect(),
+            held_probes,
+            missed_probes,
             coverage,
             warnings,
             draws: run.plan.draws.clone(),

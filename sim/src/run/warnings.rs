@@ -3,7 +3,9 @@
 use crate::base::collections::Set;
 
 use crate::api::history::History;
-use crate::base::Counters;
+use crate::base::{Counters, glob_matches};
+use crate::observation::assertion::{Assertions, PREFIX};
+use crate::scenario::plan::Plan;
 use crate::system::{Description, OPERATOR};
 use crate::world;
 
@@ -16,7 +18,16 @@ pub(super) fn returned(client: Option<&str>) -> Set<String> {
     })
 }
 
-/// All warnings, as sentences without a full stop.
+/// The assertions that a scenario names, and no program has. Only a run can tell.
+pub(super) fn undeclared_assertions(Plan { expect, .. }: &Plan, assertions: &Assertions) -> Vec<String> {
+    let named = expect.run.keys().chain(expect.sweep.keys()).chain(&expect.unreachable);
+    let is_declared = |pattern: &str| assertions.declared.iter().any(|name| glob_matches(pattern, name));
+    let unknown = named.filter(|name| name.starts_with(PREFIX) && !is_declared(name));
+    let help = "compare it with the assertion's message, and call `antithesis_init` at the start of the program";
+    unknown.map(|name| format!("[expect] names `{name}`, which no program of a run has declared: {help}")).collect()
+}
+
+/// All other warnings, as sentences without a full stop.
 pub(super) fn all(system: &Description, returned: &Set<String>, events: &Counters, history: &History) -> Vec<String> {
     let mut warnings: Vec<String> = Vec::new();
     for role in returned {

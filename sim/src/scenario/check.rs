@@ -270,7 +270,7 @@ impl Names<'_> {
 
     fn probes(&mut self, pattern: &str) {
         let sites = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
-        if !sites.clone().any(|probe| glob_matches(pattern, probe.name)) {
+        if !self.description.may_have_probe(pattern) && !sites.clone().any(|probe| glob_matches(pattern, probe.name)) {
             let help = suggest(pattern, "probes", sites.map(|probe| probe.name));
             let problem = Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.anywhere(pattern));
             self.report(problem.label("no `sometimes!` or `reachable!` has this name").help(help));

@@ -426,7 +426,7 @@ impl Linter<'_, '_> {
             });
             // An event that the system did not declare is counted too.
             let is_known = match Availability::parse(name) {
-                None if probes.clone().any(|probe| probe.name == name) => true,
+                None if self.description.may_have_probe(name) || probes.clone().any(|probe| probe.name == name) => true,
                 Some(Availability::During { rule, clients }) => {
                     counted_as(rule).is_some_and(|rule| known.contains(&rule))
                         && self.cluster.roster.nodes.iter().any(|node| glob_matches(clients, &node.name))

@@ -9,6 +9,7 @@ use super::planted::PlantedInfo;
 use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::Phase;
 use crate::base::collections::{Map, Set};
+use crate::observation::assertion;
 use crate::observation::event::{EVENTS, EventKind};
 use crate::program::Executable;
 
@@ -96,6 +97,19 @@ impl Description {
         kinds.values().for_each(|kind| self.add_event(kind));
     }
 
+    /// Any program may have [assertions](crate::program#assertions).
+    pub(super) fn add_events_of_programs(&mut self) {
+        for (name, fields) in assertion::EVENTS.into_iter().filter(|_| !self.executables.is_empty()) {
+            let fields = fields.iter().map(|&field| field.into()).collect();
+            self.events.push(EventInfo { name: name.to_owned(), fields, ..EventInfo::default() });
+        }
+    }
+
+    /// Whether a program may have a probe of this name. Only a run shows whether one has.
+    pub(crate) fn may_have_probe(&self, name: &str) -> bool {
+        !self.executables.is_empty() && name.starts_with(assertion::PREFIX)
+    }
+
     /// Suggests the first workload for the main phase if that has none, and sorts the suggestions by phase.
     pub(super) fn complete_suggestions(&mut self) {
         if self.suggested.iter().all(|suggested| suggested.phase != Phase::Main) {
@@ -122,7 +136,7 @@ impl Description {
 
     /// The errors in the declarations, as sentences without a full stop. `dst check` reports them.
     pub fn errors(&self) -> Vec<String> {
-        let mut errors: Vec<String> = self.planted.iter().flat_map(|bug| bug.errors(&self.checks)).collect();
+        let mut errors: Vec<String> = self.planted.iter().flat_map(|bug| bug.errors(self)).collect();
         for (i, bug) in self.planted.iter().enumerate() {
             if self.planted[..i].iter().any(|earlier| earlier.name == bug.name) {
                 errors.push(format!("the planted bug `{}` is declared twice", bug.name));

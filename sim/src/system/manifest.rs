@@ -125,6 +125,7 @@ impl<S: System> Manifest<S> {
         manifest.event::<crate::api::event::Booted>().event::<crate::api::event::Crashed>();
         S::describe(&mut manifest);
         system.declare(&mut manifest);
+        manifest.shared.description.add_events_of_programs();
         manifest.shared.description.complete_suggestions();
         manifest
     }

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::Description;
 use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::failure::is_of;
 
@@ -84,9 +85,8 @@ impl PlantedInfo {
         self.breaks.iter().any(|oracle| is_of(signature, oracle))
     }
 
-    /// The errors in the declaration, as sentences without a full stop: the bug has no oracle or no site. `checks` are
-    /// the system's oracles.
-    pub fn errors(&self, checks: &[String]) -> Vec<String> {
+    /// The errors in the declaration, as sentences without a full stop: the bug has no oracle or no site.
+    pub fn errors(&self, Description { checks, executables, .. }: &Description) -> Vec<String> {
         let mut errors = Vec::new();
         let has_site = |kind, name: &str| PROBES.iter().any(|probe| probe.kind == kind && probe.name == name);
         if !has_site(ProbeKind::Planted, &self.name) {
@@ -98,7 +98,7 @@ impl PlantedInfo {
         for oracle in &self.breaks {
             let (kind, about) = oracle.split_once(':').unwrap_or((oracle, ""));
             let is_known = match kind {
-                "always" if !about.is_empty() => has_site(ProbeKind::Always, about),
+                "always" if !about.is_empty() => has_site(ProbeKind::Always, about) || !executables.is_empty(),
                 kind => OWN_SIGNATURES.contains(&kind) || checks.iter().any(|check| check == kind),
             };
             if !is_known {
@@ -128,7 +128,7 @@ mod tests {
     fn declared(name: &str, declare: impl for<'a> FnOnce(Planted<'a>) -> Planted<'a>) -> Vec<String> {
         let mut info = PlantedInfo { name: name.to_owned(), ..PlantedInfo::default() };
         declare(Planted::new(&mut info));
-        info.errors(&["linearizable".to_owned()])
+        info.errors(&Description { checks: vec!["linearizable".to_owned()], ..Description::default() })
     }
 
     /// The sites that the declarations below are about.

@@ -13,7 +13,7 @@ use crate::devices::disk::{Caller, Dentry, DirNo, Entry, Follow, ROOT};
 use crate::linux::descriptors::Object;
 use crate::linux::errno::*;
 use crate::linux::streams::devices::Device;
-use crate::linux::{Result, Thread, require};
+use crate::linux::{Result, Thread, assertions, require};
 use crate::world;
 
 /// Where the dynamic linker finds the preloaded library.
@@ -125,6 +125,8 @@ impl Thread {
         match path {
             "/etc/ld.so.preload" => machine::preloaded_library().map(|_| ReadOnly::Generated(PRELOADED.to_owned())),
             PRELOADED => machine::preloaded_library().map(ReadOnly::Machine),
+            // With the machine's copy, no assertion would reach the simulator.
+            assertions::LIBRARY => None,
             _ if path.starts_with('/') => return self.of_machine(path.into(), ""),
             _ => None,
         }
@@ -152,6 +154,7 @@ impl Thread {
             "dev/null" => Target::Device(Device::Null),
             "dev/zero" => Target::Device(Device::Zero),
             "dev/random" | "dev/urandom" => Target::Device(Device::Random),
+            _ if path == &assertions::PATH[1..] => Target::Device(Device::Assertions),
             "etc/hosts" => Target::ReadOnly(ReadOnly::Generated(hosts())),
             "etc/nsswitch.conf" => Target::ReadOnly(ReadOnly::Generated("hosts: files\n".to_owned())),
             _ if path == &OWN_EXECUTABLE[1..] || path.strip_prefix("bin/") == Some(&program.name) => {

@@ -70,7 +70,7 @@ impl Thread {
 }
 
 impl Process {
-    fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         self.program.as_ref().map_or("", |program| &program.name)
     }
 
@@ -129,7 +129,7 @@ impl Process {
     }
 
     /// Fails the run, whatever supervises the node, and stops the program where it is.
-    fn fail_run(&self, signature: String, text: &str) {
+    pub(super) fn fail_run(&self, signature: String, text: &str) {
         let text = format!("{} on {} {text}", self.name(), node::this().name());
         world::with(|world| {
             world.record(world.kernel.here(), Kind::Failure, |_| text.lines().next().unwrap_or_default().to_owned());

@@ -5,9 +5,11 @@
 //! | `threads` | a thread as a task of the kernel: its time slices, its start and its end |
 //! | `failures` | how a program fails a run, and what its threads were doing |
 //! | `panics` | how the panic of a Rust program is noticed |
+//! | `assertions` | the lines of Antithesis' SDK |
 //! | `mappings` | shared mappings of files, and how their stores reach the disk |
 //! | `futex`, `signals`, `memory`, `time`, `system` | the calls of these families |
 
+pub(crate) mod assertions;
 mod failures;
 mod futex;
 mod mappings;

@@ -54,6 +54,8 @@ pub(crate) struct Thread {
     refusal: Cell<String>,
     /// What it has printed of a line, or of the report of a panic.
     pub(super) unfinished_output: Cell<String>,
+    /// What it has written of a line of assertions.
+    pub(super) unfinished_assertion: Cell<Vec<u8>>,
     /// The steps that are left of its slice, and all that it has taken.
     budget: Cell<i64>,
     pub(super) steps: Cell<u64>,
@@ -101,7 +103,7 @@ impl Drop for Thread {
 impl Thread {
     pub(super) fn new(process: Rc<Process>, id: i32, memory: Memory, context: Option<loader::Thread>) -> Rc<Thread> {
         let (scratch, name, signals, call, is_in_linker, refusal, unfinished_output) = Default::default();
-        let (budget, steps, draws, clear_on_exit, task, has_exited) = Default::default();
+        let (budget, steps, draws, clear_on_exit, task, has_exited, unfinished_assertion) = Default::default();
         let (context, waker) = (RefCell::new(context), RefCell::new(Waker::noop().clone()));
         Rc::new(Thread {
             process,
@@ -115,6 +117,7 @@ impl Thread {
             is_in_linker,
             refusal,
             unfinished_output,
+            unfinished_assertion,
             budget,
             steps,
             draws,

@@ -22,18 +22,23 @@ pub(crate) enum Device {
     Null,
     Zero,
     Random,
+    /// The file of Antithesis' SDK.
+    Assertions,
 }
 
 impl Stream for Device {
     fn read(&self, thread: &Thread, limit: usize, _: bool, into: &mut Vec<u8>) -> Result<Received> {
         match self {
-            Device::Null => received(empty(), into),
+            Device::Null | Device::Assertions => received(empty(), into),
             Device::Zero => received(repeat_n(0, limit.min(MAX_READ)), into),
             Device::Random => received(thread.random_bytes().take(limit.min(MAX_READ)), into),
         }
     }
 
-    fn write(&self, _: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+    fn write(&self, thread: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+        if let Device::Assertions = self {
+            thread.write_assertions(bytes);
+        }
         Ok(bytes.len())
     }
 
@@ -106,8 +111,12 @@ impl Console {
         }
         tail.push_back(line.clone());
         drop(tail);
+        self.tell_watcher(&line, is_error);
+    }
+
+    pub(crate) fn tell_watcher(&self, line: &str, is_error: bool) {
         let watcher = self.watcher.borrow().clone();
-        watcher.inspect(|watcher| watcher(&printable(&line), is_error));
+        watcher.inspect(|watcher| watcher(&printable(line), is_error));
     }
 }
 

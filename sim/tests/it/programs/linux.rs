@@ -56,7 +56,7 @@ fn signals_interrupt_calls() {
 #[test]
 fn arguments_and_variables_come_from_the_caller_alone() {
     let program = subject("environment").arg(7).env("A", 1).env("B", "x=y").env("A", 2);
-    let expected = r#"["subject", "environment", "7"] [("B", "x=y"), ("A", "2")]"#;
+    let expected = r#"["subject", "environment", "7"] [("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/antithesis"), ("B", "x=y"), ("A", "2")]"#;
     assert_eq!(run(&program, 1, Policy::Random).value, (vec![expected.to_owned()], 0));
 }
 

@@ -1,5 +1,6 @@
 //! Unmodified executables as nodes.
 
+mod assertions;
 mod differential;
 mod failures;
 mod images;

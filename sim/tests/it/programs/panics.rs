@@ -64,7 +64,7 @@ fn allowed_panics_are_only_output() {
 }
 
 #[test]
-#[ignore = "compiles with each rustc in the variable COMPILERS: see .ci/programs"]
+#[ignore = "compiles with each rustc in the variable COMPILERS: .ci/run programs_panics"]
 fn panics_are_noticed_with_other_compilers_and_flags() {
     let folder = tempfile::tempdir().unwrap();
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/src/bin/subject/panics.rs");

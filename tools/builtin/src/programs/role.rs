@@ -29,7 +29,7 @@ pub(super) struct Role {
     /// The arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub args: Vec<Template>,
-    /// The whole environment.
+    /// The environment. Nothing is inherited.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, Template>,
     /// Read-only files: the text of each, by its absolute path.

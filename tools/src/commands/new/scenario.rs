@@ -152,7 +152,7 @@ fn faults(description: &Description, instance: &dyn Instance, target: &str) -> S
 
 /// An event of the system, not of the simulator.
 fn own_event(events: &[EventInfo]) -> Option<&EventInfo> {
-    events.iter().find(|event| !event.name.starts_with("sim."))
+    events.iter().find(|event| !["sim.", "antithesis."].iter().any(|prefix| event.name.starts_with(prefix)))
 }
 
 /// The role that faults should hit: the role with the most nodes, except the clients' role.

@@ -112,7 +112,8 @@ impl Local<'_> {
         let Local { definition, targets, batch, console, .. } = self;
         let (part, stop, meter) = (shard.unwrap_or(Shard::WHOLE), &batch.stop, Meter::new(totals.cost, batch.jobs));
         let current = |totals: &Totals| {
-            let never = probes::never(&totals.sometimes, targets, &self.registry.names().collect());
+            let mut never = probes::never(&totals.sometimes, targets, &self.registry.names().collect());
+            never.extend(totals.never.iter().cloned());
             Totals { cost: meter.read(), never, ..totals.clone() }
         };
         let save = |totals: &Totals, has_ended| {

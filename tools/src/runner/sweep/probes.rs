@@ -2,21 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
-use sim::probe::{PROBES, Probe, ProbeKind};
+use sim::probe::{MissedProbe, PROBES, Probe, ProbeKind};
 
 use crate::runner::target::Target;
-
-/// A site that never held.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct MissedProbe {
-    /// The probe's name.
-    pub name: String,
-    /// `sometimes` or `reachable`.
-    pub kind: String,
-    /// The file and line of the site.
-    pub at: String,
-}
 
 /// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the
 /// names that held, and `known` has all systems.

@@ -7,6 +7,7 @@ use serde::Serialize;
 use sim::Counters;
 use sim::fault::Fault;
 use sim::metric::Metrics;
+use sim::probe::MissedProbe;
 use sim::scenario::Bounds;
 use sim::scenario::{DECLARED, KNOWN};
 
@@ -14,7 +15,6 @@ use super::coverage::{Saturation, WINDOW};
 use super::definition::{Definition, Swept};
 use super::failure::{Failure, failure};
 use super::planted::Search;
-use super::probes::MissedProbe;
 use super::tolerated::{Entry, Tolerated};
 use super::totals::{Counts, Row, RunError, Totals, Warning};
 use crate::base::build::Build;

@@ -111,6 +111,8 @@ impl<'a> Tally<'a> {
                 None => drop(totals.sometimes.insert(name.clone(), 1)),
             }
         }
+        let expect = &self.targets[run.scenario].loaded.expect;
+        totals.never.extend(report.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name)).cloned());
         let warning = |text: &String| Warning { system: report.system.clone(), text: text.clone() };
         totals.warnings.extend(report.warnings.iter().map(warning));
         totals.searches.iter_mut().for_each(|search| search.see(&self.targets[run.scenario], position, report));

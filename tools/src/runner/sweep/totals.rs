@@ -7,13 +7,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use sim::Outcome;
 use sim::metric::Metrics;
+use sim::probe::MissedProbe;
 
 use super::bugs::Bugs;
 use super::counters::CounterTable;
 use super::coverage::Coverage;
 use super::definition::Definition;
 use super::planted::Search;
-use super::probes::MissedProbe;
 use crate::base::text;
 
 /// Everything that a sweep adds up. A change of its serialized form needs a new [`FORMAT`].
@@ -30,7 +30,7 @@ pub(crate) struct Totals {
     pub bugs: Bugs,
     /// In how many runs each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
-    /// The probes that some shard missed.
+    /// The probes that some shard missed, and those of programs that some run missed.
     pub never: BTreeSet<MissedProbe>,
     /// Suspicious behaviour of systems that fails no run.
     pub warnings: BTreeSet<Warning>,

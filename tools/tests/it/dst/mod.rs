@@ -1,5 +1,6 @@
 //! The `dst` command, called as a program is called, over a small system.
 
+mod assertions;
 mod bundle;
 mod check;
 mod check_history;

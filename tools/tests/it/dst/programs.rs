@@ -7,19 +7,19 @@ use tools::Exit;
 
 use super::{Ended, dst};
 
-const HEADER: &str = "[run]\nmain = \"300ms\"\nmax_down = \"all\"\n[system]\nname = \"programs\"\n";
+pub(super) const HEADER: &str = "[run]\nmain = \"300ms\"\nmax_down = \"all\"\n[system]\nname = \"programs\"\n";
 
 /// A server that keeps its data in memory, and binds only loopback.
-const CACHE: &str = concat!(
+pub(super) const CACHE: &str = concat!(
     "[system.roles.server]\nbin = \"subject\"\nworkspace = '",
     env!("CARGO_MANIFEST_DIR"),
     "/../sim/tests/programs'\nargs = [\"cache\"]\npublish = [6379]\n"
 );
 
-const REDIS: &str = "[system.roles.client]\nredis = { server = \"server-0\" }\n";
+pub(super) const REDIS: &str = "[system.roles.client]\nredis = { server = \"server-0\" }\n";
 
 /// Runs a command on a scenario, which is `FILE` in it.
-fn on(scenario: &str, line: &str) -> Ended {
+pub(super) fn on(scenario: &str, line: &str) -> Ended {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("s.toml");
     fs::write(&path, format!("{HEADER}{scenario}")).unwrap();
@@ -28,13 +28,13 @@ fn on(scenario: &str, line: &str) -> Ended {
 }
 
 /// The first failure of a run, as `signature: explanation`.
-fn failure(scenario: &str) -> String {
+pub(super) fn failure(scenario: &str) -> String {
     let failure = on(scenario, "replay FILE 1 --json").expect(Exit::BugFound).last();
     format!("{}: {}", failure["signature"].as_str().unwrap(), failure["explanation"].as_str().unwrap())
 }
 
 #[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
+pub(super) fn assert_has(text: &str, parts: &[&str]) {
     parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
 }
 

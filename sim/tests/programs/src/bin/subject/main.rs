@@ -1,5 +1,6 @@
 //! `subject NAME ARGS..` does one thing that a test looks at.
 
+mod assertions;
 mod failures;
 mod files;
 mod mappings;
@@ -39,6 +40,11 @@ fn main() {
         "neighbour" => mappings::neighbour(),
         "sparse" => mappings::sparse(),
         "register" => files::register(args[1] == "syncs"),
+        "assertions" => assertions::assertions(args[1] == "old"),
+        "asserting-cache" => {
+            assertions::assertions(false);
+            cache();
+        }
         "panics" => panics::panics(&args[1]),
         "signals" => signals::signals(),
         "graceful" => signals::graceful(args[1].parse().unwrap()),

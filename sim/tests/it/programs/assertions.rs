@@ -1,0 +1,61 @@
+//! Lines that the crate `antithesis_sdk` has written. `.ci/run programs_assertions` tests the crate itself.
+
+use sim::Failure;
+
+use super::*;
+
+/// A catalogue, a pass of each assertion, and then a failure of each.
+const RECORDED: &str = include_str!("antithesis-0.4.0.jsonl");
+
+fn writing(release: &str, lines: &str) -> Program {
+    subject("assertions").arg(release).file("/etc/assertions", lines)
+}
+
+fn failures_of(program: Program, seed: u64) -> Vec<Failure> {
+    printed(seed, |sim| drop(sim.wait(sim.client("a", output(program)), SECOND))).failures
+}
+
+#[test]
+fn each_kind_that_fails_has_its_signature_its_place_and_its_details() {
+    let failures = failures_of(writing("new", RECORDED), 1);
+    let found: Vec<_> = failures.iter().map(|failure| [&failure.identity, &failure.explanation]).collect();
+    let expected = [
+        [
+            "always:is small:src/main.rs:8",
+            r#"subject on a: `is small` does not hold at src/main.rs:8 {"left":4,"right":3}"#,
+        ],
+        ["always:is optional:src/main.rs:9", "subject on a: `is optional` does not hold at src/main.rs:9"],
+        [
+            "always:is absurd:src/main.rs:13",
+            r#"subject on a: `is absurd` must be unreachable, but was reached at src/main.rs:13 {"why":"none"}"#,
+        ],
+    ];
+    assert_eq!(found, expected);
+    assert_eq!(failures[0].signature, "always:is small");
+    assert_eq!(failures_of(writing("new", RECORDED), 2).len(), 3, "the next run of this process reports again");
+    assert_eq!(failures_of(writing("new", RECORDED).env("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/null"), 1), []);
+}
+
+#[test]
+fn threads_may_write_their_lines_in_pieces_at_once() {
+    let lines: String = RECORDED.split_inclusive('\n').take(14).collect();
+    for seed in 0..5 {
+        let failures = failures_of(writing("old", &lines), seed);
+        assert_eq!(failures.iter().map(|failure| &failure.signature).collect::<Vec<_>>(), ["always:is small"]);
+    }
+}
+
+#[test]
+fn a_malformed_line_is_one_clear_failure() {
+    for (line, why) in [
+        ("hello", "expected value"),
+        ("[1]", "expected a map"),
+        (r#"{"antithesis_assert":{}}"#, "missing field `assert_type`"),
+        (r#"{"antithesis_assert":{"assert_type":"never"}}"#, "unknown variant `never`"),
+    ] {
+        let failures = failures_of(writing("new", &format!("{line}\n{RECORDED}")), 1);
+        let [Failure { signature, explanation, .. }] = &failures[..] else { panic!("{failures:?}") };
+        assert_eq!(signature, "program:subject:bad-assertion");
+        assert!(explanation.contains(&format!("wrote `{line}` to")) && explanation.contains(why), "{explanation}");
+    }
+}

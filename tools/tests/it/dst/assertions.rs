@@ -1,0 +1,97 @@
+//! The assertions and panics of programs in a scenario, with lines that the crate `antithesis_sdk` has written.
+
+use serde_json::{Value, json};
+use tools::Exit;
+
+use super::dst;
+use super::programs::{CACHE, REDIS, assert_has, failure, on};
+
+const RECORDED: &str = include_str!("../../../../sim/tests/it/programs/antithesis-0.4.0.jsonl");
+
+/// The catalogue, `setup_complete`, `send_event`, and the recorded hits that have one of these texts, as a TOML string.
+fn lines(hits: &[&str]) -> String {
+    let is_kept = |line: &&str| !line.contains(r#""hit":true"#) || hits.iter().any(|hit| line.contains(hit));
+    format!("'''{}'''", RECORDED.split_inclusive('\n').filter(is_kept).collect::<String>())
+}
+
+/// A server that writes lines at its start.
+fn writing(lines: &str, rest: &str) -> String {
+    let server = CACHE.replace("\"cache\"", "\"asserting-cache\"");
+    format!("{server}ready.line = 'antithesis_setup'\nfiles.'/etc/assertions' = {lines}\n{REDIS}{rest}")
+}
+
+#[test]
+fn a_sweep_and_its_shards_list_what_no_run_has_hit() {
+    let (lucky, unlucky) = (lines(&[r#""Sometimes""#]), lines(&[r#"false,"display_type":"Sometimes""#]));
+    let scenario = writing(&format!("{{ one_of = [{lucky}, {unlucky}] }}"), "");
+    let whole = on(&scenario, "sweep FILE --seeds 6 --json").expect(Exit::Passed).last();
+    let missed = |name, kind, line| json!({ "name": name, "kind": kind, "at": format!("src/main.rs:{line}") });
+    let never = [missed("antithesis:is reached", "reachable", 12), missed("antithesis:is small", "always", 8)];
+    assert_eq!(whole["never"], json!(never));
+    assert!((1..6).contains(&whole["sometimes"]["antithesis:is lucky"].as_u64().unwrap()), "{whole}");
+
+    let folder = tempfile::tempdir().unwrap();
+    let at = folder.path().display();
+    std::fs::write(folder.path().join("s.toml"), format!("{}{scenario}", super::programs::HEADER)).unwrap();
+    (1..=6).for_each(|shard| _ = dst(&format!("sweep {at}/s.toml --seeds 6 --shard slice:{shard}/6 --results {at}/r")));
+    let merged = dst(&format!("merge {at}/r --json")).expect(Exit::Passed).last();
+    assert_eq!((&merged["never"], &merged["sometimes"]), (&whole["never"], &whole["sometimes"]));
+}
+
+#[test]
+fn a_scenario_can_demand_a_probe_or_take_it_off_the_list() {
+    let sweep = |rest| on(&writing(&lines(&[r#""Reachable""#]), rest), "sweep FILE --seeds 2 --strict --json");
+    sweep("[expect.sweep]\n'antithesis:is lucky' = 1").expect(Exit::BugFound);
+    let rest = "[expect]\nunreachable = ['antithesis:is s*', 'antithesis:typo']\nsweep.'antithesis:is reached' = 2";
+    on(&writing("''", rest), "check --deny-warnings FILE").expect(Exit::Passed);
+    let summary = sweep(rest).expect(Exit::Passed).last();
+    let names: Vec<&Value> = summary["never"].as_array().unwrap().iter().map(|probe| &probe["name"]).collect();
+    assert_eq!(names, ["antithesis:is lucky"]);
+    let [warning] = &summary["warnings"].as_array().unwrap()[..] else { panic!("{summary}") };
+    assert_has(&warning.to_string(), &["`antithesis:typo`, which no program of a run has declared"]);
+}
+
+#[test]
+fn a_first_pass_triggers_a_fault_before_the_next_line_and_comes_again_after_a_restart() {
+    let rest = r#"[system.events]
+elected = { json = { "elected.term" = 2 } }
+[[fault]]
+at = "10ms"
+do = { restart = "server" }
+[[fault]]
+when = { event = "antithesis.passed", where = { message = "is lucky" } }
+for = "10ms"
+do = { kill = "self" }
+[expect.run]
+kill = 1
+"program.elected" = { least = 3, most = 3 }
+"antithesis.passed" = { least = 5, most = 5 }
+"#;
+    let scenario = writing(&lines(&[r#""Sometimes""#, r#""Reachable""#]), rest);
+    on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
+    let events = [
+        r#"antithesis.setup_complete { with: '{"port":80}' }"#,
+        r#"antithesis.event { name: "elected", with: '{"term":2,"vote":null}' }"#,
+        r#"antithesis.passed { message: "is lucky" }"#,
+    ];
+    assert_has(&on(&scenario, "replay FILE 1 --kind event").expect(Exit::Passed).out, &events);
+}
+
+#[test]
+fn a_failure_ends_the_run_unless_it_is_known() {
+    let absurd = lines(&["is absurd"]);
+    assert_has(&failure(&writing(&absurd, "")), &["always:is absurd: "]);
+    on(&writing(&absurd, "[expect]\nknown = ['always:is absurd']"), "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
+fn a_supervisor_restarts_a_program_whose_thread_has_panicked() {
+    let flaky = CACHE.replace("roles.server", "roles.flaky").replace("\"cache\"", "\"panics\", \"thread\"");
+    let folder = tempfile::tempdir().unwrap();
+    let (header, path) =
+        (super::programs::HEADER.replace("[run]", "[run]\npanics = 'restart'"), folder.path().join("s.toml"));
+    std::fs::write(&path, format!("{header}{CACHE}{flaky}{REDIS}[expect.run]\n'panic.restarted' = 3")).unwrap();
+    let trace = dst(&format!("replay {} 1 --kind panic", path.display())).expect(Exit::Passed).out;
+    assert_has(&trace, &["panicked at src/bin/subject/panics.rs:8:5: first"]);
+    assert!(!trace.contains("exited"), "{trace}");
+}
