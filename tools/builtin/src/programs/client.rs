@@ -27,7 +27,7 @@ pub(super) struct ClientArgs {
 /// Runs the program of the role `client` until it exits, or prints a line after the end of its phase.
 pub(super) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     let params = cx.params.clone();
-    let mut child = nodes::program(&params, CLIENT).args(args.iter().map(Template::fill)).spawn();
+    let mut child = nodes::program(&params, CLIENT).args(args.iter().map(|arg| arg.fill(&params))).spawn();
     let log = params.log.get_or_init(|| Rc::new(Log::new(params.roles[CLIENT].history.clone().unwrap_or_default())));
     let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), open: BTreeMap::new() });
     child.close_stdin();

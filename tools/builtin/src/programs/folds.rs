@@ -70,7 +70,7 @@ impl Selector {
     }
 }
 
-/// A property of an event. It has one of `one_node_per`, `never_decreases` and `never`.
+/// A property of an event. It has one of `one_node_per`, `same`, `never_decreases` and `never`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Invariant {
@@ -78,8 +78,12 @@ pub(super) struct Invariant {
     pub event: String,
     /// A field: at most one node prints the event with each of its values.
     one_node_per: Option<String>,
+    /// A field that always has the same value, on all nodes.
+    same: Option<String>,
     /// A field with a number, which never decreases on a node, not even in a crash.
     never_decreases: Option<String>,
+    /// A field: `same` or `never_decreases` holds for each of its values apart.
+    per: Option<String>,
     /// Whether that number begins anew with each boot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     volatile: bool,
@@ -92,24 +96,34 @@ pub(super) struct Invariant {
 #[derive(Default)]
 pub(super) struct Seen {
     owners: BTreeMap<String, (NodeId, u64)>,
-    numbers: BTreeMap<NodeId, (i64, u64)>,
+    values: BTreeMap<String, (Value, NodeId, u64)>,
+    numbers: BTreeMap<NodeId, BTreeMap<String, (i64, u64)>>,
 }
 
 impl Invariant {
     pub(super) fn uses(&self) -> Vec<Use<'_>> {
-        match &self.one_node_per {
-            Some(field) => uses("event", &self.event, "one_node_per", Some(field)),
-            None => uses("event", &self.event, "never_decreases", self.never_decreases.as_ref()),
-        }
+        let event = &self.event;
+        let fields = [
+            ("one_node_per", &self.one_node_per),
+            ("same", &self.same),
+            ("never_decreases", &self.never_decreases),
+            ("per", &self.per),
+        ];
+        let fields =
+            fields.into_iter().filter_map(|(key, field)| Some(Use { key, event, field: Some(field.as_ref()?) }));
+        [Use { key: "event", event, field: None }].into_iter().chain(fields).collect()
     }
 
     /// What is wrong with its keys.
     pub(super) fn mistake(&self) -> Option<String> {
-        let rules = [self.one_node_per.is_some(), self.never_decreases.is_some(), self.never];
+        let rules = [self.one_node_per.is_some(), self.same.is_some(), self.never_decreases.is_some(), self.never];
         match rules.into_iter().filter(|is_set| *is_set).count() {
             1 if self.volatile && self.never_decreases.is_none() => Some("`volatile` needs `never_decreases`".into()),
+            1 if self.per.is_some() && self.same.is_none() && self.never_decreases.is_none() => {
+                Some("`per` needs `same` or `never_decreases`".into())
+            }
             1 => None,
-            count => Some(format!("expected one of `one_node_per`, `never_decreases` and `never`, found {count}")),
+            n => Some(format!("expected one of `one_node_per`, `same`, `never_decreases` and `never`, found {n}")),
         }
     }
 
@@ -127,15 +141,26 @@ impl Invariant {
 
     fn check(&self, seen: &mut Seen, moment: &Moment, fields: &Table) -> Result<(), Violation> {
         let event = &self.event;
+        let per = match &self.per {
+            Some(field) => format!("{field} {} and ", value(fields, field)?),
+            None => String::new(),
+        };
         let broken = if let Some(field) = &self.one_node_per {
             let value = value(fields, field)?.to_string();
             let (owner, at) = *seen.owners.entry(value.clone()).or_insert((moment.node, moment.at_ns));
             let is_shared = owner != moment.node;
             is_shared.then(|| format!("`{event}` with {field} {value}, as on {} at {}", owner.name(), Stamp(at)))
+        } else if let Some(field) = &self.same {
+            let now = value(fields, field)?;
+            let (first, node, at) =
+                seen.values.entry(per.clone()).or_insert_with(|| (now.clone(), moment.node, moment.at_ns));
+            (first != now)
+                .then(|| format!("`{event}` with {per}{field} {now}, but {first} on {} at {}", node.name(), Stamp(*at)))
         } else if let Some(field) = &self.never_decreases {
             let now = number(fields, field)?;
-            let higher = seen.numbers.insert(moment.node, (now, moment.at_ns)).filter(|(before, _)| *before > now);
-            higher.map(|(before, at)| format!("`{event}` with {field} {now}, after {before} at {}", Stamp(at)))
+            let last = seen.numbers.entry(moment.node).or_default().insert(per.clone(), (now, moment.at_ns));
+            let higher = last.filter(|(before, _)| *before > now);
+            higher.map(|(before, at)| format!("`{event}` with {per}{field} {now}, after {before} at {}", Stamp(at)))
         } else {
             Some(format!("`{event}` must never happen"))
         };

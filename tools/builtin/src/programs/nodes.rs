@@ -14,7 +14,6 @@ use super::connect;
 use super::output::{self, READY};
 use super::params::Params;
 use super::role::{Ready, Version};
-use super::template::Template;
 
 /// Fails the run with the signature `program:ABOUT`.
 pub(super) fn complain(about: &'static str, text: String) {
@@ -42,9 +41,9 @@ pub(super) fn program(params: &Params, role: &str) -> Program {
     let executable = version.and_then(Version::executable).or(role.executable());
     let executable = executable.expect("only a built-in client has no executable");
     let args = version.and_then(|version| version.args.as_ref()).unwrap_or(&role.args);
-    let program = Program::new(executable.name()).args(args.iter().map(Template::fill));
-    let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill()));
-    let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill()));
+    let program = Program::new(executable.name()).args(args.iter().map(|arg| arg.fill(params)));
+    let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill(params)));
+    let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill(params)));
     let program = role.exit_causes.iter().fold(program, |program, (cause, text)| program.exit_cause(cause, text));
     let program = if role.allow_panics { program.allow_panics() } else { program };
     role.publish.iter().copied().fold(program, Program::publish)

@@ -4,19 +4,29 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::scenario::suggest;
 use sim::{NodeId, group, node};
+use toml::Value;
 
-const PLACEHOLDERS: [&str; 5] = ["index", "name", "ip", "nodes", "peers"];
+use super::params::{CLIENT, Params};
 
-/// A text in which {index}, {name}, {ip}, {nodes} and {peers} stand for the node and its role. {peers:7000} adds a port
-/// to each name, and {{ is a brace.
+const PLACEHOLDERS: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
+
+/// A text in which {index}, {name}, {ip}, {nodes} and {peers} stand for the node and its role, and {servers} for all
+/// nodes but the clients. {peers:7000} adds a port to each name, and {{ is a brace. A number or a boolean stands for its
+/// text, so that it can be drawn.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "String")]
+#[serde(try_from = "Value")]
+#[schemars(!try_from, extend("type" = ["string", "number", "boolean"]))]
 pub(super) struct Template(String);
 
-impl TryFrom<String> for Template {
+impl TryFrom<Value> for Template {
     type Error = String;
 
-    fn try_from(text: String) -> Result<Template, String> {
+    fn try_from(value: Value) -> Result<Template, String> {
+        let text = match value {
+            Value::String(text) => text,
+            Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => value.to_string(),
+            _ => return Err(format!("expected a string, a number or a boolean, found {value}")),
+        };
         let mut unknown = None;
         replace(&text, |word, _| {
             unknown = unknown.take().or((!PLACEHOLDERS.contains(&word)).then(|| word.to_owned()));
@@ -30,7 +40,7 @@ impl TryFrom<String> for Template {
 
 impl Template {
     /// The text for the running node.
-    pub(super) fn fill(&self) -> String {
+    pub(super) fn fill(&self, params: &Params) -> String {
         let (this, nodes) = (node::this(), group::home().nodes());
         let names = |is_wanted: &dyn Fn(NodeId) -> bool| -> Vec<String> {
             nodes.iter().filter(|node| is_wanted(**node)).map(|node| node.name()).collect()
@@ -41,6 +51,10 @@ impl Template {
                 "ip" => vec![this.ip().to_string()],
                 "name" => vec![this.name()],
                 "peers" => names(&|node| node != this),
+                "servers" => {
+                    let roles = params.roles.keys().filter(|role| *role != CLIENT);
+                    roles.flat_map(|role| node::of_role(role)).map(NodeId::name).collect()
+                }
                 _ => names(&|_| true),
             };
             values.into_iter().map(|value| value + port).collect()

@@ -122,12 +122,15 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
     let restart = "[[fault]]\nat = '100ms'\ndo.restart = 'server-1'";
     let with = |text: &str, rule: &str| {
         let invariant = format!("[system.invariants]\nit = {{ event = 'at', {rule} }}");
-        printing_servers(text, &format!("at.line = 'at (?<n>.+)'\n{invariant}\n{restart}"))
+        printing_servers(text, &format!("at.line = 'at (?<n>[^ ]+)( of (?<key>.))?'\n{invariant}\n{restart}"))
     };
     for (text, rule) in [
         ("at {index}", "one_node_per = 'n'"),
         ("at 1\\nat 1", "never_decreases = 'n'"),
         ("at 1\\nat 2", "never_decreases = 'n', volatile = true"),
+        ("at 2 of a\\nat 1 of b", "never_decreases = 'n', per = 'key'"),
+        ("at 7", "same = 'n'"),
+        ("at 7 of a\\nat {index} of {index}", "same = 'n', per = 'key'"),
         ("nothing", "never = true"),
     ] {
         on(&with(text, rule), "replay FILE 1").expect(Exit::Passed);
@@ -136,6 +139,10 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
         ("at 7", "one_node_per = 'n'", "`at` with n 7, as on server-"),
         ("at 1\\nat 2", "never_decreases = 'n'", "server-1: `at` with n 1, after 2"),
         ("at 2\\nat 1", "never_decreases = 'n', volatile = true", "n 1, after 2"),
+        ("at 2 of a\\nat 3 of b\\nat 1 of a", "never_decreases = 'n', per = 'key'", "key \"a\" and n 1, after 2"),
+        ("at 1\\nat 2", "same = 'n'", "`at` with n 2, but 1 on server-"),
+        ("at {index} of a", "same = 'n', per = 'key'", "`at` with key \"a\" and n "),
+        ("at 7", "same = 'n', per = 'key'", "invariant:it:bad-field"),
         ("at noon", "never_decreases = 'n'", "invariant:it:bad-field"),
         ("at all", "never = true", "must never happen"),
     ] {
@@ -143,6 +150,17 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
     }
     let story = on(&with("at 7", "one_node_per = 'n'"), "explain FILE 1 --text").out;
     assert_has(&story, &["reports program.at { n: 7 }"]);
+}
+
+#[test]
+fn a_client_gets_drawn_numbers_and_the_names_of_the_servers() {
+    let args = "['-c', 'echo $0 $1 $ON', { draw = [7, 7] }, '{servers:80}']";
+    let client = format!("command = 'sh'\nargs = {args}\nenv.ON.chance = 1.0\nhistory.model = 'none'\n");
+    let server = "[system.roles.server]\ncommand = 'sleep'\nargs = [99]\ncount = 2\n";
+    let events = "[system.events]\nsaid.line = '^7 server-0:80,server-1:80 true$'\n";
+    let last = "[[workload]]\nname = 'program'\nphase = 'final'\n";
+    let scenario = format!("{server}[system.roles.client]\n{client}{events}{last}");
+    on(&scenario, "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
