@@ -66,3 +66,8 @@ impl<R> Outcome<R> {
         }
     }
 }
+
+/// The completed operations, each with the time of its completion and its result.
+pub(crate) fn completed<O, R>(all: &[Operation<O, R>]) -> impl Iterator<Item = (&Operation<O, R>, u64, &R)> {
+    all.iter().filter_map(|one| if let Outcome::Ok { at, ret } = &one.outcome { Some((one, *at, ret)) } else { None })
+}

@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 mod error;
+pub mod eventual;
 mod hash;
 mod history;
 pub mod jepsen;

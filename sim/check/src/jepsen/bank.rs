@@ -4,7 +4,8 @@
 
 use super::Value;
 use super::history::{Misfit, operations};
-use super::objects::{Finding, Object, completed};
+use super::objects::{Finding, Object};
+use crate::history::completed;
 use crate::violation::Stamp;
 
 /// The balances in a map of accounts or in a vector; `None` for a balance that is `nil`.

@@ -1,14 +1,13 @@
 //! Counters: linearizable, within bounds as in Jepsen's `counter`, or eventually consistent as in Maelstrom's
 //! `pn-counter`.
 
-use std::collections::BTreeSet;
-
 use super::history::{Call, Misfit, operations};
-use super::objects::{Finding, Object, completed};
+use super::objects::{Finding, Object};
 use super::set::NO_FINAL_READ;
+use crate::eventual::{self, counter_additions as additions, counter_reads as reads};
 use crate::models::{Counter, CounterOp, CounterRet};
 use crate::violation::Stamp;
-use crate::{Operation, Outcome, sort};
+use crate::{Operation, sort};
 
 type Operations = Vec<Operation<CounterOp, CounterRet>>;
 
@@ -54,53 +53,12 @@ impl<'h> Object<'_, 'h> {
         if finals.is_empty() {
             return Ok(Finding::Unknown(NO_FINAL_READ.to_owned()));
         }
-        let mut steps = 0;
-        for (read, at, found) in reads(&all).filter(|(_, at, _)| finals.contains(at)) {
-            let (mut certain, mut possible) = (0, BTreeSet::from([0]));
-            for (invoked, done, by) in additions(&all) {
-                if done < read {
-                    certain += by;
-                } else if invoked < at {
-                    steps += possible.len() as u64;
-                    if steps > self.options.budget {
-                        return Ok(Finding::Unknown(format!(
-                            "{steps} steps were not enough to decide: raise the budget"
-                        )));
-                    }
-                    possible.append(&mut possible.iter().map(|sum| sum + by).collect());
-                }
-            }
-            if !possible.contains(&(found - certain)) {
-                let text = format!(
-                    "counter: the final read of {} is {found}. The additions before it make {certain}, and no unknown or \
-                     concurrent ones make the difference",
-                    Stamp(at)
-                );
-                return Ok(Finding::fail(at, text));
-            }
-        }
-        Ok(Finding::Pass)
+        let budget = self.options.budget;
+        Ok(match eventual::counter(&all, &finals, budget) {
+            Some(found) => found.map_or_else(Finding::Fail, |()| Finding::Pass),
+            None => Finding::Unknown(format!("{budget} steps were not enough to decide: raise the budget")),
+        })
     }
-}
-
-/// The additions that may have taken effect: invocation, completion or `u64::MAX`, and amount.
-fn additions(all: &Operations) -> impl Iterator<Item = (u64, u64, i128)> {
-    all.iter().filter_map(|one| {
-        let (CounterOp::Add { by } | CounterOp::FetchAdd { by }) = one.op else { return None };
-        match one.outcome {
-            Outcome::Ok { at, .. } => Some((one.invoked, at, by.into())),
-            Outcome::Unknown => Some((one.invoked, u64::MAX, by.into())),
-            Outcome::Failed { .. } => None,
-        }
-    })
-}
-
-/// The operations that returned a count: invocation, completion and count.
-fn reads(all: &Operations) -> impl Iterator<Item = (u64, u64, i128)> {
-    completed(all).filter_map(|(one, at, ret)| match ret {
-        CounterRet::Value(found) => Some((one.invoked, at, i128::from(*found))),
-        CounterRet::Done => None,
-    })
 }
 
 /// The first read that is below or above all counts that were possible while it ran, as in Jepsen's `counter`.

@@ -5,7 +5,7 @@ use super::legend::Legend;
 use super::{Model, Options, Value};
 use crate::linearizable::{self, Verdict};
 use crate::models::*;
-use crate::{Details, Operation, Outcome, Violation, ordered};
+use crate::{Details, Operation, Violation, ordered};
 
 /// The steps of a search that only explains a known violation.
 const EXPLANATION: u64 = 200_000;
@@ -239,11 +239,6 @@ impl<'h> Object<'_, 'h> {
         let at = at_ns.unwrap_or_default();
         Ok(Finding::fail(at, format!("log: {}: {explanation}", self.legend.history.place(at))))
     }
-}
-
-/// The completed operations, each with the position of its `:ok` and its result.
-pub(super) fn completed<O, R>(all: &[Operation<O, R>]) -> impl Iterator<Item = (&Operation<O, R>, u64, &R)> {
-    all.iter().filter_map(|one| if let Outcome::Ok { at, ret } = &one.outcome { Some((one, *at, ret)) } else { None })
 }
 
 /// The function, the key and the value of `[:r 3 nil]`. A read may lack its `nil`.

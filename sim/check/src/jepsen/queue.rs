@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::Value;
 use super::history::{Call, Misfit, operations};
-use super::objects::{Finding, Object, completed};
+use super::objects::{Finding, Object};
+use crate::history::completed;
 use crate::models::{Queue, QueueOp, QueueRet};
 use crate::violation::Stamp;
 use crate::{Operation, Outcome};

@@ -1,10 +1,12 @@
 //! Sets: linearizable, or eventually consistent as in Jepsen's `set-full`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::Value;
 use super::history::{Call, Misfit, operations};
-use super::objects::{Finding, Object, completed};
+use super::objects::{Finding, Object};
+use crate::eventual::{self, set_additions as additions, set_reads as reads};
+use crate::history::completed;
 use crate::models::{Set, SetOp, SetRet};
 use crate::violation::Stamp;
 use crate::{Operation, Outcome, sort};
@@ -79,36 +81,12 @@ impl<'h> Object<'_, 'h> {
         if let Some(finding) = self.set_without_search(&all) {
             return Ok(finding);
         }
-        let mut added = additions(&all);
-        for (_, at, found) in reads(&all) {
-            for element in found {
-                match added.get_mut(element) {
-                    Some((invoked, known)) if *invoked < at => *known = at.min(*known),
-                    _ => {
-                        return Ok(Finding::fail(
-                            at,
-                            format!("set: the read of {} has {element}, which was not added", Stamp(at)),
-                        ));
-                    }
-                }
-            }
-        }
         let finals = self.final_reads();
-        if finals.is_empty() {
-            return Ok(Finding::Unknown(NO_FINAL_READ.to_owned()));
-        }
-        for (invoked, at, found) in reads(&all).filter(|(_, at, _)| finals.contains(at)) {
-            let lost: Vec<_> =
-                added.iter().filter(|(one, (_, known))| *known < invoked && !found.contains(one)).collect();
-            if let Some((first, (_, known))) = lost.first() {
-                let (read, known, count) = (Stamp(at), Stamp(*known), lost.len());
-                let text = format!(
-                    "set: the final read of {read} lacks {first}, which was in the set at {known}; {count} lost in all"
-                );
-                return Ok(Finding::fail(at, text));
-            }
-        }
-        Ok(Finding::Pass)
+        Ok(match eventual::set(&all, &finals) {
+            Err(violation) => Finding::Fail(violation),
+            Ok(()) if finals.is_empty() => Finding::Unknown(NO_FINAL_READ.to_owned()),
+            Ok(()) => Finding::Pass,
+        })
     }
 
     /// The positions of the `:ok`s of the reads with `:final? true`. If there are no such reads, that of the last
@@ -138,25 +116,6 @@ fn keep_only(all: &mut Operations, witnesses: &BTreeSet<i64>) {
             *found = witnesses.iter().copied().filter(|one| found.contains(one)).collect();
         }
     }
-}
-
-/// The completed reads: invocation, completion and result.
-fn reads(all: &Operations) -> impl Iterator<Item = (u64, u64, &BTreeSet<i64>)> {
-    completed(all).filter_map(
-        |(one, at, ret)| if let SetRet::Values(found) = ret { Some((one.invoked, at, found)) } else { None },
-    )
-}
-
-/// When each element may have entered the set: from the first invocation of an addition to the first completion.
-fn additions(all: &Operations) -> BTreeMap<i64, (u64, u64)> {
-    let mut added = BTreeMap::new();
-    for one in all {
-        let (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) = (&one.op, &one.outcome) else { continue };
-        let at = if let Outcome::Ok { at, .. } = one.outcome { at } else { u64::MAX };
-        let (from, to) = added.entry(*value).or_insert((one.invoked, at));
-        (*from, *to) = (one.invoked.min(*from), at.min(*to));
-    }
-    added
 }
 
 /// Decides a set that only grows. The error has at most two elements whose operations alone are not linearizable.

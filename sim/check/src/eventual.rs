@@ -1,0 +1,124 @@
+//! Eventual consistency of a set that only grows, as in Jepsen's `set-full`, and of a counter, as in Maelstrom's
+//! `pn-counter`.
+//!
+//! Reads may be stale, except for the *final* ones, which are made when the replicas have had time to converge. `finals`
+//! are the times at which those completed. Without one, nothing shows that the replicas converge.
+//!
+//! ```
+//! use check::models::{CounterOp::*, CounterRet::*};
+//! use check::{BUDGET, Operation, eventual};
+//!
+//! let history = [
+//!     Operation::ok(0, 10..20, Add { by: 3 }, Done),
+//!     Operation::ok(1, 30..40, Read, Value(0)),
+//!     Operation::ok(1, 80..90, Read, Value(3)),
+//! ];
+//! assert_eq!(eventual::counter(&history, &[90], BUDGET), Some(Ok(())));
+//! assert!(eventual::counter(&history, &[40, 90], BUDGET).unwrap().is_err());
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::history::completed;
+use crate::models::{CounterOp, CounterRet, SetOp, SetRet};
+use crate::violation::Stamp;
+use crate::{Operation, Outcome, Violation};
+
+/// Checks the additions and the reads of a set.
+///
+/// # Errors
+///
+/// If a read has an element that was not added, or a final read lacks one that was added or read before it began.
+pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Result<(), Violation> {
+    let mut added = set_additions(all);
+    for (_, at, found) in set_reads(all) {
+        for element in found {
+            match added.get_mut(element) {
+                Some((invoked, known)) if *invoked < at => *known = at.min(*known),
+                _ => {
+                    let text = format!("set: the read of {} has {element}, which was not added", Stamp(at));
+                    return Err(Violation::about("made-up", text).at(at));
+                }
+            }
+        }
+    }
+    for (invoked, at, found) in set_reads(all).filter(|(_, at, _)| finals.contains(at)) {
+        let lost: Vec<_> = added.iter().filter(|(one, (_, known))| *known < invoked && !found.contains(one)).collect();
+        if let Some((first, (_, known))) = lost.first() {
+            let (read, known, count) = (Stamp(at), Stamp(*known), lost.len());
+            let text = format!(
+                "set: the final read of {read} lacks {first}, which was in the set at {known}; {count} lost in all"
+            );
+            return Err(Violation::about("lost", text).at(at));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that each final read is the sum of the additions before it, and of some that are concurrent or unknown.
+/// `None` if that takes more than `budget` steps.
+pub fn counter(all: &[Operation<CounterOp, CounterRet>], finals: &[u64], budget: u64) -> Option<Result<(), Violation>> {
+    let mut steps = 0;
+    for (read, at, found) in counter_reads(all).filter(|(_, at, _)| finals.contains(at)) {
+        let (mut certain, mut possible) = (0, BTreeSet::from([0]));
+        for (invoked, done, by) in counter_additions(all) {
+            if done < read {
+                certain += by;
+            } else if invoked < at {
+                steps += possible.len() as u64;
+                if steps > budget {
+                    return None;
+                }
+                possible.append(&mut possible.iter().map(|sum| sum + by).collect());
+            }
+        }
+        if !possible.contains(&(found - certain)) {
+            let text = format!(
+                "counter: the final read of {} is {found}. The additions before it make {certain}, and no unknown or \
+                 concurrent ones make the difference",
+                Stamp(at)
+            );
+            return Some(Err(Violation::about("count", text).at(at)));
+        }
+    }
+    Some(Ok(()))
+}
+
+/// The completed reads: invocation, completion and result.
+pub(crate) fn set_reads(all: &[Operation<SetOp, SetRet>]) -> impl Iterator<Item = (u64, u64, &BTreeSet<i64>)> {
+    completed(all).filter_map(
+        |(one, at, ret)| if let SetRet::Values(found) = ret { Some((one.invoked, at, found)) } else { None },
+    )
+}
+
+/// When each element may have entered the set: from the first invocation of an addition to the first completion.
+pub(crate) fn set_additions(all: &[Operation<SetOp, SetRet>]) -> BTreeMap<i64, (u64, u64)> {
+    let mut added = BTreeMap::new();
+    for one in all {
+        let (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) = (&one.op, &one.outcome) else { continue };
+        let at = if let Outcome::Ok { at, .. } = one.outcome { at } else { u64::MAX };
+        let (from, to) = added.entry(*value).or_insert((one.invoked, at));
+        (*from, *to) = (one.invoked.min(*from), at.min(*to));
+    }
+    added
+}
+
+/// The additions that may have taken effect: invocation, completion or `u64::MAX`, and amount.
+pub(crate) fn counter_additions(all: &[Operation<CounterOp, CounterRet>]) -> impl Iterator<Item = (u64, u64, i128)> {
+    all.iter().filter_map(|one| {
+        let (CounterOp::Add { by } | CounterOp::FetchAdd { by }) = one.op else { return None };
+        match one.outcome {
+            Outcome::Ok { at, .. } => Some((one.invoked, at, by.into())),
+            Outcome::Unknown => Some((one.invoked, u64::MAX, by.into())),
+            Outcome::Failed { .. } => None,
+        }
+    })
+}
+
+/// The operations that returned a count: invocation, completion and count.
+pub(crate) fn counter_reads(all: &[Operation<CounterOp, CounterRet>]) -> impl Iterator<Item = (u64, u64, i128)> {
+    completed(all).filter_map(|(one, at, ret)| match ret {
+        CounterRet::Value(found) => Some((one.invoked, at, i128::from(*found))),
+        CounterRet::Done => None,
+    })
+}
