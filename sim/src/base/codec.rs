@@ -51,6 +51,19 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
     with_scratch(|out| encode_into(out, value))
 }
 
+/// Says how traces show bytes of another format. `name_and_text` gives the kind of message, and the message as `Debug`
+/// would show it. It is called only in a recorded run, so it must not affect the run.
+///
+/// ```
+/// sim::codec::describe(br#"{"type":"ping"}"#, || ("ping".to_owned(), "ping { from: 3 }".to_owned()));
+/// ```
+#[inline]
+pub fn describe(bytes: &[u8], name_and_text: impl FnOnce() -> (String, String)) {
+    if content::is_wanted() {
+        content::note_text(bytes, name_and_text());
+    }
+}
+
 thread_local! {
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }

@@ -57,6 +57,16 @@ pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
     remember(bytes, of_value(value));
 }
 
+/// Stores a name and a text of any length as the description of `bytes`.
+#[cold]
+pub(crate) fn note_text(bytes: &[u8], (name, out): (String, String)) {
+    let mut text = Text { out, ..Text::default() };
+    if text.out.len() > LIMIT {
+        text.cut();
+    }
+    remember(bytes, Content { name, text: text.out });
+}
+
 /// Stores the description of `bytes`.
 pub(crate) fn remember(bytes: &[u8], content: Content) {
     KNOWN.with_borrow_mut(|known| known.insert(XxHash3_64::oneshot(bytes), Rc::new(content)));

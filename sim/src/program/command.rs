@@ -20,7 +20,7 @@ impl Program {
     /// The executable with this [name](super::Executable::name), or at this absolute path.
     pub fn new(executable: impl AsRef<Path>) -> Program {
         let path = executable.as_ref().to_owned();
-        Program(Spawn { name: file_name(&path), path, cpus: 2, ..Spawn::default() })
+        Program(Spawn { name: file_name(&path), path, cpus: 2, is_read: true, ..Spawn::default() })
             .env(assertions::VARIABLE, assertions::PATH)
     }
 
@@ -106,10 +106,20 @@ impl Program {
 
     /// As [`serve`](Program::serve), with a function that [watches](Child::watch) the output.
     pub async fn serve_watched(mut self, watcher: impl Fn(&str, bool) + 'static) {
+        self.0.is_read = false;
+        let talk = async |child: &mut Child| {
+            child.watch(watcher);
+            child.close_stdin();
+        };
+        self.serve_piped(talk).await;
+    }
+
+    /// As [`serve`](Program::serve), for a server that speaks over standard input and output. `talk` must return when
+    /// [`Child::next_line`] has no more lines.
+    pub async fn serve_piped(mut self, talk: impl AsyncFnOnce(&mut Child)) {
         self.0.is_server = true;
         let mut child = self.spawn();
-        child.watch(watcher);
-        child.close_stdin();
+        talk(&mut child).await;
         if let Some(process) = &child.0 {
             match process.ended().await {
                 End::Exited(0 | 143) | End::Signaled(libc::SIGTERM) if process.is_terminating() => {
@@ -179,6 +189,7 @@ impl Child {
     }
 
     /// The next line of standard output, without its line break; `None` once the program has ended. Cancel-safe.
+    /// A line that has no end after 16 MiB is cut.
     pub async fn next_line(&mut self) -> Option<String> {
         self.process().await.next_line().await
     }

@@ -64,10 +64,12 @@ pub(crate) struct Spawn {
     pub cpus: usize,
     /// Texts in its last output, each with the name that it adds to the signature of an exit.
     pub causes: Vec<(String, String)>,
-    /// Whether it is the node's server. Otherwise its standard output has a reader.
+    /// Whether it is the node's server.
     pub is_server: bool,
     /// Whether a panic is only output.
     pub allows_panics: bool,
+    /// Whether its standard output has a reader.
+    pub is_read: bool,
 }
 
 /// How a process has ended.
@@ -117,7 +119,7 @@ fn next_id() -> i32 {
 impl Process {
     fn new(id: i32, program: Option<Spawn>, image: Option<Image>, device: u32) -> Rc<Process> {
         let first = if program.is_some() { 0 } else { first_of_blocking(node::this().index(), node::incarnation()) };
-        let console = Rc::new(Console::new(program.as_ref().is_some_and(|program| !program.is_server)));
+        let console = Rc::new(Console::new(program.as_ref().is_some_and(|program| program.is_read)));
         let (mappings, record_locks, directory, limits, threads, signals) = Default::default();
         let (last_reading, steps, input, is_terminating, end) = Default::default();
         let (image, descriptors) = (RefCell::new(image), RefCell::new(Descriptors::beginning_at(first)));

@@ -51,7 +51,7 @@ impl Stream for Device {
 const TAIL: usize = 12;
 
 /// Output without a line break is cut into lines of this many bytes.
-const MAX_LINE: usize = 1 << 20;
+const MAX_LINE: usize = 16 << 20;
 
 /// Gets a line, and whether it is of standard error.
 pub(crate) type Watcher = Rc<dyn Fn(&str, bool)>;
