@@ -115,7 +115,7 @@ impl Program {
     }
 
     /// As [`serve`](Program::serve), for a server that speaks over standard input and output. `talk` must return when
-    /// [`Child::next_line`] has no more lines.
+    /// [`Child::next_line`] has no more lines. Those lines are messages, and not output in the trace.
     pub async fn serve_piped(mut self, talk: impl AsyncFnOnce(&mut Child)) {
         self.0.is_server = true;
         let mut child = self.spawn();

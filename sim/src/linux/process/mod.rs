@@ -119,7 +119,8 @@ fn next_id() -> i32 {
 impl Process {
     fn new(id: i32, program: Option<Spawn>, image: Option<Image>, device: u32) -> Rc<Process> {
         let first = if program.is_some() { 0 } else { first_of_blocking(node::this().index(), node::incarnation()) };
-        let console = Rc::new(Console::new(program.as_ref().is_some_and(|program| program.is_read)));
+        let console =
+            Rc::new(program.as_ref().map_or_else(Console::default, |it| Console::new(it.is_read, it.is_server)));
         let (mappings, record_locks, directory, limits, threads, signals) = Default::default();
         let (last_reading, steps, input, is_terminating, end) = Default::default();
         let (image, descriptors) = (RefCell::new(image), RefCell::new(Descriptors::beginning_at(first)));

@@ -63,6 +63,8 @@ pub(crate) struct Console {
     pub tail: RefCell<VecDeque<String>>,
     /// The unread lines of standard output, if they have a reader.
     pub unread: Option<RefCell<VecDeque<String>>>,
+    /// Whether those are messages, which the trace shows when they are sent.
+    has_messages: bool,
     /// Announces a line, and the end of the process.
     pub changed: WaitQueue,
     pub watcher: RefCell<Option<Watcher>>,
@@ -71,8 +73,12 @@ pub(crate) struct Console {
 }
 
 impl Console {
-    pub(crate) fn new(has_reader: bool) -> Console {
-        Console { unread: has_reader.then(RefCell::default), ..Console::default() }
+    pub(crate) fn new(has_reader: bool, is_server: bool) -> Console {
+        Console {
+            unread: has_reader.then(RefCell::default),
+            has_messages: has_reader && is_server,
+            ..Console::default()
+        }
     }
 
     fn print(&self, is_error: bool, bytes: &[u8]) {
@@ -98,7 +104,9 @@ impl Console {
         world::with(|world| {
             let (node, stream) = (world.kernel.here(), if is_error { "stderr" } else { "stdout" });
             world.kernel.hash(Tag::Output, u64::from(node.0), hash_bytes(bytes));
-            world.record(node, Kind::Log, |_| format!("{stream}: {}", printable(&line)));
+            if is_error || !self.has_messages {
+                world.record(node, Kind::Log, |_| format!("{stream}: {}", printable(&line)));
+            }
         });
         bytes.clear();
         if let Some(unread) = self.unread.as_ref().filter(|_| !is_error) {
