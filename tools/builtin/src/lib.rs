@@ -3,7 +3,9 @@
 //! | system | its nodes run |
 //! |---|---|
 //! | `programs` | servers and clients as they ship |
+//! | `maelstrom` | a node that was written for Jepsen's Maelstrom |
 
+mod maelstrom;
 mod programs;
 
 use serde::Deserialize;
@@ -14,7 +16,8 @@ use sim::{DynSystem, System};
 /// Makes a system from the text of its scenario.
 type Read = fn(&str) -> Box<dyn DynSystem>;
 
-const SYSTEMS: &[(&str, Read)] = &[(programs::NAME, read::<programs::Programs>)];
+const SYSTEMS: &[(&str, Read)] =
+    &[(programs::NAME, read::<programs::Programs>), (maelstrom::NAME, read::<maelstrom::Maelstrom>)];
 
 /// The names of the systems.
 pub fn names() -> impl Iterator<Item = &'static str> {

@@ -17,6 +17,7 @@ mod export;
 mod flags;
 mod likelihood;
 mod list;
+mod maelstrom;
 mod mutate;
 mod new;
 mod origin;
@@ -63,6 +64,8 @@ enum Command {
     List(list::ListArgs),
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
+    /// Test a node that was written for Jepsen's Maelstrom, with Maelstrom's flags
+    Maelstrom(Box<maelstrom::MaelstromArgs>),
     /// Repeat the run of one seed, with its faults and its trace
     Replay(replay::ReplayArgs),
     /// Find the smallest scenario that still fails as a seed does
@@ -108,7 +111,7 @@ enum Command {
 
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Find bugs", &["sweep", "merge", "resume", "report", "compare", "check-history"]),
+    ("Find bugs", &["sweep", "merge", "resume", "report", "compare", "maelstrom", "check-history"]),
     ("Understand a failure", &["replay", "shrink", "explain", "diff", "likelihood", "export"]),
     ("Write scenarios and systems", &["list", "new", "check", "schema", "completions"]),
     ("Keep the tests effective", &["corpus", "bugs", "mutate"]),
@@ -179,6 +182,7 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
     match command {
         Command::List(args) => list::run(&args, &registry, console),
         Command::Sweep(args) => sweep::run(&args, &registry, console, workers),
+        Command::Maelstrom(args) => maelstrom::run(*args, &registry, console, workers),
         Command::Replay(args) => replay::run(&args, &registry, console, workers),
         Command::Explain(args) => explain::run(&args, &registry, console, workers),
         Command::Export(args) => export::run(&args, &registry, console, workers),

@@ -34,6 +34,7 @@ use folds::{Candidates, Invariant, Metrics, Selector};
 use history::Judged;
 use output::{Event, READY, event_name};
 use params::{CLIENT, Params, at};
+pub(crate) use role::{executable, source_mistake};
 
 pub(crate) const NAME: &str = "programs";
 

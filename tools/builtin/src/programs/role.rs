@@ -86,7 +86,7 @@ pub(super) struct Version {
 }
 
 /// An executable is named as it is written, so that two files of one name differ.
-pub(super) fn executable([command, bin, workspace]: [Option<&str>; 3]) -> Option<Executable> {
+pub(crate) fn executable([command, bin, workspace]: [Option<&str>; 3]) -> Option<Executable> {
     let built = |bin| match workspace {
         Some(folder) => Executable::cargo(folder, bin).named(&format!("{folder}/{bin}")),
         None => Executable::cargo(".", bin),
@@ -95,7 +95,7 @@ pub(super) fn executable([command, bin, workspace]: [Option<&str>; 3]) -> Option
 }
 
 /// The wrong one of `command`, `bin` and `workspace`, if any, and why.
-fn source_mistake([command, bin, workspace]: [Option<&str>; 3]) -> Option<(&'static str, &'static str)> {
+pub(crate) fn source_mistake([command, bin, workspace]: [Option<&str>; 3]) -> Option<(&'static str, &'static str)> {
     match (command, bin, workspace) {
         (Some(_), Some(_), _) => Some(("bin", "there is either `command` or `bin`")),
         (_, None, Some(_)) => Some(("workspace", "it needs `bin`")),

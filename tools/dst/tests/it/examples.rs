@@ -135,8 +135,11 @@ fn in_markdown(line: &str) -> Vec<String> {
 
 /// Runs the commands of a text one after the other, in a folder of their own. Returns how many there were.
 fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
-    // Each adapter is a program of its own, and `.ci/run adapters` runs their examples.
-    let is_ours = |command: &String| !command.contains(['{', '<']) && !command.starts_with("cd systems/adapters/");
+    // Each adapter is a program of its own, and `.ci/run adapters` runs their examples. A node for Maelstrom has to be
+    // built, which `.ci/run programs_maelstrom` does.
+    let is_elsewhere =
+        |command: &str| command.starts_with("cd systems/adapters/") || command.starts_with("maelstrom -");
+    let is_ours = |command: &String| !command.contains(['{', '<']) && !is_elsewhere(command);
     let commands: Vec<String> = commands.filter(is_ours).collect();
     if commands.is_empty() {
         return 0;

@@ -38,7 +38,7 @@ use crate::runner::target::Target;
 use crate::runner::worker::Workers;
 use cluster::Cluster;
 use local::Local;
-use out::Bundles;
+pub(crate) use out::Bundles;
 
 /// The time of a sweep that is given neither seeds nor a time.
 const DEFAULT_TIME: Duration = Duration::from_secs(60);

@@ -13,6 +13,7 @@ mod history;
 mod identity;
 mod images;
 mod list;
+mod maelstrom;
 mod merge;
 mod pages;
 mod programs;

@@ -199,7 +199,9 @@ impl Narrator<'_> {
                 SpanKind::Fault if span.text.starts_with("disk") || span.text.starts_with(TERMINATE) => {
                     self.add(span.event, 70, format!("fault: {}{lasts}", span.text))
                 }
-                SpanKind::Fault if span.text.starts_with("crash") || span.from < began => {}
+                SpanKind::Fault if span.text.starts_with("crash") => {}
+                // A program reports no roles, which would show what an earlier fault has done.
+                SpanKind::Fault if span.from < began && self.run.report.machine_files.is_empty() => {}
                 SpanKind::Fault if span.text.split(' ').any(|word| others.contains(word)) => {}
                 SpanKind::Fault => self.add(span.event, 40, format!("fault: {}{lasts}", span.text)),
             }

@@ -50,7 +50,8 @@ fn counters(summary: &Summary, registry: &Registry<'_>, width: usize) -> String 
     for (name, times) in &summary.counters {
         let group = match name.as_str() {
             name if Kind::<()>::NAMES.contains(&name) => 0,
-            name if events.contains(name) || name.starts_with("program.") || name.starts_with("antithesis.") => 3,
+            name if events.contains(name) => 3,
+            name if ["program.", "antithesis.", "maelstrom."].iter().any(|start| name.starts_with(start)) => 3,
             name if OPERATIONS.contains(&name) => 2,
             // Already among the faults and in `ops_ok`; `--json` has them apart.
             name if name.starts_with("op.") || name.starts_with("rule.") => continue,

@@ -19,6 +19,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     let mut sections = failures::sections(summary, width, is_verbose);
     sections.push(systems(summary, width));
     sections.extend(summary.crash_states.map(|states| format!("{states}\n")));
+    sections.extend(messages(summary));
     if is_verbose {
         sections.extend(details::sections(summary, registry, width));
     }
@@ -44,6 +45,14 @@ fn systems(summary: &Summary, width: usize) -> String {
         cells
     });
     numbers(&titles, rows, width) + &format!("{}\n", metrics::HEADLINES.dimmed())
+}
+
+/// Maelstrom's `msgs-per-op` of the servers.
+fn messages(summary: &Summary) -> Option<String> {
+    let rows = summary.scenarios.iter().filter(|row| row.system == "maelstrom");
+    let operations: u64 = rows.map(ScenarioRow::operations).sum();
+    let sent = summary.counters.get("maelstrom.sent").filter(|_| operations > 0)?;
+    Some(format!("{:.2} messages to nodes and services for each operation\n", *sent as f64 / operations as f64))
 }
 
 /// A count that has a colour unless it is zero.

@@ -14,7 +14,7 @@ impl Pass for Settings {
         let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
         let before = nodes(case);
         // Without one of its arguments a program is another system, which may fail for another reason.
-        let is_fixed = |name: &str| name == "system" && context.entry.description.name == "programs";
+        let is_fixed = |name: &str| name == "system" && builtin::names().any(|it| it == context.entry.description.name);
         for (index, name) in SECTIONS.iter().enumerate().filter(|(_, name)| !is_fixed(name)) {
             let with = |table| {
                 let mut case = case.clone();

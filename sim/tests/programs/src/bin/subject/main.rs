@@ -3,6 +3,7 @@
 mod assertions;
 mod failures;
 mod files;
+mod maelstrom;
 mod mappings;
 mod panics;
 mod signals;
@@ -21,6 +22,7 @@ fn main() {
     match &*args[0] {
         "environment" => println!("{:?} {:?}", env::args().collect::<Vec<_>>(), env::vars().collect::<Vec<_>>()),
         "upper" => io::stdin().lines().for_each(|line| println!("{}", line.unwrap().to_uppercase())),
+        "maelstrom" => maelstrom::node(&args[1], &args[2..]),
         "machine" => machine(),
         "chance" => chance(),
         "clocks" => clocks(),

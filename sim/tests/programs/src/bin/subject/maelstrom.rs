@@ -1,0 +1,94 @@
+//! A node for each workload of Maelstrom. It reads only compact JSON.
+//!
+//! | mode | the node |
+//! |---|---|
+//! | `central` | lets `n0` serve all requests, and passes broadcasts on to its neighbours once |
+//! | `alone` | serves its clients from its own memory, and echoes in upper case |
+//! | `lin-kv`, `seq-kv`, `lww-kv` | passes each request on to that service |
+//! | `on:TYPE` | is as `central`, but answers a message of that type with its further arguments, in which `ID` is the `msg_id` |
+//! | `large` | is as `central`, and sends 2 MiB with each broadcast |
+//!
+//! With a further argument, the keys of transactions are registers and not lists.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+/// The text of the value of the first field of that name.
+fn field<'a>(json: &'a str, name: &str) -> &'a str {
+    let rest = json.split_once(&format!("\"{name}\":")).map_or("", |(_, rest)| rest);
+    let mut depth = 0;
+    let is_end = |c| {
+        depth += i32::from("[{".contains(c)) - i32::from("]}".contains(c));
+        depth < 0 || (depth == 0 && c == ',')
+    };
+    rest.split(is_end).next().unwrap()
+}
+
+pub fn node(mode: &str, lines: &[String]) {
+    let (mut neighbours, mut messages, mut count) = (String::new(), BTreeSet::new(), 0);
+    let mut lists = BTreeMap::<String, Vec<String>>::new();
+    for line in io::stdin().lines().map(Result::unwrap) {
+        let [src, dest, body] = ["src", "dest", "body"].map(|name| field(&line, name));
+        let (kind, msg_id) = (field(body, "type").trim_matches('"'), field(body, "msg_id"));
+        let send = |src: &str, dest: &str, body: &str| println!(r#"{{"src":{src},"dest":{dest},"body":{body}}}"#);
+        let reply =
+            |fields: &str| send(dest, src, &format!(r#"{{"type":"{kind}_ok","in_reply_to":{msg_id}{fields}}}"#));
+        match kind {
+            _ if mode.strip_prefix("on:") == Some(kind) => {
+                lines.iter().for_each(|line| println!("{}", line.replace("ID", msg_id)));
+            }
+            "init" => reply(""),
+            "topology" => {
+                neighbours = field(field(body, "topology"), dest.trim_matches('"')).replace(['[', ']'], "");
+                reply("");
+            }
+            "broadcast" | "gossip" => {
+                let (message, padding) =
+                    (field(body, "message"), " ".repeat(if mode == "large" { 2 << 20 } else { 0 }));
+                if messages.insert(message.to_owned()) && mode != "alone" {
+                    let gossip = format!(r#"{{"type":"gossip","message":{message}}}{padding}"#);
+                    neighbours.split_terminator(',').filter(|id| *id != src).for_each(|id| send(dest, id, &gossip));
+                }
+                if kind == "broadcast" {
+                    reply("");
+                }
+            }
+            "read" if !neighbours.is_empty() => {
+                reply(&format!(r#","messages":[{}]"#, Vec::from_iter(messages.iter().cloned()).join(",")));
+            }
+            _ if mode.ends_with("-kv") => send(src, &format!("{mode:?}"), body),
+            _ if mode != "alone" && dest != r#""n0""# => send(src, r#""n0""#, body),
+            "echo" if mode == "alone" => reply(&format!(r#","echo":{}"#, field(body, "echo").to_uppercase())),
+            "echo" => reply(&format!(r#","echo":{}"#, field(body, "echo"))),
+            "generate" => {
+                count += 1;
+                reply(&format!(r#","id":{count}"#));
+            }
+            "add" => {
+                count += field(body, "delta").parse::<u64>().unwrap();
+                reply("");
+            }
+            "read" => reply(&format!(r#","value":{count}"#)),
+            "txn" => reply(&format!(r#","txn":[{}]"#, transact(field(body, "txn"), &mut lists, lines.is_empty()))),
+            _ => std::process::exit(7),
+        }
+    }
+}
+
+/// A register is the last value of its list.
+fn transact(txn: &str, lists: &mut BTreeMap<String, Vec<String>>, has_lists: bool) -> String {
+    let execute = |access: &str| {
+        let [f, key, value] = access.split(',').collect::<Vec<_>>()[..] else { panic!("{access}") };
+        let list = lists.entry(key.to_owned()).or_default();
+        let value = match f {
+            r#""r""# if has_lists => format!("[{}]", list.join(",")),
+            r#""r""# => list.last().map_or("null", |last| last).to_owned(),
+            _ => {
+                list.push(value.to_owned());
+                value.to_owned()
+            }
+        };
+        format!("[{f},{key},{value}]")
+    };
+    txn.trim_matches(['[', ']']).split("],[").map(execute).collect::<Vec<_>>().join(",")
+}

@@ -1,0 +1,106 @@
+//! A client: one request at a time, and its outcome in the history.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use sim::{OpError, Time, history, node, time};
+
+use super::params::{Params, Workload};
+use super::requests::Request;
+use super::wire::{self, Wire, complain, excerpt};
+
+/// The codes of errors after which an operation has certainly not happened. All others are indefinite.
+const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
+
+sim::node_local! {
+    /// The last `msg_id`. A late reply to an earlier incarnation must not fit.
+    static MSG_ID: Cell<u64> = Cell::new(u64::from(node::incarnation() - 1) * 10_000_000);
+}
+
+pub(super) struct Connection {
+    pub params: Rc<Params>,
+    /// The index of the node that is asked.
+    pub node: usize,
+    /// What became of the last request that did not succeed.
+    pub trouble: String,
+    id: String,
+    wire: Wire,
+}
+
+impl Connection {
+    pub(super) fn open(params: Rc<Params>) -> Connection {
+        let wire = Wire::open();
+        let index = wire.clients.iter().take_while(|client| **client != node::this()).count();
+        Connection { node: index % params.nodes, params, trouble: String::new(), id: format!("c{}", index + 1), wire }
+    }
+
+    /// Makes a request, and records it. `None` unless it succeeds.
+    pub(super) async fn perform<R: Request>(&mut self, op: R) -> Option<R::Ret> {
+        let (call, mut request) = (history::invoke(op.clone()), op.body());
+        let reply = self.exchange(&mut request).await;
+        let outcome = reply.as_ref().map_or(Ok(Err(OpError::Unknown)), |reply| outcome(&op, &request, reply));
+        let (node, found) = (self.node, || reply.as_ref().map_or("nothing in time".to_owned(), excerpt));
+        let outcome = outcome.unwrap_or_else(|expected| {
+            complain(
+                "bad-reply",
+                format!("expected {expected} in the reply of n{node} to {request}, found {}", found()),
+            );
+            Err(OpError::Unknown)
+        });
+        if outcome.is_err() {
+            self.trouble = format!("n{node} has answered {request} with {}", found());
+        }
+        call.end_with(outcome.clone());
+        self.params.shared.borrow_mut().has_changed |=
+            reply.is_some_and(|reply| is_ok(&request, &reply)) && !op.is_read();
+        outcome.ok()
+    }
+
+    /// Returns the body of the reply, which may come from any node.
+    async fn exchange(&self, request: &mut Json) -> Option<Json> {
+        let (msg_id, dest) = (MSG_ID.with(|last| last.replace(last.get() + 1) + 1), format!("n{}", self.node));
+        request["msg_id"] = msg_id.into();
+        self.wire.send(wire::message(msg_id, &self.id, &dest, request), self.wire.address(&dest)?);
+        let reply = async {
+            loop {
+                let body = self.wire.receive().await["body"].take();
+                // What looks like the reply, but names no request, would only ever show as a timeout.
+                if body["in_reply_to"] == msg_id || (!body["in_reply_to"].is_u64() && is_ok(request, &body)) {
+                    return body;
+                }
+            }
+        };
+        let default = Duration::from_secs(if self.params.workload == Workload::LinKv { 1 } else { 5 });
+        time::timeout(self.params.timeout.map_or(default, Time::duration), reply).await.ok()
+    }
+}
+
+fn is_ok(request: &Json, reply: &Json) -> bool {
+    reply["type"].as_str().and_then(|kind| kind.strip_suffix("_ok")) == request["type"].as_str()
+}
+
+/// What a reply says of its operation. An error says what was expected of it.
+fn outcome<R: Request>(op: &R, request: &Json, reply: &Json) -> Result<Result<R::Ret, OpError>, &'static str> {
+    if !reply["in_reply_to"].is_u64() {
+        Err("an integer as `in_reply_to`")
+    } else if reply["type"] == "error" {
+        let code = reply["code"].as_i64().ok_or("an integer as `code`")?;
+        Ok(op.result_of_error(code).ok_or(if DEFINITE.contains(&code) { OpError::Failed } else { OpError::Unknown }))
+    } else if is_ok(request, reply) {
+        op.result(reply).map(Ok)
+    } else {
+        Err("the `type` of the request with `_ok`, or `error`,")
+    }
+}
+
+#[test]
+fn an_error_is_definite_or_not_by_its_code() {
+    use serde_json::json;
+    let op = sim::models::CounterOp::Add { by: 1 };
+    let of = |code: Json| outcome(&op, &op.body(), &json!({ "type": "error", "in_reply_to": 1, "code": code }));
+    assert_eq!([11, 14, 30].map(|code| of(code.into())), [const { Ok(Err(OpError::Failed)) }; 3]);
+    assert_eq!([0, 13, 1000].map(|code| of(code.into())), [const { Ok(Err(OpError::Unknown)) }; 3]);
+    assert_eq!(of("11".into()), Err("an integer as `code`"));
+}

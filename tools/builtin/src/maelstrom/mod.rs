@@ -1,0 +1,85 @@
+//! The system `maelstrom`: nodes that were written for Jepsen's Maelstrom, after its documents of version 0.2.
+//! `sim/guide/maelstrom.md` lists the differences.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `params`, `topology` | the keys of `[system]`, and what the nodes of a run share |
+//! | `wire` | ids, messages as datagrams, and violations of the protocol |
+//! | `node` | a program between its pipes and the network |
+//! | `services` | the key/value stores and the timestamp oracle |
+//! | `requests` | the operations of histories as requests and replies |
+//! | `client`, `workloads` | one request, and which requests are made |
+//! | `checks` | the verdicts that `sim::check` does not have, and the latency of broadcasts |
+
+mod checks;
+mod client;
+mod node;
+mod params;
+mod requests;
+mod services;
+mod topology;
+mod wire;
+mod workloads;
+
+use serde::Deserialize;
+use sim::check::transactions::Txn;
+use sim::check::{Isolated, Linearizable};
+use sim::models::{CounterOp, SetOp, Store, StoreOp};
+use sim::{Cluster, Manifest, Phase, System};
+use toml::Value;
+
+use params::{Params, Workload};
+use requests::{Echo, Generate};
+use wire::{CLIENT, NODE, SERVICE};
+
+pub(crate) const NAME: &str = "maelstrom";
+
+/// What a scenario declares for all seeds. Any value is accepted here, since [`Params`] reports the wrong ones.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct Maelstrom {
+    command: Option<Value>,
+    bin: Option<Value>,
+    workspace: Option<Value>,
+    workload: Option<Value>,
+}
+
+impl Maelstrom {
+    fn executable(&self) -> Option<sim::program::Executable> {
+        crate::programs::executable([&self.command, &self.bin, &self.workspace].map(|it| it.as_ref()?.as_str()))
+    }
+}
+
+impl System for Maelstrom {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name(NAME, "A node that was written for Jepsen's Maelstrom");
+        m.role(NODE, node::serve).role(SERVICE, |params| services::serve(params.services.clone()));
+        m.client_role(CLIENT);
+        m.event::<node::Sent>().invariant::<wire::Complaints>();
+        m.workload("init", workloads::init).suggest(Phase::Setup, "init");
+        m.workload("requests", workloads::requests).suggest(Phase::Main, "requests");
+        m.workload("final", workloads::finish).suggest(Phase::Final, "final");
+        m.excludes("requests", &["requests"]);
+        m.ops::<Echo>().check::<checks::Echoed>().ops::<Generate>().check::<checks::UniqueIds>();
+        m.ops::<SetOp>().ops::<CounterOp>().check::<checks::Converged>();
+        m.ops::<StoreOp>().check::<Linearizable<Store>>().ops::<Txn>().check::<Isolated>();
+    }
+
+    fn declare(&self, m: &mut Manifest<Self>) {
+        self.executable().into_iter().for_each(|executable| _ = m.executable(executable));
+        if self.workload.clone().and_then(|workload| workload.try_into().ok()) == Some(Workload::Broadcast) {
+            m.consistency::<checks::Stable>();
+        }
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes(NODE, params.nodes).nodes(SERVICE, 1).nodes(CLIENT, params.clients);
+        if let Some(mistake) = params.mistake() {
+            cluster.refuse(mistake);
+        } else if params.executable() != self.executable() {
+            let help = "`command`, `bin` and `workspace` can be neither drawn nor changed by a fault";
+            cluster.refuse(format!("the executable is not the same in every run\nhelp: {help}"));
+        }
+    }
+}

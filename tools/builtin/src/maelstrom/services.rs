@@ -1,0 +1,197 @@
+//! The services of Maelstrom's `doc/services.md`. The seed decides how stale the weak ones are.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use serde_json::{Value as Json, json};
+use sim::{rand, time};
+
+use super::wire::{self, Wire};
+
+/// How many changes a client of `seq-kv` may lag behind, as in Maelstrom.
+const MAX_LAG: u64 = 31;
+
+/// The replicas of `lww-kv`, and by how much the clock of each is ahead of that of the one before.
+const REPLICAS: u64 = 5;
+const SKEW_NS: u64 = 10_000_000;
+
+/// The data of all services. It survives a crash of their node.
+#[derive(Default)]
+pub(super) struct Services {
+    linearizable: Sequential,
+    sequential: Sequential,
+    /// By key: the timestamp and the value on each replica.
+    replicated: BTreeMap<String, [Option<(u64, Json)>; REPLICAS as usize]>,
+    timestamps: u64,
+}
+
+/// A store whose clients may be served from past states, but never from one before the last that they saw.
+#[derive(Default)]
+struct Sequential {
+    /// The number of changes, which is the number of the latest state.
+    latest: u64,
+    /// By key: its values, each with the first state that has it.
+    versions: BTreeMap<String, Vec<(u64, Json)>>,
+    /// By client.
+    seen: BTreeMap<String, u64>,
+}
+
+/// The code of the services' node.
+pub(super) async fn serve(services: Rc<RefCell<Services>>) {
+    let wire = Wire::open();
+    for id in 0.. {
+        let message = wire.receive().await;
+        let ([src, dest], request) = (["src", "dest"].map(|key| message[key].as_str().unwrap_or("")), &message["body"]);
+        // An answer to a reply could begin an endless exchange of errors.
+        if let Some(to) = wire.address(src).filter(|_| request["type"] != "error") {
+            let mut reply = services.borrow_mut().answer(dest, src, request);
+            reply["in_reply_to"] = request["msg_id"].clone();
+            wire.send(wire::message(id, dest, src, &reply), to);
+        }
+    }
+}
+
+impl Services {
+    fn answer(&mut self, service: &str, client: &str, request: &Json) -> Json {
+        let fields: &[&str] = match (service == "lin-tso", request["type"].as_str()) {
+            (true, Some("ts")) => &[],
+            (false, Some("read")) => &["key"],
+            (false, Some("write")) => &["key", "value"],
+            (false, Some("cas")) => &["key", "from", "to"],
+            _ => return error(10, format!("{service} has no request of the type {}", request["type"])),
+        };
+        if let Some(field) = fields.iter().find(|field| request.get(field).is_none()) {
+            return error(12, format!("the request has no `{field}`"));
+        }
+        match service {
+            "lin-kv" => self.linearizable.answer(client, request, 0),
+            "seq-kv" => self.sequential.answer(client, request, MAX_LAG),
+            "lww-kv" => self.answer_from_a_replica(request),
+            _ => {
+                self.timestamps += 1;
+                json!({ "type": "ts_ok", "ts": self.timestamps - 1 })
+            }
+        }
+    }
+
+    /// Before each request one replica tells another of the key, and the higher timestamp wins.
+    fn answer_from_a_replica(&mut self, request: &Json) -> Json {
+        let replicas = self.replicated.entry(request["key"].to_string()).or_default();
+        let [from, to, asked] = [(); 3].map(|()| rand::below(REPLICAS) as usize);
+        let stamp = |replica: &Option<(u64, Json)>| replica.as_ref().map(|(stamp, _)| *stamp);
+        if stamp(&replicas[from]) > stamp(&replicas[to]) {
+            replicas[to] = replicas[from].clone();
+        }
+        let (reply, written) = execute(request, replicas[asked].as_ref().map(|(_, value)| value));
+        if let Some(value) = written {
+            // Its last digit is the replica, so no two are equal.
+            let clock = time::now().as_nanos() + asked as u64 * SKEW_NS;
+            let clock = clock.max(stamp(&replicas[asked]).map_or(0, |stamp| stamp / REPLICAS + 1));
+            replicas[asked] = Some((clock * REPLICAS + asked as u64, value.clone()));
+        }
+        reply
+    }
+}
+
+impl Sequential {
+    /// A request that changes nothing in a past state is answered there. All others act on the latest.
+    fn answer(&mut self, client: &str, request: &Json, max_lag: u64) -> Json {
+        let (versions, oldest) =
+            (self.versions.entry(request["key"].to_string()).or_default(), self.latest.saturating_sub(max_lag));
+        versions.drain(..versions.partition_point(|(since, _)| *since <= oldest).saturating_sub(1));
+        let seen = self.seen.entry(client.to_owned()).or_default();
+        let execute_in = |state| {
+            let value = versions.iter().rfind(|(since, _)| *since <= state).map(|(_, value)| value);
+            let (reply, written) = execute(request, value);
+            (reply, written.filter(|_| written != value))
+        };
+        *seen = rand::between(oldest.max(*seen), self.latest);
+        if let (reply, None) = execute_in(*seen) {
+            return reply;
+        }
+        let (reply, written) = execute_in(self.latest);
+        if let Some(value) = written {
+            self.latest += 1;
+            versions.push((self.latest, value.clone()));
+        }
+        *seen = self.latest;
+        reply
+    }
+}
+
+/// The reply to a request that finds this value, and the value that it writes.
+fn execute<'a>(request: &'a Json, value: Option<&Json>) -> (Json, Option<&'a Json>) {
+    let swapped = || (json!({ "type": "cas_ok" }), Some(&request["to"]));
+    match (request["type"].as_str(), value) {
+        (Some("write"), _) => (json!({ "type": "write_ok" }), Some(&request["value"])),
+        (Some("read"), Some(value)) => (json!({ "type": "read_ok", "value": value }), None),
+        (Some("cas"), None) if request["create_if_not_exists"] == true => swapped(),
+        (_, None) => (error(20, "the key does not exist".to_owned()), None),
+        (_, Some(value)) if *value == request["from"] => swapped(),
+        (_, Some(value)) => (error(22, format!("expected {}, found {value}", request["from"])), None),
+    }
+}
+
+fn error(code: u32, text: String) -> Json {
+    json!({ "type": "error", "code": code, "text": text })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// What `n1` reads, 200 times, after `n0` has written 1 to 20.
+    fn reads(services: &mut Services, service: &str) -> Vec<u64> {
+        for value in 1..=20 {
+            services.answer(service, "n0", &json!({ "type": "write", "key": "k", "value": value }));
+        }
+        let mut read = || services.answer(service, "n1", &json!({ "type": "read", "key": "k" }))["value"].as_u64();
+        (0..200).map(|_| read().unwrap_or(0)).collect()
+    }
+
+    #[sim::test(seeds = 3)]
+    fn each_store_is_as_weak_as_its_name_and_converges() {
+        let mut first = BTreeSet::new();
+        let mut goes_back = false;
+        for _ in 0..10 {
+            let services = &mut Services::default();
+            let [lin, seq, lww] = ["lin-kv", "seq-kv", "lww-kv"].map(|service| reads(services, service));
+            assert_eq!(lin, [20; 200]);
+            assert!(seq.is_sorted() && seq[199] == 20, "{seq:?}");
+            assert_eq!(services.answer("seq-kv", "n0", &json!({ "type": "read", "key": "k" }))["value"], 20);
+            assert!(lww[150..].iter().all(|value| *value == lww[199]), "{lww:?}");
+            first.insert(seq[0]);
+            goes_back |= !lww.is_sorted();
+        }
+        assert!(first.len() > 3 && goes_back, "{first:?}");
+    }
+
+    #[sim::test]
+    fn requests_have_their_replies_and_errors() {
+        let mut services = Services::default();
+        for (service, request, key, expected) in [
+            ("lin-kv", json!({ "type": "read", "key": 1 }), "code", json!(20)),
+            ("lin-kv", json!({ "type": "cas", "key": 1, "from": 0, "to": 2 }), "code", json!(20)),
+            (
+                "lin-kv",
+                json!({ "type": "cas", "key": 1, "from": 0, "to": 2, "create_if_not_exists": true }),
+                "type",
+                json!("cas_ok"),
+            ),
+            ("lin-kv", json!({ "type": "cas", "key": 1, "from": 0, "to": 3 }), "code", json!(22)),
+            ("lin-kv", json!({ "type": "cas", "key": 1, "from": 2, "to": [3] }), "type", json!("cas_ok")),
+            ("lin-kv", json!({ "type": "read", "key": 1 }), "value", json!([3])),
+            ("lin-kv", json!({ "type": "read", "key": "1" }), "code", json!(20)),
+            ("seq-kv", json!({ "type": "read", "key": 1 }), "code", json!(20)),
+            ("lww-kv", json!({ "type": "write", "key": 1 }), "code", json!(12)),
+            ("lin-kv", json!({ "type": "ts" }), "code", json!(10)),
+            ("lin-tso", json!({ "type": "ts" }), "ts", json!(0)),
+            ("lin-tso", json!({ "type": "ts" }), "ts", json!(1)),
+        ] {
+            assert_eq!(services.answer(service, "n0", &request)[key], expected, "{service}: {request}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Maelstrom's messages on our network: each line is one datagram, as it was printed.
+
+use std::fmt::Display;
+
+use serde_json::Value as Json;
+use sim::check::{Invariant, Violation};
+use sim::event::{self, On};
+use sim::net::UdpSocket;
+use sim::{Addr, NodeId, codec, node};
+
+/// The roles. `node-0` has the id `n0`, and `client-0` has `c1`.
+pub(super) const NODE: &str = "node";
+pub(super) const CLIENT: &str = "client";
+pub(super) const SERVICE: &str = "service";
+
+/// The id from which a node is initialized. It is no node of the network, so no fault acts on its messages.
+pub(super) const INITIALIZER: &str = "c0";
+
+/// The ids of the services, which are all on one node.
+pub(super) const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
+
+const PORT: u16 = 1;
+
+/// The socket of the running node, and the addresses of all ids.
+pub(super) struct Wire {
+    pub socket: UdpSocket,
+    pub nodes: Vec<NodeId>,
+    pub clients: Vec<NodeId>,
+    service: NodeId,
+}
+
+impl Wire {
+    pub(super) fn open() -> Wire {
+        let socket = UdpSocket::bind(PORT).expect("a client has one workload at a time");
+        Wire { socket, nodes: node::of_role(NODE), clients: node::of_role(CLIENT), service: node::of_role(SERVICE)[0] }
+    }
+
+    pub(super) fn address(&self, id: &str) -> Option<Addr> {
+        let number = |prefix| {
+            let is_plain = |digits: &&str| *digits == "0" || !digits.starts_with(['0', '+']);
+            id.strip_prefix(prefix).filter(is_plain)?.parse::<usize>().ok()
+        };
+        let node = match (number('n'), number('c')) {
+            (Some(number), _) => self.nodes.get(number)?,
+            (_, Some(number)) => self.clients.get(number.checked_sub(1)?)?,
+            _ => SERVICES.contains(&id).then_some(&self.service)?,
+        };
+        Some(node.port(PORT))
+    }
+
+    pub(super) fn send(&self, line: String, to: Addr) {
+        codec::describe(line.as_bytes(), || describe(&line));
+        self.socket.send_to(line, to);
+    }
+
+    /// The next message. The node that printed it has checked that it is one.
+    pub(super) async fn receive(&self) -> Json {
+        serde_json::from_slice(&self.socket.recv_from().await.payload).unwrap_or_default()
+    }
+}
+
+/// A message of ours. Maelstrom's have an `id` too, on which some nodes rely.
+pub(super) fn message(id: u64, src: &str, dest: &str, body: &Json) -> String {
+    format!(r#"{{"id":{id},"src":"{src}","dest":"{dest}","body":{body}}}"#)
+}
+
+/// The type, and `cas { from: 1, key: 0, to: 2 }, msg_id: 7`. A story shows no more than the type with its braces.
+fn describe(line: &str) -> (String, String) {
+    let mut message: Json = serde_json::from_str(line).unwrap_or_default();
+    let Json::Object(mut body) = message["body"].take() else { return Default::default() };
+    let name = match body.remove("type") {
+        Some(Json::String(name)) => name,
+        other => other.map_or("message".to_owned(), |name| name.to_string()),
+    };
+    let field = |(key, value): (String, Json)| format!("{key}: {value}");
+    let ids = ["msg_id", "in_reply_to"].into_iter().filter_map(|key| body.remove_entry(key)).map(field);
+    let ids: Vec<String> = ids.collect();
+    let service = ["src", "dest"].into_iter().find(|key| SERVICES.iter().any(|id| message[key] == *id));
+    let service = service.map(|key| (key.to_owned(), message[key].take()));
+    let fields: Vec<String> = service.into_iter().chain(body).map(field).collect();
+    let text = if fields.is_empty() { name.clone() } else { format!("{name} {{ {} }}", fields.join(", ")) };
+    (name, [vec![text], ids].concat().join(", "))
+}
+
+/// Fails the run with the signature `maelstrom:ABOUT`.
+pub(super) fn complain(about: &'static str, text: String) {
+    event::note(Complaint(about, text));
+}
+
+/// The beginning of a text of any length.
+pub(super) fn excerpt(text: impl Display) -> String {
+    text.to_string().chars().take(400).collect()
+}
+
+struct Complaint(&'static str, String);
+
+/// The oracle behind [`complain`].
+#[derive(Default)]
+pub(super) struct Complaints;
+
+impl Invariant for Complaints {
+    const NAME: &'static str = "maelstrom";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.note(|_, _, Complaint(about, text)| Err(Violation::about(*about, text)));
+    }
+}

@@ -1,0 +1,231 @@
+//! The three phases of each workload: the wait for `init_ok`, the requests, and the final reads.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::check::transactions::{Access, Txn};
+use sim::models::{CounterOp, SetOp, SetRet, StoreOp, StoreRet};
+use sim::{Client, NoArgs, event, node, rand, time};
+
+use super::checks::{CONVERGENCE, Spread};
+use super::client::Connection;
+use super::params::{Params, Workload};
+use super::requests::{Echo, Generate, Request};
+use super::wire::{NODE, complain};
+
+/// How long a node may take to initialize itself: a little less than the default of `setup` in `[run]`.
+const INITIALIZATION: Duration = Duration::from_secs(9);
+
+/// Between two attempts of the final phase.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// Waits until each node has answered `init`, and `topology` if it gets one. The first client does it for all.
+pub(super) async fn init(cx: Client<Params>, _: NoArgs) {
+    let deadline = time::now() + INITIALIZATION;
+    for node in node::of_role(NODE).into_iter().filter(|_| cx.index == 0) {
+        let unanswered = || cx.params.shared.borrow().unanswered.get(&node).copied().unwrap_or(Some("init"));
+        while let Some(step) = unanswered() {
+            if time::now() >= deadline {
+                let (node, help) = (node.name(), "a node must end each message with a line break, and flush it");
+                return complain(
+                    "no-init",
+                    format!("{node} has not answered `{step}` within {INITIALIZATION:?}; {help}"),
+                );
+            }
+            time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+}
+
+/// Arguments of `requests`.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Requests {
+    /// The mean number of requests in a second, of all clients together. A client that waits for a reply makes none.
+    #[schemars(range(min = 0.001, max = 1_000_000))]
+    rate: f64,
+    /// The most operations of a client; 0 is no limit.
+    ops: u64,
+}
+
+impl Default for Requests {
+    fn default() -> Requests {
+        Requests { rate: 5.0, ops: 0 }
+    }
+}
+
+/// Makes requests at random times. Each client keeps its own pace, so that a fault of one does not move the others.
+pub(super) async fn requests(cx: Client<Params>, Requests { rate, ops }: Requests) {
+    let mut client = Generator::new(&cx.params);
+    let (longest_gap, mut next) = (Duration::from_secs_f64(2.0 * cx.count as f64 / rate), time::now());
+    for _ in (0..).take_while(|made| ops == 0 || *made < ops) {
+        next = time::now().max(next + rand::duration(Duration::ZERO, longest_gap));
+        while cx.running() && time::now() < next {
+            time::sleep_until(next.min(time::now() + Duration::from_secs(1))).await;
+        }
+        if !cx.running() {
+            return;
+        }
+        let has_succeeded = client.any().await;
+        let mut shared = cx.params.shared.borrow_mut();
+        shared.ended += 1;
+        shared.succeeded += u64::from(has_succeeded);
+        if !has_succeeded && cx.params.availability == Some(1.0) {
+            complain("availability", format!("expected each operation to succeed, but {}", client.connection.trouble));
+        }
+    }
+}
+
+/// Reads what the run has left, until that succeeds. The first client does it for all.
+pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
+    if cx.index > 0 {
+        return;
+    }
+    let params = cx.params.clone();
+    let (ended, succeeded) = (params.shared.borrow().ended, params.shared.borrow().succeeded);
+    if let Some(least) = params.availability.filter(|least| (succeeded as f64 / ended as f64) < *least) {
+        complain(
+            "availability",
+            format!("expected {least} of the operations to succeed, found {succeeded} of {ended}"),
+        );
+    }
+    init(cx, NoArgs {}).await;
+    let mut client = Generator::new(&params);
+    // A node that refuses all but reads must not pass.
+    while !params.shared.borrow().has_changed {
+        client.any().await;
+        client.turn_to_the_next_node().await;
+    }
+    match params.workload {
+        Workload::Echo => client.insist(Echo("final".to_owned())).await,
+        Workload::UniqueIds => client.insist(Generate).await,
+        Workload::Broadcast | Workload::GCounter => {
+            time::sleep(CONVERGENCE).await;
+            for node in 0..params.nodes {
+                client.connection.node = node;
+                while !client.read_replica().await {
+                    time::sleep(RETRY).await;
+                }
+            }
+            event::note(Spread::Ended);
+        }
+        Workload::LinKv => {
+            for key in 0..params.key_count() {
+                client.insist(StoreOp::Get { key: key.to_string() }).await;
+            }
+        }
+        Workload::TxnListAppend | Workload::TxnRwRegister => {
+            let keys = |(&place, &writes): (&u64, &u64)| {
+                (0..writes).step_by(params.max_writes_per_key() as usize).map(move |write| (place, write))
+            };
+            let keys: Vec<_> = params.shared.borrow().writes.iter().flat_map(keys).collect();
+            for keys in keys.chunks(params.max_txn_length() as usize) {
+                let accesses = keys.iter().map(|&(place, write)| access(&params, place, write, None)).collect();
+                client.insist(Txn { level: params.level(), accesses }).await;
+            }
+        }
+    }
+}
+
+/// A client that draws its operations.
+struct Generator {
+    connection: Connection,
+    /// For lin-kv: the key and the value that it has seen last, so that many a compare-and-set succeeds.
+    last: (String, String),
+}
+
+impl Generator {
+    fn new(params: &Rc<Params>) -> Generator {
+        Generator { connection: Connection::open(params.clone()), last: ("0".to_owned(), "0".to_owned()) }
+    }
+
+    /// Performs an operation of the workload. Returns whether it has succeeded.
+    async fn any(&mut self) -> bool {
+        let (params, connection) = (self.connection.params.clone(), &mut self.connection);
+        match params.workload {
+            Workload::Echo => connection.perform(Echo(format!("echo {}", fresh(&params)))).await.is_some(),
+            Workload::UniqueIds => connection.perform(Generate).await.is_some(),
+            Workload::Broadcast | Workload::GCounter if rand::chance(0.5) => self.read_replica().await,
+            Workload::Broadcast => {
+                let value = fresh(&params) as i64;
+                event::note(Spread::Began(value));
+                connection.perform(SetOp::Add { value }).await.is_some()
+            }
+            Workload::GCounter => connection.perform(CounterOp::Add { by: rand::below(5) as i64 }).await.is_some(),
+            Workload::LinKv => self.on_a_register(&params).await,
+            Workload::TxnListAppend | Workload::TxnRwRegister => connection.perform(txn(&params)).await.is_some(),
+        }
+    }
+
+    async fn read_replica(&mut self) -> bool {
+        if self.connection.params.workload == Workload::GCounter {
+            return self.connection.perform(CounterOp::Read).await.is_some();
+        }
+        let began = time::now();
+        let Some(SetRet::Values(values)) = self.connection.perform(SetOp::Read).await else { return false };
+        event::note(Spread::Read(began.elapsed(), values));
+        true
+    }
+
+    /// No value is written twice, so a read names its write.
+    async fn on_a_register(&mut self, params: &Params) -> bool {
+        let (key, value) = (rand::below(params.key_count()).to_string(), fresh(params).to_string());
+        let op = match rand::below(4) {
+            0 => StoreOp::Put { key, value: value.clone() },
+            1 => StoreOp::Cas { key: self.last.0.clone(), expected: Some(self.last.1.clone()), new: value.clone() },
+            _ => StoreOp::Get { key },
+        };
+        let key = op.key().unwrap_or_default().to_owned();
+        match self.connection.perform(op).await {
+            Some(StoreRet::Value(Some(found))) => self.last = (key, found),
+            Some(StoreRet::Done | StoreRet::Swapped(true)) => self.last = (key, value),
+            Some(_) => {}
+            None => return false,
+        }
+        true
+    }
+
+    /// Asks one node after the other, since only a leader may be willing.
+    async fn insist(&mut self, op: impl Request) {
+        while self.connection.perform(op.clone()).await.is_none() {
+            self.turn_to_the_next_node().await;
+        }
+    }
+
+    async fn turn_to_the_next_node(&mut self) {
+        self.connection.node = (self.connection.node + 1) % self.connection.params.nodes;
+        time::sleep(RETRY).await;
+    }
+}
+
+/// 0, 1, 2 and so on, over all clients.
+fn fresh(params: &Params) -> u64 {
+    let mut shared = params.shared.borrow_mut();
+    shared.values += 1;
+    shared.values - 1
+}
+
+/// Half of the accesses write. The first places are the hottest.
+fn txn(params: &Params) -> Txn {
+    let draw = |_| {
+        let place = rand::below(params.key_count()).min(rand::below(params.key_count()));
+        let mut shared = params.shared.borrow_mut();
+        let (writes, is_write) = (shared.writes.entry(place).or_default(), rand::chance(0.5));
+        let write = std::mem::replace(writes, *writes + u64::from(is_write));
+        access(params, place, write, is_write.then(|| write % params.max_writes_per_key() + 1))
+    };
+    Txn { level: params.level(), accesses: (0..rand::between(1, params.max_txn_length())).map(draw).collect() }
+}
+
+/// A read or a write of the key that has a place after so many writes.
+fn access(params: &Params, place: u64, writes: u64, value: Option<u64>) -> Access {
+    let key = writes / params.max_writes_per_key() * params.key_count() + place;
+    match (params.workload == Workload::TxnListAppend, value) {
+        (true, Some(value)) => Access::Append { key, value },
+        (true, None) => Access::List { key, found: None },
+        (false, Some(value)) => Access::Write { key, value },
+        (false, None) => Access::Read { key, found: None },
+    }
+}

@@ -1,0 +1,294 @@
+//! `dst maelstrom`: turns Maelstrom's flags into a scenario of the system `maelstrom`, and sweeps it.
+
+use std::fmt::Write;
+use std::fs;
+use std::path::{self, Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use clap::builder::RangedU64ValueParser;
+use clap::{Args, FromArgMatches, ValueEnum};
+use sim::Time;
+use sim::check::transactions::Level;
+use toml::Value;
+use twox_hash::XxHash3_64;
+
+use crate::base::exit::{BadInput, Exit};
+use crate::base::files;
+use crate::commands::console::Console;
+use crate::commands::flags::Parallel;
+use crate::commands::reports::Reports;
+use crate::commands::sweep::{self, Bundles, SweepArgs};
+use crate::runner::registry::Registry;
+use crate::runner::worker::Workers;
+
+/// `dst maelstrom`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct MaelstromArgs {
+    #[command(flatten)]
+    test: Test,
+    /// The seeds: A to B-1, or 0 to N-1
+    #[arg(long, alias = "test-count", value_name = "A..B|N", default_value = "10", help_heading = "The sweep")]
+    seeds: String,
+    /// Write the scenario to FILE [default: store/WORKLOAD-HASH.toml]
+    #[arg(long, value_name = "FILE", help_heading = "The sweep")]
+    scenario: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "The sweep")]
+    parallel: Parallel,
+    #[command(flatten)]
+    reports: Reports,
+    #[command(flatten)]
+    bundles: Bundles,
+}
+
+/// The flags that make the scenario.
+#[derive(Debug, Args)]
+struct Test {
+    /// Maelstrom's command, which may be left out
+    #[arg(value_name = "test", value_parser = ["test"], hide = true)]
+    _command: Option<String>,
+    /// The node's arguments
+    #[arg(last = true)]
+    args: Vec<String>,
+    /// The node's executable
+    #[arg(long, value_name = "FILE")]
+    bin: String,
+    /// The requests of the clients, and their check
+    #[arg(short, long, value_name = "NAME", default_value = "lin-kv", value_parser = WORKLOADS)]
+    workload: String,
+    /// The number of nodes
+    #[arg(long, value_name = "N", default_value = "5", value_parser = count())]
+    node_count: u32,
+    /// The number of clients; `2n` is two for each node
+    #[arg(long, value_name = "N", default_value = "1n", value_parser = concurrency)]
+    concurrency: (u32, bool),
+    /// The virtual time in which requests are made and faults happen
+    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
+    time_limit: Duration,
+    /// The mean number of requests in a second, of all clients together
+    #[arg(long, default_value = "5", value_parser = positive)]
+    rate: f64,
+    /// The mean latency among nodes and services; clients are next to their nodes [default: 0.1 to 0.5]
+    #[arg(long, value_name = "MILLISECONDS")]
+    latency: Option<u32>,
+    /// The distribution of that latency [default: constant]
+    #[arg(long, value_name = "NAME", requires = "latency", value_parser = ["constant", "uniform", "exponential"])]
+    latency_dist: Option<String>,
+    /// The faults, with commas
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
+    nemesis: Vec<Nemesis>,
+    /// The mean time between two faults of a kind, of which each lasts half as long [default: 10, or half of the time
+    /// limit if that is less]
+    #[arg(long, value_name = "SECONDS", requires = "nemesis", value_parser = seconds)]
+    nemesis_interval: Option<Duration>,
+    /// The least share of operations that must succeed: a number up to 1, or `total`
+    #[arg(long, value_name = "SHARE", value_parser = share)]
+    availability: Option<f64>,
+    /// For broadcast: the neighbours that are suggested to each node [default: grid]
+    #[arg(long, value_name = "NAME", value_parser = ["grid", "line", "total", "tree", "tree2", "tree3", "tree4"])]
+    topology: Option<String>,
+    /// For transactions: isolation levels by their names in Elle, with commas [default: strict-serializable]
+    #[arg(long, value_name = "MODELS", value_parser = strongest)]
+    consistency_models: Option<String>,
+    /// The number of keys in use at a time [default: 3 for lin-kv, 10 for transactions]
+    #[arg(long, value_name = "N", value_parser = count())]
+    key_count: Option<u32>,
+    /// The most reads and writes of a transaction [default: 4]
+    #[arg(long, value_name = "N", value_parser = count())]
+    max_txn_length: Option<u32>,
+    /// For transactions: the writes after which a key is replaced by a new one [default: 16]
+    #[arg(long, value_name = "N", value_parser = count())]
+    max_writes_per_key: Option<u32>,
+    /// Let the node read this file or folder, at its absolute path
+    #[arg(long, value_name = "PATH")]
+    mount: Vec<PathBuf>,
+    /// Maelstrom's flags for its log.
+    #[arg(long, aliases = ["log-net-send", "log-net-recv"], hide = true)]
+    log_stderr: bool,
+    /// Maelstrom's flags that name nodes.
+    #[arg(long, short = 'n', aliases = ["node", "nodes-file"], hide = true)]
+    nodes: Vec<String>,
+}
+
+const WORKLOADS: [&str; 7] =
+    ["echo", "unique-ids", "broadcast", "g-counter", "lin-kv", "txn-list-append", "txn-rw-register"];
+
+/// A kind of fault. The scenario format says what each does.
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Nemesis {
+    Partition,
+    Kill,
+    Pause,
+    Crash,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # ten runs, each as one test of Maelstrom
+  cargo dst maelstrom -w lin-kv --bin ./caspaxos --time-limit 20 --rate 100 --concurrency 2n --nemesis partition
+  # with faults that Maelstrom does not have, and with an argument for the node
+  cargo dst maelstrom --bin ./caspaxos --time-limit 20 --nemesis kill,pause,crash --seeds 20 -- --durable
+
+`kill` ends a node's process, and `crash` cuts its power, so that unsynced writes may be lost. It then starts again on \
+its disk, and gets `init` again. `pause` stops it for a while.
+
+The command writes a scenario, and sweeps it. Each failure has a line that replays it, and `shrink` and `explain` take \
+the same arguments. For other faults, edit a copy of the scenario and sweep that.";
+
+/// The first line of a scenario. A file without it is the user's.
+const HEADER: &str = "# `dst maelstrom` wrote this file, and may replace it as long as it has this line.\n";
+
+fn count() -> RangedU64ValueParser<u32> {
+    RangedU64ValueParser::new().range(1..=u64::from(u32::MAX))
+}
+
+fn positive(text: &str) -> Result<f64, String> {
+    let number = text.parse().ok().filter(|number| (0.001..=1e6).contains(number));
+    number.ok_or("expected a number from 0.001 to 1000000".to_owned())
+}
+
+fn seconds(text: &str) -> Result<Duration, String> {
+    positive(text).map(Duration::from_secs_f64)
+}
+
+fn share(text: &str) -> Result<f64, String> {
+    let number = if text == "total" { Some(1.0) } else { text.parse().ok() };
+    number.filter(|share| (0.0..=1.0).contains(share)).ok_or("expected `total`, or a number from 0 to 1".to_owned())
+}
+
+/// The number, and whether it counts for each node.
+fn concurrency(text: &str) -> Result<(u32, bool), String> {
+    let number = text.strip_suffix('n').unwrap_or(text).parse().ok().filter(|number| *number > 0);
+    number.map(|number| (number, text.ends_with('n'))).ok_or("expected a number such as 10, or 2n".to_owned())
+}
+
+/// The name of the level that implies all others of a list.
+fn strongest(text: &str) -> Result<String, String> {
+    let named = |name: &str| {
+        let known = Level::all().map(Level::name).collect::<Vec<_>>();
+        Level::named(name.trim())
+            .ok_or_else(|| sim::scenario::suggest(name, "models", known.iter().map(String::as_str)))
+    };
+    let levels = text.split(',').map(named).collect::<Result<Vec<_>, _>>()?;
+    let strongest = levels.iter().find(|level| levels.iter().all(|other| level.implies(*other)));
+    strongest.map(|level| level.name()).ok_or("none of them implies the others: test one at a time".to_owned())
+}
+
+impl Test {
+    fn check(&self) -> Result<()> {
+        let (mistake, help) = if self.log_stderr {
+            (
+                "a sweep has no log",
+                "leave out the flags --log-*: `dst replay --trace` shows a run's output and messages",
+            )
+        } else if !self.nodes.is_empty() {
+            ("nodes cannot be named", "use --node-count: the nodes are n0, n1 and so on")
+        } else if self.node_count == 1 && self.nemesis.contains(&Nemesis::Partition) {
+            ("one node cannot be partitioned", "raise --node-count, or leave out `--nemesis partition`")
+        } else if self.latency_dist.is_some() && self.latency == Some(0) {
+            ("a latency of 0 has no distribution", "raise --latency, or leave out --latency-dist")
+        } else {
+            return Ok(());
+        };
+        Err(BadInput::error(mistake, help))
+    }
+
+    /// The table `[system]`. The system refuses the keys that its workload does not have.
+    fn system(&self) -> Result<String> {
+        let mount = |path: &PathBuf| {
+            let found = fs::metadata(path).and_then(|_| path::absolute(path)).map(|path| path.display().to_string());
+            found
+                .map_err(|error| BadInput::error(format!("cannot mount `{}`: {error}", path.display()), "name another"))
+        };
+        let list = |items: Vec<String>| (!items.is_empty()).then(|| items.into());
+        let is_here = !self.bin.contains('/') && Path::new(&self.bin).is_file();
+        let (clients, is_for_each) = self.concurrency;
+        // As in Maelstrom, whose other workloads always wait for 5 seconds.
+        let timeout = self.latency.filter(|ms| self.workload == "lin-kv" && *ms > 100);
+        let keys: [(&str, Option<Value>); _] = [
+            ("workload", Some(self.workload.as_str().into())),
+            ("command", Some(format!("{}{}", if is_here { "./" } else { "" }, self.bin).into())),
+            ("args", list(self.args.clone())),
+            ("mounts", list(self.mount.iter().map(mount).collect::<Result<_>>()?)),
+            ("nodes", Some(self.node_count.into())),
+            ("clients", Some(clients.saturating_mul(if is_for_each { self.node_count } else { 1 }).into())),
+            ("timeout", timeout.map(|ms| format!("{ms}0ms").into())),
+            ("availability", self.availability.map(Value::from)),
+            ("topology", self.topology.clone().map(Value::from)),
+            ("consistency_model", self.consistency_models.clone().map(Value::from)),
+            ("key_count", self.key_count.map(Value::from)),
+            ("max_txn_length", self.max_txn_length.map(Value::from)),
+            ("max_writes_per_key", self.max_writes_per_key.map(Value::from)),
+        ];
+        let lines = keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?)));
+        Ok(format!("[system]\nname = \"maelstrom\"\n{}", lines.collect::<String>()))
+    }
+
+    fn scenario(&self) -> Result<String> {
+        let (main, rate) = (Time::new(self.time_limit), self.rate);
+        let mut text = format!("{HEADER}{}", self.system()?);
+        write!(text, "\n[run]\nmain = \"{main}\"\nquiet = \"60s\"\nmax_down = \"all\"\n")?;
+        write!(text, "\n[[workload]]\nname = \"requests\"\nargs = {{ rate = {rate:?} }}\n")?;
+        if let Some(ms @ 1..) = self.latency.map(u64::from) {
+            let latency = match self.latency_dist.as_deref() {
+                Some("uniform") => format!("uniform = [\"0ms\", \"{}ms\"]", 2 * ms),
+                Some("exponential") => format!("exponential = {{ min = \"0ms\", mean = \"{ms}ms\" }}"),
+                _ => format!("constant = \"{ms}ms\""),
+            };
+            let link = format!("from = \"!client\", to = \"!client\", set.latency = {{ {latency} }}");
+            write!(text, "\n[[fault]]\nname = \"latency\"\nat = \"0s\"\ndo.link = {{ {link} }}\n")?;
+        }
+        let interval = self.nemesis_interval.unwrap_or((self.time_limit / 2).min(Duration::from_secs(10)));
+        let [least, lasts, gap] = [1, 9, 19].map(|tenths| Time::new(interval * tenths / 10));
+        let mut expected = String::new();
+        for nemesis in Nemesis::value_variants().iter().filter(|nemesis| self.nemesis.contains(nemesis)) {
+            let name = format!("{nemesis:?}").to_lowercase();
+            let faults = self.faults(*nemesis, &name).into_iter().map(|fault| format!("    {{ {fault} }},\n"));
+            write!(text, "\n[[fault]]\nname = \"{name}\"\nevery.draw = [\"{least}\", \"{gap}\"]\n")?;
+            write!(text, "for.draw = [\"{least}\", \"{lasts}\"]\ndo.one_of = [\n{}]\n", faults.collect::<String>())?;
+            writeln!(expected, "\"rule.{name}\" = 1")?;
+        }
+        Ok(if expected.is_empty() { text } else { format!("{text}\n[expect.sweep]\n{expected}") })
+    }
+
+    /// The faults of a nemesis. As in Maelstrom, clients and services reach all sides of a partition.
+    fn faults(&self, nemesis: Nemesis, name: &str) -> Vec<String> {
+        let partitions = [
+            "halves = \"node\"",
+            "partition.groups = [\"random(node)\", \"node\"]",
+            "bridge = \"node\"",
+            "ring = \"node\"",
+        ];
+        match nemesis {
+            Nemesis::Partition => partitions.map(str::to_owned)[..(self.node_count as usize).min(4)].to_vec(),
+            _ => ["random(node)", "majority(node)", "node"].map(|nodes| format!("{name} = \"{nodes}\"")).to_vec(),
+        }
+    }
+}
+
+/// Writes the scenario, and sweeps it.
+///
+/// # Errors
+///
+/// If a flag does not apply, the executable cannot be loaded, or a file cannot be written.
+pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let MaelstromArgs { test, seeds, scenario, parallel, reports, bundles } = args;
+    test.check()?;
+    let text = test.scenario()?;
+    // Other flags give another file, so that the replay lines of earlier commands stay true.
+    let hash = XxHash3_64::oneshot(text.as_bytes()) >> 40;
+    let file = scenario.unwrap_or_else(|| format!("store/{}-{hash:06x}.toml", test.workload).into());
+    if file.exists() && !files::begins_with(&file, HEADER) {
+        let mistake = format!("`{}` exists, and `dst maelstrom` has not written it", file.display());
+        return Err(BadInput::error(mistake, "sweep that file, or name another with --scenario"));
+    }
+    let sweep = SweepArgs::augment_args(clap::Command::new("sweep")).try_get_matches_from(["sweep", "--seeds", &seeds]);
+    let mut sweep = sweep.and_then(|flags| SweepArgs::from_arg_matches(&flags)).map_err(super::error::Usage)?;
+    let folder = files::folder(&file);
+    fs::create_dir_all(folder).with_context(|| format!("cannot create `{}`", folder.display()))?;
+    files::create(&file, text, true, "the scenario")?;
+    console.say(&format!("the scenario is {}\n", file.display()));
+    (sweep.scenarios, sweep.parallel, sweep.reports, sweep.bundles) = (vec![file], parallel, reports, bundles);
+    sweep::run(&sweep, registry, console, workers)
+}

@@ -1,0 +1,218 @@
+//! `dst maelstrom`, with the node of `sim/tests/programs`.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+use sim::program::Executable;
+use tempfile::TempDir;
+use tools::Exit;
+
+use super::{Ended, dst};
+
+/// A folder for the scenario of a command.
+struct Test(TempDir);
+
+impl Test {
+    fn new() -> Test {
+        Test(tempfile::tempdir().unwrap())
+    }
+
+    /// Runs a command, in which `FILE` is the scenario.
+    fn dst(&self, line: &str) -> Ended {
+        let folder = self.0.path().to_str().unwrap();
+        let Ended { exit, out, err } = dst(&line.replace("FILE", &format!("{folder}/s.toml")));
+        Ended { exit, out: out.replace(folder, ""), err: err.replace(folder, "") }
+    }
+
+    /// One short run with these flags. What follows `--` is the mode of the node.
+    fn maelstrom(&self, flags: &str) -> Ended {
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/tests/programs");
+        let subject = Executable::cargo(workspace, "subject").prepare().unwrap();
+        let mut line = "maelstrom test --scenario FILE".to_owned();
+        let bin = subject.to_str().unwrap();
+        for (flag, value) in [("bin", bin), ("node-count", "3"), ("time-limit", "1"), ("rate", "60"), ("seeds", "1")] {
+            if !flags.contains(&format!("--{flag} ")) {
+                line += &format!(" --{flag} {value}");
+            }
+        }
+        self.dst(&format!("{line} {}", flags.replace("-- ", "-- maelstrom ")))
+    }
+
+    fn scenario(&self) -> String {
+        fs::read_to_string(self.0.path().join("s.toml")).unwrap()
+    }
+
+    /// Replays the scenario with more text at its end.
+    fn replay_with(&self, more: &str) -> Ended {
+        fs::write(self.0.path().join("s.toml.toml"), self.scenario() + more).unwrap();
+        self.dst("replay FILE.toml 0 --trace")
+    }
+}
+
+/// The summary of a sweep that passes.
+#[track_caller]
+fn passes(flags: &str) -> Value {
+    Test::new().maelstrom(&format!("--json {flags}")).expect(Exit::Passed).last()
+}
+
+/// The first failure of the run, as `signature: explanation`.
+#[track_caller]
+fn failure(flags: &str) -> String {
+    let test = Test::new();
+    test.maelstrom(flags).expect(Exit::BugFound);
+    let run = test.dst("replay FILE 0 --json").last();
+    format!("{}: {}", run["signature"].as_str().unwrap(), run["explanation"].as_str().unwrap())
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
+}
+
+#[test]
+fn each_workload_accepts_one_node_and_rejects_another() {
+    for (workload, good, bad, signature) in [
+        ("echo", "central", "alone", "echo: "),
+        ("unique-ids", "central", "alone", "unique-ids: "),
+        ("broadcast", "central", "alone", "eventual:lost: "),
+        ("g-counter", "central", "alone", "eventual:count: "),
+        ("lin-kv", "lin-kv", "seq-kv", "linearizable: "),
+        ("lin-kv", "lin-kv", "lww-kv", "linearizable: "),
+        ("txn-list-append", "central", "alone", "isolation:"),
+        ("txn-rw-register", "central registers", "alone registers", "isolation:"),
+    ] {
+        passes(&format!("-w {workload} --availability total -- {good}"));
+        assert_has(&failure(&format!("-w {workload} -- {bad}")), &[signature]);
+    }
+    passes("-w txn-rw-register --consistency-models read-uncommitted,read-committed -- alone registers");
+}
+
+#[test]
+fn each_violation_of_the_protocol_is_one_failure() {
+    let to = |dest: &str, body: &str| format!(r#"{{"src":"n0","dest":"{dest}","body":{body}}}"#);
+    let reply = |fields: &str| format!("on:echo {}", to("c1", &format!("{{{fields}}}")));
+    for (mode, expected) in [
+        ("on:init".to_owned(), "maelstrom:no-init: client-0: node-0 has not answered `init`"),
+        ("on:init hello".to_owned(), "maelstrom:bad-message: node-0: expected a JSON object"),
+        (format!("on:init {}", to("n0", "3")), "expected an object"),
+        (format!("on:init {}", to("n1", "{}")), "maelstrom:unknown-destination"),
+        (format!("on:init {}", to("n0", "{}").replacen("n0", "n00", 1)), "maelstrom:unknown-source"),
+        (format!("on:init {}", to("c0", r#"{"type":"init_ok"}"#)), "maelstrom:bad-reply: node-0: expected the `type`"),
+        (format!("on:echo {}", to("n0", r#"{"type":"unknown"}"#)), "program:subject:exit-7"),
+        (reply(r#""type":"echo_ok","echo":1"#), "maelstrom:bad-reply: client-0: expected an integer as `in_reply_to`"),
+        (reply(r#""type":"echo_ok","in_reply_to":ID"#), "maelstrom:bad-reply: client-0: expected an `echo`"),
+        (reply(r#""type":"ok","in_reply_to":ID"#), "maelstrom:bad-reply: client-0: expected the `type`"),
+        (reply(r#""type":"error","in_reply_to":ID,"code":11"#), "liveness:final"),
+        ("on:echo".to_owned(), "liveness:final"),
+    ] {
+        assert_has(&failure(&format!("-w echo --node-count 1 -- {mode}")), &[expected]);
+    }
+    assert_has(&failure("-w broadcast -- on:topology"), &["maelstrom:no-init", "`topology`"]);
+    // Reads alone succeed.
+    assert_has(&failure("-w g-counter -- on:add"), &["liveness:final"]);
+}
+
+#[test]
+fn a_partition_loses_messages_and_the_failure_is_shrunk_and_explained() {
+    let test = Test::new();
+    let swept = test.maelstrom("-w broadcast --topology line --nemesis partition -- central").expect(Exit::BugFound);
+    assert_has(&swept.out, &["eventual:lost", "cargo dst shrink /s.toml 0", "messages to nodes and services for each"]);
+    test.dst("shrink FILE 0 -o FILE.toml --shrink-runs 30").expect(Exit::Passed);
+    let story = test.dst("explain FILE.toml --text").out;
+    assert_has(&story, &["FAIL eventual:lost", "sends read to node-", "read_ok { messages: ["]);
+}
+
+#[test]
+fn availability_is_a_share_of_the_operations() {
+    let flags = |least| format!("-w echo --nemesis partition --availability {least} -- central");
+    passes(&flags("0.5"));
+    assert_has(&failure(&flags("0.99")), &["maelstrom:availability", "expected 0.99 of the operations"]);
+    assert_has(&failure(&flags("total")), &["maelstrom:availability", "nothing in time"]);
+}
+
+#[test]
+fn a_node_that_restarts_is_initialized_again_and_has_lost_its_memory() {
+    for nemesis in ["kill", "crash"] {
+        passes(&format!("-w echo --nemesis {nemesis} -- central"));
+        assert_has(
+            &failure(&format!("-w unique-ids --node-count 1 --nemesis {nemesis} -- central")),
+            &["unique-ids: "],
+        );
+    }
+    assert!(passes("-w unique-ids --nemesis pause -- central")["dose"]["pause"].as_u64() > Some(0));
+}
+
+#[test]
+fn a_scenario_can_aim_at_a_type_of_message() {
+    let test = Test::new();
+    test.maelstrom("-w broadcast --topology total -- central").expect(Exit::Passed);
+    let when = "when = { event = 'maelstrom.sent', where = { kind = 'gossip' } }";
+    let trace =
+        test.replay_with(&format!("[[fault]]\n{when}\nfor = '1ms'\ndo.kill = 'self'\n[expect.run]\nkill = 1\n"));
+    assert_has(
+        &trace.expect(Exit::BugFound).out,
+        &["eventual:lost", "gossip { message: 0 }", "broadcast_ok, in_reply_to: "],
+    );
+}
+
+#[test]
+fn latency_and_topology_show_in_the_measures() {
+    let measures = |flags: &str| {
+        let summary = passes(&format!("-w broadcast --node-count 4 --rate 200 {flags} -- central"));
+        let per_broadcast =
+            summary["dose"]["maelstrom.sent"].as_u64().unwrap() / summary["dose"]["op.add.ok"].as_u64().unwrap();
+        let latency = &summary["systems"]["maelstrom"]["metrics"]["consistency"]["latency_ns"];
+        (per_broadcast, (latency["max"].as_f64().unwrap() / 1e8).round() as u64)
+    };
+    assert_eq!(measures("--latency 100 --topology line"), (3, 3));
+    assert_eq!(measures("--latency 100 --topology total"), (9, 1));
+    assert!(measures("--latency 100 --latency-dist exponential --topology line").1 > 3);
+}
+
+#[test]
+fn a_message_may_have_megabytes() {
+    passes("-w broadcast --node-count 2 --rate 0.001 -- large");
+}
+
+#[test]
+fn the_flags_make_a_scenario_without_warnings() {
+    let test = Test::new();
+    let faults = "--nemesis partition,kill,pause,crash --nemesis-interval 0.2 --latency 2 --latency-dist uniform";
+    let keys = "--key-count 2 --max-txn-length 1 --max-writes-per-key 3 --consistency-models serializable";
+    test.maelstrom(&format!("-w txn-list-append --node-count 4 --concurrency 2n {faults} {keys} -- central"));
+    test.dst("check --deny-warnings FILE").expect(Exit::Passed);
+    let lines: Vec<String> =
+        test.scenario().lines().filter(|line| !line.starts_with("command")).map(Into::into).collect();
+    insta::assert_snapshot!(lines.join("\n"));
+    let trace = test.dst("replay FILE 0 --kind op").out;
+    assert_has(&trace, &["invoke [[\"append\", 0, 3]]", "invoke [[\"append\", 2, 1]]"]);
+    assert!(!trace.contains("], [") && !trace.contains(", 4]]"), "{trace}");
+}
+
+#[test]
+fn each_mistake_is_one_error() {
+    let test = Test::new();
+    fs::write(test.0.path().join("s.toml.sh"), "#!/bin/sh\n").unwrap();
+    let mistakes = [
+        "--bin FILE.sh",
+        "-w kafka",
+        "--topology line",
+        "--latency-dist uniform",
+        "--node-count 1 --nemesis partition",
+        "--concurrency n",
+        "--log-stderr",
+        "--nodes a,b",
+        "--mount /no/such/folder",
+        "-w txn-list-append --consistency-models repeatable-read,snapshot-isolation",
+    ];
+    let errors = mistakes.map(|flags| test.maelstrom(flags).expect(Exit::BadInput).err);
+    let titles = errors
+        .iter()
+        .flat_map(|error| error.lines())
+        .filter(|line| line.starts_with("error") || line.contains("help:"));
+    insta::assert_snapshot!(titles.collect::<Vec<_>>().join("\n"));
+    fs::write(test.0.path().join("s.toml"), "# Mine.\n").unwrap();
+    test.maelstrom("-- lin-kv").expect(Exit::BadInput);
+    assert_eq!(test.scenario(), "# Mine.\n");
+}
