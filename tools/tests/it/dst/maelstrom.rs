@@ -120,7 +120,10 @@ fn a_partition_loses_messages_and_the_failure_is_shrunk_and_explained() {
     assert_has(&swept.out, &["eventual:lost", "cargo dst shrink /s.toml 0", "messages to nodes and services for each"]);
     test.dst("shrink FILE 0 -o FILE.toml --shrink-runs 30").expect(Exit::Passed);
     let story = test.dst("explain FILE.toml --text").out;
-    assert_has(&story, &["FAIL eventual:lost", "sends read to node-", "read_ok { messages: ["]);
+    assert_has(
+        &story,
+        &["fault: partition", "sends broadcast { message: ", "'s gossip { message: ", "read_ok { messages: ["],
+    );
 }
 
 #[test]

@@ -160,6 +160,10 @@ impl<'a> Narrator<'a> {
         sentences.into_iter().map(|(event, sentence)| (event, run.records[event].at_ns, sentence)).collect()
     }
 
+    fn has_programs(&self) -> bool {
+        !self.run.report.machine_files.is_empty()
+    }
+
     fn add(&mut self, event: usize, weight: u32, text: String) {
         self.put(event, Sentence { text, lost: false, weight });
     }
@@ -192,6 +196,7 @@ impl<'a> Narrator<'a> {
         }
         let told: Vec<usize> = told.into_iter().collect();
         told.iter().for_each(|&op| self.tell_forwarding(op));
+        told.iter().for_each(|&op| self.tell_lost_datagrams(op));
         self.tell_invariant_events();
         self.tell_last_step();
         self.tell_disk_faults();

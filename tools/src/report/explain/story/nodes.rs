@@ -158,7 +158,7 @@ impl Narrator<'_> {
     /// The place of the failing node's last time down, or of its last fault `terminate`, if it runs a program: that may
     /// fail at its start, long after the cause and outside of any operation.
     fn last_stop(&self, spans: &[Span], kind: SpanKind) -> Option<usize> {
-        let node = self.node.filter(|_| !self.run.report.machine_files.is_empty())?;
+        let node = self.node.filter(|_| self.has_programs())?;
         let is_hit = |span: &Span| match span.text.strip_prefix(TERMINATE) {
             Some(nodes) => nodes.split(' ').any(|name| name == node),
             None => span.node == self.run.node(node),
@@ -201,7 +201,7 @@ impl Narrator<'_> {
                 }
                 SpanKind::Fault if span.text.starts_with("crash") => {}
                 // A program reports no roles, which would show what an earlier fault has done.
-                SpanKind::Fault if span.from < began && self.run.report.machine_files.is_empty() => {}
+                SpanKind::Fault if span.from < began && !self.has_programs() => {}
                 SpanKind::Fault if span.text.split(' ').any(|word| others.contains(word)) => {}
                 SpanKind::Fault => self.add(span.event, 40, format!("fault: {}{lasts}", span.text)),
             }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sim::Stamp;
 use sim::history::{Ended, Line};
 use sim::trace::{Kind, Record};
 
@@ -38,6 +39,9 @@ impl<'a> Narrator<'a> {
         if let Some(cycle) = self.run.failure().and_then(|failure| failure.cycle()) {
             return cycle.transactions.iter().filter_map(|one| find(one.process, one.invoked_ns)).take(4).collect();
         }
+        if let named @ [_, ..] = &self.named()[..] {
+            return named.to_vec();
+        }
         let at_ns = self.run.records[self.at].at_ns;
         let under_way = |node: &str, at_ns: u64| {
             self.history.iter().rposition(|line| line.node == node && line.invoked_ns <= at_ns)
@@ -56,6 +60,30 @@ impl<'a> Narrator<'a> {
                 },
             );
         request.into_iter().collect()
+    }
+
+    /// The operations that ended at the times which the failure names, the last first. Programs report no events that
+    /// would lead to them.
+    fn named(&self) -> Vec<usize> {
+        let Some(failure) = self.run.failure().filter(|_| self.has_programs()) else { return Vec::new() };
+        let is_named = |at: u64| failure.explanation.contains(&format!(" {}", Stamp(at)));
+        (0..self.history.len()).rev().filter(|&op| self.history[op].ended_ns.is_some_and(is_named)).take(4).collect()
+    }
+
+    /// Describes the first datagrams that a program has sent in vain while it served an operation.
+    pub(super) fn tell_lost_datagrams(&mut self, op: usize) {
+        let (run, line) = (self.run, &self.history[op]);
+        let Some((sent, _)) = self.request(op).filter(|_| self.has_programs()) else { return };
+        let server = run.records[sent].message.as_ref().map(|request| request.to.node);
+        let during = run.records.iter().enumerate().skip(sent).take_while(|(_, of)| Some(of.at_ns) <= line.ended_ns);
+        let lost = during.filter_map(|(event, record)| {
+            let message = record.message.as_ref().filter(|it| Some(it.from.node) == server && it.segment.is_none())?;
+            Some((event, [message.from, message.to].map(|end| &run.nodes[end.node.index()]), message.lost.as_ref()?))
+        });
+        for (event, [from, to], why) in lost.take(4) {
+            let text = format!("{from}'s {} to {to} is lost: {why}", self.summary(event));
+            self.put(event, Sentence { text, lost: true, weight: 66 });
+        }
     }
 
     /// The operations that never ended, of the clients that the failure names: a lack of progress shows on no node.
