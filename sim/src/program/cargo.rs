@@ -1,10 +1,13 @@
-//! The build of a Rust program with counted atomics.
+//! The build of Rust programs and tests with counted atomics.
 //!
 //! LLVM's pass `tsan` replaces each atomic operation by a call, and touches nothing else in functions that are not
 //! marked for the sanitizer. Stable rustc takes the flag, but does not promise the pass, so each build checks for it.
+//!
+//! A wrapper of the compiler adds the flags. As `rustflags` they would replace the user's, since Cargo takes those from
+//! only one of four places.
 
-use std::ffi::OsString;
-use std::io::Write;
+use std::io::{self, IsTerminal, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs};
@@ -16,46 +19,88 @@ use crate::trace::digest::hash_bytes;
 
 const PASS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
 
-/// With a target, Cargo keeps the flags away from build scripts and procedural macros.
-const TARGET: &str = "x86_64-unknown-linux-gnu";
+/// With a target, the wrapper can tell programs from build scripts and procedural macros.
+pub(super) const TARGET: &str = "x86_64-unknown-linux-gnu";
 
-/// Builds a binary, and returns its path.
+/// A workspace that is ready to be built.
+pub(super) struct Workspace {
+    folder: PathBuf,
+    /// What `cargo metadata` says about its members.
+    pub metadata: Value,
+    /// The target directory of these builds, which has the wrapper too.
+    target: PathBuf,
+}
+
+impl Workspace {
+    /// The workspace that Cargo finds in a folder, or by a flag `--manifest-path=PATH` among `flags`.
+    pub(super) fn open(folder: &Path, flags: &[String]) -> Result<Workspace, String> {
+        if !folder.is_dir() {
+            return Err("there is no such folder, expected one with a Cargo.toml".to_owned());
+        }
+        let mut cargo = tool("cargo", folder);
+        cargo.args(["metadata", "--no-deps", "--format-version=1"]);
+        let metadata = output(cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path="))), "")?;
+        let metadata: Value = serde_json::from_str(&metadata).map_err(|error| error.to_string())?;
+        let wrapper = format!(
+            "#!/bin/sh\ncase \" $* \" in *' --target '*) exec \"$@\" '{}' -Clink-arg=\"${{0%/*}}/atomics.o\";; esac\n\
+             exec \"$@\"\n",
+            PASS.join("' '")
+        );
+        // Cargo does not notice another wrapper or object file, so each pair has a folder of its own.
+        let version = hash_bytes(&[wrapper.as_bytes(), loader::ATOMICS_OBJECT].concat()) as u32;
+        let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target"));
+        let target = target.join(format!("programs/{version:08x}"));
+        for (name, bytes) in [("atomics.o", loader::ATOMICS_OBJECT), ("wrapper", wrapper.as_bytes())] {
+            write_once(&target.join(name), bytes).map_err(|error| format!("{}: {error}", target.display()))?;
+        }
+        check_pass(tool("rustc", folder).arg("--out-dir").arg(&target))?;
+        Ok(Workspace { folder: folder.to_owned(), metadata, target })
+    }
+
+    /// A command of Cargo that builds with counted atomics.
+    pub(super) fn cargo(&self, command: &str) -> Command {
+        let mut cargo = tool("cargo", &self.folder);
+        cargo.args([command, "--target", TARGET, "--target-dir"]).arg(&self.target);
+        cargo.env("RUSTC_WRAPPER", self.target.join("wrapper"));
+        cargo
+    }
+}
+
+/// `cargo` or `rustc`, or what the variable of that name says.
+fn tool(name: &str, folder: &Path) -> Command {
+    let mut command = Command::new(env::var_os(name.to_uppercase()).unwrap_or(name.into()));
+    command.current_dir(folder).stderr(Stdio::piped());
+    command
+}
+
+/// Builds a binary, and returns its path. A terminal shows Cargo's progress.
 pub(super) fn build(folder: &Path, bin: &str) -> Result<PathBuf, ExecutableError> {
     let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", folder.display()));
-    let tool = |variable, default: &str| {
-        let mut command = Command::new(env::var_os(variable).unwrap_or(default.into()));
-        command.current_dir(folder);
-        command
-    };
-    if !folder.is_dir() {
-        return Err(failed("there is no such folder, expected one with a Cargo.toml".to_owned()));
+    let workspace = Workspace::open(folder, &[]).map_err(failed)?;
+    let mut cargo = workspace.cargo("build");
+    cargo.args(["--package", package_of(&workspace.metadata, bin).map_err(failed)?, "--bin", bin]);
+    if io::stderr().is_terminal() {
+        cargo.stderr(Stdio::inherit());
     }
-    let metadata = output(tool("CARGO", "cargo").args(["metadata", "--no-deps", "--format-version=1"]), "");
-    let metadata: Value =
-        serde_json::from_str(&metadata.map_err(failed)?).map_err(|error| failed(error.to_string()))?;
-    let package = package_of(&metadata, bin).map_err(failed)?;
-    let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target")).join("programs");
-    check_pass(tool("RUSTC", "rustc").arg("--out-dir").arg(&target)).map_err(failed)?;
-    let mut flags = OsString::from(PASS.join("\x1f") + "\x1f-Clink-arg=");
-    flags.push(write_atomics(&target).map_err(|error| failed(format!("{}: {error}", target.display())))?);
-    let mut cargo = tool("CARGO", "cargo");
-    cargo.args(["build", "--package", package, "--bin", bin, "--target", TARGET, "--target-dir"]).arg(&target);
-    output(cargo.env("CARGO_ENCODED_RUSTFLAGS", flags), "").map_err(failed)?;
-    Ok(target.join(TARGET).join("debug").join(bin))
+    output(&mut cargo, "").map_err(failed)?;
+    Ok(workspace.target.join(TARGET).join("debug").join(bin))
 }
 
 /// The standard output of a command, or else its standard error.
-fn output(command: &mut Command, input: &str) -> Result<String, String> {
+pub(super) fn output(command: &mut Command, input: &str) -> Result<String, String> {
     let cannot = |error| format!("cannot run {}: {error}", command.get_program().display());
     let cannot_start = cannot(String::new());
     let failed = |error: std::io::Error| format!("{cannot_start}{error}");
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?;
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
     // A command that ends early says why.
     _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
     let output = child.wait_with_output().map_err(failed)?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
-    if output.status.success() { Ok(text(&output.stdout)) } else { Err(format!("\n{}", text(&output.stderr))) }
+    match text(&output.stderr) {
+        _ if output.status.success() => Ok(text(&output.stdout)),
+        shown if shown.is_empty() => Err("the error is above".to_owned()),
+        error => Err(format!("\n{error}")),
+    }
 }
 
 /// The package that has a binary. Naming it keeps the features of the other packages out of the build.
@@ -94,16 +139,16 @@ fn check_pass(rustc: &mut Command) -> Result<(), String> {
     ))
 }
 
-/// Writes the object file that counts. Its name changes with its contents, so that Cargo links again.
-fn write_atomics(folder: &Path) -> std::io::Result<PathBuf> {
-    let path = folder.join(format!("atomics-{:016x}.o", hash_bytes(loader::ATOMICS_OBJECT)));
+/// Writes an executable file, unless it exists. Other processes may do so at the same time.
+fn write_once(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if !path.exists() {
         let partial = path.with_extension(std::process::id().to_string());
-        fs::create_dir_all(folder)?;
-        fs::write(&partial, loader::ATOMICS_OBJECT)?;
-        fs::rename(partial, &path)?;
+        fs::create_dir_all(path.with_file_name(""))?;
+        fs::write(&partial, bytes)?;
+        fs::set_permissions(&partial, fs::Permissions::from_mode(0o755))?;
+        fs::rename(partial, path)?;
     }
-    Ok(path)
+    Ok(())
 }
 
 #[cfg(test)]

@@ -17,6 +17,8 @@ pub struct Executable {
 enum Source {
     /// The folder of a Cargo package or workspace, and a binary target.
     Cargo(PathBuf, String),
+    /// The folder in which `cargo test` is run, and its flags. The name says which target is meant.
+    Tests(PathBuf, Vec<String>),
     /// A name to search for, or a path.
     Installed(PathBuf),
 }
@@ -52,9 +54,15 @@ impl Executables {
 
 impl Executable {
     /// A binary target of the Cargo package or workspace in a folder. It is built in the profile `dev`, with counted
-    /// atomics and without other `rustflags`, in the folder `programs` of its target directory.
+    /// atomics and its own `rustflags`, below the folder `programs` of its target directory.
     pub fn cargo(folder: impl Into<PathBuf>, bin: &str) -> Executable {
         Executable { name: bin.to_owned(), source: Source::Cargo(folder.into(), bin.to_owned()) }
+    }
+
+    /// The executable of the [`TestTarget`](super::TestTarget) with this name, as `cargo test` builds it in a folder
+    /// with these flags.
+    pub fn cargo_test(folder: impl Into<PathBuf>, flags: &[String], name: &str) -> Executable {
+        Executable { name: name.to_owned(), source: Source::Tests(folder.into(), flags.to_vec()) }
     }
 
     /// An executable that exists already: a name in `PATH`, or a path. Its name is that of the file.
@@ -76,7 +84,7 @@ impl Executable {
 
     /// Whether [`prepare`](Executable::prepare) builds it, which may take minutes.
     pub fn is_built(&self) -> bool {
-        matches!(self.source, Source::Cargo(..))
+        matches!(self.source, Source::Cargo(..) | Source::Tests(..))
     }
 
     /// Builds or finds the executable, once in a process, and returns its path without symbolic links. From then on
@@ -103,6 +111,10 @@ impl Executable {
         loader::check_platform().map_err(|error| ExecutableError(error.0))?;
         let path = match &self.source {
             Source::Cargo(folder, bin) => super::cargo::build(folder, bin)?,
+            Source::Tests(folder, flags) => {
+                let found = super::TestTarget::build(folder, flags)?.into_iter().find(|it| it.name == self.name);
+                found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
+            }
             Source::Installed(path) if path.components().count() > 1 => path.clone(),
             Source::Installed(name) => {
                 let folders = std::env::var_os("PATH").unwrap_or_default();

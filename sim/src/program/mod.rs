@@ -30,7 +30,7 @@
 //!
 //! | family | answered | declined | refused |
 //! |---|---|---|---|
-//! | files | the node's disk: see [below](#files); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | `sendfile`, reading extended attributes; most of `/proc`, and `/sys` | special files, setting extended attributes, io_uring, inotify |
+//! | files | the node's disk: see [below](#files); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders and [overlays](Program::overlay) | `sendfile`, reading extended attributes; most of `/proc`, and `/sys` | special files, setting extended attributes, io_uring, inotify |
 //! | sockets | TCP and UDP over IPv4: see [`net`](crate::net); pairs of stream sockets | IPv6, Unix sockets with names, netlink | urgent data, control messages, `sendmmsg`, rare options |
 //! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd | | signalfd |
 //! | threads | `clone`, futexes, `sched_yield` | `clone3`, `rseq` | `fork`, `exec`, priority inheritance |
@@ -144,8 +144,12 @@ mod cargo;
 mod command;
 mod debugger;
 mod executable;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod test_target;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use command::{Child, Program};
 pub use debugger::{RunningThread, running_thread, stop_debugger};
 pub use executable::{Executable, ExecutableError, Executables};
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub use test_target::TestTarget;

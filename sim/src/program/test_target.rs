@@ -1,0 +1,91 @@
+//! The executables that `cargo test` runs, and what it gives them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::{env, fs};
+
+use serde_json::Value;
+
+use super::ExecutableError;
+use super::cargo::{TARGET, Workspace, output};
+
+/// Cargo starts this in place of each executable. It prints two NULs, the path, and each variable after one NUL.
+const RUNNER: &str = r#"['sh', '-c', 'printf "\0\0%s\0" "$0"; cat /proc/$$/environ']"#;
+
+/// The tests of one target of a Cargo package, built with counted atomics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TestTarget {
+    /// `PACKAGE/KIND/NAME`, such as `mini-redis/test/server`.
+    pub name: String,
+    /// The executable.
+    pub path: PathBuf,
+    /// Whether it has libtest's command line: not with `harness = false`.
+    pub has_harness: bool,
+    /// The variables that Cargo sets for it. Its working directory is `CARGO_MANIFEST_DIR`.
+    pub env: BTreeMap<String, String>,
+    /// The root of the workspace.
+    pub workspace: PathBuf,
+    /// The target directory of the workspace.
+    pub target_directory: PathBuf,
+}
+
+impl TestTarget {
+    /// Builds the targets that `cargo test` would run in a folder with these flags, each of which is one word. Cargo's
+    /// progress and errors go to standard error. Doctests are no targets, so the flags must leave them out.
+    ///
+    /// # Errors
+    ///
+    /// If there is no workspace, or the build fails.
+    pub fn build(folder: &Path, flags: &[String]) -> Result<Vec<TestTarget>, ExecutableError> {
+        let failed = |why: String| ExecutableError(format!("cannot build the tests in {}: {why}", folder.display()));
+        let workspace = Workspace::open(folder, flags).map_err(failed)?;
+        let mut build = workspace.cargo("test");
+        build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]);
+        let messages = output(build.stderr(Stdio::inherit()), "").map_err(failed)?;
+        let messages: Vec<Value> = messages.lines().flat_map(serde_json::from_str).collect();
+        let runner = format!("CARGO_TARGET_{}_RUNNER", TARGET.to_uppercase().replace('-', "_"));
+        let mut start = workspace.cargo("test");
+        start.args(flags).env_remove(runner).arg(format!("--config=target.{TARGET}.runner = {RUNNER}"));
+        let started = output(&mut start, "").map_err(failed)?;
+        let target = |record: &str| {
+            let mut words = record.split('\0').filter(|word| !word.is_empty());
+            let path = words.next()?;
+            let artifact = messages.iter().find(|message| message["executable"] == path)?;
+            TestTarget::new(&workspace.metadata, artifact, words)
+        };
+        let unknown = || failed("Cargo has started an executable that it has not built".to_owned());
+        started.split("\0\0").skip(1).map(|record| target(record).ok_or_else(unknown)).collect()
+    }
+
+    fn new<'a>(metadata: &Value, artifact: &Value, variables: impl Iterator<Item = &'a str>) -> Option<TestTarget> {
+        let variables = variables.filter_map(|variable| variable.split_once('='));
+        // The rest is inherited, and may be secret. If Cargo has started this process too, some values are equal.
+        let is_of_cargo = |(name, value): &(&str, &str)| match *name {
+            "RUSTC_WRAPPER" => false,
+            "CARGO" | "CARGO_HOME" | "LD_LIBRARY_PATH" => true,
+            _ if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") => true,
+            _ => env::var_os(name).is_none_or(|own| own != *value),
+        };
+        let env: BTreeMap<String, String> =
+            variables.filter(is_of_cargo).map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let name = artifact["target"]["name"].as_str()?;
+        let kind = artifact["target"]["kind"][0].as_str()?;
+        let kind = if ["bin", "test", "example", "bench"].contains(&kind) { kind } else { "lib" };
+        // No message of Cargo has `harness`.
+        let manifest: toml::Table = fs::read_to_string(artifact["manifest_path"].as_str()?).ok()?.parse().ok()?;
+        let table = manifest.get(kind).and_then(|tables| match tables.as_array() {
+            Some(tables) => tables.iter().find(|table| table.get("name").and_then(toml::Value::as_str) == Some(name)),
+            None => Some(tables),
+        });
+        Some(TestTarget {
+            name: format!("{}/{kind}/{name}", env.get("CARGO_PKG_NAME")?),
+            path: artifact["executable"].as_str()?.into(),
+            has_harness: table.and_then(|table| table.get("harness")?.as_bool()).unwrap_or(true),
+            env,
+            workspace: metadata["workspace_root"].as_str()?.into(),
+            target_directory: metadata["target_directory"].as_str()?.into(),
+        })
+    }
+}
