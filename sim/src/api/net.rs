@@ -12,7 +12,8 @@
 //!
 //! With [`Order::Fifo`] each link keeps the order of sending. [`Connections`] also report every loss to both ends.
 //!
-//! Loopback does not use a link, so no network fault affects it.
+//! Loopback does not use a link, so no network fault affects it. A program's TCP and UDP arrive there before its call
+//! returns, as on Linux. With [`LinkConfig::loopback`] they are delayed and split as between two nodes.
 //!
 //! # TCP
 //!

@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `table` | each call by its number: answered, declined with Linux's errno, or refused |
+//! | `declined` | the errors that may be due to the simulator, for the report of the run |
 //! | `process` | a process and its threads: their start and end, futexes, signals, memory, clocks |
 //! | `descriptors` | the table of open files of a process |
 //! | `transfer` | read(2), write(2) and their relatives, on any descriptor |
@@ -12,6 +13,7 @@
 //! A handler is a method of the calling [`Thread`], and safe code: it reaches the caller's memory by checked copies. It
 //! is `async` if it can block, so a crash ends it as it ends any future.
 
+mod declined;
 mod descriptors;
 mod files;
 mod process;

@@ -50,6 +50,22 @@ impl Program {
         self
     }
 
+    /// Lets the program read and change a folder of the real machine, at the same absolute path. Each file and folder
+    /// in it is copied to the node's disk when the program first names it, so the machine's own never change.
+    ///
+    /// A copy is durable at once. It has the mode 644 or 755 and the date 1970, and a link becomes what it leads to.
+    pub fn overlay(mut self, folder: impl Into<PathBuf>) -> Program {
+        self.0.overlays.push(folder.into());
+        self
+    }
+
+    /// Sets the working directory, which must be on the node's disk or in an [overlay](Program::overlay). The default
+    /// is `/`.
+    pub fn current_dir(mut self, path: &str) -> Program {
+        self.0.directory = Some(path.to_owned());
+        self
+    }
+
     /// Lets the program read this text at the absolute path `at`. The file is not on the disk, so no fault acts on it,
     /// and no listing shows it. A write fails with `EROFS`.
     pub fn file(mut self, at: &str, text: impl ToString) -> Program {

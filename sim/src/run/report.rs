@@ -1,6 +1,6 @@
 //! The report of a run: outcome, digests and counters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -89,6 +89,11 @@ pub struct Report {
     /// its contents in hexadecimal; a directory has 32 zeros. The digest holds for these files only.
     #[serde(default)]
     pub machine_files: BTreeMap<PathBuf, String>,
+    /// What programs have asked for in vain, although a real machine might have it: calls such as `socket(AF_INET6)`,
+    /// and for a program with an [overlay](crate::program::Program::overlay) the paths outside of it. The usual probes
+    /// of std and the C library are left out.
+    #[serde(default)]
+    pub declined: BTreeSet<String>,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
     /// The client operations, if they were requested.
@@ -123,6 +128,7 @@ impl Report {
             skipped_faults: Vec::new(),
             expect_sweep: BTreeMap::new(),
             machine_files: BTreeMap::new(),
+            declined: BTreeSet::new(),
             frozen: None,
             history: None,
         }
@@ -181,6 +187,7 @@ impl Judged<'_> {
             skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),
             machine_files: machine_files.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
+            declined: crate::world::with(|world| std::mem::take(&mut world.declined)),
             frozen: None,
             history: None,
         }

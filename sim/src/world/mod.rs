@@ -62,6 +62,7 @@ pub(crate) use nodes::{Process, RoleMain, processes};
 pub(crate) use outputs::Outputs;
 pub(crate) use panics::guarded;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use crate::base::collections::Map;
@@ -159,6 +160,8 @@ pub(crate) struct World {
     pub first_loss_ns: Option<u64>,
     /// The files of the machine that programs have read, with the hashes of their contents.
     pub machine_files: Map<PathBuf, u128>,
+    /// See [`Report::declined`](crate::Report::declined).
+    pub declined: BTreeSet<String>,
     /// The number of observations in the current poll.
     observations: u32,
     /// What a TCP stack asks for in the current call.
@@ -198,6 +201,7 @@ impl World {
             refused: 0,
             disk_changed: false,
             machine_files: Map::new(),
+            declined: BTreeSet::new(),
             observations: 0,
             outbox: Outbox::default(),
             splits_segments: config.policy != Policy::Fifo,

@@ -51,6 +51,7 @@ impl World {
             record,
             key: *key,
             splits: self.splits_segments,
+            splits_loopback: self.net.is_loopback_a_link(),
             outbox: &mut self.outbox,
             effects: &mut self.effects,
             wake: &mut |waker| self.kernel.wake_or_defer(waker),

@@ -33,6 +33,9 @@ pub struct LinkConfig {
     pub queue: Size,
     /// Whether datagrams may overtake each other.
     pub order: Order,
+    /// Whether a node reaches itself over such a link too. Otherwise loopback neither delays nor splits TCP and UDP.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub loopback: bool,
     /// The settings that change when a scenario heals. A [`Simulation`](crate::Simulation) never heals.
     #[serde(skip_serializing_if = "LinkPatch::is_empty")]
     pub quiet: LinkPatch,
@@ -65,6 +68,7 @@ impl Default for LinkConfig {
             bandwidth: Rate::UNLIMITED,
             queue: Size::from_bytes(256 << 10),
             order: Order::Any,
+            loopback: false,
             quiet: LinkPatch::default(),
             non_exhaustive: (),
         }

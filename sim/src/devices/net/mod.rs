@@ -19,7 +19,7 @@ use crate::base::slab::{Id, Slab};
 use crate::base::{Addr, Effects, NodeId};
 use crate::trace::digest::hash_bytes;
 
-/// Latency of a datagram from a node to itself.
+/// Latency of a native datagram from a node to itself. TCP and UDP have none: Linux delivers them within the call.
 const LOOPBACK_NS: u64 = 10_000;
 
 /// A message in flight.
@@ -149,6 +149,8 @@ pub(crate) struct Net {
     /// `links[from][to]`. A link is created at its first use: most pairs of a large cluster never talk.
     links: Vec<Vec<Option<Box<Link>>>>,
     messages: Slab<Message>,
+    /// Set by each packet that is due at once. The thread that has sent it resets it.
+    pub has_looped_back: bool,
 }
 
 fn link_key(seed: Seed, from: &str, to: &str) -> Key {
@@ -157,7 +159,7 @@ fn link_key(seed: Seed, from: &str, to: &str) -> Key {
 
 impl Net {
     pub(crate) fn new(seed: Seed, config: LinkConfig) -> Net {
-        Net { seed, config, names: Vec::new(), links: Vec::new(), messages: Slab::default() }
+        Net { seed, config, names: Vec::new(), links: Vec::new(), messages: Slab::default(), has_looped_back: false }
     }
 
     pub(crate) fn add_node(&mut self, name: &str) {
@@ -168,6 +170,11 @@ impl Net {
     /// The seed of the network's draws, which reseeding changes.
     pub(crate) fn seed(&self) -> Seed {
         self.seed
+    }
+
+    /// See [`LinkConfig::loopback`].
+    pub(crate) fn is_loopback_a_link(&self) -> bool {
+        self.config.loopback
     }
 
     /// Reseeds every link.
@@ -223,8 +230,10 @@ impl Net {
         effects: &mut Effects,
         mut schedule: impl FnMut(u64, Draw, MessageId),
     ) -> Result<(), (Message, Loss)> {
-        if message.from.node == message.to.node {
-            schedule(now + LOOPBACK_NS, Draw(0), self.messages.insert(message));
+        if message.from.node == message.to.node && !self.config.loopback {
+            let latency = if message.packet == Packet::Datagram { LOOPBACK_NS } else { 0 };
+            self.has_looped_back |= latency == 0;
+            schedule(now + latency, Draw(0), self.messages.insert(message));
             return Ok(());
         }
         let link = self.link(message.from.node, message.to.node);

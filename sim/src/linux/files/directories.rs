@@ -86,6 +86,7 @@ impl OpenFile {
 impl Thread {
     /// The entries in the order that the seed draws. As on ext4, `.` and `..` are anywhere among them.
     fn list(&self, directory: &Directory) -> Result<Vec<Dirent>> {
+        directory.number().inspect(|dir| self.copy_entries(*dir, 1));
         let mut entries: Vec<Dirent> = match directory.place()? {
             Place::Disk(dir) => world::with(|world| {
                 let entries = world.disk().namespace().entries(dir).map(|(name, entry)| match entry {
@@ -149,6 +150,11 @@ impl Thread {
             Target::Mounted(real, path) => Directory::mounted(real, path),
             Target::ReadOnly(_) | Target::Device(_) => return Err(ENOTDIR),
         })
+    }
+
+    /// Sets the working directory of a new process.
+    pub(crate) fn begin_in(&self, path: &str) -> Result {
+        self.enter(Directory::on_disk(self.walk(libc::AT_FDCWD, path, Follow::Always)?.complete()?.directory()?))
     }
 
     pub(crate) fn fchdir(&self, number: i32) -> Result {

@@ -8,11 +8,13 @@
 //! | `stat` | the status of any file and of the file system; modes and times |
 //! | `locks` | flock(2) and record locks |
 //! | `machine` | the files of the real machine that a program may read |
+//! | `overlay` | those that it may change too, as copies on the node's disk |
 
 mod directories;
 mod locks;
 pub(crate) mod machine;
 mod names;
+mod overlay;
 mod paths;
 mod stat;
 

@@ -104,6 +104,7 @@ impl Thread {
     pub(crate) async fn unlinkat(&self, at: i32, address: usize, flags: i32) -> Result {
         require(flags & !libc::AT_REMOVEDIR == 0, EINVAL)?;
         let dentry = self.changeable(at, address, Follow::Never, EROFS)?;
+        dentry.directory().into_iter().for_each(|dir| self.copy_entries(dir, 1));
         if flags == 0 { names::unlink(&dentry).await } else { names::rmdir(&dentry).await }?;
         Ok(0)
     }
@@ -117,7 +118,9 @@ impl Thread {
             _ => return Err(EINVAL),
         };
         let [from, to] = paths.map(|(at, address)| self.changeable(at, address, Follow::Never, EROFS));
-        names::rename(&from?, &to?, how).await?;
+        let (from, to) = (from?, to?);
+        [&from, &to].into_iter().flat_map(Dentry::directory).for_each(|dir| self.copy_entries(dir, usize::MAX));
+        names::rename(&from, &to, how).await?;
         Ok(0)
     }
 

@@ -13,7 +13,7 @@ use crate::devices::disk::{Caller, Dentry, DirNo, Entry, Follow, ROOT};
 use crate::linux::descriptors::Object;
 use crate::linux::errno::*;
 use crate::linux::streams::devices::Device;
-use crate::linux::{Result, Thread, assertions, require};
+use crate::linux::{Result, Thread, assertions, declined, require};
 use crate::world;
 
 /// Where the dynamic linker finds the preloaded library.
@@ -75,14 +75,14 @@ impl Thread {
 
     /// Walks a path on the disk, as far as that has its directories. A relative path begins at a descriptor, or at the
     /// working directory. The result has its path from the root.
-    fn walk(&self, at: i32, path: &str, follow: Follow) -> Result<Dentry> {
+    pub(super) fn walk(&self, at: i32, path: &str, follow: Follow) -> Result<Dentry> {
         let from = match at {
             _ if path.starts_with('/') => Place::Disk(ROOT),
             AT_FDCWD => self.process.directory.borrow().place()?,
             _ => self.file(at)?.directory()?.place()?,
         };
         let caller = self.caller();
-        let walk = |dir: DirNo, path: &str| -> Result<Dentry> {
+        let walk_once = |dir: DirNo, path: &str| -> Result<Dentry> {
             world::with(|world| {
                 // Native code has no `/tmp`, and `tmp` is a fine name for a file of the root.
                 if Path::new(path).starts_with("/tmp") {
@@ -93,6 +93,12 @@ impl Thread {
                 dentry.path = names.spell(&dentry).into();
                 Ok(dentry)
             })
+        };
+        let walk = |dir, path: &str| loop {
+            match walk_once(dir, path) {
+                Ok(missing) if self.copy_up(&missing) => {}
+                result => return result,
+            }
         };
         let mut dentry = match from {
             Place::Disk(dir) => walk(dir, path)?,
@@ -156,7 +162,10 @@ impl Thread {
             "dev/random" | "dev/urandom" => Target::Device(Device::Random),
             _ if path == &assertions::PATH[1..] => Target::Device(Device::Assertions),
             "etc/hosts" => Target::ReadOnly(ReadOnly::Generated(hosts())),
-            "etc/nsswitch.conf" => Target::ReadOnly(ReadOnly::Generated("hosts: files\n".to_owned())),
+            "etc/nsswitch.conf" => {
+                declined::forget_nscd();
+                Target::ReadOnly(ReadOnly::Generated("hosts: files\n".to_owned()))
+            }
             _ if path == &OWN_EXECUTABLE[1..] || path.strip_prefix("bin/") == Some(&program.name) => {
                 return Some(self.of_machine(program.path.clone(), path));
             }

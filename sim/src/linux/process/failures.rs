@@ -85,7 +85,11 @@ impl Process {
         let threads = self.threads();
         let backtraces = self.backtraces(&threads.iter().map(Rc::as_ref).collect::<Vec<_>>());
         let mut places: Vec<(String, String)> = Vec::new();
-        for (thread, place) in threads.iter().zip(backtraces.iter().map(|frames| show(frames))).take(MAX_LISTED) {
+        // Beside the program's own code, a thread of a runtime such as libtest's is of no interest.
+        let has_own = backtraces.iter().flatten().any(is_own);
+        let place =
+            |frames: &Vec<Frame>| if frames.iter().any(is_own) == has_own { show(frames) } else { String::new() };
+        for (thread, place) in threads.iter().zip(backtraces.iter().map(place)).take(MAX_LISTED) {
             let line = format!("\n  {} {}", thread.title(), thread.activity());
             match places.iter_mut().find(|(_, known)| *known == place) {
                 Some((lines, _)) => lines.push_str(&line),
@@ -97,6 +101,10 @@ impl Process {
 
     fn last_output(&self) -> String {
         self.console.flush();
+        self.last_lines()
+    }
+
+    fn last_lines(&self) -> String {
         let tail = self.console.tail.borrow();
         let lines = tail.iter().filter(|line| !line.trim().is_empty());
         let lines: String =
@@ -130,7 +138,7 @@ impl Process {
 
     /// Fails the run, whatever supervises the node, and stops the program where it is.
     pub(super) fn fail_run(&self, signature: String, text: &str) {
-        let text = format!("{} on {} {text}", self.name(), node::this().name());
+        let text = format!("{} on {} {text}{}", self.name(), node::this().name(), self.last_lines());
         world::with(|world| {
             world.record(world.kernel.here(), Kind::Failure, |_| text.lines().next().unwrap_or_default().to_owned());
             world.fail(Failure::new(signature, world.kernel.now, text));
@@ -172,7 +180,7 @@ impl world::Process for Process {
                 peer.port()
             );
         }
-        self.end.get().is_none().then_some(text)
+        self.end.get().is_none().then(|| text + &self.last_lines())
     }
 }
 

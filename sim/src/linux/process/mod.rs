@@ -21,6 +21,7 @@ mod threads;
 pub(super) mod time;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
@@ -57,6 +58,10 @@ pub(crate) struct Spawn {
     pub env: Vec<String>,
     /// Folders of the machine, each with the path at which the program sees it.
     pub mounts: Vec<(PathBuf, String)>,
+    /// Folders of the machine that are copied to the disk as they are used.
+    pub overlays: Vec<PathBuf>,
+    /// The working directory, if it is not the root.
+    pub directory: Option<String>,
     /// Read-only files: the absolute path and the text of each.
     pub files: Vec<(String, String)>,
     /// Ports for which a bind to loopback is a bind to all addresses.
@@ -88,6 +93,8 @@ pub(crate) struct Process {
     pub(super) descriptors: RefCell<Descriptors>,
     pub(super) record_locks: RefCell<Vec<Rc<Owner>>>,
     pub(super) directory: RefCell<Directory>,
+    /// The paths in its overlays that were looked for on the machine.
+    pub(super) copied: RefCell<BTreeSet<PathBuf>>,
     /// The device number of its files.
     pub(super) device: u32,
     pub(super) umask: Cell<u32>,
@@ -132,6 +139,7 @@ impl Process {
             descriptors,
             record_locks,
             directory,
+            copied: RefCell::default(),
             device,
             umask: Cell::new(0o022),
             limits,
@@ -174,6 +182,9 @@ impl Process {
         let (context, memory) = (image.exec(&exec)?, image.memory().with_unprotect(unprotect));
         let process = Process::new(id, Some(spawn), Some(image), 1);
         let main = Thread::new(process.clone(), id, memory, Some(context));
+        if let Some(path) = process.program.as_ref().and_then(|program| program.directory.as_ref()) {
+            main.begin_in(path).map_err(|error| LoadError(format!("its working directory `{path}`: {error}")))?;
+        }
         let [reader, writer] = pipes::End::pair(false);
         process.input.replace(Some(writer));
         _ = main.install(Object::Stream(Box::new(reader)), libc::O_RDONLY);

@@ -23,7 +23,7 @@ use crate::api::time::{self, Instant};
 use crate::base::{Errno, Time};
 use crate::kernel::{CALL_NS, CALL_STEPS, Slice};
 use crate::linux::errno::*;
-use crate::linux::{Result, Sysno, require};
+use crate::linux::{Result, Sysno, declined, require};
 use crate::trace::digest::Tag;
 use crate::trace::record::Kind;
 use crate::world;
@@ -238,7 +238,10 @@ impl Thread {
         if self.is_in_linker.get() || self.has_exited.get() {
             return self.call.set(None);
         }
-        let (is_alive, is_outranked) = world::with(|world| {
+        if let (Some(call), Err(error)) = (self.call.get(), result) {
+            declined::note_error(call, args, error);
+        }
+        let (is_alive, must_yield) = world::with(|world| {
             if world.kernel.polls != burst.polls {
                 *burst = Burst { polls: world.kernel.polls, ..Burst::default() };
             }
@@ -246,7 +249,9 @@ impl Thread {
             if world.kernel.shows(Kind::Syscall) {
                 world.record(world.kernel.here(), Kind::Syscall, |_| self.describe_call(args, result));
             }
-            (world.kernel.current.alive, world.kernel.is_outranked())
+            // What the call has sent on loopback arrives before it returns.
+            let has_sent = std::mem::take(&mut world.net.has_looped_back);
+            (world.kernel.current.alive, has_sent || world.kernel.is_outranked())
         });
         self.spend(CALL_STEPS, burst);
         if self.call.take() == Some(Sysno::sched_yield) {
@@ -256,7 +261,7 @@ impl Thread {
         if !is_alive {
             // A fault has crashed the node in this call.
             pending::<()>().await;
-        } else if is_outranked {
+        } else if must_yield {
             task::yield_now().await;
             burst.polls = world::with(|world| world.kernel.polls);
         }

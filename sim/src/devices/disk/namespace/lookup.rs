@@ -101,6 +101,10 @@ impl Dentry {
         directory(self.found()?).ok_or_else(error::not_a_directory)
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
     /// The directory that has the name.
     pub(crate) fn parent(&self) -> DirNo {
         self.dir

@@ -123,6 +123,31 @@ impl Disk {
         }
     }
 
+    /// Makes a file with these bytes, or else a directory, as if it had always been there.
+    pub(crate) fn provide(&mut self, at: &Dentry, bytes: Option<&[u8]>) -> io::Result<()> {
+        let entry = if let Some(bytes) = bytes {
+            let (inode, stamp) = (self.new_inode(S_IFREG | 0o644, Caller::default(), None), self.stamp());
+            inode.links.set(1);
+            let mut content = inode.content.borrow_mut();
+            if content.write(bytes, 0, stamp)? < bytes.len() {
+                return Err(error::no_space());
+            }
+            content.begin_sync(self.stamp().seq, None);
+            content.finish_sync();
+            Entry::File(inode.clone())
+        } else {
+            let (number, attributes) = (self.number(), Attributes::new(S_IFDIR | DIRECTORY_MODE, 0));
+            self.namespace.dirs.insert(number, Directory { parent: at.dir, ..Directory::new(attributes) });
+            Entry::Dir(number)
+        };
+        for entries in
+            self.namespace.dirs.get_mut(&at.dir).into_iter().flat_map(|dir| [&mut dir.cached, &mut dir.durable])
+        {
+            entries.insert(at.name.clone(), entry.clone());
+        }
+        Ok(())
+    }
+
     pub(crate) fn remove_file(&mut self, at: &Dentry) -> io::Result<()> {
         if !at.is_name() {
             return Err(error::is_a_directory());

@@ -77,6 +77,8 @@ pub(crate) struct Context<'a> {
     pub key: Key,
     /// Whether the seed splits segments and shortens writes.
     pub splits: bool,
+    /// Whether it does so on loopback too.
+    pub splits_loopback: bool,
     pub outbox: &'a mut Outbox,
     pub effects: &'a mut Effects,
     pub wake: &'a mut dyn FnMut(Waker),

@@ -151,7 +151,7 @@ impl Socket {
     #[inline]
     fn draw_split(&self, purpose: u64, seq: u64, cx: &Context<'_>) -> Option<Draw> {
         let draw = cx.splits.then(|| cx.key.draw(purpose, seq))?;
-        (draw.below(SPLIT_ONE_IN) == 0 && !self.is_loopback()).then(|| draw.again())
+        (draw.below(SPLIT_ONE_IN) == 0 && (cx.splits_loopback || !self.is_loopback())).then(|| draw.again())
     }
 
     /// `tcp_write_xmit`: sends what the windows and Nagle's algorithm allow.
