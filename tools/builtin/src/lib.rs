@@ -4,20 +4,27 @@
 //! |---|---|
 //! | `programs` | servers and clients as they ship |
 //! | `maelstrom` | a node that was written for Jepsen's Maelstrom |
+//! | `test` | one test of a Cargo workspace |
 
 mod maelstrom;
 mod programs;
+mod test;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sim::scenario::Draft;
 use sim::{DynSystem, System};
 
+pub use test::own_output;
+
 /// Makes a system from the text of its scenario.
 type Read = fn(&str) -> Box<dyn DynSystem>;
 
-const SYSTEMS: &[(&str, Read)] =
-    &[(programs::NAME, read::<programs::Programs>), (maelstrom::NAME, read::<maelstrom::Maelstrom>)];
+const SYSTEMS: &[(&str, Read)] = &[
+    (programs::NAME, read::<programs::Programs>),
+    (maelstrom::NAME, read::<maelstrom::Maelstrom>),
+    (test::NAME, read::<test::Test>),
+];
 
 /// The names of the systems.
 pub fn names() -> impl Iterator<Item = &'static str> {

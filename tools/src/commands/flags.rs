@@ -1,5 +1,6 @@
 //! The flags that several commands have.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,6 +119,19 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     text.parse::<Time>().map(Time::duration)
 }
 
+/// Parses a non-empty range of seeds: `A..B` or `N`.
+pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
+    let number = |part: &str| {
+        let part = part.trim();
+        part.parse().map_err(|_| format!("expected A..B or N, such as 100..200 or 1000; `{part}` is not a seed"))
+    };
+    let range = match text.split_once("..") {
+        Some((from, to)) => number(from)?..number(to)?,
+        None => 0..number(text)?,
+    };
+    if range.is_empty() { Err("this range has no seed".to_owned()) } else { Ok(range) }
+}
+
 /// Parses the name of a random stream.
 pub(crate) fn stream() -> impl TypedValueParser<Value = Stream> {
     let streams = PossibleValuesParser::new(Stream::ALL.map(Stream::name));
@@ -133,6 +147,16 @@ pub(crate) fn several_expected(planted: &[String]) -> anyhow::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn seeds_are_a_range_or_a_number() {
+        assert_eq!(seeds("100"), Ok(0..100));
+        assert_eq!(seeds("5..7"), Ok(5..7));
+        assert_eq!(seeds("0"), Err("this range has no seed".to_owned()));
+        assert!(seeds("7..5").is_err());
+        assert!(seeds("-1").is_err());
+        assert!(seeds("5..").unwrap_err().contains("A..B or N"));
+    }
 
     #[test]
     fn memory_is_a_size_or_none() {

@@ -29,6 +29,7 @@ mod reports;
 mod schema;
 mod shrink;
 mod sweep;
+mod test;
 mod wrap;
 
 use std::ffi::OsString;
@@ -64,6 +65,8 @@ enum Command {
     List(list::ListArgs),
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
+    /// Run the ordinary tests of a Cargo workspace with many seeds
+    Test(Box<test::TestArgs>),
     /// Test a node that was written for Jepsen's Maelstrom, with Maelstrom's flags
     Maelstrom(Box<maelstrom::MaelstromArgs>),
     /// Repeat the run of one seed, with its faults and its trace
@@ -111,7 +114,7 @@ enum Command {
 
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Find bugs", &["sweep", "merge", "resume", "report", "compare", "maelstrom", "check-history"]),
+    ("Find bugs", &["sweep", "test", "merge", "resume", "report", "compare", "maelstrom", "check-history"]),
     ("Understand a failure", &["replay", "shrink", "explain", "diff", "likelihood", "export"]),
     ("Write scenarios and systems", &["list", "new", "check", "schema", "completions"]),
     ("Keep the tests effective", &["corpus", "bugs", "mutate"]),
@@ -182,6 +185,7 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
     match command {
         Command::List(args) => list::run(&args, &registry, console),
         Command::Sweep(args) => sweep::run(&args, &registry, console, workers),
+        Command::Test(args) => test::run(&args, &registry, console, workers),
         Command::Maelstrom(args) => maelstrom::run(*args, &registry, console, workers),
         Command::Replay(args) => replay::run(&args, &registry, console, workers),
         Command::Explain(args) => explain::run(&args, &registry, console, workers),

@@ -10,7 +10,7 @@
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
 //! | `history` | many sweeps across commits: bugs by state, and the page of `report` |
-//! | `sweep`, `shrink`, `likelihood` | the results of these commands |
+//! | `sweep`, `test`, `shrink`, `likelihood` | the results of these commands |
 
 pub(crate) mod bundle;
 pub(crate) mod explain;
@@ -25,3 +25,4 @@ pub(crate) mod run;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
 pub(crate) mod table;
+pub(crate) mod test;

@@ -11,6 +11,7 @@
 //! | `crash_states` | how many crash states runs have opened, and whether that was all |
 //! | `history` | the records of sweeps, and the state of each bug across commits |
 //! | `sweep` | many seeds of many scenarios, and their summary |
+//! | `test` | the ordinary tests of a Cargo workspace, each with many seeds |
 //! | `results` | the folder in which the shards of sweeps keep their totals |
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
@@ -40,4 +41,5 @@ pub(crate) mod scenarios;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
 pub(crate) mod target;
+pub(crate) mod test;
 pub(crate) mod worker;

@@ -271,6 +271,11 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
             remove("--seeds");
             &["--seeds", "1"]
         }
+        ["test", ..] => {
+            remove("--seeds");
+            args.splice(1..1, ["--seeds", "1", "good"].map(str::to_owned));
+            &[]
+        }
         ["shrink", ..] => &["--shrink-runs", "2"],
         ["likelihood", ..] => &["--moments", "2", "--tries", "1"],
         ["corpus", "run", rest @ ..] if names_nothing(rest) && has("--record") => &[BUG],
@@ -286,6 +291,7 @@ fn run(folder: &Path, args: &[String], shown: &str) -> Vec<u8> {
     let dst = Path::new(env!("CARGO_BIN_EXE_dst"));
     let (program, folder) = match args.iter().any(|arg| arg == "scenarios/first_lock") {
         true => (dst.with_file_name("examples/first_lock"), root().join("tools/template")),
+        false if args[0] == "test" => (dst.to_owned(), root().join("tools/tests/suite")),
         false => (dst.to_owned(), folder.to_owned()),
     };
     let output = Command::new(program).current_dir(folder).args(args).output().unwrap();

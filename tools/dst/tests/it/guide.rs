@@ -93,8 +93,8 @@ fn check_page(text: &str) -> usize {
 }
 
 fn check_command(folder: &Path, command: &str, shown: &str) {
-    // These have a `dst` of their own: `.ci/adapters` and `.ci/programs` run them.
-    if command.starts_with("cd systems/") {
+    // These have a `dst` of their own: `.ci/adapters`, `.ci/programs` and the tests of `tools` run them.
+    if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/suite ") {
         return;
     }
     let is_gdb = command.starts_with("gdb ");

@@ -26,7 +26,7 @@ use clap::builder::NonEmptyStringValueParser;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
-use crate::commands::flags::{Known, Parallel, Planted, duration};
+use crate::commands::flags::{self, Known, Parallel, Planted, duration};
 use crate::commands::reports::Reports;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
@@ -52,7 +52,7 @@ pub(crate) struct SweepArgs {
     #[arg(value_name = "SCENARIO|FOLDER")]
     pub scenarios: Vec<PathBuf>,
     /// The seeds of each scenario: A to B-1, or 0 to N-1
-    #[arg(long, value_name = "A..B|N", value_parser = seeds)]
+    #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     pub seeds: Option<Range<u64>>,
     /// Count the seeds from a number that is derived from LABEL, such as the date or the commit, and not from 0
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
@@ -170,19 +170,6 @@ Ctrl-C, SIGTERM or SIGHUP stops a sweep and prints a summary; the exit code is 3
 stops at once. A sweep that is killed leaves its bugs in --out, --junit and --markdown, and the two reports say that \
 it has not ended. --results is written for each new bug, and at least every 30 seconds.";
 
-/// Parses a non-empty range of seeds: `A..B` or `N`.
-fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let number = |part: &str| {
-        let part = part.trim();
-        part.parse().map_err(|_| format!("expected A..B or N, such as 100..200 or 1000; `{part}` is not a seed"))
-    };
-    let range = match text.split_once("..") {
-        Some((from, to)) => number(from)?..number(to)?,
-        None => 0..number(text)?,
-    };
-    if range.is_empty() { Err("this range has no seed".to_owned()) } else { Ok(range) }
-}
-
 impl SweepArgs {
     /// The flags that choose the runs.
     fn request(&self) -> Result<Request> {
@@ -262,19 +249,4 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
         };
         local.run(args.shard)
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seeds_are_a_range_or_a_number() {
-        assert_eq!(seeds("100"), Ok(0..100));
-        assert_eq!(seeds("5..7"), Ok(5..7));
-        assert_eq!(seeds("0"), Err("this range has no seed".to_owned()));
-        assert!(seeds("7..5").is_err());
-        assert!(seeds("-1").is_err());
-        assert!(seeds("5..").unwrap_err().contains("A..B or N"));
-    }
 }

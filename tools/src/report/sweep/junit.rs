@@ -52,7 +52,7 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
         let verdict = if verdict.exit() == Exit::BugFound { Verdict::Incomplete } else { verdict };
         cases.push((OWN_SUITE, sweep(verdict, &lines.chain(harness).collect::<Vec<_>>().join("\n"))));
     }
-    xml(cases, Duration::try_from_secs_f64(summary.wall_seconds).unwrap_or_default())
+    xml("dst sweep", cases, Duration::try_from_secs_f64(summary.wall_seconds).unwrap_or_default())
 }
 
 /// A report with one error.
@@ -61,12 +61,12 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
 ///
 /// If the report cannot be serialized.
 pub(super) fn notice(verdict: Verdict, why: &str) -> Result<String> {
-    xml(vec![(OWN_SUITE, sweep(verdict, why))], Duration::ZERO)
+    xml("dst sweep", vec![(OWN_SUITE, sweep(verdict, why))], Duration::ZERO)
 }
 
 /// `cases` have the names of their suites, and are grouped by them.
-fn xml(cases: Vec<(&str, TestCase)>, time: Duration) -> Result<String> {
-    let mut report = Report::new("dst sweep");
+pub(crate) fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> Result<String> {
+    let mut report = Report::new(title);
     report.set_time(time);
     for cases in cases.chunk_by(|a, b| a.0 == b.0) {
         let name = clean(cases[0].0);
@@ -157,14 +157,14 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     case
 }
 
-fn failed(kind: NonSuccessKind, what: &str, message: &str, description: &str) -> TestCaseStatus {
+pub(crate) fn failed(kind: NonSuccessKind, what: &str, message: &str, description: &str) -> TestCaseStatus {
     let mut status = TestCaseStatus::non_success(kind);
     status.set_type(clean(what)).set_message(clean(message)).set_description(clean(description));
     status
 }
 
 /// Bounded text that XML can hold, and that links to no file. quick-junit lets U+FFFE and U+FFFF through.
-fn clean(text: &str) -> String {
+pub(crate) fn clean(text: &str) -> String {
     escape::for_file(&text::clipped(MAX_BYTES, text)).replace(ATTACHMENT, r"[[ATTACHMENT\u007c")
 }
 

@@ -1,6 +1,6 @@
 //! The summary of a sweep: as text for a terminal, and as JUnit and Markdown files.
 
-mod junit;
+pub(crate) mod junit;
 mod markdown;
 pub(crate) mod screen;
 

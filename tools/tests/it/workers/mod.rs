@@ -15,6 +15,8 @@ mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;
 mod resumption;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod test;
 mod throughput;
 
 use std::collections::BTreeSet;

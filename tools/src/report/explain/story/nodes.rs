@@ -123,12 +123,14 @@ impl Narrator<'_> {
     }
 
     /// The longest preemptions since `began` in the servers' own code, which is the code that has source lines.
+    /// Without servers, as in a test, the clients count.
     pub(super) fn tell_preemptions(&mut self, began: u64) {
         let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
+        let has_servers = self.run.nodes.len() > clients.len();
         let records = self.run.records[..self.at].iter().enumerate();
         let preemptions = records.filter(|(_, of)| of.kind == Kind::Preempt && of.at_ns >= began);
         let in_own_code = preemptions.filter_map(|(event, record)| {
-            let node = record.node.as_deref().filter(|node| !clients.contains(node))?;
+            let node = record.node.as_deref().filter(|node| !has_servers || !clients.contains(node))?;
             let (what, rest) = record.text.split_once(" for ")?;
             let (away, place) = rest.split_once(" at ")?;
             let away = away.parse::<sim::Time>().ok()?.nanos();

@@ -1,0 +1,242 @@
+//! `dst test`: the ordinary tests of a Cargo workspace, each under many seeds.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
+use owo_colors::OwoColorize;
+
+use crate::base::exit::{BadInput, Exit};
+use crate::base::files::Destination;
+use crate::base::text::count;
+use crate::commands::console::Console;
+use crate::commands::error::Usage;
+use crate::commands::flags::{self, Parallel};
+use crate::report::test::{self as report, Results};
+use crate::runner::registry::Registry;
+use crate::runner::test::suite::{Settings, Suite};
+use crate::runner::test::trial::{Trial, Tried, Verdict};
+use crate::runner::worker::Workers;
+
+/// The flags of `dst test`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct TestArgs {
+    /// Run only the tests whose names contain one of these
+    #[arg(value_name = "FILTER")]
+    filters: Vec<String>,
+    /// More filters, and --exact, --skip FILTER, --ignored, --include-ignored, --list, --nocapture
+    #[arg(last = true, value_name = "LIBTEST")]
+    libtest: Vec<String>,
+    /// The seeds of each test: A to B-1, or 0 to N-1 [default: 100, and fewer for a test that does much work]
+    #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
+    seeds: Option<Range<u64>>,
+    /// Fail a test that takes longer than this in virtual time
+    #[arg(long, value_name = "DURATION", value_parser = flags::duration, default_value = "1h")]
+    time_limit: Duration,
+    /// Neither delay nor split what a test sends on loopback
+    #[arg(long)]
+    plain_loopback: bool,
+    /// Set a variable, or pass it on; tests get only those of Cargo, and PATH, HOME and USER
+    #[arg(long, value_name = "NAME[=VALUE]")]
+    env: Vec<String>,
+    /// Go on after a target with a failure
+    #[arg(long)]
+    no_fail_fast: bool,
+    /// Write a JUnit report
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    #[command(flatten)]
+    parallel: Parallel,
+    #[command(flatten)]
+    cargo: CargoFlags,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  cargo dst test                                 run the tests of this package with many seeds
+  cargo dst test --seeds 5000 --workspace --lib  run all unit tests with more
+  cargo dst test sleeps -- --nocapture           run some tests, and show what their first seed prints
+
+A test that needs what is not simulated is skipped. If it fails with all seeds after a call was declined, it is run once \
+on the real machine, to tell that from a bug. Doctests and targets with `harness = false` are left out.";
+
+/// The arguments after `--`.
+#[derive(Debug, Parser)]
+#[command(name = "cargo dst test --", no_binary_name = true)]
+struct Libtest {
+    filters: Vec<String>,
+    /// Match whole names
+    #[arg(long)]
+    exact: bool,
+    /// Leave out the tests whose names contain this
+    #[arg(long, value_name = "FILTER")]
+    skip: Vec<String>,
+    /// Run only the tests with #[ignore]
+    #[arg(long, conflicts_with = "include_ignored")]
+    ignored: bool,
+    /// Run the tests with #[ignore] too
+    #[arg(long)]
+    include_ignored: bool,
+    /// List the tests, and run none
+    #[arg(long)]
+    list: bool,
+    /// Show what a test that passes prints with its first seed
+    #[arg(long, aliases = ["no-capture", "show-output"])]
+    nocapture: bool,
+}
+
+impl Libtest {
+    fn selects(&self, name: &str, is_ignored: bool) -> bool {
+        let matches = |filter: &String| if self.exact { name == filter } else { name.contains(filter) };
+        (self.filters.is_empty() || self.filters.iter().any(matches))
+            && !self.skip.iter().any(matches)
+            && (is_ignored || !self.ignored)
+    }
+}
+
+/// Cargo's flags that choose targets, and the others that are passed on to it. A `=` stands for a value.
+const TARGETS: &str = "lib bins bin= tests test= examples example= benches bench= all-targets";
+const OTHERS: &str = "package= workspace exclude= features= all-features no-default-features release profile= \
+                      manifest-path= config= locked offline frozen";
+
+/// The flags for `cargo test`, each as one word.
+#[derive(Debug)]
+struct CargoFlags(Vec<String>);
+
+fn cargo_flags() -> impl Iterator<Item = (&'static str, bool)> {
+    OTHERS.split(' ').chain(TARGETS.split(' ')).map(|flag| (flag.trim_end_matches('='), flag.ends_with('=')))
+}
+
+impl Args for CargoFlags {
+    fn augment_args(command: Command) -> Command {
+        command.next_help_heading("Options of `cargo test`").args(cargo_flags().map(|(name, has_value)| {
+            let short = [("package", 'p'), ("features", 'F'), ("release", 'r')].into_iter().find(|it| it.0 == name);
+            let flag =
+                Arg::new(name).long(name).short(short.map(|it| it.1)).aliases((name == "workspace").then_some("all"));
+            if has_value { flag.action(ArgAction::Append).value_name("VALUE") } else { flag.action(ArgAction::SetTrue) }
+        }))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        CargoFlags::augment_args(command)
+    }
+}
+
+impl FromArgMatches for CargoFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<CargoFlags, clap::Error> {
+        let words = |(name, has_value)| match has_value {
+            true => matches.get_many::<String>(name).into_iter().flatten().map(|it| format!("--{name}={it}")).collect(),
+            false => Vec::from_iter(matches.get_flag(name).then(|| format!("--{name}"))),
+        };
+        Ok(CargoFlags(cargo_flags().flat_map(words).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        CargoFlags::from_arg_matches(matches).map(|flags| *self = flags)
+    }
+}
+
+impl TestArgs {
+    fn names_targets(&self) -> bool {
+        let is_target = |word: &String| TARGETS.split(' ').any(|flag| word[2..].starts_with(flag));
+        self.cargo.0.iter().any(is_target)
+    }
+
+    fn settings(&self) -> Result<Settings> {
+        let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
+        let given = self.env.iter().map(|it| match it.split_once('=') {
+            Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
+            None => inherited(it).ok_or_else(|| BadInput::error(format!("`{it}` is not set"), "write NAME=VALUE")),
+        });
+        Ok(Settings {
+            folder: std::env::current_dir()?,
+            // These are the targets of a plain `cargo test`, without its doctests.
+            flags: self.cargo.0.iter().cloned().chain((!self.names_targets()).then(|| "--tests".to_owned())).collect(),
+            env: ["PATH", "HOME", "USER"]
+                .into_iter()
+                .filter_map(inherited)
+                .map(Ok)
+                .chain(given)
+                .collect::<Result<_>>()?,
+            time_limit: self.time_limit,
+            varies_loopback: !self.plain_loopback,
+        })
+    }
+}
+
+/// Runs the command.
+pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let libtest = Libtest::try_parse_from(args.filters.iter().chain(&args.libtest)).map_err(Usage)?;
+    let junit = args.junit.as_deref().map(Destination::check).transpose()?;
+    let batch = args.parallel.batch(workers, console);
+    let trial = Trial { registry, batch, seeds: args.seeds.clone(), wants_output: libtest.nocapture };
+    let mut all = Vec::new();
+    let exit = run_suites(args, &libtest, &trial, console, &mut all);
+    if let Some(junit) = junit {
+        junit.write(&report::junit(&all, exit.as_ref().err())?, true)?;
+    }
+    exit
+}
+
+fn run_suites(
+    args: &TestArgs,
+    libtest: &Libtest,
+    trial: &Trial<'_>,
+    console: &Console,
+    all: &mut Vec<Results>,
+) -> Result<Exit> {
+    let settings = args.settings()?;
+    let suites = settings.build()?;
+    for suite in &suites {
+        console.say(&format!("{:>12} {}\n", "Running".green().bold(), suite.target.name));
+        let results = run_suite(suite, libtest, trial, console)?;
+        let [_, failed, ..] = results.counts();
+        all.push(results);
+        if failed > 0 && !args.no_fail_fast {
+            if let left @ 1.. = suites.len() - all.len() {
+                console.say(&format!("note: {} did not run; --no-fail-fast goes on\n", count(left as u64, "target")));
+            }
+            break;
+        }
+    }
+    if !args.names_targets() && suites.iter().any(|suite| suite.target.name.contains("/lib/")) {
+        console.say("note: doctests are left out; `cargo test --doc` runs them\n");
+    }
+    let [passed, failed, ignored, skipped] =
+        [0, 1, 2, 3].map(|it| all.iter().map(|results| results.counts()[it]).sum::<usize>());
+    match (passed, failed) {
+        (_, 1..) => Ok(Exit::BugFound),
+        (0, 0) if !libtest.list => Err(BadInput::error(
+            format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped"),
+            "`cargo dst test -- --list` shows the tests",
+        )),
+        _ => Ok(Exit::Passed),
+    }
+}
+
+fn run_suite(suite: &Suite<'_>, libtest: &Libtest, trial: &Trial<'_>, console: &Console) -> Result<Results> {
+    let mut results = Results { target: suite.target.name.clone(), tests: Vec::new(), filtered_out: 0 };
+    if !suite.target.has_harness {
+        results.tests.push(Tried::new("main", Verdict::Skipped("libtest, but has `harness = false`".to_owned())));
+        console.say("note: this target is left out, since it has `harness = false`\n\n");
+        return Ok(results);
+    }
+    let mut tests = suite.list()?;
+    results.filtered_out = tests.extract_if(.., |(name, is_ignored)| !libtest.selects(name, *is_ignored)).count();
+    let number = count(tests.len() as u64, "test");
+    if libtest.list {
+        let lines: String = tests.iter().map(|(name, _)| format!("{name}: test\n")).collect();
+        return console.print_verbatim(&format!("{lines}\n{number}\n")).map(|()| results);
+    }
+    console.print_verbatim(&format!("\nrunning {number}\n"))?;
+    for (name, is_ignored) in tests {
+        let is_run = !is_ignored || libtest.ignored || libtest.include_ignored;
+        let tried = if is_run { trial.run(suite, &name)? } else { Tried::new(&name, Verdict::Ignored) };
+        console.print_verbatim(&report::line(&tried))?;
+        results.tests.push(tried);
+    }
+    console.print_verbatim(&results.summary()).map(|()| results)
+}

@@ -1,0 +1,125 @@
+//! The results of `dst test`: in the form of libtest's output, and as a JUnit report.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use owo_colors::OwoColorize;
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
+
+use crate::base::text::{self, count};
+use crate::report::sweep::junit;
+use crate::runner::test::trial::{Failed, Tried, Verdict, failure_of, lacks};
+
+/// The tests of one target that the filters have selected.
+pub(crate) struct Results {
+    pub target: String,
+    pub tests: Vec<Tried>,
+    pub filtered_out: usize,
+}
+
+/// The line of a test, after its output.
+pub(crate) fn line(test: &Tried) -> String {
+    let verdict = match &test.verdict {
+        Verdict::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
+        Verdict::Passed => "ok".green().to_string(),
+        Verdict::Ignored => "ignored".yellow().to_string(),
+        Verdict::Skipped(what) => format!("{}, needs {what}", "skipped".yellow()),
+        Verdict::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
+    };
+    format!("{}{}test {} ... {verdict}\n", test.output, if test.output.is_empty() { "" } else { "\n" }, test.name)
+}
+
+fn share(test: &Tried, failed: &Failed) -> String {
+    format!("{} of {}", failed.count, count(test.runs as u64, "seed"))
+}
+
+fn describe(test: &Tried, failed: &Failed) -> String {
+    let (Failed { report, replay, .. }, mut notes) = (failed, String::new());
+    if failed.needs_link {
+        notes +=
+            "note: it fails only where TCP on loopback is delayed and split, which --plain-loopback switches off\n";
+    }
+    if let lacked @ [_, ..] = &lacks(report)[..] {
+        notes += &format!("note: it has asked for what is not simulated: {}\n", lacked.join(", "));
+    }
+    let explanation = failure_of(report).explanation.trim_start_matches("test-0: ");
+    format!(
+        "seed {}: {explanation}\n\n{notes}{} failed; to repeat this one:\n  {replay}\n",
+        report.seed,
+        share(test, failed)
+    )
+}
+
+impl Results {
+    fn failures(&self) -> impl Iterator<Item = (&Tried, &Failed)> {
+        self.tests.iter().filter_map(|test| match &test.verdict {
+            Verdict::Failed(failed) => Some((test, &**failed)),
+            _ => None,
+        })
+    }
+
+    /// The numbers of the tests that have passed, have failed, were ignored and were skipped.
+    pub(crate) fn counts(&self) -> [usize; 4] {
+        let mut counts = [0; 4];
+        for test in &self.tests {
+            counts[match test.verdict {
+                Verdict::Passed => 0,
+                Verdict::Failed(_) => 1,
+                Verdict::Ignored => 2,
+                Verdict::Skipped(_) => 3,
+            }] += 1;
+        }
+        counts
+    }
+
+    fn took(&self) -> Duration {
+        self.tests.iter().map(|test| test.took).sum()
+    }
+
+    /// The failures, and the line `test result`.
+    pub(crate) fn summary(&self) -> String {
+        let ([passed, failed, ignored, skipped], mut text) = (self.counts(), String::new());
+        if failed > 0 {
+            text += "\nfailures:\n";
+            text.extend(
+                self.failures().map(|(test, it)| format!("\n---- {} stdout ----\n{}", test.name, describe(test, it))),
+            );
+            text += "\nfailures:\n";
+            text.extend(self.failures().map(|(test, _)| format!("    {}\n", test.name)));
+        }
+        let verdict = if failed > 0 { "FAILED".red().to_string() } else { "ok".green().to_string() };
+        let runs = count(self.tests.iter().map(|test| test.runs as u64).sum(), "run");
+        let simulated = text::short(self.tests.iter().fold(0, |sum, test| test.virtual_ns.saturating_add(sum)));
+        format!(
+            "{text}\ntest result: {verdict}. {passed} passed; {failed} failed; {ignored} ignored; {skipped} skipped; {} \
+             filtered out; finished in {:.2}s ({runs}, {simulated} of virtual time)\n\n",
+            self.filtered_out,
+            self.took().as_secs_f64()
+        )
+    }
+}
+
+/// A target is a test suite. `error` is why the command has ended early, or has tested nothing.
+///
+/// # Errors
+///
+/// If the report cannot be serialized.
+pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<String> {
+    let skipped = |why: &str| TestCaseStatus::skipped().set_message(junit::clean(why)).clone();
+    let case = |test: &Tried| {
+        let status = match &test.verdict {
+            Verdict::Passed => TestCaseStatus::success(),
+            Verdict::Ignored => skipped("ignored"),
+            Verdict::Skipped(what) => skipped(&format!("needs {what}")),
+            Verdict::Failed(it) => {
+                let signature = &failure_of(&it.report).signature;
+                junit::failed(NonSuccessKind::Failure, signature, &share(test, it), &describe(test, it))
+            }
+        };
+        TestCase::new(junit::clean(&test.name), status).set_time(test.took).clone()
+    };
+    let cases = all.iter().flat_map(|results| results.tests.iter().map(|test| (&*results.target, case(test))));
+    let error = error.map(|error| junit::failed(NonSuccessKind::Error, "incomplete", &format!("{error:#}"), ""));
+    let cases = cases.chain(error.map(|status| ("dst", TestCase::new("test", status))));
+    junit::xml("dst test", cases.collect(), all.iter().map(Results::took).sum())
+}

@@ -1,0 +1,178 @@
+//! The runs of one test, and its verdict.
+
+use std::ops::{ControlFlow, Range};
+use std::path::Path;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+use std::{fs, slice};
+
+use anyhow::{Context, Result, ensure};
+use sim::trace::{Kind, Record, Recorder};
+use sim::{Failure, Report, RunOptions};
+
+use super::suite::Suite;
+use crate::base::exit::{BadInput, BadScenarios};
+use crate::base::files;
+use crate::runner::batch::Batch;
+use crate::runner::registry::Registry;
+use crate::runner::worker::task::{self, Task};
+use crate::runner::worker::{self, Run, death};
+
+/// The default number of seeds.
+const SEEDS: u64 = 100;
+
+/// By default no seed begins after this many events of one test, which take seconds. Unlike time, they repeat.
+const EVENTS: u64 = 2_000_000;
+
+/// The signature of a call that is not simulated.
+const REFUSED: &str = "boundary";
+
+/// No seed follows one of these failures, since each takes seconds of real time or more.
+const ENDLESS: [&str; 4] = ["process", "livelock", "liveness", "runaway"];
+
+/// What std says if a name is not found. No call shows that, since the C library only reads `/etc/hosts`.
+const NO_DNS: &str = "failed to lookup address information";
+
+/// What has become of a test.
+pub(crate) enum Verdict {
+    Passed,
+    Ignored,
+    /// It needs this, which is not simulated.
+    Skipped(String),
+    Failed(Box<Failed>),
+}
+
+/// The failures of a test.
+pub(crate) struct Failed {
+    /// The number of seeds that have failed.
+    pub count: usize,
+    /// One of them, and the command that replays it.
+    pub report: Report,
+    pub replay: String,
+    /// Whether all of them have TCP on a loopback that is a link.
+    pub needs_link: bool,
+}
+
+/// A test with its verdict.
+pub(crate) struct Tried {
+    pub name: String,
+    pub verdict: Verdict,
+    /// The number of seeds that were run, and the sum of their virtual times in nanoseconds.
+    pub runs: usize,
+    pub virtual_ns: u64,
+    pub took: Duration,
+    /// Whether it had fewer seeds than the default, since it does so much.
+    pub is_cut: bool,
+    /// What one run has printed, if that was asked for.
+    pub output: String,
+}
+
+impl Tried {
+    /// A test without runs.
+    pub(crate) fn new(name: &str, verdict: Verdict) -> Tried {
+        let (runs, virtual_ns, took, is_cut, output) = Default::default();
+        Tried { name: name.to_owned(), verdict, runs, virtual_ns, took, is_cut, output }
+    }
+}
+
+/// How tests are run.
+pub(crate) struct Trial<'a> {
+    pub registry: &'a Registry<'a>,
+    pub batch: Batch,
+    /// Without them, a test has [`SEEDS`] as far as [`EVENTS`] last.
+    pub seeds: Option<Range<u64>>,
+    pub wants_output: bool,
+}
+
+impl Trial<'_> {
+    /// Runs a test with all seeds. The scenario of one that fails is written to its file.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made, or a failure does not repeat.
+    pub(crate) fn run(&self, suite: &Suite<'_>, test: &str) -> Result<Tried> {
+        let (began, scenario) = (Instant::now(), suite.scenario(test)?);
+        let system = self.registry.of(scenario.draft()).context("the system `test` is built in")?.system;
+        sim::validate(system, &scenario).map_err(BadScenarios::from)?;
+        let task = Task::new(scenario, system, Vec::new());
+        let (mut tried, mut failed, mut refused) = (Tried::new(test, Verdict::Passed), Vec::new(), None);
+        let (seeds, mut events) = (self.seeds.clone().unwrap_or(0..SEEDS), 0);
+        let runs: Vec<Run> = seeds.clone().map(|seed| Run { scenario: 0, seed }).collect();
+        self.batch.run(slice::from_ref(&task), &runs, |_, report| {
+            let report = report.expect("the scenario is valid");
+            (tried.runs, tried.virtual_ns) = (tried.runs + 1, tried.virtual_ns + report.virtual_ns);
+            events += report.events;
+            tried.is_cut = self.seeds.is_none() && events > EVENTS && tried.runs < runs.len();
+            let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
+            match &report.failure {
+                Some(it) if it.matches(REFUSED) => refused = it.signature.split(':').nth(1).map(str::to_owned),
+                Some(_) => failed.push(*report),
+                None => {}
+            }
+            if tried.is_cut || is_endless || refused.is_some() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        })?;
+        let is_declined = failed.len() == tried.runs && failed.iter().all(|report| !lacks(report).is_empty());
+        tried.verdict = match (failed.first(), refused) {
+            (None, None) => Verdict::Passed,
+            (None, Some(call)) => Verdict::Skipped(call),
+            // Only the machine can tell whether the test has failed for what was declined.
+            (Some(first), _) if is_declined && suite.passes_on_machine(test, self.batch.limits.run_time())? => {
+                Verdict::Skipped(lacks(first).join(", "))
+            }
+            _ => Verdict::Failed(Box::new(self.confirm(&task, failed)?)),
+        };
+        if self.wants_output && matches!(tried.verdict, Verdict::Passed) {
+            tried.output = output(&task, test, seeds.start)?;
+        }
+        Ok(Tried { took: began.elapsed(), ..tried })
+    }
+
+    /// Chooses one of the failures, repeats it in another process, and writes its scenario.
+    fn confirm(&self, task: &Task<'_>, failed: Vec<Report>) -> Result<Failed> {
+        let count = failed.len();
+        let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
+        let (failure, replay) = (failure_of(&report), task.replay_line(report.seed));
+        if failure.signature.ends_with(":cannot-load") {
+            return Err(BadInput::error(&failure.explanation, "sim/guide/programs.md says what runs"));
+        }
+        let path = Path::new(task.scenario.path());
+        fs::create_dir_all(files::folder(path))?;
+        files::create(path, task.scenario.source(), true, "the scenario")?;
+        if !death::is_death(&report) {
+            let run = Run { scenario: 0, seed: report.seed };
+            let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
+            let help = "it may use `rdrand`, or a file that has changed";
+            ensure!(again.digest == report.digest, "a test has failed, but its run does not repeat; {help}: {replay}");
+        }
+        Ok(Failed { count, needs_link: has_link(&report), report, replay })
+    }
+}
+
+/// The first failure of a run that has one.
+pub(crate) fn failure_of(report: &Report) -> &Failure {
+    report.failure.as_ref().expect("the run has failed")
+}
+
+/// What a failed run has asked for in vain.
+pub(crate) fn lacks(report: &Report) -> Vec<&str> {
+    let dns = failure_of(report).explanation.contains(NO_DNS).then_some("getaddrinfo with DNS");
+    report.declined.iter().map(String::as_str).chain(dns).collect()
+}
+
+fn has_link(report: &Report) -> bool {
+    let is_drawn = report.draws.iter().any(|(key, value)| key == "network.loopback" && value == "true");
+    is_drawn && report.counters.contains_key("tcp.connections")
+}
+
+/// What a test prints with a seed. The run has passed in a worker, so this process survives it.
+fn output(task: &Task<'_>, test: &str, seed: u64) -> Result<String> {
+    let (sender, lines) = mpsc::channel();
+    let keep = move |record: Record| _ = record.text.split_once(": ").map(|(_, line)| sender.send(line.to_owned()));
+    let recorder = Some(Recorder::new(Box::new(keep)).only([Kind::Log]));
+    task::run(task, seed, RunOptions { recorder, ..RunOptions::default() }).into_report()?;
+    Ok(builtin::own_output(test, lines.try_iter()))
+}

@@ -1,0 +1,95 @@
+//! `dst test`, on the package `tests/suite`.
+
+use std::fs;
+use std::process::Command;
+
+use super::example;
+
+const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
+
+/// Runs a command in the package, and returns all that it has printed.
+#[track_caller]
+fn dst(line: &str, code: i32) -> String {
+    let mut command = Command::new(example("misbehaving"));
+    command.args(line.split(' ')).current_dir(SUITE).env("SECRET", "1");
+    let output = command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR").output().unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}\n{printed}");
+    printed
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
+}
+
+#[test]
+fn good_tests_pass_in_virtual_time_and_change_only_copies() {
+    let printed = dst("test good --seeds 6 -- --nocapture", 0);
+    let result = "test result: ok. 5 passed; 0 failed; 1 ignored; 0 skipped; ";
+    assert_has(&printed, &["running 6 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(30 runs, "]);
+    assert_has(&printed, &["doctests are left out", "`harness = false`"]);
+    assert!(fs::exists(format!("{SUITE}/data/greeting")).unwrap() && !fs::exists(format!("{SUITE}/moved")).unwrap());
+}
+
+#[test]
+fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
+    let block = include_str!("../../../../sim/guide/existing-tests.md").split("```console\n$ ").nth(1).unwrap();
+    let mut shown = block.split("```").next().unwrap().lines();
+    let printed = dst(shown.next().unwrap().strip_prefix("cd tools/tests/suite && dst ").unwrap(), 1);
+    shown.filter(|line| *line != "...").for_each(|line| assert_has(&printed, &[line.trim_end_matches('…')]));
+    let run = printed.split("dst replay ").nth(1).unwrap().lines().next().unwrap();
+    let [first, second] = [(); 2].map(|()| dst(&format!("replay {run}"), 1));
+    assert_has(&first, &["an update was lost", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
+    assert_has(&dst(&format!("explain {run} --text"), 0), &["was preempted for"]);
+    let scenario = fs::read_to_string(format!("{SUITE}/{}", run.split(' ').next().unwrap())).unwrap();
+    assert!(scenario.contains("CARGO_PKG_NAME") && !scenario.contains("SECRET"), "{scenario}");
+}
+
+#[test]
+fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
+    let junit = tempfile::NamedTempFile::new().unwrap();
+    let line = format!("test bad slow proc --seeds 2 --timeout 3s --junit {}", junit.path().display());
+    let printed = dst(&line, 1);
+    for part in [
+        "bad::aborts ... FAILED, 2 of 2 seeds",
+        "did not panic as expected",
+        "for another reason\n\nnote: it has asked for what is not simulated: socket(AF_INET6)\n",
+        "thread 101 (bad::never_ends) waits",
+        "slow::spins ... FAILED, 1 of 1 seed",
+        "0 passed; 5 failed; 0 ignored; 2 skipped",
+        "note: 1 target did not run",
+    ] {
+        assert_has(&printed, &[part]);
+    }
+    let xml = fs::read_to_string(junit).unwrap();
+    assert_has(
+        &xml,
+        &[r#"name="suite/lib/suite" tests="7""#, r#"failures="5""#, r#"type="process:hang""#, "needs clone"],
+    );
+}
+
+#[test]
+fn seeds_vary_schedules_and_loopback() {
+    let printed = dst("test locks reads_once does_not_wait --seeds 30", 1);
+    assert_has(&printed, &["is deadlocked", "a short read", "WouldBlock", "--plain-loopback"]);
+    dst("test reads_once does_not_wait --seeds 10 --plain-loopback", 0);
+}
+
+#[test]
+fn what_is_not_simulated_is_skipped_and_nothing_is_no_pass() {
+    let skipped = ["skipped, needs clone", "skipped, needs socket(AF_UNIX)", "skipped, needs /proc/self/status"];
+    assert_has(&dst("test unsupported --seeds 2", 2), &skipped);
+    assert_has(&dst("test good -- --exact", 2), &["expected a test to run, found none"]);
+}
+
+#[test]
+fn flags_select_as_those_of_cargo_do() {
+    let listed = dst("test -p suite --lib -F extra good::s extra -- --list --skip sees", 0);
+    assert!(
+        listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests\n") && !listed.contains("note:"),
+        "{listed}"
+    );
+    assert_has(&dst("test good --seeds 1 --env GIVEN=1 -- --ignored", 0), &["1 passed; 0 failed; 0 ignored"]);
+    assert_has(&dst("test --test missing", 2), &["no test target named `missing`"]);
+}

@@ -1,0 +1,169 @@
+//! Ordinary tests. Their modules say what `dst test` must make of them.
+
+#![cfg(test)]
+
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Mutex, mpsc};
+use std::time::{Duration, Instant};
+use std::{env, fs, thread};
+
+fn connection() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind("localhost:0").unwrap();
+    (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), listener.accept().unwrap().0)
+}
+
+mod good {
+    use super::*;
+
+    #[test]
+    fn sleeps() {
+        let began = Instant::now();
+        thread::sleep(Duration::from_secs(600));
+        println!("slept for {} minutes", began.elapsed().as_secs() / 60);
+    }
+
+    #[test]
+    fn sees_what_cargo_gives() {
+        assert!(cfg!(configured));
+        assert_eq!(env::current_dir().unwrap().to_str(), Some(env!("CARGO_MANIFEST_DIR")));
+        assert_eq!(["CARGO_PKG_VERSION", "CONFIGURED"].map(|name| env::var(name).unwrap()), ["1.2.3", "yes"]);
+        fs::write(env::temp_dir().join("dst-test-suite"), "").unwrap();
+    }
+
+    #[test]
+    fn changes_its_files() {
+        assert!(fs::read_to_string("/etc/hosts").unwrap().contains("test-0"), "only a simulation may do this");
+        assert!(fs::remove_dir("src").is_err());
+        assert_eq!(fs::read_to_string("src/../data/greeting").unwrap(), "hello\n");
+        fs::remove_file("data/greeting").unwrap();
+        fs::write("data/new", "").unwrap();
+        assert_eq!(fs::read_dir("data").unwrap().count(), 2);
+        fs::rename("tests", "moved").unwrap();
+        assert!(fs::exists("moved/own_main.rs").unwrap() && !fs::exists("tests").unwrap());
+    }
+
+    #[test]
+    #[should_panic(expected = "on purpose")]
+    fn panics() {
+        thread::spawn(|| panic!("in a thread")).join().unwrap_err();
+        panic!("on purpose");
+    }
+
+    #[test]
+    fn echoes() {
+        let (mut client, mut server) = connection();
+        client.write_all(b"hello").unwrap();
+        server.read_exact(&mut [0; 5]).unwrap();
+    }
+
+    #[test]
+    #[ignore]
+    fn is_ignored() {
+        assert_eq!(env::var("GIVEN").unwrap(), "1");
+    }
+}
+
+mod flaky {
+    use super::*;
+
+    /// It has a load and a store in place of one `fetch_add`.
+    #[test]
+    pub(crate) fn counts() {
+        let count = AtomicU32::new(0);
+        let add = || (0..100).for_each(|_| count.store(count.load(SeqCst) + 1, SeqCst));
+        thread::scope(|scope| drop([scope.spawn(add), scope.spawn(add)]));
+        assert_eq!(count.into_inner(), 200, "an update was lost");
+    }
+
+    #[test]
+    fn locks_in_two_orders() {
+        let (a, b) = (Mutex::new(()), Mutex::new(()));
+        thread::scope(|scope| {
+            scope.spawn(|| (0..20).for_each(|_| drop((a.lock(), b.lock()))));
+            (0..20).for_each(|_| drop((b.lock(), a.lock())));
+        });
+    }
+
+    #[test]
+    fn reads_once() {
+        let (mut client, mut server) = connection();
+        for _ in 0..50 {
+            client.write_all(b"hello").unwrap();
+            assert_eq!(server.read(&mut [0; 9]).unwrap(), 5, "a short read");
+        }
+    }
+
+    #[test]
+    fn does_not_wait() {
+        let (mut client, mut server) = connection();
+        server.set_nonblocking(true).unwrap();
+        client.write_all(b"x").unwrap();
+        server.read_exact(&mut [0]).unwrap();
+    }
+}
+
+mod bad {
+    use super::*;
+
+    #[test]
+    #[should_panic]
+    fn does_not_panic() {}
+
+    #[test]
+    fn fails_after_a_declined_call() {
+        _ = TcpListener::bind("[::1]:0");
+        panic!("for another reason");
+    }
+
+    #[test]
+    fn never_ends() {
+        let (_sender, receiver) = mpsc::channel::<()>();
+        while receiver.recv_timeout(Duration::from_secs(60)).is_err() {}
+    }
+
+    #[test]
+    fn aborts() {
+        std::process::abort();
+    }
+}
+
+mod slow {
+    #[test]
+    fn spins() {
+        while std::hint::black_box(true) {}
+    }
+}
+
+mod unsupported {
+    use std::os::unix::net::UnixDatagram;
+
+    #[test]
+    fn starts_a_process() {
+        assert!(std::process::Command::new("true").status().unwrap().success());
+    }
+
+    #[test]
+    fn has_a_unix_socket() {
+        assert!(UnixDatagram::unbound().is_ok());
+    }
+
+    #[test]
+    fn reads_proc() {
+        assert!(std::fs::read("/proc/self/status").is_ok());
+    }
+}
+
+/// How often the real machine shows the race: `cargo test rate -- --ignored --nocapture`.
+#[test]
+#[ignore]
+fn rate() {
+    let failed = (0..200_000).filter(|_| std::panic::catch_unwind(flaky::counts).is_err()).count();
+    println!("{failed} of 200,000 runs have failed");
+}
+
+#[test]
+#[cfg(feature = "extra")]
+fn extra() {}
