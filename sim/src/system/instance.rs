@@ -31,6 +31,10 @@ pub trait DynSystem: sealed::Sealed + Send + Sync {
     /// At the first event that is no operation or result of the system.
     fn check_export(&self, export: &Export, budget: u64) -> Result<Findings, ParseError>;
 
+    /// See [`System::for_scenario`].
+    #[doc(hidden)]
+    fn declared_by(&self, text: &str) -> Option<Box<dyn DynSystem>>;
+
     /// Reads parameters and builds the cluster.
     #[doc(hidden)]
     fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError>;
@@ -121,6 +125,10 @@ impl<S: System> DynSystem for S {
 
     fn check_export(&self, export: &Export, budget: u64) -> Result<Findings, ParseError> {
         import::judge(&Manifest::of(self).checks, export, budget)
+    }
+
+    fn declared_by(&self, text: &str) -> Option<Box<dyn DynSystem>> {
+        Some(Box::new(self.for_scenario(text)?))
     }
 
     fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError> {

@@ -24,6 +24,12 @@ pub trait System: Send + Sync + Sized + 'static {
     /// Adds the declarations that depend on the value, such as roles that were read from a file.
     fn declare(&self, _manifest: &mut Manifest<Self>) {}
 
+    /// The value for one scenario, from the text of its file, if the declarations depend on that. The tools then use it
+    /// in place of this one.
+    fn for_scenario(&self, _text: &str) -> Option<Self> {
+        None
+    }
+
     /// Adds the nodes to the cluster.
     fn build(&self, params: &Self::Params, cluster: &mut Cluster);
 }

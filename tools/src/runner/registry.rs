@@ -1,6 +1,6 @@
 //! The systems, by name.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use sim::scenario::{Draft, suggest};
@@ -12,7 +12,7 @@ use crate::base::exit::BadInput;
 /// All systems with their descriptions.
 pub(crate) struct Registry<'a> {
     entries: Vec<Entry<'a>>,
-    /// The built-in systems that have been read, each by its table `[system]`.
+    /// The systems that scenarios have declared, each by its table `[system]`.
     declared: Mutex<BTreeMap<String, &'static Entry<'static>>>,
 }
 
@@ -43,20 +43,21 @@ impl<'a> Registry<'a> {
         self.entries.iter().find(|entry| entry.description.name == name)
     }
 
-    /// The system of a scenario: one of the registry, or else the one that the file itself declares.
+    /// The system of a scenario: one of the registry or a built-in one, with what the file itself declares.
     pub(crate) fn of(&self, draft: &Draft) -> Option<&Entry<'a>> {
         let (name, _) = draft.system()?;
-        self.get(&name).or_else(|| {
-            let table = draft.source().text().parse::<toml::Table>().ok().and_then(|mut file| file.remove("system"));
-            let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
-            match declared.entry(table.map_or(name, |table| table.to_string())) {
-                btree_map::Entry::Occupied(known) => Some(known.get()),
-                // An entry lives as long as the command.
-                btree_map::Entry::Vacant(new) => {
-                    Some(new.insert(Box::leak(Box::new(Entry::new(Box::leak(builtin::of(draft)?))))))
-                }
-            }
-        })
+        let system = match self.get(&name) {
+            Some(entry) => match entry.system.declared_by(draft.source().text()) {
+                Some(system) => system,
+                None => return Some(entry),
+            },
+            None => builtin::of(draft)?,
+        };
+        let table = draft.source().text().parse::<toml::Table>().ok().and_then(|mut file| file.remove("system"));
+        let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
+        let entry = declared.entry(table.map_or(name, |table| table.to_string()));
+        // An entry lives as long as the command.
+        Some(*entry.or_insert_with(|| Box::leak(Box::new(Entry::new(Box::leak(system))))))
     }
 
     /// The built-in systems as they are without a scenario, unless a system of the registry has their name.
