@@ -34,8 +34,8 @@
 //!    ```
 //!
 //! 3. Copy the kit's `scenarios/*.toml` to `scenarios`, and the kit's `src/main.rs`, shown below, to `src/main.rs`.
-//!    Replace the settings, the type `Database` and the three functions; [`Batch`] and [`Contents`] are in
-//!    `src/transaction.rs`. If you change [`Engine::NAME`], change `[system] name` in the scenarios too.
+//!    Replace the settings, the type `Database` and the three functions; [`Batch`] and [`Contents`] are those
+//!    of [`shell`]. If you change [`Engine::NAME`], change `[system] name` in the scenarios too.
 //! 4. Run `cargo build`, which takes about five CPU minutes, and `cargo dst sweep --seeds 1000` for so many seeds of
 //!    each scenario. `cargo dst list` shows the arguments of the workload. The sweep prints the command that replays a
 //!    failure; `--trace` there shows each disk operation, and `cargo dst shrink` makes the scenario small.
@@ -55,8 +55,9 @@
 //! | `durability:lost` | an acknowledged transaction is missing; or the crate has swallowed a read error |
 //! | `durability:order` | a transaction is present without its predecessor |
 //! | `durability:atomicity` | the values disagree with the commit records: a transaction is partial, or bytes are corrupt |
+//! | `durability:isolation` | two reads of one snapshot differ, a scan is out of order, or an increment is lost; only for programs |
 //! | `durability:phantom` | a transaction is present that never began |
-//! | `durability:open:TEXT`, and so for `commit`, `read`, `maintain` | the call failed, though no disk operation has failed since the open began |
+//! | `durability:open:TEXT`, and so for `commit`, `read`, `maintain`, `close` | the call failed, though no disk operation has failed since the open began |
 //! | `durability:after-failed-sync:...` | one of the above, in a run with a failed sync; few engines promise anything then, but the cause may be another |
 //! | `recovery:...` | one of the above, in a crash image |
 //! | `liveness:final` | the database does not answer after the faults have ended |
@@ -68,7 +69,7 @@
 //!
 //! | symptom | remedy |
 //! |---|---|
-//! | `boundary:pthread_create`, `boundary:mmap` | look for a setting without threads and mapped files; only programs have them |
+//! | `boundary:pthread_create`, `boundary:mmap` | threads and mapped files need a program: see [`shell`] |
 //! | the first transactions are lost, or the new file does not open | the crate does not create its file durably; [`create_once`] hides that defect, as in the adapter of Persy |
 //! | `sweep --verify` finds two different runs | a static outlives the run; seed it in `open` from [`sim::rand`], as the adapter of `lsm-tree` does for `fastrand` |
 //! | the crate is a log | append each batch as one record, and replay the records in `read`: see [`Batch::encode`] and [`Batch::apply`] |
@@ -77,24 +78,18 @@
 
 mod checks;
 mod client;
+mod program;
 mod server;
-mod transaction;
 
-use std::fs::{self, File};
 use std::marker::PhantomData;
-use std::path::Path;
 use std::process::ExitCode;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+pub use shell::{Batch, Contents, Result, create_once};
 pub use sim;
 use sim::{Cluster, Manifest, Phase, System};
-
-pub use transaction::{Batch, Contents};
-
-/// Any error will do. The kit checks whether an injected disk fault explains it.
-pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// A storage engine. The fields of the type are its settings, and the keys of `[system]` in scenarios.
 pub trait Engine: Serialize + DeserializeOwned + JsonSchema + Clone + Send + Sync + 'static {
@@ -125,21 +120,17 @@ pub fn main<E: Engine>() -> ExitCode {
     tools::main(vec![Box::new(Store::<E>(PhantomData))])
 }
 
-/// Creates a file or a directory atomically and durably, unless it exists. `create` makes and syncs it under a
-/// temporary name.
-pub fn create_once(path: &str, create: impl FnOnce(&str) -> Result) -> Result {
-    if !fs::exists(path)? {
-        let temporary = format!("{path}.new");
-        match fs::metadata(&temporary) {
-            Ok(found) if found.is_dir() => fs::remove_dir_all(&temporary)?,
-            Ok(_) => fs::remove_file(&temporary)?,
-            Err(_) => {}
-        }
-        create(&temporary)?;
-        fs::rename(&temporary, path)?;
-    }
-    // Also if the path exists: an earlier process may have been killed just before this sync.
-    Ok(File::open(Path::new("/").join(path).parent().ok_or("the path is the root")?)?.sync_all()?)
+/// The `dst` command for all engines that are programs: see [`shell`].
+pub fn main_of_programs() -> ExitCode {
+    tools::main(vec![Box::new(program::Storage::default())])
+}
+
+/// The client, its workloads and the invariant.
+fn describe_checks<S: System>(m: &mut Manifest<S>) {
+    m.client_role("client").ops::<client::Request>().events_in_module_of::<checks::Opening>();
+    m.invariant::<checks::Durability>();
+    m.workload("create", client::create).workload("mixed", client::mixed).workload("finish", client::finish);
+    m.suggest(Phase::Setup, "create").suggest(Phase::Main, "mixed").suggest(Phase::Final, "finish");
 }
 
 struct Store<E>(PhantomData<E>);
@@ -148,11 +139,9 @@ impl<E: Engine> System for Store<E> {
     type Params = E;
 
     fn describe(m: &mut Manifest<Self>) {
-        m.name(E::NAME, "A storage engine on one node").role("database", server::serve::<E>).client_role("client");
-        m.ops::<client::Request>().events_in_module_of::<checks::Opening>();
-        m.invariant::<checks::Durability>().image_check::<checks::Durability>("database");
-        m.workload("create", client::create).workload("mixed", client::mixed).workload("finish", client::finish);
-        m.suggest(Phase::Setup, "create").suggest(Phase::Main, "mixed").suggest(Phase::Final, "finish");
+        m.name(E::NAME, "A storage engine on one node").role("database", server::serve::<E>);
+        describe_checks(m);
+        m.image_check::<checks::Durability>("database");
     }
 
     fn build(&self, _: &E, cluster: &mut Cluster) {

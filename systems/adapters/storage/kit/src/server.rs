@@ -2,21 +2,16 @@
 
 use std::rc::Rc;
 
-use sim::net::UdpSocket;
 use sim::task::{block_on, blocking};
-use sim::{fs, node, observe, rpc};
+use sim::{fs, observe};
 
-use crate::checks::{Attempt, Committed, Failed, Opening, Read, SyncFailed};
-use crate::client::{Calls, PORT, RESET_PORT, Request};
+use crate::checks::{Attempt, Committed, Failed, Opening, Read, Reading, Survives, SyncFailed};
+use crate::client::{self, Request};
 use crate::{Engine, Result};
 
 /// The code of the role `database`: it serves the client with this engine.
 pub async fn serve<E: Engine>(engine: Rc<E>) {
-    let mut calls = rpc::Server::<Calls>::bind(PORT).expect("the port is free");
-    let client = node::lookup("client-0").expect("the cluster has a client");
-    if node::incarnation() > 1 {
-        UdpSocket::bind(RESET_PORT).expect("the port is free").send_to([], client.port(RESET_PORT));
-    }
+    let mut calls = client::listen();
     blocking(move || {
         let mut server = Server { engine, database: None, monitor: Monitor::default(), newest: 0 };
         loop {
@@ -50,7 +45,7 @@ impl<E: Engine> Server<E> {
             Request::Commit(transaction) if transaction.number <= self.newest => return None,
             Request::Commit(transaction) => {
                 self.newest = transaction.number;
-                observe!(Attempt { number: transaction.number });
+                observe!(Attempt { number: transaction.number, independent: false });
                 self.monitor.call("commit", || {
                     self.engine.commit(database, &transaction.batch())?;
                     observe!(Committed { number: transaction.number, sync: transaction.sync });
@@ -58,14 +53,14 @@ impl<E: Engine> Server<E> {
                 })?;
             }
             Request::Maintain => self.monitor.call("maintain", || self.engine.maintain(database))?,
-            Request::Read => self.read()?,
+            Request::Read | Request::Snapshot(_) => self.read()?,
             Request::Reopen => {}
         }
         Some(())
     }
 
     fn open(&mut self) -> Option<()> {
-        observe!(Opening {});
+        observe!(Opening { unsynced_survive: Survives::Nothing });
         self.monitor = Monitor { failed_before: fs::failed_operations() };
         self.database = self.monitor.call("open", || self.engine.open());
         self.read()
@@ -73,6 +68,7 @@ impl<E: Engine> Server<E> {
 
     fn read(&mut self) -> Option<()> {
         let database = self.database.as_mut()?;
+        observe!(Reading { by: 0 });
         let read = Read::of(&self.monitor.call("read", || self.engine.read(database))?);
         self.newest = self.newest.max(read.numbers.last().copied().unwrap_or(0));
         sim::event::observe(read);
