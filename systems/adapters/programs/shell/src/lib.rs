@@ -39,6 +39,7 @@
 //! {"Done":[0,{"Ok":null}]}
 //! ```
 
+mod messages;
 pub mod protocol;
 mod read;
 mod serve;
@@ -50,6 +51,7 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
+pub use messages::events_from_log;
 pub use serve::{event, main};
 pub use transaction::{Batch, Contents, Isolation};
 
