@@ -24,7 +24,7 @@ use process::Process;
 pub struct Params {
     /// The binary, in the Cargo workspace of the working directory. It cannot be drawn.
     bin: String,
-    /// The events that the program reports. `flush` is `engine.flush` in triggers and expectations.
+    /// The events of the program that count. `flush` is `engine.flush` in triggers and expectations.
     #[serde(default)]
     events: Vec<String>,
     /// The number of writers. Each has a client, a thread, and keys of its own.

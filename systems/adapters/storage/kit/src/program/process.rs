@@ -25,12 +25,13 @@ impl Process {
         let settings = serde_json::to_string(&params.settings).expect("they are JSON");
         let mut child = Program::new(&params.bin).args(["/data", &settings]).spawn();
         let (pending, last) = (Rc::new(RefCell::new(Pending::new())), Rc::new(RefCell::new(String::new())));
-        let (waiting, other) = (pending.clone(), last.clone());
+        let (waiting, other, events) = (pending.clone(), last.clone(), params.events.clone());
         child.watch(move |line, _| match serde_json::from_str(line) {
             Ok(Line::Done(writer, outcome)) => {
                 let done = waiting.borrow_mut().remove(&writer);
                 done.expect("a reply follows a call")(outcome);
             }
+            Ok(Line::Event(name)) if !events.contains(&name) => {}
             Ok(Line::Event(name)) => sim::event::observe_named(&format!("engine.{name}"), toml::Table::new()),
             Err(_) => *other.borrow_mut() = line.to_owned(),
         });
