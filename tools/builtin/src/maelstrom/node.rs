@@ -130,6 +130,10 @@ impl Node {
     /// Takes a message for the initializer.
     fn answered(&mut self, child: &mut Child, body: &Head, line: &str) {
         let Some((step, msg_id)) = self.unanswered else { return };
+        // Maelstrom ignores a second reply to `init`.
+        if step == "topology" && body.in_reply_to == msg_id - 1 {
+            return;
+        }
         if body.kind != format!("{step}_ok") || body.in_reply_to != msg_id {
             let expected = format!("the `type` {step}_ok and the `in_reply_to` {msg_id} in the reply to `{step}`");
             return complain("bad-reply", format!("expected {expected}, found `{}`", excerpt(line)));
