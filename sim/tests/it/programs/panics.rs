@@ -40,7 +40,14 @@ fn a_panic_that_the_program_would_survive_fails_its_node() {
 }
 
 #[test]
-fn so_does_one_of_a_stripped_executable_whose_threads_print_at_once() {
+fn a_place_in_std_gives_way_to_its_caller() {
+    let failure = failures_of(subject("panics in-std"), 1).remove(0);
+    assert!(failure.explanation.contains("panicked at /rustc/"), "{}", failure.explanation);
+    assert_eq!(failure.signature, "program:subject:panic:programs/src/bin/subject/panics.rs");
+}
+
+#[test]
+fn symbols_are_not_needed_and_other_threads_may_print_in_between() {
     let folder = tempfile::tempdir().unwrap();
     let stripped = folder.path().join("subject");
     assert!(Command::new("strip").arg("-o").arg(&stripped).arg(built("subject")).status().unwrap().success());

@@ -30,6 +30,7 @@ pub fn panics(how: &str) {
             panic::set_hook(Box::new(|_| {}));
             in_thread("silent".into());
         }
+        "in-std" => println!("{:?}", std::time::Duration::ZERO - std::time::Duration::from_secs(how.len() as u64)),
         "resumed" => drop(panic::catch_unwind(|| panic::resume_unwind(Box::new(())))),
         "words" => {
             eprintln!("\nthread 'worker' (101) panicked at {}:8:5:\nfirst", file!());
