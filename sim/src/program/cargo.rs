@@ -20,7 +20,7 @@ use crate::trace::digest::hash_bytes;
 const PASS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
 
 /// With a target, the wrapper can tell programs from build scripts and procedural macros.
-pub(super) const TARGET: &str = "x86_64-unknown-linux-gnu";
+const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 /// A workspace that is ready to be built.
 pub(super) struct Workspace {

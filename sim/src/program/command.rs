@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::Executables;
 use super::executable::file_name;
@@ -20,8 +21,15 @@ impl Program {
     /// The executable with this [name](super::Executable::name), or at this absolute path.
     pub fn new(executable: impl AsRef<Path>) -> Program {
         let path = executable.as_ref().to_owned();
-        Program(Spawn { name: file_name(&path), path, cpus: 2, is_read: true, ..Spawn::default() })
-            .env(assertions::VARIABLE, assertions::PATH)
+        Program(Spawn {
+            name: file_name(&path),
+            path,
+            cpus: 2,
+            livelock: Duration::from_secs(5),
+            is_read: true,
+            ..Spawn::default()
+        })
+        .env(assertions::VARIABLE, assertions::PATH)
     }
 
     /// Adds an argument.
@@ -87,6 +95,13 @@ impl Program {
     pub fn cpus(mut self, cpus: usize) -> Program {
         assert!((1..=64).contains(&cpus), "a program has 1 to 64 processors, found {cpus}");
         self.0.cpus = cpus;
+        self
+    }
+
+    /// Sets the virtual time for which a thread may run without waiting, before the run fails with `livelock:NAME`. The
+    /// default is 5 seconds.
+    pub fn livelock_after(mut self, span: Duration) -> Program {
+        self.0.livelock = span;
         self
     }
 

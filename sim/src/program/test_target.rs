@@ -8,10 +8,14 @@ use std::{env, fs};
 use serde_json::Value;
 
 use super::ExecutableError;
-use super::cargo::{TARGET, Workspace, output};
+use super::cargo::{Workspace, output};
 
-/// Cargo starts this in place of each executable. It prints two NULs, the path, and each variable after one NUL.
-const RUNNER: &str = r#"['sh', '-c', 'printf "\0\0%s\0" "$0"; cat /proc/$$/environ']"#;
+/// What Cargo starts in place of each executable. Only a variable overrides any runner of the user's, and Cargo splits
+/// that at spaces. So the script is in a second one. It prints two NULs, the path, and each variable after one NUL.
+const RUNNER: [(&str, &str); 2] = [
+    ("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER", "sh -c eval$DST_RUNNER"),
+    ("DST_RUNNER", r#" printf '\0\0%s\0' "$0"; cat /proc/$$/environ"#),
+];
 
 /// The tests of one target of a Cargo package, built with counted atomics.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,10 +49,7 @@ impl TestTarget {
         build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]);
         let messages = output(build.stderr(Stdio::inherit()), "").map_err(failed)?;
         let messages: Vec<Value> = messages.lines().flat_map(serde_json::from_str).collect();
-        let runner = format!("CARGO_TARGET_{}_RUNNER", TARGET.to_uppercase().replace('-', "_"));
-        let mut start = workspace.cargo("test");
-        start.args(flags).env_remove(runner).arg(format!("--config=target.{TARGET}.runner = {RUNNER}"));
-        let started = output(&mut start, "").map_err(failed)?;
+        let started = output(workspace.cargo("test").args(flags).envs(RUNNER), "").map_err(failed)?;
         let target = |record: &str| {
             let mut words = record.split('\0').filter(|word| !word.is_empty());
             let path = words.next()?;
@@ -63,7 +64,7 @@ impl TestTarget {
         let variables = variables.filter_map(|variable| variable.split_once('='));
         // The rest is inherited, and may be secret. If Cargo has started this process too, some values are equal.
         let is_of_cargo = |(name, value): &(&str, &str)| match *name {
-            "RUSTC_WRAPPER" => false,
+            _ if *name == "RUSTC_WRAPPER" || RUNNER.iter().any(|(own, _)| own == name) => false,
             "CARGO" | "CARGO_HOME" | "LD_LIBRARY_PATH" => true,
             _ if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") => true,
             _ => env::var_os(name).is_none_or(|own| own != *value),

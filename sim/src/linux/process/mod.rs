@@ -27,6 +27,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 
 use loader::{Exec, Image, LoadError, Memory, SLOTS};
 pub(crate) use threads::Thread;
@@ -67,6 +68,8 @@ pub(crate) struct Spawn {
     /// Ports for which a bind to loopback is a bind to all addresses.
     pub published: Vec<u16>,
     pub cpus: usize,
+    /// A thread that runs this long without waiting is a livelock.
+    pub livelock: Duration,
     /// Texts in its last output, each with the name that it adds to the signature of an exit.
     pub causes: Vec<(String, String)>,
     /// Whether it is the node's server.

@@ -28,9 +28,6 @@ use crate::trace::digest::Tag;
 use crate::trace::record::Kind;
 use crate::world;
 
-/// A thread that runs this long without waiting is a livelock.
-const LIVELOCK: Duration = Duration::from_secs(5);
-
 /// The slices of a thread that does not wait double after each this many, up to [`Slice::LONGEST`].
 const SLICES_TO_DOUBLE: u32 = 32;
 
@@ -271,8 +268,8 @@ impl Thread {
         let steps = std::mem::take(&mut burst.steps);
         burst.slices += 1;
         burst.time += cpu_time(steps);
-        if burst.time > LIVELOCK {
-            return self.fail_livelock(LIVELOCK);
+        if let Some(program) = self.process.program.as_ref().filter(|program| burst.time > program.livelock) {
+            return self.fail_livelock(program.livelock);
         }
         let (away, before) = (world::with(|world| world.kernel.time_of_steps(steps)), self.process.steps.get());
         let away = away.saturating_add(slice.stall);

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,9 @@ pub(crate) const NAME: &str = "test";
 
 /// The most lines of output that a failure shows: the last ones.
 const MAX_LINES: usize = 200;
+
+/// A test may well be busy for seconds. After this long, libtest too warns of one.
+const LIVELOCK: Duration = Duration::from_secs(60);
 
 /// The executable of a scenario, which is the same for all seeds.
 #[derive(Debug, Default, Deserialize, PartialEq)]
@@ -86,7 +90,7 @@ async fn run(cx: Client<Params>, _: NoArgs) {
     let Params { target, test, cpus, overlays, env, .. } = &*cx.params;
     // With more threads libtest would wait with a timeout, which hides a deadlock.
     let flags = ["--exact", "--include-ignored", "--nocapture", "--test-threads=1", "--quiet", "--", test];
-    let program = Program::new(target).args(flags).cpus(*cpus).allow_panics();
+    let program = Program::new(target).args(flags).cpus(*cpus).allow_panics().livelock_after(LIVELOCK);
     let program = program.current_dir(env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str));
     let program = env.iter().fold(program, |program, (name, value)| program.env(name, value));
     let (call, lines) = (history::invoke(Run(test.clone())), Rc::new(RefCell::new(VecDeque::new())));
@@ -116,14 +120,15 @@ async fn run(cx: Client<Params>, _: NoArgs) {
 
 /// What a test has printed, without the lines that libtest prints around it.
 pub fn own_output(test: &str, lines: impl IntoIterator<Item = String>) -> String {
-    let around = [format!("{test} --- FAILED"), format!("---- {test} stdout ----"), format!("    {test}")];
+    let (failed, around) = (format!("{test} --- FAILED"), [format!("---- {test} stdout ----"), format!("    {test}")]);
     let is_own = |line: &String| {
         !["running 1 test", ".", "failures:"].contains(&line.as_str())
             && !around.contains(line)
             && !line.starts_with("test result: ")
             && !line.starts_with("note: run with `RUST_BACKTRACE=1`")
     };
-    lines.into_iter().filter(is_own).collect::<Vec<_>>().join("\n").trim_matches('\n').to_owned()
+    let own = lines.into_iter().filter(is_own).map(|line| line.replace(&failed, ""));
+    own.collect::<Vec<_>>().join("\n").trim_matches('\n').to_owned()
 }
 
 struct Failed(&'static str, String);

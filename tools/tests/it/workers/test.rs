@@ -70,9 +70,9 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 }
 
 #[test]
-fn seeds_vary_schedules_and_loopback() {
-    let printed = dst("test locks reads_once does_not_wait --seeds 30", 1);
-    assert_has(&printed, &["is deadlocked", "a short read", "WouldBlock", "--plain-loopback"]);
+fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
+    let printed = dst("test flaky --seeds 30 -- --skip counts", 1);
+    assert_has(&printed, &["is deadlocked", "a short read", "WouldBlock", "--plain-loopback", "0 passed; 5 failed"]);
     dst("test reads_once does_not_wait --seeds 10 --plain-loopback", 0);
 }
 

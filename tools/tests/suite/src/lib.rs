@@ -21,6 +21,9 @@ mod good {
     #[test]
     fn sleeps() {
         let began = Instant::now();
+        while began.elapsed() < Duration::from_secs(6) {
+            thread::yield_now();
+        }
         thread::sleep(Duration::from_secs(600));
         println!("slept for {} minutes", began.elapsed().as_secs() / 60);
     }
@@ -85,6 +88,20 @@ mod flaky {
             scope.spawn(|| (0..20).for_each(|_| drop((a.lock(), b.lock()))));
             (0..20).for_each(|_| drop((b.lock(), a.lock())));
         });
+    }
+
+    #[test]
+    fn expects_an_order() {
+        assert_eq!(std::collections::HashSet::from([1, 2]).iter().next(), Some(&1));
+    }
+
+    #[test]
+    fn expects_a_punctual_timer() {
+        for _ in 0..20 {
+            let began = Instant::now();
+            thread::sleep(Duration::from_millis(1));
+            assert!(began.elapsed() < Duration::from_micros(1500));
+        }
     }
 
     #[test]
