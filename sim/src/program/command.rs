@@ -199,7 +199,7 @@ pub struct Child(Option<Rc<Process>>);
 impl Child {
     /// Writes a line to standard input, and adds the line break. It never blocks.
     pub fn write_line(&mut self, line: &str) {
-        self.0.iter().for_each(|process| process.feed(Some(format!("{line}\n").as_bytes())));
+        self.0.iter().for_each(|process| process.feed(Some(&[line.as_bytes(), b"\n"].concat())));
     }
 
     /// Calls a function with each further line of output, without its colours, and with whether it is of standard

@@ -1,5 +1,6 @@
 //! Character devices, and the standard output and error of a program.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::iter::{empty, repeat_n};
@@ -100,7 +101,9 @@ impl Console {
     }
 
     fn line(&self, is_error: bool, bytes: &mut Vec<u8>) {
-        let line = String::from_utf8_lossy(bytes.strip_suffix(b"\n").unwrap_or(bytes)).into_owned();
+        let line = bytes.strip_suffix(b"\n").unwrap_or(bytes);
+        // The strict conversion is several times as fast.
+        let line = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
         world::with(|world| {
             let (node, stream) = (world.kernel.here(), if is_error { "stderr" } else { "stdout" });
             world.kernel.hash(Tag::Output, u64::from(node.0), hash_bytes(bytes));
@@ -108,18 +111,17 @@ impl Console {
                 world.record(node, Kind::Log, |_| format!("{stream}: {}", printable(&line)));
             }
         });
-        bytes.clear();
         if let Some(unread) = self.unread.as_ref().filter(|_| !is_error) {
-            unread.borrow_mut().push_back(line.clone());
+            unread.borrow_mut().push_back(line.to_string());
             announce(&self.changed, IN);
         }
         let mut tail = self.tail.borrow_mut();
-        if tail.len() == TAIL {
-            tail.pop_front();
-        }
-        tail.push_back(line.clone());
+        let mut kept = if tail.len() == TAIL { tail.pop_front().unwrap_or_default() } else { String::new() };
+        (*line).clone_into(&mut kept);
+        tail.push_back(kept);
         drop(tail);
         self.tell_watcher(&line, is_error);
+        bytes.clear();
     }
 
     pub(crate) fn tell_watcher(&self, line: &str, is_error: bool) {
@@ -144,7 +146,13 @@ pub(crate) struct Output {
 
 impl Stream for Output {
     fn write(&self, thread: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
-        thread.print(bytes, || self.console.print(self.is_error, bytes));
+        let print = || self.console.print(self.is_error, bytes);
+        // No panic is reported among messages.
+        if self.console.has_messages && !self.is_error {
+            print()
+        } else {
+            thread.print(bytes, print)
+        }
         Ok(bytes.len())
     }
 

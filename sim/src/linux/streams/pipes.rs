@@ -110,7 +110,11 @@ impl Stream for End {
         if pipe.free(len) || was_full {
             announce(&self.peer, OUT);
         }
-        received(bytes.drain(..len), into)
+        let (front, back) = bytes.as_slices();
+        into.extend(&front[..len.min(front.len())]);
+        into.extend(&back[..len.saturating_sub(front.len())]);
+        bytes.drain(..len);
+        Ok(Received { from: None, len })
     }
 
     fn write(&self, _: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {

@@ -91,13 +91,13 @@ impl Node {
     /// Under Maelstrom no client speaks before `init_ok`, and nobody broadcasts before `topology_ok`. A restart must not
     /// break that. But a node may need its peers and the services to initialize itself.
     fn deliver(&mut self, child: &mut Child, datagram: Datagram) {
-        let line = String::from_utf8_lossy(&datagram.payload);
+        let line = str::from_utf8(&datagram.payload).unwrap_or_default();
         let is_early = || {
-            let is_request = || serde_json::from_str(&line).is_ok_and(|it: Envelope| it.body.in_reply_to.is_null());
+            let is_request = || serde_json::from_str(line).is_ok_and(|it: Envelope| it.body.in_reply_to.is_null());
             self.wire.clients.contains(&datagram.from.node)
                 || (self.params.workload == Workload::Broadcast && is_request())
         };
-        if self.unanswered.is_some() && is_early() { self.held.push(datagram) } else { child.write_line(&line) }
+        if self.unanswered.is_some() && is_early() { self.held.push(datagram) } else { child.write_line(line) }
     }
 
     fn route(&mut self, child: &mut Child, line: String) {
@@ -113,14 +113,14 @@ impl Node {
             }
         };
         // The source may be another id: nodes forward requests so.
-        let is_unknown = |id: &str| id != INITIALIZER && self.wire.address(id).is_none();
-        let ids = [("unknown-source", "src", &src), ("unknown-destination", "dest", &dest)];
-        if let Some((about, key, _)) = ids.into_iter().find(|(.., id)| is_unknown(id)) {
+        let (from, to) = (self.wire.address(&src), self.wire.address(&dest));
+        let ends = [("unknown-source", "src", &src, from), ("unknown-destination", "dest", &dest, to)];
+        if let Some((about, key, ..)) = ends.into_iter().find(|(.., id, at)| at.is_none() && *id != INITIALIZER) {
             let (nodes, clients, services) = (self.wire.nodes.len() - 1, self.wire.clients.len(), SERVICES.join(", "));
             let expected = format!("a `{key}` among n0 to n{nodes}, c0 to c{clients}, {services}");
             return complain(about, format!("expected {expected}, found `{}`", excerpt(&line)));
         }
-        let Some(to) = self.wire.address(&dest) else { return self.answered(child, &body, &line) };
+        let Some(to) = to else { return self.answered(child, &body, &line) };
         self.wire.send(line, to);
         if !self.wire.clients.contains(&to.node) {
             observe!(Sent { kind: if let Json::String(kind) = body.kind { kind } else { String::new() } });
