@@ -12,6 +12,7 @@ mod log;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
@@ -59,10 +60,8 @@ struct Proposal {
     client: String,
     msg_id: u64,
     request: Body,
-    /// The acceptors that have confirmed the current phase.
-    votes: Vec<String>,
-    /// The promised value with the highest ballot.
-    latest: (Ballot, Option<i64>),
+    /// The acceptors that have confirmed the current phase, by index, each with the ballot and the value that it has.
+    votes: BTreeMap<usize, (Ballot, Option<i64>)>,
     /// In the second phase: the reply, once a majority has accepted.
     reply: Option<Body>,
 }
@@ -70,7 +69,7 @@ struct Proposal {
 #[derive(Default)]
 struct Node {
     id: String,
-    ids: Vec<String>,
+    ids: Rc<[String]>,
     registers: BTreeMap<u64, Register>,
     proposals: BTreeMap<(u64, Ballot), Proposal>,
     /// The highest round that another acceptor has reported.
@@ -87,12 +86,13 @@ fn has_flag(flag: &str) -> bool {
 
 fn main() -> io::Result<()> {
     let mut node = Node { has_local_reads: has_flag("--local-reads"), ..Node::default() };
-    for line in io::stdin().lines() {
-        let line = line?;
+    let (stdin, mut stdout, mut line) = (io::stdin(), io::stdout().lock(), String::new());
+    while stdin.read_line(&mut line)? > 0 {
         let message: Message<&str> = serde_json::from_str(&line)?;
         node.handle(message.src, message.body)?;
-        io::stdout().write_all(&node.output)?;
+        stdout.write_all(&node.output)?;
         node.output.clear();
+        line.clear();
     }
     Ok(())
 }
@@ -110,6 +110,10 @@ impl Node {
         self.ids.clone().iter().try_for_each(|id| self.send(id, body.clone()))
     }
 
+    fn index_of(&self, id: &str) -> usize {
+        self.ids.iter().take_while(|other| *other != id).count()
+    }
+
     fn register(&self, key: u64) -> Register {
         self.registers.get(&key).copied().unwrap_or_default()
     }
@@ -121,7 +125,7 @@ impl Node {
                     let replay = |(key, register)| _ = self.registers.insert(key, register);
                     self.log = Some(Log::open(&format!("{node_id}.log"), replay)?);
                 }
-                (self.id, self.ids) = (node_id, node_ids);
+                (self.id, self.ids) = (node_id, node_ids.into());
                 self.send(src, Body::InitOk { in_reply_to: msg_id })
             }
             Body::Read { msg_id, key } if self.has_local_reads => {
@@ -129,17 +133,18 @@ impl Node {
             }
             Body::Read { msg_id, key } | Body::Write { msg_id, key, .. } | Body::Cas { msg_id, key, .. } => {
                 // This node's own acceptor promises it before anything is printed, so no ballot is used twice.
-                let index = self.ids.iter().take_while(|id| **id != self.id).count();
-                let ballot = (self.register(key).promised.0.max(self.round) + 1, index);
-                let (client, (votes, latest, reply)) = (src.to_owned(), Default::default());
-                self.proposals.insert((key, ballot), Proposal { client, msg_id, request: body, votes, latest, reply });
+                let ballot = (self.register(key).promised.0.max(self.round) + 1, self.index_of(&self.id));
+                let (client, votes) = (src.to_owned(), BTreeMap::new());
+                self.proposals.insert((key, ballot), Proposal { client, msg_id, request: body, votes, reply: None });
                 self.send_to_all(&Body::Prepare { key, ballot })
             }
             Body::Prepare { key, ballot } | Body::Accept { key, ballot, .. } => {
                 let reply = self.as_acceptor(key, ballot, &body)?;
                 self.send(src, reply)
             }
-            Body::Promise { key, ballot, .. } | Body::Accepted { key, ballot } => self.count(src, key, ballot, &body),
+            Body::Promise { key, ballot, .. } | Body::Accepted { key, ballot } => {
+                self.count(self.index_of(src), key, ballot, &body)
+            }
             Body::Conflict { key, ballot, promised } => {
                 self.round = self.round.max(promised.0);
                 let Some(proposal) = self.proposals.remove(&(key, ballot)) else { return Ok(()) };
@@ -166,26 +171,30 @@ impl Node {
     }
 
     /// Counts an acceptor's vote. A majority ends the phase.
-    fn count(&mut self, acceptor: &str, key: u64, ballot: Ballot, vote: &Body) -> io::Result<()> {
+    fn count(&mut self, acceptor: usize, key: u64, ballot: Ballot, vote: &Body) -> io::Result<()> {
         let Some(proposal) = self.proposals.get_mut(&(key, ballot)) else { return Ok(()) };
         match (vote, &proposal.reply) {
-            _ if proposal.votes.iter().any(|id| id == acceptor) => return Ok(()),
-            (&Body::Promise { accepted, value, .. }, None) => proposal.latest = proposal.latest.max((accepted, value)),
-            (Body::Accepted { .. }, Some(_)) => {}
+            (&Body::Promise { accepted, value, .. }, None) => proposal.votes.insert(acceptor, (accepted, value)),
+            (Body::Accepted { .. }, Some(_)) => proposal.votes.insert(acceptor, Default::default()),
             _ => return Ok(()),
-        }
-        proposal.votes.push(acceptor.to_owned());
+        };
         if proposal.votes.len() <= self.ids.len() / 2 {
             return Ok(());
         }
-        if let Some(reply) = proposal.reply.take() {
-            let client = std::mem::take(&mut proposal.client);
-            self.proposals.remove(&(key, ballot));
-            return self.send(&client, reply);
+        let votes = std::mem::take(&mut proposal.votes);
+        if proposal.reply.is_none() {
+            let latest = votes.values().copied().max().unwrap_or_default();
+            let (value, reply) = change(&proposal.request, proposal.msg_id, latest.1);
+            proposal.reply = Some(reply);
+            // What a whole majority has accepted is chosen. A request that leaves it as it is needs no second phase.
+            if value != latest.1 || votes.values().any(|vote| *vote != latest) {
+                return self.send_to_all(&Body::Accept { key, ballot, value });
+            }
         }
-        let (value, reply) = change(&proposal.request, proposal.msg_id, proposal.latest.1);
-        (proposal.votes, proposal.reply) = (Vec::new(), Some(reply));
-        self.send_to_all(&Body::Accept { key, ballot, value })
+        match self.proposals.remove(&(key, ballot)) {
+            Some(Proposal { client, reply: Some(reply), .. }) => self.send(&client, reply),
+            _ => unreachable!("the proposal has its reply"),
+        }
     }
 }
 
