@@ -1,8 +1,8 @@
 //! Eventual consistency of a set that only grows, as in Jepsen's `set-full`, and of a counter, as in Maelstrom's
 //! `pn-counter`.
 //!
-//! Reads may be stale, except for the *final* ones, which are made when the replicas have had time to converge. `finals`
-//! are the times at which those completed. Without one, nothing shows that the replicas converge.
+//! Reads may be stale, except for the *final* ones, which are made when the replicas have had time to converge.
+//! `finals` are the times at which those completed. Without one, nothing shows that the replicas converge.
 //!
 //! ```
 //! use check::models::{CounterOp::*, CounterRet::*};

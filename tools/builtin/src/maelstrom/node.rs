@@ -88,8 +88,8 @@ impl Node {
         child.write_line(&wire::message(msg_id, INITIALIZER, &own, &body));
     }
 
-    /// Under Maelstrom no client speaks before `init_ok`, and nobody broadcasts before `topology_ok`. A restart must not
-    /// break that. But a node may need its peers and the services to initialize itself.
+    /// Under Maelstrom no client speaks before `init_ok`, and nobody broadcasts before `topology_ok`. A restart must
+    /// not break that. But a node may need its peers and the services to initialize itself.
     fn deliver(&mut self, child: &mut Child, datagram: Datagram) {
         let line = str::from_utf8(&datagram.payload).unwrap_or_default();
         let is_early = || {

@@ -174,6 +174,20 @@ fn latency_and_topology_show_in_the_measures() {
 }
 
 #[test]
+fn without_final_reads_the_verdict_is_unknown() {
+    let test = Test::new();
+    test.maelstrom("-w g-counter -- central").expect(Exit::Passed);
+    let run = test.replay_with("[[workload]]\nname = 'final'\nphase = 'final'\nenabled = false\n");
+    assert_has(&run.expect(Exit::BugFound).out, &["UNKNOWN unknown:eventual"]);
+}
+
+#[test]
+fn a_node_reads_what_is_mounted() {
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    assert_has(&failure(&format!("--bin /bin/cat --mount {manifest} -- {manifest}")), &["found `[package]`"]);
+}
+
+#[test]
 fn a_message_may_have_megabytes() {
     passes("-w broadcast --node-count 2 --rate 0.001 -- large");
 }

@@ -39,7 +39,9 @@ impl<'a> Narrator<'a> {
         if let Some(cycle) = self.run.failure().and_then(|failure| failure.cycle()) {
             return cycle.transactions.iter().filter_map(|one| find(one.process, one.invoked_ns)).take(4).collect();
         }
-        if let named @ [_, ..] = &self.named()[..] {
+        if let named @ [_, ..] = &self.named()[..]
+            && self.stuck().is_empty()
+        {
             return named.to_vec();
         }
         let at_ns = self.run.records[self.at].at_ns;

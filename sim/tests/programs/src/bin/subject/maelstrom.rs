@@ -5,7 +5,7 @@
 //! | `central` | lets `n0` serve all requests, and passes broadcasts on to its neighbours once |
 //! | `alone` | serves its clients from its own memory, and echoes in upper case |
 //! | `lin-kv`, `seq-kv`, `lww-kv` | passes each request on to that service |
-//! | `on:TYPE` | is as `central`, but answers a message of that type with its further arguments, in which `ID` is the `msg_id` |
+//! | `on:TYPE` | is as `central`, but answers that type with its further arguments; `ID` is the `msg_id` |
 //! | `large` | is as `central`, and sends 2 MiB with each broadcast |
 //!
 //! With a further argument, the keys of transactions are registers and not lists.
