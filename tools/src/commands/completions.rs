@@ -19,8 +19,8 @@ pub(crate) struct CompletionsArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  # in ~/.bashrc, with a `dst` that is installed, or a function of that name that calls Cargo
-  source <(dst completions bash)
+  # in ~/.bashrc, with an installed `dst`, or a function of that name that calls Cargo
+  source <(cargo dst completions bash)
 
 The script completes the command `dst`, and no alias of Cargo.";
 

@@ -24,7 +24,25 @@ fn systems() -> Vec<String> {
     let listing: Value = serde_json::from_str(&ended(Path::new("."), "list --json", 0)).unwrap();
     let systems = listing["systems"].as_array().unwrap();
     assert!(!systems.is_empty());
-    systems.iter().map(|system| system["name"].as_str().unwrap().to_owned()).collect()
+    let names = systems.iter().map(|system| system["name"].as_str().unwrap().to_owned());
+    // The built-in systems need an executable.
+    names.take_while(|name| name != "programs").collect()
+}
+
+#[test]
+fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    for client in ["connect", "redis", "cat"] {
+        ended(folder, &format!("new scenario programs {client} --port 80 --client {client} -- sleep 5"), 0);
+        let text = fs::read_to_string(folder.join(format!("scenarios/programs/{client}.toml"))).unwrap();
+        assert!(text.lines().count() <= 30, "{text}");
+    }
+    assert_eq!(ended(folder, "check --deny-warnings", 0), "3 scenarios: all right\n");
+    let replayed = ended(folder, "replay scenarios/programs/redis.toml 1", 1);
+    assert!(replayed.contains("FAIL program:sleep:exit-0 at 5.0"), "{replayed}");
+    assert!(ended(folder, "new scenario programs none", 2).contains("expected the command of a server"));
+    assert!(ended(folder, "new scenario kv one --port 80 -- sleep", 2).contains("runs no given command"));
 }
 
 #[test]
