@@ -30,7 +30,7 @@ pub(crate) struct TestArgs {
     /// More filters, and --exact, --skip FILTER, --ignored, --include-ignored, --list, --nocapture
     #[arg(last = true, value_name = "LIBTEST")]
     libtest: Vec<String>,
-    /// The seeds of each test: A to B-1, or 0 to N-1 [default: 100, and fewer for a test that does much work]
+    /// The seeds of each test: A to B-1, or 0 to N-1 [default: 100, or as many as take 10s]
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     seeds: Option<Range<u64>>,
     /// Fail a test that takes longer than this in virtual time

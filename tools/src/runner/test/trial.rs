@@ -21,8 +21,8 @@ use crate::runner::worker::{self, Run, death};
 /// The default number of seeds.
 const SEEDS: u64 = 100;
 
-/// By default no seed begins after this many events of one test, which take seconds. Unlike time, they repeat.
-const EVENTS: u64 = 2_000_000;
+/// By default a test gets no further seed after this much real time.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The signature of a call that is not simulated.
 const REFUSED: &str = "boundary";
@@ -61,7 +61,7 @@ pub(crate) struct Tried {
     pub runs: usize,
     pub virtual_ns: u64,
     pub took: Duration,
-    /// Whether it had fewer seeds than the default, since it does so much.
+    /// Whether it had fewer seeds than the default, since it is slow.
     pub is_cut: bool,
     /// What one run has printed, if that was asked for.
     pub output: String,
@@ -79,7 +79,7 @@ impl Tried {
 pub(crate) struct Trial<'a> {
     pub registry: &'a Registry<'a>,
     pub batch: Batch,
-    /// Without them, a test has [`SEEDS`] as far as [`EVENTS`] last.
+    /// Without them, a test has [`SEEDS`] as far as [`PATIENCE`] lasts.
     pub seeds: Option<Range<u64>>,
     pub wants_output: bool,
 }
@@ -96,13 +96,12 @@ impl Trial<'_> {
         sim::validate(system, &scenario).map_err(BadScenarios::from)?;
         let task = Task::new(scenario, system, Vec::new());
         let (mut tried, mut failed, mut refused) = (Tried::new(test, Verdict::Passed), Vec::new(), None);
-        let (seeds, mut events) = (self.seeds.clone().unwrap_or(0..SEEDS), 0);
+        let seeds = self.seeds.clone().unwrap_or(0..SEEDS);
         let runs: Vec<Run> = seeds.clone().map(|seed| Run { scenario: 0, seed }).collect();
         self.batch.run(slice::from_ref(&task), &runs, |_, report| {
             let report = report.expect("the scenario is valid");
             (tried.runs, tried.virtual_ns) = (tried.runs + 1, tried.virtual_ns + report.virtual_ns);
-            events += report.events;
-            tried.is_cut = self.seeds.is_none() && events > EVENTS && tried.runs < runs.len();
+            tried.is_cut = self.seeds.is_none() && began.elapsed() > PATIENCE && tried.runs < runs.len();
             let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
             match &report.failure {
                 Some(it) if it.matches(REFUSED) => refused = it.signature.split(':').nth(1).map(str::to_owned),
