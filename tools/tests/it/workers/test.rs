@@ -49,15 +49,14 @@ fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
 #[test]
 fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let junit = tempfile::NamedTempFile::new().unwrap();
-    let line = format!("test bad slow proc --seeds 2 --timeout 3s --junit {}", junit.path().display());
+    let line = format!("test bad proc --seeds 2 --junit {}", junit.path().display());
     let printed = dst(&line, 1);
     for part in [
         "bad::aborts ... FAILED, 2 of 2 seeds",
         "did not panic as expected",
         "for another reason\n\nnote: it has asked for what is not simulated: socket(AF_INET6)\n",
         "thread 101 (bad::never_ends) waits",
-        "slow::spins ... FAILED, 1 of 1 seed",
-        "0 passed; 5 failed; 0 ignored; 2 skipped",
+        "0 passed; 4 failed; 0 ignored; 2 skipped",
         "note: 1 target did not run",
     ] {
         assert_has(&printed, &[part]);
@@ -65,8 +64,13 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
-        &[r#"name="suite/lib/suite" tests="7""#, r#"failures="5""#, r#"type="process:hang""#, "needs clone"],
+        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="4""#, r#"type="test:failed""#, "needs clone"],
     );
+}
+
+#[test]
+fn a_loop_that_never_yields_costs_one_run() {
+    assert_has(&dst("test spins --timeout 200ms --jobs 1", 1), &["slow::spins ... FAILED, 1 of 1 seed"]);
 }
 
 #[test]
