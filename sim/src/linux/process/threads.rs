@@ -285,7 +285,10 @@ impl Thread {
             (if is_alone { Slice::LONGEST } else { world.kernel.next_slice() }, world.kernel.polls)
         });
         let steps = u64::from(slice.steps) << (burst.slices / SLICES_TO_DOUBLE).min(31);
-        self.budget.set(steps.min(Slice::LONGEST.steps.into()) as i64);
+        // Doubled slices are even. They would always end a loop at one place, and starve the waiters for a lock there.
+        let spins = !is_alone && burst.slices >= SLICES_TO_DOUBLE && burst.time >= Duration::from_millis(1);
+        let is_odd = spins && random_words(self.id, !self.steps.get()).next().is_some_and(|word| word % 2 == 1);
+        self.budget.set(steps.min(Slice::LONGEST.steps.into()) as i64 - i64::from(is_odd));
         burst.polls = polls;
         slice
     }

@@ -55,6 +55,21 @@ pub fn threads() {
             }
         });
     }
+    // Other threads find a loop at each of its places. Otherwise they might never get a lock that it takes.
+    let (toggled, is_done) = (AtomicBool::new(false), AtomicBool::new(false));
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            for wanted in [false, true, false] {
+                while toggled.load(Ordering::Acquire) != wanted {
+                    thread::sleep(Duration::from_millis(1));
+                }
+            }
+            is_done.store(true, Ordering::Release);
+        });
+        while !is_done.load(Ordering::Acquire) {
+            toggled.fetch_not(Ordering::AcqRel);
+        }
+    });
     let began = Instant::now();
     while began.elapsed() < Duration::from_millis(1) {}
     // Readings of one clock must not turn another back.
