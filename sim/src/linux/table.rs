@@ -198,6 +198,9 @@ impl Thread {
             // No supplementary groups, the normal policy, and a nice value of 0, which the call returns as 20.
             S::getgroups | S::sched_getscheduler => Ok(0),
             S::getpriority => Ok(20),
+            S::sched_getparam => self.put(b, 0u32),
+            S::sched_setparam => self.sched_setscheduler(libc::SCHED_OTHER, b),
+            S::sched_setscheduler => self.sched_setscheduler(b as _, c),
             S::getuid | S::geteuid | S::getgid | S::getegid => Ok(USER as usize),
             S::umask => Ok(self.process.umask.replace(a as u32 & 0o777) as usize),
             S::uname => self.uname(a),

@@ -67,6 +67,16 @@ impl Thread {
         Ok(self.memory.write(address, u64::MAX >> (64 - cpus)).map(|()| 8)?)
     }
 
+    /// Every thread keeps the normal policy, whose only priority is 0.
+    pub(crate) fn sched_setscheduler(&self, policy: i32, address: usize) -> Result {
+        let priority: u32 = self.memory.read(address)?;
+        match (policy, priority) {
+            (libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE, 0) => Ok(0),
+            (libc::SCHED_FIFO | libc::SCHED_RR, 1..=99) => Err(EPERM),
+            _ => Err(EINVAL),
+        }
+    }
+
     pub(crate) fn prctl(&self, operation: i32, address: usize) -> Result {
         match operation {
             libc::PR_SET_NAME => {

@@ -22,7 +22,20 @@ fn cpu_time() -> (i64, i64) {
     (time.tv_sec, time.tv_nsec)
 }
 
+/// What a crate does to set the priority of a thread.
+fn priorities() {
+    let (mut policy, mut param) = (-1, libc::sched_param { sched_priority: -1 });
+    let got = unsafe { libc::pthread_getschedparam(libc::pthread_self(), &mut policy, &mut param) };
+    println!("{got} {policy} {}", param.sched_priority);
+    for (policy, sched_priority) in [(libc::SCHED_OTHER, 0), (libc::SCHED_OTHER, 1), (libc::SCHED_FIFO, 0), (77, 0)] {
+        let param = libc::sched_param { sched_priority };
+        let set = unsafe { libc::pthread_setschedparam(libc::pthread_self(), policy, &param) };
+        println!("{set} {}", crate::result(unsafe { libc::sched_setparam(0, &param) }));
+    }
+}
+
 pub fn threads() {
+    priorities();
     let (sum, barrier, changed, (sender, receiver)) =
         (Mutex::new(0), Barrier::new(4), Condvar::new(), mpsc::sync_channel(1));
     thread::scope(|scope| {
