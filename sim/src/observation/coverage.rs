@@ -90,6 +90,6 @@ mod tests {
         assert_ne!(of(&[(0, "a"), (0, "b")]), of(&[(0, "b"), (0, "a")]));
         assert_ne!(of(&[(0, "a"), (0, "b"), (1, "c")]), of(&[(0, "a"), (1, "c"), (0, "b")]));
         assert_ne!(of(&[(0, "a"), (0, "!"), (0, "b")]), of(&[(0, "a"), (0, "b"), (0, "!")]));
-        assert_eq!(Coverage::new(1).finish(&["x", "y"]).len(), 2);
+        assert_eq!(Coverage::new(1).finish(&["x", "y"].map(str::to_owned)).len(), 2);
     }
 }
