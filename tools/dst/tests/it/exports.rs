@@ -86,7 +86,9 @@ fn systems<const N: usize>(scenarios: [&str; N]) -> [Value; N] {
         all("systems").find(|one| one["name"] == scenario["system"]).unwrap().clone()
     });
     let covered: BTreeSet<_> = systems.iter().map(|one| one["name"].as_str()).collect();
-    assert_eq!(covered, all("systems").map(|one| one["name"].as_str()).collect());
+    // The built-in systems come last, and have no scenario here.
+    let native = all("systems").map(|one| one["name"].as_str()).take_while(|name| *name != Some("programs"));
+    assert_eq!(covered, native.collect());
     systems
 }
 

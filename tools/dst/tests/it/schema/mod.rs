@@ -94,7 +94,8 @@ fn a_number_out_of_its_bounds_is_an_error() {
     let listing: Value = serde_json::from_slice(&output.stdout).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let mut expected = Vec::new();
-    for system in listing["systems"].as_array().unwrap() {
+    // The built-in systems come last, and have keys without defaults.
+    for system in listing["systems"].as_array().unwrap().iter().take_while(|system| system["name"] != "programs") {
         for parameter in system["parameters"].as_array().unwrap() {
             let (name, key) = (system["name"].as_str().unwrap(), parameter["name"].as_str().unwrap());
             let (least, most) = (&parameter["least"], &parameter["most"]);
