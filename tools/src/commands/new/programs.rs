@@ -43,6 +43,8 @@ pub(super) fn text(server: &ServerArgs) -> Result<String> {
             format!("command = {}\nargs = [\"server-0:{port}\", \"{{name}}\"]\nhistory.model = \"kv\"", quoted(program))
         }
     };
-    let text = include_str!("../../../template/programs.toml.in").replace("$PORT", &port.to_string()).replace("$CLIENT", &client);
+    let text = include_str!("../../../template/programs.toml.in")
+        .replace("$PORT", &port.to_string())
+        .replace("$CLIENT", &client);
     Ok(text.replace("$COMMAND", &format!("command = {}\nargs = [{}]", quoted(command), args.join(", "))))
 }
