@@ -73,6 +73,9 @@ impl Fjall {
             }
         };
         let shared = database.keyspace(SHARED, || settings.keyspace())?;
+        if !shared.contains_key("created")? {
+            shared.insert("created", "")?;
+        }
         Ok(Fjall { database, transactions, shared, settings: settings.clone(), handles: RwLock::new(()) })
     }
 
