@@ -77,7 +77,9 @@ fn check_page(text: &str) -> usize {
             (kind @ ("rust" | "yaml"), body) => {
                 let file = match kind {
                     "rust" if body.contains("Program::") => "systems/programs/src/apps.rs",
-                    "rust" if body.contains("invoke") => "systems/programs/apps/axum/src/bin/history-client.rs",
+                    "rust" if body.contains(r#"print("invoke""#) => {
+                        "systems/programs/apps/axum/src/bin/history-client.rs"
+                    }
                     "rust" => "tools/template/main.rs",
                     _ => "tools/template/nightly.yml",
                 };
