@@ -81,6 +81,9 @@ impl Buffer {
 
 /// `dst("sweep folder --seeds 7")`
 fn dst(line: &str) -> Ended {
+    // As in a real `dst`, the handler of `--break-at` must precede the loader's. Otherwise it would pass the signal on.
+    static TRAP: std::sync::Once = std::sync::Once::new();
+    TRAP.call_once(|| _ = signal_hook::flag::register(signal_hook::consts::SIGTRAP, Default::default()).unwrap());
     dst_of(&system::all(), line)
 }
 
