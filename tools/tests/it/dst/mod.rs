@@ -83,7 +83,8 @@ impl Buffer {
 fn dst(line: &str) -> Ended {
     // As in a real `dst`, the handler of `--break-at` must precede the loader's. Otherwise it would pass the signal on.
     static TRAP: std::sync::Once = std::sync::Once::new();
-    TRAP.call_once(|| _ = signal_hook::flag::register(signal_hook::consts::SIGTRAP, Default::default()).unwrap());
+    let flag = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
+    TRAP.call_once(|| _ = signal_hook::flag::register(signal_hook::consts::SIGTRAP, flag).unwrap());
     dst_of(&system::all(), line)
 }
 
