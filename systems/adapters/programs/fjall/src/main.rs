@@ -194,7 +194,7 @@ impl Engine for Fjall {
         let name = home(batch.writer, self.shared.contains_key(flag(batch.writer))?);
         let record = batch.changes.keys().last().expect("a batch has its commit record");
         match self.settings.ingest_every {
-            Some(every) if record % every == 0 => self.ingest(batch, &self.keyspace(&name)?)?,
+            Some(every) if record.is_multiple_of(every) => self.ingest(batch, &self.keyspace(&name)?)?,
             _ => self.write(batch, &name, true)?,
         }
         if batch.sync && self.settings.persist_after {
