@@ -17,9 +17,10 @@ fn connect_is_in_progress_first_and_has_its_outcome_when_it_is_called_again() {
         let listener = rig.tcp(A);
         listener.bind(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 80)).and_then(|()| listener.listen(9)).unwrap();
         let cases = [
-            (localhost(80), [EINPROGRESS, EALREADY, 0, EISCONN]),
-            (at(A, 80), [EINPROGRESS, EALREADY, 0, EISCONN]),
-            (localhost(81), [EINPROGRESS, EALREADY, ECONNREFUSED, EINPROGRESS]),
+            // On loopback Linux has the outcome at once.
+            (localhost(80), [EINPROGRESS, 0, EISCONN, EISCONN]),
+            (at(A, 80), [EINPROGRESS, 0, EISCONN, EISCONN]),
+            (localhost(81), [EINPROGRESS, ECONNREFUSED, EINPROGRESS, ECONNREFUSED]),
             (at(B, 80), [EINPROGRESS, EALREADY, ECONNREFUSED, EINPROGRESS]),
             (at(NodeId::new(2), 80), [ENETUNREACH; 4]),
             (SocketAddrV4::new(Ipv4Addr::new(192, 0, 2, 1), 80), [ENETUNREACH; 4]),
@@ -28,7 +29,7 @@ fn connect_is_in_progress_first_and_has_its_outcome_when_it_is_called_again() {
             let socket = rig.tcp(A);
             let connect = |wait| (rig.pass(wait), socket.connect(to).err().map_or(0, |Errno(number)| number)).1;
             assert_eq!([0.0, 0.0, 0.01, 0.0].map(connect), results, "{to}");
-            if results[2] == 0 {
+            if results.contains(&0) {
                 let (accepted, peer) = listener.accept().unwrap();
                 assert_eq!((accepted.local_addr(), peer, peer.ip()), (to, socket.local_addr(), to.ip()));
             }
