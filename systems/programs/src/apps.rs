@@ -100,68 +100,6 @@ impl System for Udp {
 
 kit::args! {
     /// The keys of `[system]`.
-    pub struct FjallParams {
-        /// The number of clients.
-        #[schemars(range(min = 1, max = 100))]
-        clients: usize = 2,
-        /// Whether the server syncs the folders of the database before it opens it.
-        sync_at_start: bool = true,
-    }
-}
-
-pub(crate) struct Fjall;
-
-impl System for Fjall {
-    type Params = FjallParams;
-
-    fn describe(m: &mut Manifest<Self>) {
-        m.name("fjall", "The threaded server, with its data in fjall").executable(app("fjall-server"));
-        m.role("server", async |params| {
-            let flag = (!params.sync_at_start).then_some("--no-sync-at-start");
-            Program::new("fjall-server").args(flag).serve().await;
-        });
-        workload::describe(m, Tcp::default);
-    }
-
-    fn build(&self, params: &FjallParams, cluster: &mut Cluster) {
-        cluster.nodes("server", 1).nodes("client", params.clients);
-    }
-}
-
-kit::args! {
-    /// The keys of `[system]`.
-    pub struct LmdbParams {
-        /// The number of clients.
-        #[schemars(range(min = 1, max = 100))]
-        clients: usize = 2,
-        /// `MDB_WRITEMAP`: it writes by stores to its mapping, and syncs with `msync`.
-        write_map: bool = false,
-        /// `MDB_NOMETASYNC`: a commit does not wait for its last page.
-        no_meta_sync: bool = false,
-    }
-}
-
-pub(crate) struct Lmdb;
-
-impl System for Lmdb {
-    type Params = LmdbParams;
-
-    fn describe(m: &mut Manifest<Self>) {
-        m.name("lmdb", "The threaded server, with its data in LMDB").executable(app("lmdb-server"));
-        m.role("server", async |params| {
-            let flags = [params.write_map.then_some("--write-map"), params.no_meta_sync.then_some("--no-meta-sync")];
-            Program::new("lmdb-server").args(flags.into_iter().flatten()).serve().await;
-        });
-        workload::describe(m, Tcp::default);
-    }
-
-    fn build(&self, params: &LmdbParams, cluster: &mut Cluster) {
-        cluster.nodes("server", 1).nodes("client", params.clients);
-    }
-}
-
-kit::args! {
-    /// The keys of `[system]`.
     pub struct SqliteParams {
         /// The number of clients.
         #[schemars(range(min = 1, max = 100))]

@@ -5,18 +5,9 @@ mod clients;
 mod disk;
 mod workload;
 
-use apps::{Axum, Fjall, Lmdb, Sqlite, Threads, Tonic, Udp};
+use apps::{Axum, Sqlite, Threads, Tonic, Udp};
 
 /// A system for each example.
 pub fn systems() -> Vec<Box<dyn sim::DynSystem>> {
-    vec![
-        Box::new(Threads),
-        Box::new(Axum),
-        Box::new(Tonic),
-        Box::new(Udp),
-        Box::new(Fjall),
-        Box::new(Lmdb),
-        Box::new(Sqlite),
-        Box::new(disk::Disk),
-    ]
+    vec![Box::new(Threads), Box::new(Axum), Box::new(Tonic), Box::new(Udp), Box::new(Sqlite), Box::new(disk::Disk)]
 }
