@@ -4,11 +4,12 @@ use crate::base::NodeId;
 use crate::world;
 
 /// The number of operations that have failed so far, by faults or for lack of space, on all disks of the run.
+/// A short write counts too, since some callers report it as an error and do not write the rest.
 pub fn failed_operations() -> u64 {
     world::with(|world| {
         let effects = &world.effects;
         let faults = effects.read_errors + effects.write_errors + effects.sync_errors + effects.bad_reads;
-        faults + effects.aborted + effects.disk_full
+        faults + effects.aborted + effects.disk_full + effects.short_writes
     })
 }
 
