@@ -1,0 +1,131 @@
+//! `openraft-client SERVERS` reads, writes and administers for ever, and prints its history. With a further argument it
+//! writes once, reads all keys on each member, and exits.
+//! Settings: `sessions`, `think_ms`, `reads`, `admin`, `admin_ms`.
+
+mod protocol;
+
+use std::time::Duration;
+
+use protocol::{Call, Failure, Read, Reply, Request};
+use wire::{Peer, log, setting, sleep_ms};
+
+const KEYS: [&str; 3] = ["a", "b", "c"];
+
+struct Session {
+    process: usize,
+    servers: Vec<Peer>,
+    target: usize,
+}
+
+impl Session {
+    async fn call(&mut self, call: Call) -> Reply {
+        let reply = self.servers[self.target].call(Request::<()>::Client(call), Duration::from_millis(400)).await;
+        let reply = reply.unwrap_or(Err(Failure::Unknown(None)));
+        match reply {
+            Ok(_) => {}
+            Err(Failure::Refused(Some(leader)) | Failure::Unknown(Some(leader))) => self.target = leader as usize,
+            Err(_) => self.target = self.any() as usize,
+        }
+        reply
+    }
+
+    fn any(&self) -> u64 {
+        fastrand::u64(..self.servers.len() as u64)
+    }
+
+    async fn record(&mut self, f: &str, key: &str, value: &str, call: Call) -> bool {
+        let process = self.process;
+        let print = |kind: &str, value: &str| {
+            println!(r#"{{"process":{process},"type":"{kind}","f":"{f}","key":"{key}","value":"{value}"}}"#)
+        };
+        print("invoke", value);
+        let reply = self.call(call).await;
+        match &reply {
+            Ok(read) => print("ok", if f == "get" { read } else { value }),
+            Err(Failure::Unknown(_)) if f != "get" => print("info", value),
+            Err(_) => print("fail", value),
+        }
+        reply.is_ok()
+    }
+
+    async fn get(&mut self, key: &str, read: Read) -> bool {
+        self.record("get", key, "", Call::Get(key.into(), read)).await
+    }
+
+    async fn work(mut self) {
+        let reads = setting("reads", vec![Read::Index, Read::Follower]);
+        for n in 0.. {
+            let (key, value) = (fastrand::choice(KEYS).unwrap(), format!("{}.{n};", self.process));
+            if fastrand::u8(..8) == 0 {
+                self.target = self.any() as usize;
+            }
+            // A session that only reads stays with a deposed leader for as long as that answers.
+            match fastrand::u8(..8) {
+                0 if self.process > 0 => self.record("put", key, &value, Call::Write(format!("{key}={value}"))).await,
+                1..6 if self.process > 0 => {
+                    self.record("append", key, &value, Call::Write(format!("{key}+{value}"))).await
+                }
+                _ => self.get(key, *fastrand::choice(&reads).unwrap()).await,
+            };
+            sleep_ms(fastrand::u64(..=setting("think_ms", 100))).await;
+        }
+    }
+
+    async fn administer(mut self) {
+        let kinds: Vec<String> = setting("admin", vec![]);
+        while let Some(kind) = fastrand::choice(&kinds) {
+            sleep_ms(fastrand::u64(..=setting("admin_ms", 400))).await;
+            let voters = (0..=self.any() + 1).map(|_| self.any()).collect();
+            let call = match (kind.as_str(), fastrand::u8(..4)) {
+                ("members", 0) => Call::AddLearner(self.any()),
+                ("members", 1) => Call::RemoveLearner(self.any()),
+                ("members", n) => Call::SetVoters { voters, retain: n == 2 },
+                ("elect", 0) => Call::Heartbeat,
+                ("elect", _) => Call::Elect,
+                ("compact", 0 | 1) => Call::Snapshot,
+                ("compact", _) => Call::Purge,
+                _ => panic!("expected members, elect or compact in `admin`, found {kind}"),
+            };
+            self.target = self.any() as usize;
+            if self.call(call.clone()).await.is_err() {
+                let _ = self.call(call).await;
+            }
+        }
+    }
+
+    /// Succeeds if the cluster commits, and each voter and learner has caught up.
+    async fn read_all(&mut self) -> Option<()> {
+        let write = Call::Write("end=".into());
+        if self.call(write.clone()).await.is_err() {
+            self.call(write).await.ok()?;
+        }
+        for member in serde_json::from_str::<Vec<usize>>(&self.call(Call::Members).await.ok()?).unwrap() {
+            log!("reading on {member}");
+            self.target = member;
+            for key in KEYS {
+                self.get(key, Read::Follower).await.then_some(())?;
+            }
+        }
+        Some(())
+    }
+}
+
+fn main() {
+    let servers = wire::resolve(&std::env::args().nth(1).expect("expected the servers"));
+    let session = |process| Session { process, servers: servers.iter().map(|to| Peer::new(to)).collect(), target: 0 };
+    // The default seed comes from the clock, which is much the same in all simulated runs.
+    fastrand::seed(std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0));
+    wire::run(async {
+        if std::env::args().len() > 2 {
+            let mut session = session(0);
+            while session.read_all().await.is_none() {
+                // A removed server may name a wrong leader for ever.
+                session.target = session.any() as usize;
+                sleep_ms(100).await;
+            }
+        } else {
+            tokio::spawn(session(0).administer());
+            futures_util::future::join_all((0..setting("sessions", 4)).map(|process| session(process).work())).await;
+        }
+    })
+}
