@@ -11,7 +11,7 @@
 //! |---|---|---|
 //! | Get, put and append are linearizable, and a retried request takes effect at most once | [`Linearizable`](sim::check::Linearizable) | `deposed-primary`, `duplicate-storm` |
 //! | In each view at most one server answers clients | [`OneServerPerView`](testing::checks::OneServerPerView) | `concurrent-clients` |
-//! | No data is lost as long as the primary or the backup of the last acknowledged view keeps its memory | [`PrimaryHasState`](testing::checks::PrimaryHasState) | `new-backup`, `rolling-restarts` |
+//! | No data is lost as long as the primary or the backup of the last acknowledged view keeps its memory | [`PrimaryHasState`](testing::checks::PrimaryHasState) | `new-backup`, `rolling-restarts`, `last-copy` |
 //! | A server loses its role only after a restart or half a second of silence, and only a live server gets a role | [`Failover`](testing::checks::Failover) | `swarm` |
 //! | The view service fills a role as soon as the rules allow | [`Failover`](testing::checks::Failover) | `swarm` |
 //! | On a good network the service is back within a second after a crash | `unavailable_ms` | `failover` |

@@ -69,8 +69,9 @@ impl Protect for LastCopy {
             this.proposed = Some((event.primary, event.primary_incarnation));
         });
         on.fold::<ViewDecided>(|this, _, event| {
+            // A view service that has restarted reports its view again.
+            this.ready &= this.view.as_ref().is_some_and(|view| view.number == event.number);
             this.view = Some(event.clone());
-            this.ready = false;
             this.proposed = None;
         });
         on.fold::<Ready>(|this, _, event| {
