@@ -146,8 +146,11 @@ impl<'a> Prepared<'a> {
         world::with(|world| {
             if world.failures.is_empty() && !clients.nodes.iter().any(|&node| world.history.has_ok_since(node, healed))
             {
-                let text = "no operation that was invoked after the heal completed, because no client was running \
-                            any more: give the scenario a workload with `phase = \"final\"`";
+                let why = match has_final {
+                    true => "the final workloads ended without a success: see their operations with `--trace`",
+                    false => "no client was running any more: give the scenario a workload with `phase = \"final\"`",
+                };
+                let text = format!("no operation that was invoked after the heal completed, because {why}");
                 world.fail(Failure::new("vacuous:no-operation-after-heal", world.kernel.now, text));
             }
         });
