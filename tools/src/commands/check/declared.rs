@@ -8,6 +8,7 @@ use sim::probe::{PROBES, Probe, ProbeKind};
 use sim::scenario::{Diagnostic, ScenarioError, Source, suggest};
 use sim::system::PlantedInfo;
 
+use crate::base::text;
 use crate::runner::registry::{Entry, Registry};
 use crate::runner::scenarios;
 
@@ -41,8 +42,9 @@ fn undeclared(probes: &[Probe], declared: &[&str]) -> Vec<Diagnostic> {
 fn of_system(entry: &Entry<'_>) -> Option<ScenarioError> {
     let description = &entry.description;
     let mut problems: Vec<Diagnostic> = description.errors().into_iter().map(Diagnostic::error).collect();
-    // A system whose scenarios are all elsewhere is not tested here.
-    if scenarios::has(&description.name) {
+    // A system whose scenarios are all elsewhere is not tested here. An installed `dst` runs in other projects, whose
+    // `scenarios/kv` is their own.
+    if scenarios::has(&description.name) && text::dst() == text::ALIAS {
         problems.extend(description.planted.iter().flat_map(|bug| scenarios_of(bug, &description.name)));
     }
     let name = format!("system {}", description.name);
