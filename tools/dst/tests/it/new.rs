@@ -66,6 +66,20 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
 }
 
 #[test]
+fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    systems().iter().for_each(|system| drop(ended(folder, &format!("new scenario {system} plain --swarm"), 0)));
+    let path = Path::new(env!("CARGO_BIN_EXE_dst")).parent().unwrap();
+    let checked = Command::new("dst").env("PATH", path).current_dir(folder).args(["check", "--deny-warnings"]).output();
+    assert!(checked.as_ref().unwrap().status.success(), "{checked:?}");
+    let swept = ended(folder, "sweep --seeds 6 --strict --json", 0);
+    for counter in ["crash", "net.partitioned", "pause", "disk.sync_errors"] {
+        assert!(swept.contains(&format!("\"{counter}\":")), "{counter}: {swept}");
+    }
+}
+
+#[test]
 fn the_ideas_in_its_comments_are_right_too() {
     for system in systems() {
         let folder = tempfile::tempdir().unwrap();

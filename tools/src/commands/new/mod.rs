@@ -65,6 +65,9 @@ pub(crate) struct NewScenarioArgs {
     /// The name of the file, without `.toml`
     #[arg(value_name = "NAME")]
     pub name: String,
+    /// Write a swarm of crashes, partitions, delays and disk errors, in place of one fault
+    #[arg(long, conflicts_with = "command")]
+    pub swarm: bool,
     /// The server, if the scenario is to name its programs.
     #[command(flatten)]
     pub server: programs::ServerArgs,
@@ -114,7 +117,7 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     }
     let file = scenarios::of(&args.system, name);
     let path = file.display().to_string();
-    let text = entry.map_or_else(|| programs::text(&args.server), |entry| scenario::text(entry, name))?;
+    let text = entry.map_or_else(|| programs::text(&args.server), |entry| scenario::text(entry, name, args.swarm))?;
     let cannot = || format!("cannot write `{path}`");
     fs::create_dir_all(files::folder(&file)).with_context(cannot)?;
     if files::write(&file, &text, false).with_context(cannot)? == Written::Taken {

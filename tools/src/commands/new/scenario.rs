@@ -19,14 +19,17 @@ use crate::runner::registry::Entry;
 /// # Errors
 ///
 /// If the system needs parameters without defaults that are not numbers.
-pub(crate) fn text(entry: &Entry<'_>, name: &str) -> Result<String> {
+pub(crate) fn text(entry: &Entry<'_>, name: &str, is_swarm: bool) -> Result<String> {
     let (instance, needed) = instance(entry)?;
     let description = &entry.description;
-    let target = target(instance.as_ref());
+    let (about, faults) = match is_swarm {
+        true => ("Crashes, partitions, delays and disk errors, in random amounts", swarm(instance.as_ref())),
+        false => ("A server crashes now and then", faults(description, instance.as_ref(), &target(instance.as_ref()))),
+    };
     let mut text = format!(
         "# {name}: describe here the faults, and the properties that must hold in spite of them.\n\
          # scenarios/README.md is the reference of the format.\n\
-         description = \"A server crashes now and then\"\n\n"
+         description = \"{about}\"\n\n"
     );
     text += &system(description, instance.as_ref(), &needed);
     let RunTable { main, quiet, .. } = RunTable::default();
@@ -39,7 +42,7 @@ pub(crate) fn text(entry: &Entry<'_>, name: &str) -> Result<String> {
          #[network]\n#latency = {{ uniform = [\"100us\", \"2ms\"] }}\n#loss = 0.01\n\n"
     );
     text += &workloads(description);
-    text += &faults(description, instance.as_ref(), &target);
+    text += &faults;
     text += "# How often something must happen in a run, and in a whole sweep: counts of faults, events and operations. A number is the\n\
              # minimum; a table may have a maximum too: { least = 1, most = 3 }, and { most = 0 } for what must never happen.\n\
              [expect.run]\nops_ok = 1\n\n[expect.sweep]\ncrash = 1\n";
@@ -150,6 +153,15 @@ fn faults(description: &Description, instance: &dyn Instance, target: &str) -> S
     text
 }
 
+/// Periodic faults of many kinds. Clients and operators belong to the test, and do not crash.
+fn swarm(instance: &dyn Instance) -> String {
+    let operators = instance.nodes().into_iter().map(|node| node.role).find(|role| role == "operator");
+    let spared: Vec<String> =
+        instance.client_role().into_iter().chain(operators).map(|role| format!("!{role}")).collect();
+    let servers = if spared.is_empty() { "all".to_owned() } else { spared.join(" & ") };
+    include_str!("../../../template/swarm.toml.in").replace("$SERVERS", &servers)
+}
+
 /// An event of the system, not of the simulator.
 fn own_event(events: &[EventInfo]) -> Option<&EventInfo> {
     events.iter().find(|event| !["sim.", "antithesis."].iter().any(|prefix| event.name.starts_with(prefix)))
@@ -216,7 +228,7 @@ mod tests {
     fn parameters_without_defaults_are_given_a_value() {
         let systems: Vec<Box<dyn DynSystem>> = vec![Box::new(Bare)];
         let registry = Registry::new(&systems);
-        let text = text(&registry.entries()[0], "x").unwrap();
+        let text = text(&registry.entries()[0], "x", false).unwrap();
         assert!(text.contains("\nclients = 3\n") && text.contains("\nnodes = 3\n"), "{text}");
         assert!(text.contains("crash = \"random(node)\""), "{text}");
         let draft = Draft::new(Source::new("x.toml", &text));
