@@ -37,6 +37,8 @@ pub(crate) enum Purpose {
     Reseed,
     /// The times and outcomes of crash images.
     Images,
+    /// What a run of a search varies.
+    Search,
 }
 
 impl Purpose {
@@ -54,6 +56,7 @@ impl Purpose {
             Purpose::Buggify => "buggify",
             Purpose::Host => "host",
             Purpose::Reseed => "reseed",
+            Purpose::Search => "search",
         }
     }
 }

@@ -81,7 +81,13 @@ impl Injector {
         found
     }
 
-    fn resolve_one(&self, target: &Target, taken: &[NodeId], about: Option<NodeId>, draw: Draws<'_>) -> Vec<NodeId> {
+    pub(super) fn resolve_one(
+        &self,
+        target: &Target,
+        taken: &[NodeId],
+        about: Option<NodeId>,
+        draw: Draws<'_>,
+    ) -> Vec<NodeId> {
         let every = || (0..self.roster.nodes.len()).map(id);
         match target {
             Target::All => every().collect(),

@@ -12,7 +12,7 @@
 mod faults;
 pub(crate) mod nodes;
 mod planted;
-mod settings;
+pub(crate) mod settings;
 mod times;
 mod work;
 
