@@ -10,7 +10,6 @@ use std::rc::Rc;
 
 use crate::observation::history::{AnyOp, OpError, Value};
 pub use crate::observation::history::{Ended, Entry, History, Import, Line, Op};
-use crate::observation::listeners::Point;
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::record::Kind;
 use crate::world;
@@ -75,7 +74,7 @@ fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
         Some((world.history.begin(node, kind, world.kernel.now, op.clone()), observation, world.listeners.ops.clone()))
     })?;
     listeners.iter().for_each(|listener| listener(&observation.moment, kind));
-    observation.fire_if_due(Point { kind: "operation", name: kind });
+    observation.fire_if_due();
     Some(index)
 }
 

@@ -16,7 +16,6 @@
 
 use crate::base::{Failure, NodeId};
 pub use crate::observation::assertion::MissedProbe;
-use crate::observation::listeners::Point;
 pub use crate::observation::probe::{PROBES, Probe, ProbeKind};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::Kind;
@@ -126,19 +125,11 @@ fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
 #[inline]
 pub fn sometimes(site: &'static Probe, holds: bool) {
     if holds {
-        held(site);
-    }
-}
-
-fn held(site: &'static Probe) {
-    let node = world::try_with(|world| {
-        world.kernel.current.alive.then(|| {
-            world.probes.hit(site);
-            world.kernel.current.node
-        })
-    });
-    if let Some(node) = node.flatten() {
-        world::reach(node, Point { kind: "probe", name: site.name });
+        world::try_with(|world| {
+            if world.kernel.current.alive {
+                world.probes.hit(site);
+            }
+        });
     }
 }
 

@@ -37,8 +37,6 @@ pub(crate) enum Purpose {
     Reseed,
     /// The times and outcomes of crash images.
     Images,
-    /// What a run of a search varies.
-    Search,
 }
 
 impl Purpose {
@@ -56,7 +54,6 @@ impl Purpose {
             Purpose::Buggify => "buggify",
             Purpose::Host => "host",
             Purpose::Reseed => "reseed",
-            Purpose::Search => "search",
         }
     }
 }

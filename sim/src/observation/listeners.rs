@@ -19,15 +19,6 @@ pub(crate) enum Scope {
 pub(crate) type Listener<T> = Rc<dyn Fn(&Moment, &T) -> Result<(), Violation>>;
 type OpListener = Rc<dyn Fn(&Moment, &'static str)>;
 type ExactFaultListener = Rc<dyn Fn(&Moment)>;
-pub(crate) type PointListener = Rc<dyn Fn(&Moment, Point<'_>)>;
-
-/// Something that a node does, at which a search can aim a fault.
-#[derive(Clone, Copy)]
-pub(crate) struct Point<'a> {
-    /// `event`, `operation`, `probe` or `disk operation`.
-    pub kind: &'static str,
-    pub name: &'a str,
-}
 
 /// A listener, and the invariant or selector that it belongs to.
 pub(crate) struct Subscription<T: ?Sized = dyn AnyEvent> {
@@ -56,8 +47,6 @@ pub(crate) struct Listeners {
     pub exact_fault: Option<ExactFaultListener>,
     /// Called after each operation that changes a disk.
     pub disk: Option<Rc<dyn Fn(NodeId)>>,
-    /// Called at each point, in a run that aims faults.
-    pub points: Option<PointListener>,
 }
 
 impl Listeners {

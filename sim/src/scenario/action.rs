@@ -22,14 +22,6 @@ impl Action {
             Action::OneOf(choices) => choices.iter().map(|choice| &choice.what).collect(),
         }
     }
-
-    /// The alternatives whose weight is above zero.
-    pub(crate) fn possible(&self) -> Vec<&What> {
-        match self {
-            Action::Always(what) => vec![what],
-            Action::OneOf(choices) => choices.iter().filter(|it| it.weight > 0).map(|choice| &choice.what).collect(),
-        }
-    }
 }
 
 impl What {

@@ -1,6 +1,5 @@
 //! The names of the counters that `[expect]` can refer to.
 
-use super::search::AIMED;
 use crate::base::Effects;
 use crate::fault::Fault;
 
@@ -17,13 +16,9 @@ pub const IMAGES_CUT: &str = "images.cut";
 pub const IMAGES_COMPLETE: &str = "images.complete";
 
 const UNAVAILABLE: &str = "unavailable_ms";
-const AIMED_FAULTS: &str = "fault.aimed";
 
-/// The name of a rule's counter. An unnamed rule (`fault-1`) has no counter, and all aimed rules share one.
+/// The name of a rule's counter. An unnamed rule (`fault-1`) has no counter.
 pub(crate) fn counted_as(rule: &str) -> Option<String> {
-    if rule.starts_with(AIMED) {
-        return Some(AIMED_FAULTS.to_owned());
-    }
     let position = |rest: &str| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
     (!rule.strip_prefix("fault-").is_some_and(position)).then(|| format!("rule.{rule}"))
 }
@@ -34,7 +29,7 @@ pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     names.extend(
         ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, IMAGES, RECOVERY_IMAGES].map(str::to_owned),
     );
-    names.extend([IMAGE_POINTS, IMAGE_STATES, IMAGES_CUT, IMAGES_COMPLETE, AIMED_FAULTS].map(str::to_owned));
+    names.extend([IMAGE_POINTS, IMAGE_STATES, IMAGES_CUT, IMAGES_COMPLETE].map(str::to_owned));
     names.extend(ops.iter().map(|op| format!("op.{op}.ok")));
     names
 }

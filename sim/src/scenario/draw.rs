@@ -12,7 +12,6 @@ use serde::de::value::{Error, StrDeserializer};
 use toml::Spanned;
 
 use super::error::Diagnostic;
-use super::search;
 use crate::base::document::{self, Table, Value};
 use crate::base::seed::{Draw, Probability, Purpose, Seed};
 use crate::base::{Offset, Time};
@@ -202,10 +201,6 @@ fn draw(
                     .label("expected a number from 0 to 1")
             })?;
             let entry = path.ends_with("].enabled");
-            let chance = match choices {
-                Choices::Seed(seed) if entry && path.starts_with("fault[") => search::enabled(chance, seed),
-                _ => chance,
-            };
             let yes =
                 (entry && matches!(choices, Choices::Pass(_))) || choices.draw(path).chance(Probability::new(chance));
             Ok((Drawn::Value(Value::Boolean(yes), yes.to_string()), 2))

@@ -23,7 +23,6 @@ mod recovery;
 pub(crate) mod roster;
 mod rules;
 mod schema;
-pub mod search;
 mod source;
 pub(crate) mod target;
 mod translate;

@@ -14,7 +14,7 @@ use super::error::{Diagnostic, ScenarioError};
 use super::plan::{FaultRule, Plan, WorkloadTable};
 use super::recovery::{Recovery, Suppressed};
 use super::source::Source;
-use super::{entries, locate, paths, rules, search, translate};
+use super::{entries, locate, paths, rules, translate};
 use crate::base::document::{self, ErrorKind, ReadError, Table};
 
 /// The parsed text of a scenario, valid or not.
@@ -205,13 +205,7 @@ impl Scenario {
             }
         };
         plan.expect.known.extend_from_slice(&self.known);
-        search::vary(&mut plan, seed);
         Ok(plan)
-    }
-
-    /// Whether the scenario has a fault that a [`search`] varies.
-    pub fn is_searchable(&self) -> bool {
-        self.draft.read(Choices::Pass(0)).plan.is_some_and(|plan| !search::variable(&plan).is_empty())
     }
 
     /// Adds signatures to `known` of `[expect]`.

@@ -66,9 +66,6 @@ pub struct Plan {
     /// The phases whose workloads the file specifies, possibly as none.
     #[serde(skip)]
     pub(crate) phases: Set<Phase>,
-    /// The rules whose faults this run of a [search](super::search) aims.
-    #[serde(skip)]
-    pub(crate) aimed: Vec<FaultRule>,
 }
 
 fn default_network() -> Spanned<LinkConfig> {

@@ -2,11 +2,10 @@
 
 use std::io;
 
-use super::{World, reach, with};
+use super::{World, with};
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::devices::disk::{Counts, CrashState, Disk};
-use crate::observation::listeners::Point;
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::{DISK_FAULT, Kind};
 
@@ -66,7 +65,7 @@ impl World {
     pub(crate) fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
         let here = self.kernel.here();
         self.effects.disk_ops += 1;
-        self.disk_change = (op != "read").then_some(op);
+        self.disk_changed = op != "read";
         let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ GOLDEN_RATIO);
         self.kernel.hash(Tag::Disk, u64::from(here.0), hash);
         self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
@@ -129,13 +128,14 @@ impl World {
     }
 }
 
-/// Calls the listeners if the running node has changed its disk. False if one has crashed the node.
+/// Calls the disk listener if the running node has changed its disk. False if the listener has crashed the node.
 #[inline]
 pub(crate) fn announce_disk_change() -> bool {
-    let change = with(|world| Some((world.disk_change.take()?, world.kernel.here(), world.listeners.disk.clone())));
-    let Some((name, node, listener)) = change else { return true };
-    reach(node, Point { kind: "disk operation", name });
-    listener.is_none_or(|listener| {
+    let due = with(|world| {
+        let listener = world.listeners.disk.as_ref()?;
+        std::mem::take(&mut world.disk_changed).then(|| (listener.clone(), world.kernel.here()))
+    });
+    due.is_none_or(|(listener, node)| {
         listener(node);
         with(|world| world.kernel.is_up(node))
     })

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use super::{World, guarded, try_with, with};
 use crate::base::{Failure, GroupId, NodeId, Violation, intern};
 use crate::observation::event::{AnyEvent, EVENTS, Event, EventKind, Moment};
-use crate::observation::listeners::{Listener, Point, PointListener, Scope, Subscription};
+use crate::observation::listeners::{Listener, Scope, Subscription};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::Kind;
 
@@ -15,13 +15,11 @@ use crate::trace::record::Kind;
 pub(crate) struct Observation {
     pub moment: Moment,
     has_fault: bool,
-    points: Option<PointListener>,
 }
 
 impl Observation {
-    /// Applies the fault that is aimed at the point, or frozen with these coordinates. The world must be released.
-    pub(crate) fn fire_if_due(self, point: Point<'_>) {
-        self.points.inspect(|listener| listener(&self.moment, point));
+    /// Applies the frozen fault with these coordinates, if there is one. The world must be released.
+    pub(crate) fn fire_if_due(self) {
         if self.has_fault
             && let Some(exact_fault) = with(|world| world.listeners.exact_fault.clone())
         {
@@ -43,8 +41,7 @@ impl World {
             self.node(node).join(group);
         }
         let moment = self.moment(node, group);
-        let has_fault = self.exact_fault == Some((moment.poll, moment.observation));
-        Some(Observation { moment, has_fault, points: self.listeners.points.clone() })
+        Some(Observation { moment, has_fault: self.exact_fault == Some((moment.poll, moment.observation)) })
     }
 
     /// The current time and place on a node. Its coordinates (poll, observation) let a frozen fault fire at the same
@@ -169,7 +166,7 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
         // The world is released, since listeners may resolve selectors and apply faults.
         subscriptions.iter().for_each(|to| call(to, "events", &observation.moment, event));
     }
-    observation.fire_if_due(Point { kind: "event", name: kind.name });
+    observation.fire_if_due();
 }
 
 /// As [`observe`], for an event without a type.
@@ -183,16 +180,7 @@ pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
     });
     let Some((observation, listeners)) = observed.flatten() else { return };
     listeners.iter().filter(|(of, _)| *of == name).for_each(|(_, to)| call(to, "events", &observation.moment, event));
-    observation.fire_if_due(Point { kind: "event", name });
-}
-
-/// Reports a point that is no observation. It has no coordinates, so a fault that is aimed at it follows the poll.
-pub(crate) fn reach(node: NodeId, point: Point<'_>) {
-    let found = with(|world| {
-        let listener = world.listeners.points.clone().filter(|_| node != NodeId::HOST)?;
-        Some((listener, Moment { observation: 0, ..world.moment(node, None) }))
-    });
-    found.inspect(|(listener, moment)| listener(moment, point));
+    observation.fire_if_due();
 }
 
 /// Reports an event of the simulator about `node`: a boot or a crash.
@@ -203,7 +191,6 @@ pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
         world.record_event(E::kind(), &moment, hash, text);
         Some((world.listeners.of(E::kind())?, moment, world.node(node).groups.clone()))
     });
-    reach(node, Point { kind: "event", name: E::kind().name });
     let Some((subscriptions, moment, groups)) = found else { return };
     for to in subscriptions.iter() {
         match to.scope {

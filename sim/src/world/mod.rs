@@ -54,7 +54,7 @@ pub(crate) use context::{Passthrough, context, enter, try_with, with, with_if_re
 pub(crate) use disks::announce_disk_change;
 pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{
-    format_if_shown, note, observe, observe_named, reach, subscribe, subscribe_by_name, subscribe_to_notes,
+    format_if_shown, note, observe, observe_named, subscribe, subscribe_by_name, subscribe_to_notes,
 };
 pub(crate) use lifecycle::{Crash, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
@@ -154,8 +154,8 @@ pub(crate) struct World {
     pub injected: u32,
     /// The number of calls that the boundary refused after the run had failed.
     pub refused: u32,
-    /// The last disk operation, if it changed the disk and the listeners have not been called for it yet.
-    pub disk_change: Option<&'static str>,
+    /// Whether the last disk operation changed the disk, and the disk listener has not been called for it yet.
+    pub disk_changed: bool,
     /// The time of the first loss of power that met unsynced data.
     pub first_loss_ns: Option<u64>,
     /// The files of the machine that programs have read, with the hashes of their contents.
@@ -199,7 +199,7 @@ impl World {
             exact_fault: None,
             injected: 0,
             refused: 0,
-            disk_change: None,
+            disk_changed: false,
             machine_files: Map::new(),
             declined: BTreeSet::new(),
             observations: 0,

@@ -8,14 +8,10 @@ use serde_json::json;
 use crate::base::text::{self, count, short, toml_comment};
 use crate::runner::shrink::Original;
 use crate::runner::shrink::judge::Cutoff;
-use crate::runner::shrink::passes::settings::is_needed;
 use crate::runner::shrink::search::Shrunk;
 use crate::runner::shrink::size::Size;
 use crate::runner::shrink::triggers::{Necessity, SEEDS};
 use crate::runner::target::Target;
-
-/// The number of faults that [`Output::needs`] names.
-const SHOWN_FAULTS: usize = 4;
 
 /// The input of both outputs.
 pub(crate) struct Output<'a> {
@@ -55,33 +51,6 @@ impl Output<'_> {
     pub(crate) fn replay(&self, file: Option<&Path>) -> String {
         let name = file.map_or_else(|| "FILE".to_owned(), |file| file.display().to_string());
         format!("{} replay {}", text::dst(), text::quoted(&name))
-    }
-
-    /// The result in a few lines: its settings that are no defaults, and its faults, the aimed ones first.
-    pub(crate) fn needs(&self) -> Vec<String> {
-        let case = &self.shrunk.case;
-        let args =
-            case.workloads.iter().filter_map(|it| Some((it.get("name")?.as_str()?, it.get("args")?.as_table()?)));
-        let mut settings = Vec::new();
-        for (name, table) in
-            ["system", "network", "disk"].map(|name| (name, case.section(name))).into_iter().chain(args)
-        {
-            let free = table.iter().filter(|(key, value)| is_needed(self.target.loaded.entry, name, key, value));
-            settings.extend(free.map(|(key, value)| format!("{name}.{key} = {value}")));
-        }
-        let mut faults = Vec::from_iter(&case.faults);
-        faults.sort_by_key(|fault| !fault.contains_key("name"));
-        let mut lines = Vec::from_iter((!settings.is_empty()).then(|| settings.join(", ")));
-        lines.extend(faults.iter().take(SHOWN_FAULTS).map(|fault| {
-            // A frozen run has numbered the name.
-            let aimed = fault.get("name").and_then(|name| name.as_str()?.rsplit_once('-'));
-            format!("{}{}", fault["do"], aimed.map_or(String::new(), |(name, _)| format!(", {name}")))
-        }));
-        if let more @ 1.. = faults.len().saturating_sub(SHOWN_FAULTS) {
-            lines.push(count(more as u64, "further fault"));
-        }
-        lines.extend(self.shrunk.cutoff.map(|_| "perhaps less: shrinking has ended early".to_owned()));
-        lines
     }
 
     /// How the result differs from the original, other than by being smaller.

@@ -107,7 +107,7 @@ impl Points {
         };
         world::with(|world| {
             world.listeners.disk = Some(Rc::new(listener));
-            world.disk_change = None;
+            world.disk_changed = false;
         });
     }
 

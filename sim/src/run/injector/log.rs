@@ -9,7 +9,6 @@ use crate::base::{Counters, NodeId, Stamp, Time};
 use crate::fault::Fault;
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
-use crate::scenario::search::AIMED;
 
 impl Injector {
     pub(crate) fn add_to(&self, counters: &mut Counters) {
@@ -44,7 +43,7 @@ impl Injector {
     pub(crate) fn skipped(&self) -> Vec<String> {
         let state = self.state.borrow();
         let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0;
-        state.rules.iter().filter(|rule| !rule.name.starts_with(AIMED)).filter(is_short).map(summarize).collect()
+        state.rules.iter().filter(is_short).map(summarize).collect()
     }
 
     /// The kind and the time of each injected fault.

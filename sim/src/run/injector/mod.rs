@@ -7,7 +7,6 @@
 //! Each resolved fault is recorded with its exact moment. That list replays the run without the rules.
 
 mod agenda;
-mod aim;
 mod budget;
 mod fire;
 mod log;
@@ -30,7 +29,6 @@ use crate::scenario::roster::Roster;
 use crate::system::{Instance, NamedSelector, NodeSpec, Protected};
 use crate::world::{self, Crash};
 use agenda::{Due, State};
-use aim::Aims;
 pub(crate) use rule::Rule;
 
 /// Returns the sets of nodes in each of which one must survive.
@@ -51,7 +49,6 @@ pub(super) struct Injector {
     reseed: Cell<Option<Reseed>>,
     /// Overrides of parameters, by fault and node, oldest first.
     parameters: RefCell<Vec<(u32, NodeId, toml::Table)>>,
-    aims: RefCell<Aims>,
     state: RefCell<State>,
 }
 
@@ -73,11 +70,9 @@ impl Injector {
             seed,
             reseed: Cell::new(reseed),
             parameters: RefCell::default(),
-            aims: RefCell::new(Aims::new(plan, seed)),
             state: RefCell::new(State { rules: Rule::all(&plan.faults, seed), ..State::default() }),
         });
         injector.listen();
-        injector.watch();
         injector
     }
 
@@ -87,7 +82,6 @@ impl Injector {
         world::with(|world| reseed.apply(world, self.seed, clients.as_deref()));
         if reseed.changes(Stream::Faults) {
             let seed = reseed.seed(self.seed);
-            self.aims.borrow_mut().reseed(seed);
             for rule in &mut self.state.borrow_mut().rules {
                 rule.key = seed.key(Purpose::Nemesis, &rule.name);
             }

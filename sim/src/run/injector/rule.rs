@@ -38,29 +38,25 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
-    pub(super) fn new(name: String, rule: FaultRule, seed: Seed) -> Rule {
-        Rule {
-            key: seed.key(Purpose::Nemesis, &name),
-            name,
-            rule,
-            matched: 0,
-            times_due: 0,
-            scheduled: 0,
-            tried: 0,
-            fired: 0,
-            injected: 0,
-            outside: 0,
-            idle: 0,
-            idle_means: "",
-            skipped: BTreeMap::new(),
-        }
-    }
-
     /// The rules of a plan. Planning has given each a name.
     pub(crate) fn all(rules: &[FaultRule], seed: Seed) -> Vec<Rule> {
         let one = |(i, rule): (usize, &FaultRule)| {
             let name = rule.name.as_ref().map_or_else(|| format!("fault-{}", i + 1), |name| name.get_ref().clone());
-            Rule::new(name, rule.clone(), seed)
+            Rule {
+                key: seed.key(Purpose::Nemesis, &name),
+                name,
+                rule: rule.clone(),
+                matched: 0,
+                times_due: 0,
+                scheduled: 0,
+                tried: 0,
+                fired: 0,
+                injected: 0,
+                outside: 0,
+                idle: 0,
+                idle_means: "",
+                skipped: BTreeMap::new(),
+            }
         };
         rules.iter().enumerate().map(one).collect()
     }

@@ -81,13 +81,7 @@ impl Injector {
         found
     }
 
-    pub(super) fn resolve_one(
-        &self,
-        target: &Target,
-        taken: &[NodeId],
-        about: Option<NodeId>,
-        draw: Draws<'_>,
-    ) -> Vec<NodeId> {
+    fn resolve_one(&self, target: &Target, taken: &[NodeId], about: Option<NodeId>, draw: Draws<'_>) -> Vec<NodeId> {
         let every = || (0..self.roster.nodes.len()).map(id);
         match target {
             Target::All => every().collect(),

@@ -60,7 +60,7 @@ impl Injector {
     }
 
     /// Handles an event or an operation that may trigger a rule.
-    pub(super) fn matched(&self, index: usize, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
+    fn matched(&self, index: usize, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
         let when = {
             let state = self.state.borrow();
             let rule = &state.rules[index];

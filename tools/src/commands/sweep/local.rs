@@ -11,7 +11,6 @@ use serde_json::json;
 use sim::Report;
 
 use super::checkpoint::Checkpoint;
-use super::minimal::find_needs;
 use super::out::Out;
 use super::progress::Progress;
 use crate::base::exit::BadScenarios;
@@ -82,8 +81,6 @@ impl Local<'_> {
         summary.judge(&self.demands);
         if let Some(out) = self.out {
             out.write(&mut summary, self.targets, &self.batch.renewed());
-        } else if self.definition.request.search && shard.is_none() && !is_interrupted && !self.demands.expect_found {
-            find_needs(&mut summary.failures, self.targets, &self.batch.renewed());
         }
         if let (Some(folder), None) = (self.folder, shard) {
             folder.remember(&mut summary);
@@ -185,13 +182,12 @@ impl Local<'_> {
         let extent = [
             request.seeds.as_ref().map(|_| text::count(plan.total(), "run")),
             request.budget.map(|budget| format!("for {}", humantime::format_duration(budget))),
-            (request.label.is_some() || request.search).then(|| format!("seeds from {}", request.first_seed())),
+            request.label.as_ref().map(|_| format!("seeds from {}", request.first_seed())),
             shard.map(|shard| shard.to_string()),
             request.verify.then(|| "each run twice".to_owned()),
         ];
         let extent: Vec<String> = extent.into_iter().flatten().collect();
-        let verb = if request.search { "searching" } else { "sweeping" };
-        format!("{verb} {} of {systems}: {}\n", text::count(scenarios.len() as u64, "scenario"), extent.join(", "))
+        format!("sweeping {} of {systems}: {}\n", text::count(scenarios.len() as u64, "scenario"), extent.join(", "))
     }
 }
 

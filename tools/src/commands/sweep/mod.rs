@@ -2,15 +2,13 @@
 //! continue a sweep from its folder of results.
 //!
 //! `targets` loads the scenarios. `local` makes the runs of this machine, with `progress` and a `checkpoint` for each
-//! new bug. `cluster` submits a job instead, and `follow` waits for it. `minimal` shrinks the bugs, and `out` writes
-//! their bundles.
+//! new bug. `cluster` submits a job instead, and `follow` waits for it. `out` writes the bundles.
 
 mod checkpoint;
 mod cluster;
 mod follow;
 mod local;
 pub(crate) mod merge;
-mod minimal;
 mod out;
 mod progress;
 pub(crate) mod resume;
@@ -59,10 +57,6 @@ pub(crate) struct SweepArgs {
     /// Count the seeds from a number that is derived from LABEL, such as the date or the commit, and not from 0
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
     pub fresh: Option<String>,
-    /// Search for rare bugs: aim the faults with `every` at events, probes and disk operations, and make them more
-    /// frequent
-    #[arg(long)]
-    pub search: bool,
     /// Start no run after this time; scenarios share the time equally, and each runs at least once [default: 60s,
     /// unless --seeds is given]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
@@ -117,8 +111,6 @@ Examples:
   cargo dst sweep scenarios/kv --seeds 1000
   # one scenario, with as many seeds as ten minutes allow
   cargo dst sweep scenarios/kv/crash.toml --for 10m
-  # let the tool aim the faults of a scenario
-  cargo dst sweep scenarios/kv/crash.toml --search --for 10m
   # how many seeds does it take to find this planted bug?
   cargo dst sweep scenarios/kv --planted rsm.executes-again --fail-fast
   # in CI: fail unless it is found within 200 seeds
@@ -183,16 +175,12 @@ impl SweepArgs {
     fn request(&self) -> Result<Request> {
         let sorted = |names: &[String]| names.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut seeds = self.seeds.clone();
-        if let (Some(seeds), first @ 1..) = (&mut seeds, first_seed_of(self.fresh.as_deref(), self.search)) {
+        if let (Some(seeds), Some(label)) = (&mut seeds, &self.fresh) {
             if seeds.end > SEEDS_OF_LABEL {
-                let (flag, whose) = if self.search { ("--search", "search") } else { ("--fresh", "label") };
-                let title = format!("expected at most {SEEDS_OF_LABEL} seeds with {flag}, found {seeds:?}");
-                return Err(BadInput::error(
-                    title,
-                    format!("with {flag}, --seeds counts from the first seed of the {whose}"),
-                ));
+                let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --fresh, found {seeds:?}");
+                return Err(BadInput::error(title, "with --fresh, --seeds counts from the first seed of the label"));
             }
-            *seeds = first + seeds.start..first + seeds.end;
+            *seeds = first_seed_of(label) + seeds.start..first_seed_of(label) + seeds.end;
         }
         let stop_after = match self.max_failures {
             _ if self.expect_found => StopAfter::Found,
@@ -203,7 +191,6 @@ impl SweepArgs {
             budget: self.lasts.or(seeds.is_none().then_some(DEFAULT_TIME)),
             seeds,
             label: self.fresh.clone(),
-            search: self.search,
             shards: self.shard.map(|shard| shard.of).or(self.cluster.shards).unwrap_or(1),
             planted: sorted(&self.planted.names),
             canaries: sorted(&self.canaries),

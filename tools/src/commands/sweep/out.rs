@@ -10,6 +10,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
@@ -17,20 +18,21 @@ use sim::Report;
 use tempfile::TempDir;
 use twox_hash::XxHash3_64;
 
-use super::minimal::{minimal, target_of};
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::report::bundle::{self, DETAILS, FILES, MINIMAL, PAGE};
 use crate::report::markup::{block, code};
 use crate::report::partial;
+use crate::report::shrink::Output;
 use crate::runner::batch::Batch;
-use crate::runner::kept;
+use crate::runner::failing::FailingRun;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
 use crate::runner::target::Target;
 use crate::runner::worker::Run;
 use crate::runner::worker::remote::Remote;
 use crate::runner::worker::task::Task;
+use crate::runner::{kept, shrink};
 
 /// The signature prefix of runs that end their process. Such runs must not be repeated in this process.
 const PROCESS: &str = "process:";
@@ -100,7 +102,11 @@ impl Out {
         for failure in &mut summary.failures {
             let Some(target) = target_of(failure, targets) else { continue };
             let place = self.folder.join(name(failure));
-            let minimal = if shrinks { minimal(failure, target, batch, Some(&place.join(MINIMAL))) } else { None };
+            let seed = Some(failure.seed).filter(|_| shrinks && failure.shrink().is_some());
+            let minimal = seed.and_then(|seed| {
+                let shrunk = minimal(target, seed, batch, &place.join(MINIMAL));
+                shrunk.map_err(|why| batch.observer.say(&format!("not shrunk: {why:#}\n"))).ok()
+            });
             let (minimal, replay) = minimal.unzip();
             failure.minimal = replay;
             let note = bundle(&self.folder, &place, failure, target, batch, minimal.as_deref())
@@ -157,12 +163,24 @@ impl Out {
     }
 }
 
+fn target_of<'t, 'a>(failure: &Failure, targets: &'t [Target<'a>]) -> Option<&'t Target<'a>> {
+    targets.iter().find(|target| target.loaded.scenario.path() == failure.scenario)
+}
+
 /// A new bundle with its marker and its scenario, under a temporary name.
 fn begin(out: &Path, target: &Target<'_>) -> io::Result<TempDir> {
     let new = beside(out)?;
     fs::write(new.path().join(MARK), "`dst sweep --out` made this folder, and the next one removes it.\n")?;
     fs::write(new.path().join("scenario.toml"), target.loaded.scenario.source())?;
     Ok(new)
+}
+
+/// Shrinks the run of `seed`. Returns the text for `file`, and its replay line.
+fn minimal(target: &Target<'_>, seed: u64, batch: &Batch, file: &Path) -> Result<(String, String)> {
+    let failing = FailingRun::of(target, seed, batch)?;
+    let (original, shrunk) = shrink::smallest(failing, target, batch, shrink::DEFAULT_RUNS, None)?;
+    let output = Output { target, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
+    Ok((output.scenario(Some(file)), output.replay(Some(file))))
 }
 
 /// The bundles in a folder.

@@ -60,23 +60,7 @@ pub(super) fn named<'a>(
         let left_out = text::count((all - targets.len()) as u64, "scenario");
         console.say(&format!("{left_out} left out: their systems do not have these planted bugs\n"));
     }
-    if request.search {
-        check_searchable(&targets, console)?;
-    }
     Ok(targets)
-}
-
-/// Says how many scenarios a search runs as they are, and refuses a search that would vary none.
-fn check_searchable(targets: &[Target<'_>], console: &Console) -> Result<()> {
-    let fixed = targets.iter().filter(|target| !target.loaded.scenario.is_searchable()).count();
-    if fixed == targets.len() {
-        let help = "add a [[fault]] with `every`, without `times` or a drift, that no `after` names; \
-                    and have no `most` in [expect]";
-        return Err(BadInput::error("expected a fault that --search can vary, found none", help));
-    } else if fixed > 0 {
-        console.say(&format!("--search finds no fault to vary in {}\n", text::count(fixed as u64, "scenario")));
-    }
-    Ok(())
 }
 
 /// The scenarios of a sweep that another process has defined.

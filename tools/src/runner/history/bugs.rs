@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::Serialize;
-use sim::scenario::search;
 
 use super::commits::{Commit, CommitId};
 use super::evidence::{self, Sample, Trial};
@@ -114,8 +113,7 @@ pub(crate) fn all(commits: &[Commit]) -> Vec<Bug> {
 fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usize, &Sighting)]) -> Bug {
     let paths = sightings.iter().flat_map(|(_, sighting)| sighting.scenarios.keys().map(String::as_str));
     let paths: BTreeSet<&str> = paths.collect();
-    let tracks = |path| [false, true].map(|is_search| Track::new(commits, (system, signature), path, is_search));
-    let all: Vec<Track<'_>> = paths.into_iter().flat_map(tracks).collect();
+    let all: Vec<Track<'_>> = paths.into_iter().map(|path| Track::new(commits, system, signature, path)).collect();
     let (first, (last, sighting)) = (sightings[0].0, sightings[sightings.len() - 1]);
     let mut since = first;
     for pair in sightings.windows(2) {
@@ -147,7 +145,7 @@ fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usiz
         failed_seeds,
         seeds,
         rate: failed_seeds as f64 / seeds as f64,
-        scenarios: distinct_paths(episode.tracks.iter()),
+        scenarios: episode.tracks.iter().map(|track| track.path.to_owned()).collect(),
         replay: sighting.replay.clone(),
         explanation: sighting.explanation.clone(),
         tolerated: sighting.tolerated.clone(),
@@ -156,11 +154,7 @@ fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usiz
     }
 }
 
-fn distinct_paths<'a>(tracks: impl Iterator<Item = &'a &'a Track<'a>>) -> Vec<String> {
-    tracks.map(|track| track.path.to_owned()).collect::<BTreeSet<_>>().into_iter().collect()
-}
-
-/// All plain sweeps or all searches of one scenario, as far as they concern one bug. The two meet it at other rates.
+/// All sweeps of one scenario, as far as they concern one bug.
 struct Track<'a> {
     path: &'a str,
     is_frozen: bool,
@@ -188,7 +182,7 @@ impl Swept<'_> {
 }
 
 impl<'a> Track<'a> {
-    fn new(commits: &'a [Commit], (system, signature): (&'a str, &str), path: &'a str, is_search: bool) -> Track<'a> {
+    fn new(commits: &'a [Commit], system: &'a str, signature: &str, path: &'a str) -> Track<'a> {
         let failure = sim::Failure::new(signature, 0, "");
         let mut track = Track { path, is_frozen: true, swept: Vec::new() };
         for (at, commit) in commits.iter().enumerate() {
@@ -201,9 +195,6 @@ impl<'a> Track<'a> {
                     || system.only_later.iter().any(|later| later == signature);
                 let blind = if is_hidden && failed == 0 { scenario.runs } else { scenario.failed - failed };
                 let first = scenario.frozen_seed.unwrap_or(sweep.first_seed).min(u64::MAX - scenario.runs);
-                if search::SEEDS.contains(&first) != is_search {
-                    continue;
-                }
                 let sample = Sample { seeds: first..first + scenario.runs, failed, blind };
                 track.is_frozen &= scenario.frozen_seed.is_some();
                 track.swept.push(Swept { at, sample, hash: scenario.hash, known: &sweep.known });
@@ -283,7 +274,7 @@ impl<'a> Episode<'a> {
             p: evidence::p_value(&trials),
             missing_seeds: if fixed.is_some() { 0 } else { evidence::missing_seeds(&trials, &gets_seeds) },
             fixed_commit: fixed.map(|commit| commit.id.clone()),
-            edited: distinct_paths(self.tracks.iter().filter(is_edited)),
+            edited: self.tracks.iter().filter(is_edited).map(|track| track.path.to_owned()).collect(),
             obstacle,
         }
     }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use serde::Serialize;
 use sim::fs::DiskConfig;
 use sim::net::LinkConfig;
-use sim::scenario::{RunTable, search};
+use sim::scenario::RunTable;
 use sim::system::Suggested;
 use sim::{Phase, Time};
 use toml::ser::ValueSerializer;
@@ -217,8 +217,7 @@ fn ordinary(mut fault: Table, observations: &Observations) -> Table {
             None => fault.insert("at".to_owned(), time(ns.saturating_sub(observations.main_ns))),
         };
     }
-    // The name of an aimed fault says what the search aimed it at.
-    fault.retain(|key, value| key != "name" || value.as_str().is_some_and(|name| name.starts_with(search::AIMED)));
+    fault.remove("name");
     if let Some(what) = fault.get_mut("do") {
         unwrap_singletons(what);
     }

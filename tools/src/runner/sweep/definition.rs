@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sim::scenario::{Bounds, search};
+use sim::scenario::Bounds;
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Build;
@@ -21,8 +21,6 @@ use crate::runner::worker::limits::Limits;
 pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
 /// The number of ranges for labels. All their seeds are below 2^53, so JavaScript and jq keep them exact.
 const LABELS: u64 = 9_000_000;
-/// Searches have fewer seeds, so the ranges of their labels begin this far apart. Neighbours are rare, and may overlap.
-const SEARCH_STEP: u64 = 400_000;
 
 /// About so many runs of a sweep count for its metrics.
 const MEASURED_RUNS: u64 = 50_000;
@@ -45,9 +43,6 @@ pub(crate) struct Request {
     pub seeds: Option<Range<u64>>,
     /// The label that the seeds are derived from.
     pub label: Option<String>,
-    /// Whether the seeds are those of a search.
-    #[serde(default)]
-    pub search: bool,
     /// The time of each shard.
     pub budget: Option<Duration>,
     /// The number of shards.
@@ -97,17 +92,16 @@ pub(crate) struct Swept {
     pub fails: Vec<String>,
 }
 
-/// The seed from which a sweep counts. That of a label is above all seeds that a sweep without a label reaches.
-pub(crate) fn first_seed_of(label: Option<&str>, is_search: bool) -> u64 {
-    let range = label.map_or(0, |label| XxHash3_64::oneshot(label.as_bytes()) % LABELS + 1);
-    if is_search { search::SEEDS.start + range * SEARCH_STEP } else { range * SEEDS_OF_LABEL }
+/// The first seed of a label. It is above all seeds that a sweep without a label reaches.
+pub(crate) fn first_seed_of(label: &str) -> u64 {
+    (XxHash3_64::oneshot(label.as_bytes()) % LABELS + 1) * SEEDS_OF_LABEL
 }
 
 impl Request {
     /// The first seed of each scenario.
     pub(crate) fn first_seed(&self) -> u64 {
         let first = self.seeds.as_ref().map(|seeds| seeds.start);
-        first.unwrap_or_else(|| first_seed_of(self.label.as_deref(), self.search))
+        first.or_else(|| self.label.as_deref().map(first_seed_of)).unwrap_or(0)
     }
 }
 
@@ -159,12 +153,11 @@ impl Definition {
     /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag, scenario and
     /// executable.
     pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
-        let Request { seeds, label, search, budget, shards, planted, canaries, known, verify, stop_after, limits } =
+        let Request { seeds, label, budget, shards, planted, canaries, known, verify, stop_after, limits } =
             &self.request;
         let flags = [
             ("--seeds", json!(seeds)),
             ("--fresh", json!(label)),
-            ("--search", json!(search)),
             ("--for", json!(budget)),
             ("the number of shards", json!(shards)),
             ("--planted", json!(planted)),
@@ -188,12 +181,9 @@ mod tests {
 
     #[test]
     fn labels_have_their_own_seeds_which_a_double_holds() {
-        let mut firsts: Vec<u64> =
-            (1..=31).map(|day| first_seed_of(Some(&format!("2026-12-{day:02}")), false)).collect();
+        let mut firsts: Vec<u64> = (1..=31).map(|day| first_seed_of(&format!("2026-12-{day:02}"))).collect();
         firsts.sort_unstable();
         assert!(firsts.windows(2).all(|pair| pair[0] + SEEDS_OF_LABEL <= pair[1]), "{firsts:?}");
-        const { assert!((LABELS + 1) * SEEDS_OF_LABEL <= search::SEEDS.start) };
-        const { assert!(search::SEEDS.start + LABELS * SEARCH_STEP + SEEDS_OF_LABEL <= search::SHUFFLED.start) };
-        const { assert!(search::SEEDS.end < 1 << f64::MANTISSA_DIGITS) };
+        const { assert!((LABELS + 1) * SEEDS_OF_LABEL < 1 << f64::MANTISSA_DIGITS) };
     }
 }

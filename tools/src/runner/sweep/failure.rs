@@ -46,9 +46,6 @@ pub(crate) struct Failure {
     pub bundle: Option<String>,
     /// The command that replays the smallest scenario with the same failure, if there is one in the bundle.
     pub minimal: Option<String>,
-    /// For a search: the settings and the faults that are left after shrinking.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub needs: Vec<String>,
 }
 
 impl Failure {
@@ -118,6 +115,5 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[S
         file_systems: best.file_systems,
         bundle: None,
         minimal: None,
-        needs: Vec::new(),
     }
 }

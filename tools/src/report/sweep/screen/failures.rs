@@ -13,7 +13,7 @@ use crate::runner::sweep::totals::RunError;
 use crate::runner::sweep::verdict::findings;
 
 /// Without `--verbose`, this many bugs are shown in full.
-pub(crate) const FULL_BUGS: usize = 2;
+const FULL_BUGS: usize = 2;
 /// Without `--verbose`, this many bugs are shown at all.
 const MAX_BUGS: usize = 6;
 /// Without `--verbose`, this many fixed bugs are named, and this many that lack evidence.
@@ -76,9 +76,6 @@ fn bug(failure: &Failure, summary: &Summary, width: usize) -> String {
         _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };
     let mut text = format!("\n{}    {place}\n{explanation}", title(failure, summary));
-    text.extend(
-        failure.needs.iter().map(|need| text::list(width, "  needs", 10, need.split(' ').map(str::to_owned), " ")),
-    );
     text += &format!("    {}\n", failure.how_to_repeat().cyan());
     for next in failure.next_steps() {
         text += &format!("    {}\n", next.cyan());

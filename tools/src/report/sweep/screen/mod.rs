@@ -5,8 +5,6 @@ mod attention;
 mod details;
 mod failures;
 
-pub(crate) use failures::FULL_BUGS;
-
 use comfy_table::{Attribute, Cell, CellAlignment, Color, Table, presets};
 use owo_colors::OwoColorize;
 

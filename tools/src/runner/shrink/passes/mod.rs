@@ -12,7 +12,7 @@
 mod faults;
 pub(crate) mod nodes;
 mod planted;
-pub(crate) mod settings;
+mod settings;
 mod times;
 mod work;
 

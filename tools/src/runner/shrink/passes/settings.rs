@@ -3,7 +3,6 @@
 use toml::{Table, Value};
 
 use super::{Context, Pass, nodes};
-use crate::runner::registry::Entry;
 use crate::runner::shrink::case::{Case, SECTIONS};
 
 /// Resets settings to their defaults: whole tables first, then single keys.
@@ -14,7 +13,9 @@ impl Pass for Settings {
         let mut all = Vec::new();
         let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
         let before = nodes(case);
-        for (index, name) in SECTIONS.iter().enumerate().filter(|(_, name)| !is_fixed(context.entry, name)) {
+        // Without one of its arguments a program is another system, which may fail for another reason.
+        let is_fixed = |name: &str| name == "system" && builtin::names().any(|it| it == context.entry.description.name);
+        for (index, name) in SECTIONS.iter().enumerate().filter(|(_, name)| !is_fixed(name)) {
             let with = |table| {
                 let mut case = case.clone();
                 case.sections[index] = table;
@@ -47,16 +48,6 @@ impl Pass for Settings {
         }
         all
     }
-}
-
-/// Without one of its arguments a program is another system, which may fail for another reason.
-fn is_fixed(entry: &Entry<'_>, section: &str) -> bool {
-    section == "system" && builtin::names().any(|name| name == entry.description.name)
-}
-
-/// Whether a setting of a shrunk case is left because its default did not do. `table` is a section or a workload.
-pub(crate) fn is_needed(entry: &Entry<'_>, table: &str, key: &str, value: &Value) -> bool {
-    !is_fixed(entry, table) && !is_pinned(if SECTIONS.contains(&table) { table } else { "args" }, key, value)
 }
 
 fn cloned((key, value): (&String, &Value)) -> (String, Value) {
