@@ -63,6 +63,8 @@ pub(crate) struct Content {
     pub(super) shadows: BTreeMap<u64, Shadow>,
     /// The damaged durable sectors.
     pub(super) damage: BTreeMap<u64, Damage>,
+    /// The bits that rot has flipped in each sector. They count only while the sector is damaged.
+    pub(super) flipped: BTreeMap<u64, Vec<usize>>,
     pub(super) syncing: Option<RunningSync>,
     /// When the cache evicts the pages that a failed sync dropped, in nanoseconds of true time.
     pub evict_at: Option<u64>,
@@ -79,6 +81,7 @@ impl Content {
             lengths: Lengths::default(),
             shadows: BTreeMap::new(),
             damage: BTreeMap::new(),
+            flipped: BTreeMap::new(),
             syncing: None,
             evict_at: None,
             unreadable: BTreeSet::new(),

@@ -15,13 +15,20 @@ pub(super) struct CleanSector {
 }
 
 impl CleanSector {
-    /// Flips one bit.
+    /// Flips one bit, but never back: an oracle could not explain a loss whose damage has vanished.
     pub(super) fn corrupt(&self, bit: Draw) {
         let mut content = self.inode.content.borrow_mut();
         // Only a bit within the file can be read.
         let used = (content.durable_len - sector::start(self.sector)).min(SECTOR as u64);
         let bit = bit.below(used * 8) as usize;
-        content.alter(self.sector, Damage::Wrong, |block| block[bit / 8] ^= 1 << (bit % 8));
+        if !content.damage.contains_key(&self.sector) {
+            content.flipped.remove(&self.sector);
+        }
+        let flipped = content.flipped.entry(self.sector).or_default();
+        if !flipped.contains(&bit) {
+            flipped.push(bit);
+            content.alter(self.sector, Damage::Wrong, |block| block[bit / 8] ^= 1 << (bit % 8));
+        }
     }
 
     /// Makes the sector unreadable.

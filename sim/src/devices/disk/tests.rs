@@ -31,6 +31,20 @@ fn a_crash_keeps_synced_sectors_and_draws_the_fate_of_others() {
 }
 
 #[test]
+fn only_a_write_repairs_a_rotten_bit() {
+    let (mut disk, file) = disk(1);
+    let rot = |disk: &mut Disk| {
+        disk.corrupt("f", 0, crate::base::seed::Draw(0));
+        disk.image(Loss::Nothing).files[0].1.to_vec()[0]
+    };
+    assert_eq!([rot(&mut disk), rot(&mut disk)], [0, 0]);
+    write(&mut disk, &file, 3, 0).unwrap();
+    file.content.borrow_mut().begin_sync(disk.written(), None);
+    file.content.borrow_mut().finish_sync();
+    assert_eq!(rot(&mut disk), 2);
+}
+
+#[test]
 fn a_fork_keeps_links_and_modes() {
     let (mut disk, _) = disk(1);
     let at = |disk: &Disk, path| disk.namespace().lookup(path, Follow::Always, Caller::default()).unwrap();
