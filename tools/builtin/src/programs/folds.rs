@@ -162,7 +162,8 @@ impl Invariant {
             let higher = last.filter(|(before, _)| *before > now);
             higher.map(|(before, at)| format!("`{event}` with {per}{field} {now}, after {before} at {}", Stamp(at)))
         } else {
-            Some(format!("`{event}` must never happen"))
+            let with: String = fields.iter().map(|(field, value)| format!(", {field} {value}")).collect();
+            Some(format!("`{event}` must never happen{}", with.replacen(',', ", and did with", 1)))
         };
         broken.map_or(Ok(()), |text| Err(Violation::new(text)))
     }

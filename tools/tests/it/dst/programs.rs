@@ -144,7 +144,7 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
         ("at {index} of a", "same = 'n', per = 'key'", "`at` with key \"a\" and n "),
         ("at 7", "same = 'n', per = 'key'", "invariant:it:bad-field"),
         ("at noon", "never_decreases = 'n'", "invariant:it:bad-field"),
-        ("at all", "never = true", "must never happen"),
+        ("at all", "never = true", "must never happen, and did with n \"all\""),
     ] {
         assert_has(&failure(&with(text, rule)), &["invariant:it", expected]);
     }
