@@ -83,14 +83,23 @@ fn a_crash_in_the_middle_of_a_call_frees_a_removed_file() {
 
 #[test]
 fn failed_operations_are_counted() {
-    let failed = thrice_on("capacity = '4KiB'\nsync_error = 1.0", || {
+    let failed = thrice_on("write_error = 1.0\nsync_error = 1.0", || {
         let file = create().unwrap();
-        // The write is short, or fails as a whole.
-        let written = std::fs::File::options().write(true).open("/data").unwrap().write(&[1; 5000]);
-        assert!(written.unwrap_or(0) < 5000);
+        file.write_all_at(&[1; 5000], 0).unwrap_err();
         file.sync_data().unwrap_err();
     });
     assert_eq!(failed, (6, 3));
+}
+
+#[test]
+fn a_short_write_counts_as_failed_and_so_does_a_refused_one() {
+    // The other file systems may refuse a write of which a part fits.
+    let failed = thrice_on("model = 'btrfs'\ncapacity = '4KiB'", || {
+        let mut file = std::fs::File::create("/data").unwrap();
+        assert_eq!(file.write(&[1; 5000]).unwrap(), 4096);
+        file.write(&[1]).unwrap_err();
+    });
+    assert_eq!(failed, (6, 0));
 }
 
 #[test]
