@@ -58,6 +58,9 @@
 //!
 //! With a cached chunk location, a read or a write may go to a file that has just been deleted or renamed.
 //!
+//! The master drops a surplus replica without verifying the others. If all of those have undetected damage, the chunk
+//! is lost. The fault budget does not prevent that, so dense disk faults can end in `liveness:final`.
+//!
 //! # Sources
 //!
 //! Ghemawat, Gobioff, Leung, "The Google File System", SOSP 2003.
