@@ -31,10 +31,11 @@ pub(crate) struct CheckHistoryArgs {
     /// or for a counter `bounds`
     #[arg(long, value_name = "LEVEL")]
     pub level: Option<String>,
-    /// Read each `:value` as `[key value]`, with one object for each key [default: where that is unambiguous]
+    /// Read each `:value` as `[key value]`, with one object for each key, unless the operations have a field `:key`
+    /// [default: where that is unambiguous]
     #[arg(long)]
     pub independent: bool,
-    /// Read the history as that of one object, even if its values look like `[key value]`
+    /// Read the history as that of one object, even if it has `:key`, or its values look like `[key value]`
     #[arg(long, conflicts_with = "independent")]
     pub no_independent: bool,
     /// The initial value, count or elements of each object, in EDN or JSON; for a bank, the total

@@ -98,6 +98,18 @@ impl<'h> Call<'h> {
         invocation.rest.field(name).or_else(|| completion.as_ref()?.1.rest.field(name))
     }
 
+    /// The field `:key` of the invocation or the completion, unless it is `nil`.
+    pub(super) fn key(&self) -> Option<&'h Value> {
+        self.further_fields().find(|(name, key)| name.name() == Some("key") && !key.is_nil()).map(|(_, key)| key)
+    }
+
+    /// The names and values of all further fields of both events.
+    pub(super) fn further_fields(&self) -> impl Iterator<Item = &'h (Value, Value)> + use<'h> {
+        let Pair { invocation, completion, .. } = self.pair;
+        let events = [invocation].into_iter().chain(completion.iter().map(|(_, event)| event));
+        events.flat_map(|event| if let Value::Map(fields) = &event.rest { &fields[..] } else { &[] })
+    }
+
     pub(super) fn outcome(&self) -> Outcome<()> {
         match &self.pair.completion {
             Some((Ended::Ok, event)) => Outcome::Ok { at: event.position, ret: () },
@@ -240,6 +252,7 @@ impl Pairing {
                 }
                 if let [Some(key), Some(other)] = [&invocation.rest, &event.rest].map(|rest| rest.field("key"))
                     && key != other
+                    && !key.is_nil()
                 {
                     return Err(place.error(other.is_not(&format!("the `:key` `{}` of the invocation", key.short()))));
                 }
@@ -402,6 +415,12 @@ impl History {
             mark.time.filter(|time| *time >= last).ok_or_else(misfit)
         };
         self.marks.iter().try_fold(0, next).map(drop)
+    }
+
+    /// The position of the first event whose `:time` is less than that of the event before it.
+    pub(super) fn first_step_back(&self) -> Option<u64> {
+        let steps_back = |pair: &&[Mark]| pair[0].time.zip(pair[1].time).is_some_and(|(before, time)| time < before);
+        self.marks.windows(2).find(steps_back).map(|pair| pair[1].position)
     }
 
     pub(super) fn mark(&self, position: u64) -> Option<Mark> {

@@ -1,4 +1,5 @@
-//! Histories of many objects, in which each `:value` is `[key value]`, as `jepsen.independent` writes them.
+//! Histories of many objects. Either each operation has a field `:key`, or each `:value` is `[key value]`, as
+//! `jepsen.independent` writes them.
 
 use super::history::{Call, Misfit};
 use super::{Model, Value};
@@ -32,9 +33,44 @@ pub(super) fn is_recognised(calls: &[Call<'_>], model: Model, has_invocations: b
         }) && calls.iter().any(is_tuple)
 }
 
-/// The operations of each key without the key, in order of the keys' first use.
-pub(super) fn split<'h>(calls: &[Call<'h>]) -> Result<Vec<(&'h Value, Vec<Call<'h>>)>, Misfit> {
+/// Each key with its operations, in order of the keys' first use.
+type Objects<'h> = Vec<(&'h Value, Vec<Call<'h>>)>;
+
+fn group<'h>(calls: Vec<(&'h Value, Call<'h>)>) -> Objects<'h> {
     let (mut indexes, mut objects) = (FixedMap::default(), Vec::new());
+    for (key, call) in calls {
+        let index = *indexes.entry(key).or_insert_with(|| {
+            objects.push((key, Vec::new()));
+            objects.len() - 1
+        });
+        objects[index].1.push(call);
+    }
+    objects
+}
+
+/// A read that has not succeeded says nothing about any object, so it needs no key.
+fn needs_key(call: &Call<'_>) -> bool {
+    call.f() != "read" || call.ok().is_some()
+}
+
+/// Splits the operations by their field `:key`.
+pub(super) fn split_by_field<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, Misfit> {
+    let mut keyed = Vec::new();
+    for call in calls {
+        match call.key() {
+            Some(key) => keyed.push((key, *call)),
+            None if needs_key(call) => {
+                return Err(call.bad_input("expected a field `:key`, as in the other operations".to_owned()));
+            }
+            None => {}
+        }
+    }
+    Ok(group(keyed))
+}
+
+/// Splits the operations by the keys in their values, and removes the keys from these values.
+pub(super) fn split_tuples<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, Misfit> {
+    let mut keyed = Vec::new();
     let tuple = |value: &'h Value| match value.pair() {
         Some([key, value]) => Ok((Some(key), value)),
         None if value.is_nil() => Ok((None, value)),
@@ -52,14 +88,10 @@ pub(super) fn split<'h>(calls: &[Call<'h>]) -> Result<Vec<(&'h Value, Vec<Call<'
                 return Err(call.bad_output(returned.is_not(&format!("the key `{}` of the invocation", key.short()))));
             }
             (Some(key), _) | (_, Some(key)) => key,
-            (None, None) if call.f() == "read" && call.ok().is_none() => continue,
+            (None, None) if !needs_key(call) => continue,
             (None, None) => return Err(call.bad_input(call.input.is_not("`:value [key value]`"))),
         };
-        let index = *indexes.entry(key).or_insert_with(|| {
-            objects.push((key, Vec::new()));
-            objects.len() - 1
-        });
-        objects[index].1.push(Call { input, output, ..*call });
+        keyed.push((key, Call { input, output, ..*call }));
     }
-    Ok(objects)
+    Ok(group(keyed))
 }

@@ -8,7 +8,7 @@ use super::history::{Call, Misfit};
 use super::legend::Legend;
 use super::objects::{Finding, Object};
 use super::transactions::{Wanted, Workload, transactions};
-use super::{Counts, Error, History, Model, Options, Value, bank, independent};
+use super::{Counts, Error, History, Model, Options, Value, bank, independent, unused};
 use crate::lines::NO_MODEL;
 use crate::transactions::{Isolation, Level, Order, check_named};
 use crate::{Details, Violation};
@@ -42,7 +42,7 @@ pub struct Judgement {
     /// How the operations ended.
     #[serde(flatten)]
     pub counts: Counts,
-    /// The number of objects, if each `:value` was read as `[key value]`.
+    /// The number of objects, if the operations were split by `:key` or by `[key value]`.
     pub keys: Option<usize>,
     /// How the history was read, where there was a choice.
     pub notes: Vec<String>,
@@ -151,8 +151,10 @@ impl History {
         let judge = Judge { legend: Legend::new(self), model, options };
         match model.is_transactional() {
             true => judge.transactions(&calls, &mut judgement)?,
-            false => judge.objects(calls, &mut judgement).map_err(|misfit| self.error(misfit))?,
+            false => judge.objects(&calls, &mut judgement).map_err(|misfit| self.error(misfit))?,
         }
+        judgement.notes.extend(unused::fields(&calls, model, judgement.keys.is_some()));
+        judgement.notes.extend(unused::times(self));
         Ok(judgement)
     }
 }
@@ -212,8 +214,8 @@ fn refuse_what_does_not_apply(model: Model, options: &Options) -> Result<(), Err
     fits.map_err(|why| Error::options(format!("the initial value does not fit the model {model}"), why))
 }
 
-/// The operations of one object, with its key if there are several.
-type Subhistory<'h> = (Option<&'h Value>, Vec<Call<'h>>);
+/// The operations of one object, after the words that name it in an explanation if there are several.
+type Subhistory<'h> = (String, Vec<Call<'h>>);
 
 struct Judge<'h> {
     legend: Legend<'h>,
@@ -222,7 +224,7 @@ struct Judge<'h> {
 }
 
 impl<'h> Judge<'h> {
-    fn objects(&self, calls: Vec<Call<'h>>, judgement: &mut Judgement) -> Result<(), Misfit> {
+    fn objects(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<(), Misfit> {
         let Judge { ref legend, model, options } = *self;
         let [is_eventual, is_bounded] = ["eventual", "bounds"].map(|level| options.level.as_deref() == Some(level));
         let (mut earliest, mut unknown): (Option<Violation>, _) = (None, None);
@@ -236,7 +238,6 @@ impl<'h> Judge<'h> {
                 Model::Queue if is_eventual => object.eventual_queue()?,
                 _ => object.linearizability(model)?,
             };
-            let key = key.map_or(String::new(), |key| format!("key {}: ", key.short()));
             match finding {
                 Finding::Fail(mut found) if earliest.as_ref().is_none_or(|earliest| found.at_ns < earliest.at_ns) => {
                     legend.restore(&mut found);
@@ -270,35 +271,53 @@ impl<'h> Judge<'h> {
         Ok(())
     }
 
-    fn split(&self, calls: Vec<Call<'h>>, judgement: &mut Judgement) -> Result<Vec<Subhistory<'h>>, Misfit> {
-        let has_keys = matches!(self.model, Model::Kv | Model::Store);
-        let is_recognised =
-            || !has_keys && independent::is_recognised(&calls, self.model, self.legend.history.has_invocations);
-        if !self.options.independent.unwrap_or_else(is_recognised) {
-            let may_be_tuples =
-                matches!(self.model, Model::Register | Model::Set | Model::List | Model::Queue | Model::Lock);
-            if may_be_tuples && self.options.independent.is_none() && independent::are_pairs(&calls) {
-                judgement.notes.push(
-                    "the pairs in `:value` are read as values of one object, not as independent `[key value]`".into(),
-                );
-            }
-            return Ok(vec![(None, calls)]);
+    fn split(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<Vec<Subhistory<'h>>, Misfit> {
+        let Judge { ref legend, model, options } = *self;
+        let mut objects = vec![(String::new(), calls.to_vec())];
+        if model.has_keys() || options.independent == Some(false) {
+            return Ok(objects);
         }
-        let objects = independent::split(&calls)?;
-        judgement.keys = Some(objects.len());
-        judgement
-            .notes
-            .push(format!("each `:value` is read as `[key value]`: {}", counted(objects.len(), "independent key")));
-        Ok(objects.into_iter().map(|(key, calls)| (Some(key), calls)).collect())
+        let named = |outer: &str, (key, calls): (&Value, _)| (format!("{outer}key {}: ", key.short()), calls);
+        let mut readings = Vec::new();
+        let has_field = calls.iter().any(|call| call.key().is_some());
+        if has_field {
+            objects = independent::split_by_field(calls)?.into_iter().map(|object| named("", object)).collect();
+            readings.push("each `:key` is read as an object of its own");
+        }
+        let may_be_tuples = matches!(model, Model::Register | Model::Set | Model::List | Model::Queue | Model::Lock);
+        if options.independent == Some(true) && !has_field
+            || independent::is_recognised(calls, model, legend.history.has_invocations)
+        {
+            for (outer, calls) in std::mem::take(&mut objects) {
+                objects.extend(independent::split_tuples(&calls)?.into_iter().map(|object| named(&outer, object)));
+            }
+            readings.push("each `:value` is read as `[key value]`");
+        } else if may_be_tuples && !has_field && independent::are_pairs(calls) {
+            let note = "the pairs in `:value` are read as values of one object, not as independent `[key value]`";
+            judgement.notes.push(note.into());
+        }
+        if !readings.is_empty() {
+            judgement.keys = Some(objects.len());
+            let keys = counted(objects.len(), "independent key");
+            judgement.notes.push(format!("{}: {keys}", readings.join(", and ")));
+        }
+        Ok(objects)
     }
 
     fn transactions(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<(), Error> {
         let Judge { ref legend, model, options } = *self;
         let history = legend.history;
-        let exported = calls.iter().filter_map(|call| Level::named(call.field("level")?.name()?)).reduce(Level::common);
+        let level_of = |call: &Call<'h>| {
+            let name = call.field("level").filter(|name| !name.is_nil())?;
+            let unknown = || call.bad_input(name.is_not("`:level` to be an isolation level such as `:serializable`"));
+            Some(name.name().and_then(Level::named).ok_or_else(|| history.error(unknown())))
+        };
         let wanted = match &options.level {
             Some(name) => Wanted::named(name)?,
-            None => exported.unwrap_or(Isolation::Serializable.with(Order::RealTime)).into(),
+            None => {
+                let levels = calls.iter().filter_map(level_of).collect::<Result<Vec<Level>, _>>()?;
+                levels.into_iter().reduce(Level::common).unwrap_or(Isolation::Serializable.with(Order::RealTime)).into()
+            }
         };
         let all = transactions(calls, Workload::of(model), options.initial.as_ref(), legend)
             .map_err(|misfit| history.error(misfit))?;

@@ -8,6 +8,7 @@
 //! | `:type` | `:invoke`, or a completion: `:ok`, `:fail` (no effect) or `:info` (unknown outcome) |
 //! | `:process` | any [`Value`]; a process has one open operation at a time. Events of `:nemesis` are skipped |
 //! | `:f`, `:value` | the operation and its argument or result: see [`Model::reads`] |
+//! | `:key` | the object of the operation. Each key is checked by itself; transactions name their keys in `:value` |
 //! | `:time` | nanoseconds, only for display |
 //! | `:model`, `:level` | in an exported history, how the operation is to be checked |
 //! | `:run` | in an exported history, the system whose own checks judge it: see [`History::check_export`] |
@@ -37,6 +38,7 @@
 //! | `legend` | values become integers for the checkers, and values again in explanations |
 //! | `objects`, `multi_register`, `set`, `counter`, `queue`, `bank`, `transactions` | each model's events and check |
 //! | `options`, `judge` | the choice of a check, and the verdict |
+//! | `unused` | notes on the fields that a check ignores |
 //! | `recorder` | a history that grows while its clients run |
 //! | `write`, `system` | the export of a simulated run, and its operations that have no general model |
 
@@ -57,6 +59,7 @@ mod system;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod unused;
 mod value;
 mod write;
 

@@ -163,6 +163,10 @@ impl<'h> Object<'_, 'h> {
                 Ok(StoreOp::Cas { key: key(call)?, expected: text(old), new: some(new)? })
             }
             ("scan", range) => {
+                let is_known = |(name, _): &(Value, Value)| matches!(name.name(), Some("from" | "to" | "limit"));
+                if matches!(range, Value::Map(fields) if !fields.iter().all(is_known)) {
+                    return Err(range.is_not("a range with no other fields than `:from`, `:to` and `:limit`"));
+                }
                 let bound = |name| string(range.field(name).ok_or_else(|| range.is_not("`{:from key, :to key}`"))?);
                 let limit = range.field("limit").map_or(Ok(u64::MAX), Value::natural)?.try_into().unwrap_or(usize::MAX);
                 Ok(StoreOp::Scan { from: bound("from")?, to: bound("to")?, limit })
@@ -177,7 +181,8 @@ impl<'h> Object<'_, 'h> {
             Ok(match op {
                 StoreOp::Get { .. } => StoreRet::Value(text(call.output)),
                 StoreOp::Put { .. } | StoreOp::Append { .. } => Self::repeated(call).map(|()| StoreRet::Done)?,
-                StoreOp::Cas { .. } => StoreRet::Swapped(has_succeeded(call)),
+                StoreOp::Cas { .. } if !has_succeeded(call) => StoreRet::Swapped(false),
+                StoreOp::Cas { .. } => Self::repeated(call).map(|()| StoreRet::Swapped(true))?,
                 StoreOp::Delete { .. } => StoreRet::Deleted(call.output.boolean()?),
                 StoreOp::Scan { .. } => {
                     StoreRet::Pairs(call.output.list()?.iter().map(pair).collect::<Result<_, String>>()?)
@@ -266,5 +271,5 @@ fn string(value: &Value) -> Result<String, String> {
 }
 
 fn key(call: &Call<'_>) -> Result<String, String> {
-    call.field("key").and_then(text).ok_or_else(|| "expected a field `:key`".to_owned())
+    call.key().and_then(text).ok_or_else(|| "expected a field `:key`".to_owned())
 }

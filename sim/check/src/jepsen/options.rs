@@ -88,6 +88,11 @@ impl Model {
         }
     }
 
+    /// Whether one object of the model has many keys, which its operations name in the field `:key`.
+    pub(super) fn has_keys(self) -> bool {
+        matches!(self, Model::Kv | Model::Store)
+    }
+
     pub(super) fn is_transactional(self) -> bool {
         matches!(self, Model::ListAppend | Model::RwRegister)
     }
@@ -108,7 +113,8 @@ pub struct Options {
     /// serializability. For objects `linearizable`, the default, or for a set, a counter or a queue `eventual`.
     /// A counter also has `bounds`.
     pub level: Option<String>,
-    /// Whether each `:value` is `[key value]`, with one object for each key. By default, where that is unambiguous.
+    /// Whether there is one object for each key. The key is the field `:key`, or else each `:value` is `[key value]`.
+    /// By default, if there is such a field or the tuples are unambiguous.
     pub independent: Option<bool>,
     /// The state before the first operation, of each object: a value, a count or a collection. For a multi-register,
     /// a map or the value of all keys. For a bank, the balances or their total.

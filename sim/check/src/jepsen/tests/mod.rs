@@ -1,6 +1,7 @@
 //! Histories that are read, judged and written.
 
 mod export;
+mod fields;
 mod models;
 mod reading;
 

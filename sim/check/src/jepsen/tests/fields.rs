@@ -1,0 +1,70 @@
+//! The fields beside `:value`: each is used, named in a note, or an error.
+
+use super::*;
+
+/// The rows with a field `:key` in each event.
+fn on(key: &str, rows: &str) -> String {
+    edn(rows).replace("}\n", &format!(", :key {key}}}\n"))
+}
+
+#[test]
+fn each_key_is_an_object_of_its_own() {
+    // A change, what the changed object then answers, and what an untouched object answers.
+    for (model, change, changed, untouched) in [
+        (Model::Register, "0 write 1", "1 read nil -> 1", "1 read nil"),
+        (Model::MultiRegister, "0 txn [[:w :x 1]]", "1 txn [[:r :x nil]] -> [[:r :x 1]]", "1 txn [[:r :x nil]]"),
+        (Model::Counter, "0 add 2", "1 read nil -> 2", "1 read nil -> 0"),
+        (Model::Set, "0 add 2", "1 read nil -> [2]", "1 read nil -> []"),
+        (Model::List, "0 append 2", "1 read nil -> [2]", "1 read nil -> []"),
+        (Model::Queue, "0 enqueue 2", "1 dequeue nil -> 2", "1 dequeue nil"),
+        (Model::Lock, "0 acquire nil", "1 try-acquire nil -> false", "1 try-acquire nil -> true"),
+        (Model::Log, "0 append nil -> 5", "1 read nil -> 5", "1 read nil -> 0"),
+        (
+            Model::Bank,
+            "0 read nil -> [3 4]; 0 read nil -> [2 5]",
+            "1 read nil -> [1 6]",
+            "1 read nil -> [1 1]; 1 read nil -> [0 2]",
+        ),
+    ] {
+        let judge = |text: String| judged(&text, model).unwrap();
+        let valid = judge(on(":a", change) + &on(":b", untouched) + &on(":a", changed));
+        assert_eq!((valid.verdict, valid.keys, valid.notes.len()), (Pass, Some(2), 1), "{model}: {valid}");
+        let stale = judge(on(":a", change) + &on(":b", untouched) + &on(":a", untouched));
+        assert!(stale.verdict == Fail && stale.explanation.starts_with("key :a: "), "{model}: {stale}");
+    }
+}
+
+#[test]
+fn a_value_of_another_key_is_a_violation_unless_the_keys_are_switched_off() {
+    let text = on("1", "0 write 7") + &on("2", "1 read nil -> 7");
+    for independent in [None, Some(true)] {
+        assert_eq!(judged(&text, Options { independent, ..Model::Register.into() }).unwrap().verdict, Fail);
+    }
+    let as_one = judged(&text, Options { independent: Some(false), ..Model::Register.into() }).unwrap();
+    assert_eq!((as_one.verdict, as_one.notes), (Pass, vec!["this check ignores the fields `:key`".to_owned()]));
+}
+
+#[test]
+fn keys_and_tuples_go_together() {
+    let text = on(":a", "0 write [1 7]; 1 read [2 nil]") + &on(":b", "1 read [1 nil]");
+    let judgement = judged(&text, Model::Register).unwrap();
+    assert_eq!((judgement.verdict, judgement.keys), (Pass, Some(3)));
+}
+
+#[test]
+fn fields_that_would_change_the_meaning_are_errors() {
+    let mixed = judged(&(on("1", "0 write 7") + &edn("1 read nil -> 7")), Model::Register).unwrap_err();
+    assert!(mixed.to_string().starts_with("3:1: expected a field `:key`"), "{mixed}");
+    assert!(error(r#"0 scan {:from "a", :to "b", :reverse true} -> []"#, Model::Store).contains("no other fields"));
+    let other = judged(&on("1", "0 cas [nil 1] -> [nil 2]"), Model::Store).unwrap_err();
+    assert!(other.to_string().contains("as in the invocation"), "{other}");
+    assert!(error("0 txn [[:append 1 1]], :level :snapshot", Model::ListAppend).contains("an isolation level"));
+}
+
+#[test]
+fn ignored_fields_and_times_that_go_back_are_noted() {
+    let notes = |rows, model: Model| judged(&edn(rows), model).unwrap().notes;
+    assert_eq!(notes("0 write 1, :table :t, :node :n1", Model::Register), ["this check ignores the fields `:table`"]);
+    assert_eq!(notes("0 txn [[:append 1 1]], :key 3", Model::ListAppend), ["this check ignores the fields `:key`"]);
+    assert!(notes("0 write 1, :time 9; 1 write 2, :time 5", Model::Register)[0].contains("goes back at line 3"));
+}
