@@ -37,6 +37,8 @@ struct Params {
 #[serde(rename_all = "kebab-case")]
 enum How {
     Hang,
+    /// Hang, but not in a fresh process.
+    HangLater,
     Abort,
     Overflow,
     Allocate,
@@ -273,6 +275,7 @@ fn misbehave(how: How) {
         How::Hang => loop {
             black_box(vec![1_u8; 100]);
         },
+        How::HangLater if RUNS.load(Ordering::Relaxed) > 1 => misbehave(How::Hang),
         How::Abort => std::process::abort(),
         How::Overflow => drop(black_box(deeper(1))),
         How::Allocate => {

@@ -1,15 +1,54 @@
-//! Hang reports: on a signal, reports the code of a run that does not return to the simulator.
+//! What a watchdog needs: whether a run makes progress and, on a signal, the place at which it hangs.
 
 #![allow(unsafe_code)]
 
 use std::ffi::{c_int, c_void};
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU32, AtomicUsize, Ordering};
 
 use super::refuse;
-use crate::world::fatal;
+use crate::world::{fatal, progress};
 
 /// The thread of the run that began last; 0 if that has ended.
 static RUN: AtomicUsize = AtomicUsize::new(0);
+
+/// The id that Linux has for that thread.
+static RUN_ID: AtomicI32 = AtomicI32::new(0);
+
+/// What the run of this process is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    /// It has made a step since the last question, or the simulator is doing work of its own.
+    Advancing,
+    /// A check is reading its history.
+    Checking,
+    /// The code under test has not returned to the simulator since the last question.
+    Stuck,
+    /// The code under test waits for a real lock. The run has only one thread, so nothing will release that lock.
+    Locked,
+}
+
+/// Asks what the run is doing. Call it at intervals from another thread, in a process that makes one run at a time.
+pub fn activity() -> Activity {
+    if progress::take() || RUN.load(Ordering::Relaxed) == 0 {
+        Activity::Advancing
+    } else if waits_for_futex() {
+        Activity::Locked
+    } else if progress::is_in_check() {
+        Activity::Checking
+    } else {
+        Activity::Stuck
+    }
+}
+
+/// Whether the thread of the run is blocked in futex(2), according to proc_pid_syscall(5).
+#[allow(clippy::disallowed_methods, reason = "the caller is outside of the run")]
+fn waits_for_futex() -> bool {
+    #[cfg(target_os = "linux")]
+    return std::fs::read_to_string(format!("/proc/self/task/{}/syscall", RUN_ID.load(Ordering::Relaxed)))
+        .is_ok_and(|call| call.split(' ').next().and_then(|number| number.parse().ok()) == Some(libc::SYS_futex));
+    #[cfg(not(target_os = "linux"))]
+    false
+}
 
 /// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock. Code that
 /// stays there longer is blocked on something else.
@@ -85,6 +124,9 @@ pub(super) struct Running;
 
 impl Running {
     pub(super) fn begin() -> Running {
+        // SAFETY: `gettid` has no preconditions. The thread has no world yet, so it gets its real id.
+        #[cfg(target_os = "linux")]
+        RUN_ID.store(unsafe { libc::gettid() }, Ordering::Relaxed);
         // SAFETY: `pthread_self` has no preconditions.
         RUN.store(unsafe { libc::pthread_self() } as usize, Ordering::Relaxed);
         Running

@@ -58,7 +58,7 @@ pub use crate::world::fatal::FATAL_PREFIX;
 pub use crate::world::hook::is_panic_hook_taken;
 use crate::world::panics::{self, Panic};
 use crate::world::{self, Config, hook};
-pub use hang::report_hangs_on;
+pub use hang::{Activity, activity, report_hangs_on};
 
 /// The harness itself failed: nothing is known about the system.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -67,7 +67,7 @@ impl<'a> Ended<'a> {
         if !world::with(|world| world.is_checked(name)) {
             return None;
         }
-        let end = self.finished.end_ns;
+        let (end, _busy) = (self.finished.end_ns, world::progress::Busy::in_check());
         Some(match panics::catch(|| check(&self.finished)) {
             Ok(Ok(Verdict::Pass)) => return None,
             Ok(Ok(Verdict::Fail(violation))) => {

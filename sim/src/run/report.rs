@@ -25,7 +25,7 @@ pub enum Outcome {
     Pass,
     /// A check failed, or the run was vacuous.
     Fail,
-    /// A check gave up.
+    /// A check gave up, or the run exceeded a limit of time or memory.
     Unknown,
 }
 

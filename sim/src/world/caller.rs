@@ -4,6 +4,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use super::progress::Busy;
 use crate::base::failure::short;
 
 /// A source location.
@@ -39,6 +40,7 @@ pub(crate) fn caller() -> Caller {
 pub(super) fn caller_of(files: &[&str]) -> Caller {
     let mut caller = Caller::default();
     let (mut is_below, mut is_done) = (false, false);
+    let _busy = Busy::in_simulator();
     backtrace::trace(|frame| {
         backtrace::resolve_frame(frame, |symbol| {
             let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
@@ -57,6 +59,7 @@ pub(super) fn caller_of(files: &[&str]) -> Caller {
 /// The innermost source line outside of the simulator that awaits the future being polled.
 pub(super) fn awaiting() -> Option<String> {
     let (mut site, mut is_polled) = (None, false);
+    let _busy = Busy::in_simulator();
     backtrace::trace(|frame| {
         backtrace::resolve_frame(frame, |symbol| {
             let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
@@ -83,6 +86,7 @@ const MAX_FRAMES: usize = 24;
 impl Backtrace {
     pub(super) fn capture() -> Backtrace {
         let (mut frames, mut is_done) = (Vec::new(), false);
+        let _busy = Busy::in_simulator();
         backtrace::trace(|frame| {
             backtrace::resolve_frame(frame, |symbol| {
                 let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();

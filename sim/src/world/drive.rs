@@ -4,7 +4,7 @@ use std::mem::ManuallyDrop;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use super::{World, context, panics, waker, with};
+use super::{World, context, panics, progress, waker, with};
 use crate::base::{Failure, NodeId};
 use crate::kernel::{BoxFuture, Current, DeferredDrop, Step, Stop, TaskId};
 use crate::trace::record::Kind;
@@ -95,6 +95,7 @@ impl World {
             self.kernel.polled(future, done);
         }
         loop {
+            progress::step();
             match self.kernel.next() {
                 Step::Poll { future, spins } => {
                     self.observations = 0;

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `context` | the thread-local |
 //! | `drive`, `waker`, `runaway` | the loop that performs the kernel's steps, and its budget |
+//! | `progress` | the signs of life that a watchdog reads |
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
@@ -46,6 +47,7 @@ mod network;
 mod nodes;
 mod outputs;
 pub(crate) mod panics;
+pub(crate) mod progress;
 mod runaway;
 mod transport;
 mod waker;

@@ -78,10 +78,10 @@ impl Parallel {
 /// The limits of a run.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct LimitFlags {
-    /// Fail a run that takes longer than this in real time [default: 60s]
+    /// End a run after this much CPU time: it is `unknown` if it still makes progress, or else a hang [default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = timeout)]
     timeout: Option<Duration>,
-    /// Fail a run that takes more memory than this; `none` for no limit [default: 4GiB on Linux]
+    /// End a run as `unknown` if it takes more memory than this; `none` for no limit [default: 4GiB on Linux]
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<Memory>,
 }

@@ -109,8 +109,10 @@ pub(crate) fn record(
     options: RecordOptions,
 ) -> Result<Recording> {
     if let Some(report) = preflight::death(target.task(), seed, trial)? {
-        let why = report.violations().chain(&report.known).next().map_or("", |failure| &failure.signature);
-        return Err(unfinished(why, &target.replay_line(seed)));
+        let why = report.violations().chain(&report.known).next().map_or(String::new(), |failure| {
+            format!("{}: {}", failure.signature, failure.explanation.lines().next().unwrap_or_default())
+        });
+        return Err(unfinished(&why, &target.replay_line(seed)));
     }
     let run = Recording::make(&target.task(), seed, options)?;
     check_bundle(target, args, &run.report)?;

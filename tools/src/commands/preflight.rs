@@ -5,11 +5,8 @@
 //! copy of this command prints the trace.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{self, Command, Stdio};
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use sim::Report;
@@ -21,21 +18,24 @@ use crate::runner::observer::Silent;
 use crate::runner::worker::limits::{Limits, limit_memory};
 use crate::runner::worker::runners::Runners;
 use crate::runner::worker::task::Task;
+use crate::runner::worker::watchdog::Watchdog;
 use crate::runner::worker::{self, Run, Workers, death};
 
-/// Marks the second copy, which runs without a worker. The value is its memory limit and its executables, as JSON.
+/// Marks the second copy, which runs without a worker. The value is its limits and its executables, as JSON.
 const COPY: &str = "DST_REPLAY_IN_PROCESS";
 
-/// Gives this process the memory limit and the executables of its parent, if it is the second copy.
+/// Gives this process the limits and the executables of its parent, if it is the second copy.
 ///
 /// # Errors
 ///
-/// If the memory cannot be limited.
+/// If the limits cannot be set.
 pub(crate) fn set_up_copy() -> Result<()> {
     let Ok(setup) = std::env::var(COPY) else { return Ok(()) };
-    let (memory, executables): (Option<u64>, Executables) = serde_json::from_str(&setup).context(COPY)?;
+    let (limits, executables): (Limits, Executables) = serde_json::from_str(&setup).context(COPY)?;
     executables.provide();
-    memory.map_or(Ok(()), limit_memory)
+    let end = |overrun: Option<_>| overrun.into_iter().for_each(|_| process::exit(1));
+    Watchdog::start(limits.run_time(), end)?.begin(limits.run_time());
+    limits.memory_bytes().map_or(Ok(()), limit_memory)
 }
 
 /// The report of a run that ends its process; none if it does not.
@@ -61,29 +61,16 @@ pub(crate) fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, Limi
 ///
 /// If the copy cannot be started, or the output cannot be written.
 pub(crate) fn show_trace(limits: Limits, console: &Console) -> Result<()> {
-    let setup = serde_json::to_string(&(limits.memory_bytes(), Executables::provided()))?;
+    let setup = serde_json::to_string(&(limits, Executables::provided()))?;
     let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
     command.args(std::env::args_os().skip(1)).env(COPY, setup);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().context("cannot start a copy of this program")?;
     let output = child.stdout.take().context("the copy has no output")?;
-    let (over, watch) = watch(child, limits.run_time());
-    let mut written = Ok(());
-    for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
-        written = written.and_then(|()| console.print_verbatim(&(String::from_utf8_lossy(&line).into_owned() + "\n")));
-    }
-    drop(over);
-    let _ = watch.join();
+    let mut lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
+    let written =
+        lines.try_for_each(|line| console.print_verbatim(&(String::from_utf8_lossy(&line).into_owned() + "\n")));
+    let _ = child.kill();
+    let _ = child.wait();
     written
-}
-
-/// Kills the copy when its time is over, or when the sender is dropped.
-fn watch(mut child: Child, limit: Duration) -> (Sender<()>, JoinHandle<()>) {
-    let (over, ended) = mpsc::channel();
-    let watch = thread::spawn(move || {
-        let (Ok(()) | Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected)) = ended.recv_timeout(limit);
-        let _ = child.kill();
-        let _ = child.wait();
-    });
-    (over, watch)
 }

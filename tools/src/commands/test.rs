@@ -205,9 +205,9 @@ fn run_suites(
     if !args.names_targets() && suites.iter().any(|suite| suite.target.name.contains("/lib/")) {
         console.say("note: doctests are left out; `cargo test --doc` runs them\n");
     }
-    let [passed, failed, ignored, skipped] =
-        [0, 1, 2, 3].map(|it| all.iter().map(|results| results.counts()[it]).sum::<usize>());
-    match (passed, failed) {
+    let [passed, failed, ignored, skipped, unknown] =
+        [0, 1, 2, 3, 4].map(|it| all.iter().map(|results| results.counts()[it]).sum::<usize>());
+    match (passed, failed + unknown) {
         (_, 1..) => Ok(Exit::BugFound),
         (0, 0) if !libtest.list => Err(BadInput::error(
             format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped"),

@@ -83,7 +83,8 @@ pub(crate) fn death(report: &Report) -> String {
     let (signature, explanation) = failure.map_or(("", ""), |failure| (&failure.signature, &failure.explanation));
     let verdict = match report.outcome {
         Outcome::Pass => format!("PASS: as declared, it failed with {signature}").green().bold().to_string(),
-        _ => format!("FAIL {signature}").red().bold().to_string(),
+        Outcome::Fail => format!("FAIL {signature}").red().bold().to_string(),
+        Outcome::Unknown => format!("UNKNOWN {signature}").yellow().bold().to_string(),
     };
     format!("{verdict}\n{}", indented(explanation))
 }

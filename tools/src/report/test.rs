@@ -24,6 +24,7 @@ pub(crate) fn line(test: &Tried) -> String {
         Verdict::Passed => "ok".green().to_string(),
         Verdict::Ignored => "ignored".yellow().to_string(),
         Verdict::Skipped(what) => format!("{}, needs {what}", "skipped".yellow()),
+        Verdict::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
         Verdict::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
     };
     format!("{}{}test {} ... {verdict}\n", test.output, if test.output.is_empty() { "" } else { "\n" }, test.name)
@@ -58,15 +59,16 @@ impl Results {
         })
     }
 
-    /// The numbers of the tests that have passed, have failed, were ignored and were skipped.
-    pub(crate) fn counts(&self) -> [usize; 4] {
-        let mut counts = [0; 4];
+    /// The numbers of the tests that have passed, have failed, were ignored, were skipped and have no verdict.
+    pub(crate) fn counts(&self) -> [usize; 5] {
+        let mut counts = [0; 5];
         for test in &self.tests {
             counts[match test.verdict {
                 Verdict::Passed => 0,
                 Verdict::Failed(_) => 1,
                 Verdict::Ignored => 2,
                 Verdict::Skipped(_) => 3,
+                Verdict::Unknown(_) => 4,
             }] += 1;
         }
         counts
@@ -78,7 +80,7 @@ impl Results {
 
     /// The failures, and the line `test result`.
     pub(crate) fn summary(&self) -> String {
-        let ([passed, failed, ignored, skipped], mut text) = (self.counts(), String::new());
+        let ([passed, failed, ignored, skipped, unknown], mut text) = (self.counts(), String::new());
         if failed > 0 {
             text += "\nfailures:\n";
             text.extend(
@@ -87,12 +89,17 @@ impl Results {
             text += "\nfailures:\n";
             text.extend(self.failures().map(|(test, _)| format!("    {}\n", test.name)));
         }
-        let verdict = if failed > 0 { "FAILED".red().to_string() } else { "ok".green().to_string() };
+        let verdict = match (failed, unknown) {
+            (0, 0) => "ok".green().to_string(),
+            (0, _) => "UNKNOWN".yellow().to_string(),
+            _ => "FAILED".red().to_string(),
+        };
+        let unknown = if unknown > 0 { format!("{unknown} unknown; ") } else { String::new() };
         let runs = count(self.tests.iter().map(|test| test.runs as u64).sum(), "run");
         let simulated = text::short(self.tests.iter().fold(0, |sum, test| test.virtual_ns.saturating_add(sum)));
         format!(
-            "{text}\ntest result: {verdict}. {passed} passed; {failed} failed; {ignored} ignored; {skipped} skipped; {} \
-             filtered out; finished in {:.2}s ({runs}, {simulated} of virtual time)\n\n",
+            "{text}\ntest result: {verdict}. {passed} passed; {failed} failed; {unknown}{ignored} ignored; {skipped} \
+             skipped; {} filtered out; finished in {:.2}s ({runs}, {simulated} of virtual time)\n\n",
             self.filtered_out,
             self.took().as_secs_f64()
         )
@@ -111,6 +118,7 @@ pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<St
             Verdict::Passed => TestCaseStatus::success(),
             Verdict::Ignored => skipped("ignored"),
             Verdict::Skipped(what) => skipped(&format!("needs {what}")),
+            Verdict::Unknown(why) => junit::failed(NonSuccessKind::Error, "unknown", why, ""),
             Verdict::Failed(it) => {
                 let signature = &failure_of(&it.report).signature;
                 junit::failed(NonSuccessKind::Failure, signature, &share(test, it), &describe(test, it))

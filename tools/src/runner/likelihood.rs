@@ -8,11 +8,12 @@ use std::ops::ControlFlow;
 use anyhow::{Result, ensure};
 use sim::{Failure, Reseed, Stream};
 
+use crate::base::exit::BadInput;
 use crate::runner::batch::Batch;
 use crate::runner::observer::Progress;
 use crate::runner::target::Target;
-use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
+use crate::runner::worker::{Run, death};
 
 /// The default of `--moments`.
 pub(crate) const MOMENTS: u16 = 12;
@@ -71,8 +72,13 @@ impl Search<'_> {
             (0..times.len()).flat_map(|scenario| (1..=self.tries).map(move |seed| Run { scenario, seed })).collect();
         let mut samples: Vec<Sample> =
             times.into_iter().map(|at_ns| Sample { at_ns, failed: 0, first_pass: None }).collect();
+        let mut limit = None;
         batch.run(&tasks, &runs, |nth, report| {
             progress.made(1);
+            limit = report.as_ref().and_then(|it| it.failure.clone()).filter(|it| death::is_limit(&it.signature));
+            if limit.is_some() {
+                return ControlFlow::Break(());
+            }
             let Run { scenario, seed } = runs[nth];
             let fails = report.is_some_and(|report| {
                 report.violations().next().is_some_and(|failure| failure.identity == self.failure.identity)
@@ -84,6 +90,12 @@ impl Search<'_> {
             }
             ControlFlow::Continue(())
         })?;
+        if let Some(limit) = limit {
+            return Err(BadInput::error(
+                "a run has exceeded a limit, so the failure rates are unknown",
+                limit.explanation,
+            ));
+        }
         ensure!(!batch.stop.is_interrupted(), "interrupted: the failure rates are incomplete");
         Ok(samples)
     }

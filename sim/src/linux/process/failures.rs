@@ -15,6 +15,7 @@ use crate::base::{Failure, NodeId, Time};
 use crate::linux::streams::devices::printable;
 use crate::linux::{Result, Sysno, Thread};
 use crate::trace::record::Kind;
+use crate::world::progress::Busy;
 use crate::world::{self, Passthrough, fatal};
 
 /// The most frames of one thread, and the most threads and connections, that a failure shows.
@@ -60,7 +61,7 @@ impl Thread {
     #[cold]
     pub(super) fn record_preemption(&self, away: Time) {
         let frame = {
-            let _passthrough = Passthrough::begin();
+            let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
             self.process.image.borrow().as_ref().and_then(|image| image.find_frame(&self.context(), is_own))
         };
         let place = frame.map_or(String::new(), |frame| format!(" {}", shortened(&frame)));
@@ -75,7 +76,7 @@ impl Process {
     }
 
     fn backtraces(&self, threads: &[&Thread]) -> Vec<Vec<Frame>> {
-        let _passthrough = Passthrough::begin();
+        let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
         let contexts: Vec<loader::Thread> = threads.iter().map(|thread| thread.context().clone()).collect();
         self.image.borrow().as_ref().map_or(Vec::new(), |image| image.backtraces(&contexts.iter().collect::<Vec<_>>()))
     }

@@ -163,6 +163,7 @@ impl Thread {
         let mut slice = self.next_slice(&mut burst);
         while !self.has_exited.get() {
             let trap = if self.signals.is_interrupted.get() { Trap::Call } else { self.resume(&mut burst) };
+            world::progress::step();
             let is_page_fault = self.handle_page_fault(trap);
             // The instruction that has faulted may need several pages at once.
             if self.dirty_pages() > if is_page_fault { MAX_DIRTY } else { 0 } {

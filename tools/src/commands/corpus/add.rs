@@ -136,6 +136,10 @@ pub(crate) fn refresh(files: &[PathBuf], registry: &Registry<'_>, console: &Cons
                 exit = Exit::BugFound;
                 "BROKEN".red().bold().to_string()
             }
+            (Status::Unknown, ..) => {
+                exit = Exit::BugFound;
+                "UNKNOWN".yellow().bold().to_string()
+            }
             _ => "unchanged".to_owned(),
         };
         console.print(&format!("{word}  {}  {}\n", entry.path, checked.what))?;

@@ -59,7 +59,7 @@ pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, 
     if !errors.is_empty() {
         return Err(BadScenarios(errors).into());
     }
-    let (mut broken, mut duplicates) = (Vec::new(), Vec::new());
+    let (mut broken, mut unknown, mut duplicates) = (Vec::new(), Vec::new(), Vec::new());
     let mut identities = BTreeMap::new();
     corpus::check_all(&ready, &args.parallel.batch(workers, console), |case, checked| {
         let (path, checked) = (case.name(), checked?);
@@ -69,6 +69,10 @@ pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, 
             Status::Held => {}
             Status::Drifted => drop(obsolete.insert(path, format!("{DRIFTED}: {}", checked.what))),
             Status::Broken => broken.push(format!("{path}  {}", checked.what)),
+            Status::Unknown => {
+                console.print(&format!("{}  {path}  {}\n", "unknown".yellow().bold(), checked.what))?;
+                unknown.push(path);
+            }
         }
         Ok(())
     })?;
@@ -78,7 +82,10 @@ pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, 
         Case::Run(entry) => Some(entry),
         Case::Search(_) => None,
     });
-    for entry in entries.filter(|entry| !obsolete.contains_key(&entry.path)).collect::<Vec<_>>() {
+    for entry in entries
+        .filter(|entry| !obsolete.contains_key(&entry.path) && !unknown.contains(&entry.path))
+        .collect::<Vec<_>>()
+    {
         let is_same_bug = |other: &Entry| identities.get(&other.path) == identities.get(&entry.path);
         match kept.iter().find(|earlier| is_duplicate(earlier, entry) && is_same_bug(earlier)) {
             Some(earlier) => duplicates.push((entry.path.clone(), format!("duplicate of {}", earlier.path))),

@@ -64,7 +64,8 @@ that `seeds/found.lock` names: as long as the code is the same, that seed finds 
 An entry is held (its expectation holds, and the run is unchanged), drifted (its expectation holds, but \
 the run has changed, so the entry may no longer test what it was kept for), or broken (its expectation \
 does not hold). An entry of a system that runs programs has no digests, and never drifts. Worker processes make \
-the runs, as in a sweep: a run that hangs or aborts breaks its entry with `process:hang` or `process:abort`.";
+the runs, as in a sweep: a run that hangs or aborts breaks its entry with `process:hang` or `process:abort`. An entry \
+whose run exceeds --timeout or --memory is unknown, which is no pass either.";
 
 /// Runs the named entries and searches, or all by default.
 pub(crate) fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
@@ -90,7 +91,9 @@ pub(crate) fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, wo
     corpus::check_all(&ready, &args.parallel.batch(workers, console), |case, checked| match checked {
         Ok(checked) => {
             counts.add(case, &checked);
-            if let Case::Search(search) = case {
+            if let Case::Search(search) = case
+                && checked.status != Status::Unknown
+            {
                 found.set(search, checked.seed);
             }
             let shows = !args.entries.is_empty();
@@ -109,7 +112,7 @@ pub(crate) fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, wo
         found.retain(&search::all(registry));
         found.write(&place)?;
     }
-    let is_bad = counts.broken > 0 || (args.strict && counts.drifted > 0);
+    let is_bad = counts.broken + counts.unknown > 0 || (args.strict && counts.drifted > 0);
     let exit = worst.max(if is_bad { Exit::BugFound } else { Exit::Passed });
     if args.json {
         console.json(&Counts { exit_code: exit as u8, ..counts })?
@@ -165,6 +168,7 @@ struct Counts {
     held: u64,
     drifted: u64,
     broken: u64,
+    unknown: u64,
     errors: u64,
     /// Planted bugs that were found with the recorded seed.
     found_as_recorded: u64,
@@ -179,6 +183,7 @@ impl Counts {
             Status::Held => self.held += 1,
             Status::Drifted => self.drifted += 1,
             Status::Broken => self.broken += 1,
+            Status::Unknown => self.unknown += 1,
         }
         match case {
             Case::Search(search) if checked.seed.is_some() => match checked.seed == search.recorded {
@@ -196,6 +201,7 @@ fn line(case: &Case<'_>, checked: &Checked, shows: bool) -> String {
         Status::Held => "held   ".green().to_string(),
         Status::Drifted => "DRIFTED".yellow().bold().to_string(),
         Status::Broken => "BROKEN ".red().bold().to_string(),
+        Status::Unknown => "UNKNOWN".yellow().bold().to_string(),
     };
     let mut text = format!("{word}  {}  {}\n", case.name(), checked.what);
     let (note, shows) = match case {
@@ -220,7 +226,7 @@ fn replay(case: &Case<'_>, checked: &Checked) -> String {
 }
 
 fn last_lines(counts: &Counts, exit: Exit, has_recorded: bool) -> String {
-    let Counts { entries, held, drifted, broken, errors, found_as_recorded, found_by_search, .. } = *counts;
+    let Counts { entries, held, drifted, broken, unknown, errors, found_as_recorded, found_by_search, .. } = *counts;
     let mut text = String::new();
     if drifted > 0 {
         text += "\nThe digests of drifted entries have changed. If that is intended: cargo dst corpus add \
@@ -238,6 +244,9 @@ fn last_lines(counts: &Counts, exit: Exit, has_recorded: bool) -> String {
     }
     let entries = if entries == 1 { "1 entry".to_owned() } else { format!("{entries} entries") };
     let mut line = format!("{entries}: {held} held, {drifted} drifted, {broken} broken");
+    if unknown > 0 {
+        line += &format!(", {unknown} unknown");
+    }
     if errors > 0 {
         line += &format!(", {errors} not checked");
     }

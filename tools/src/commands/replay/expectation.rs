@@ -61,6 +61,7 @@ impl Judgement {
                 "DRIFTED".yellow().bold()
             ),
             Status::Broken => format!("\n{} {entry}: {what}\n", "BROKEN".red().bold()),
+            Status::Unknown => format!("\n{} {entry}: {what}\n", "UNKNOWN".yellow().bold()),
         }
     }
 
@@ -73,6 +74,6 @@ impl Judgement {
 
     /// The exit code. An expected failure is a success.
     pub(crate) fn exit(&self) -> Exit {
-        if self.status == Status::Broken { Exit::BugFound } else { Exit::Passed }
+        if matches!(self.status, Status::Broken | Status::Unknown) { Exit::BugFound } else { Exit::Passed }
     }
 }

@@ -155,9 +155,10 @@ A minimum of `[expect.sweep]` is judged once its scenario has had 200 runs, or i
 only lists the minimums that it has not reached. --strict judges them all, which suits fixed seeds that are known to \
 reach them. An unmet expectation is no bug of the system, but the exit code is 1.
 
-Worker processes make the runs. A run that hangs, aborts, overflows its stack, exhausts its memory or \
+Worker processes make the runs. A run that hangs, aborts, overflows its stack or \
 exits costs one seed: the run fails, for example with `process:hang`, which names the place, and has a replay line. \
-After three hangs the sweep abandons the scenario.
+A run that exceeds --memory, or is still making progress at the end of --timeout, is `unknown`. After three hangs or \
+timeouts the sweep abandons the scenario.
 If another program killed a run, or memory ran out in a process that had made other runs, the run is repeated in a fresh process, \
 and only that result counts. A process that has grown to half of --memory is replaced.
 

@@ -29,13 +29,10 @@ use crate::runner::failing::FailingRun;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
 use crate::runner::target::Target;
-use crate::runner::worker::Run;
 use crate::runner::worker::remote::Remote;
 use crate::runner::worker::task::Task;
+use crate::runner::worker::{Run, death};
 use crate::runner::{kept, shrink};
-
-/// The signature prefix of runs that end their process. Such runs must not be repeated in this process.
-const PROCESS: &str = "process:";
 
 /// The most letters of a signature that go into a folder's name.
 const LONGEST_SLUG: usize = 60;
@@ -140,7 +137,7 @@ impl Out {
         let note = "The sweep ended before it had written the files of the run.";
         fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note), false))?;
         replace(new, &place, &self.folder)?;
-        if let Some(batch) = batch.filter(|_| !failure.signature.starts_with(PROCESS)) {
+        if let Some(batch) = batch.filter(|_| !death::ends_process(&failure.signature)) {
             bundle(&self.folder, &place, failure, target, batch, None)?;
         }
         early.extend(mark_of(&place).map(|mark| (place, mark)));
@@ -225,15 +222,15 @@ fn bundle(
     let runners = batch.runners(&tasks)?;
     let worker = runners.remote(&batch.stop);
     let (note, has_run) = match failure.seed {
-        seed if failure.signature.starts_with(PROCESS) => {
+        seed if death::ends_process(&failure.signature) => {
             let note = match worker {
                 Some(mut worker) => {
                     worker.write_partial(Run { scenario: 0, seed }, run.path());
-                    "The run crashes or hangs its process: its trace and its history are partial."
+                    "The run ends its process or exceeds a limit: its trace and its history are partial."
                 }
                 None => {
-                    "The run crashes or hangs its process, so it was not repeated here: there is no trace, no history \
-                          and no frozen run."
+                    "The run ends its process or exceeds a limit, so it was not repeated here: there is no trace, no \
+                     history and no frozen run."
                 }
             };
             for file in partial::FILES.map(|file| (run.path().join(file), folder.join(file))) {
@@ -263,7 +260,7 @@ fn bundle(
     drop(run);
     fs::write(folder.join("README.md"), readme(failure, place, folder, note.as_deref(), has_run))?;
     replace(new, place, out)?;
-    Ok(note.filter(|_| !failure.signature.starts_with(PROCESS)))
+    Ok(note.filter(|_| !death::ends_process(&failure.signature)))
 }
 
 /// Repeats a run and writes its files: in the worker, or without one in this process.

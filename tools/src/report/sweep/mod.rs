@@ -15,6 +15,7 @@ use crate::report::bundle::{MINIMAL, PAGE};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
 use crate::runner::sweep::verdict::Verdict;
+use crate::runner::worker::death;
 
 /// What the reports say until the final ones replace them.
 pub(crate) const NOT_ENDED: &str = "the sweep has not ended: it is still running, or was killed";
@@ -77,7 +78,7 @@ impl Files {
 /// The files of a failure's bundle that the reports link to: the minimal scenario and the page of the run.
 fn attachments(failure: &Failure) -> Vec<String> {
     let Some(bundle) = &failure.bundle else { return Vec::new() };
-    let has_page = !failure.signature.starts_with("process:");
+    let has_page = !death::ends_process(&failure.signature);
     let files = [failure.minimal.is_some().then_some(MINIMAL), has_page.then_some(PAGE)];
     files.into_iter().flatten().map(|file| format!("{bundle}/{file}")).collect()
 }

@@ -8,7 +8,7 @@ use super::entry::{Entry, PASS};
 use super::search::Search;
 use crate::base::text;
 use crate::runner::sweep::planted;
-use crate::runner::worker::{self, Run, Runner};
+use crate::runner::worker::{self, Run, Runner, death};
 
 /// A corpus entry, or the search for a planted bug.
 pub(crate) enum Case<'a> {
@@ -38,6 +38,8 @@ pub(crate) enum Status {
     Drifted,
     /// The outcome does not match.
     Broken,
+    /// A run has exceeded a limit, so its outcome is not known.
+    Unknown,
 }
 
 /// An entry that was checked.
@@ -85,7 +87,7 @@ pub(crate) fn run(entry: &Entry, task: usize, runner: &mut dyn Runner) -> Result
 }
 
 fn search(search: &Search<'_>, task: usize, runner: &mut dyn Runner) -> Result<Checked> {
-    let mut others: Vec<String> = Vec::new();
+    let (mut others, mut undecided): (Vec<String>, _) = (Vec::new(), None);
     let unrecorded = (0..search.within).filter(|&seed| Some(seed) != search.recorded);
     for seed in search.recorded.into_iter().chain(unrecorded) {
         let report = worker::report(runner, Run { scenario: task, seed })?;
@@ -103,7 +105,11 @@ fn search(search: &Search<'_>, task: usize, runner: &mut dyn Runner) -> Result<C
                 report: Some(report),
             });
         }
+        undecided = undecided.or(exceeded_limit(&report).map(|why| format!("not found, but with seed {seed}: {why}")));
         others.extend(report.violations().next().map(|failure| failure.signature.clone()));
+    }
+    if let Some(what) = undecided {
+        return Ok(Checked { status: Status::Unknown, what, found: None, seed: None, report: None });
     }
     others.sort_unstable();
     others.dedup();
@@ -115,9 +121,17 @@ fn search(search: &Search<'_>, task: usize, runner: &mut dyn Runner) -> Result<C
     Ok(Checked { status: Status::Broken, what, found: None, seed: None, report: None })
 }
 
+/// Says which limit has ended a run, and what to do.
+fn exceeded_limit(report: &Report) -> Option<&str> {
+    report.violations().find(|failure| death::is_limit(&failure.signature))?.explanation.lines().next()
+}
+
 /// Compares a run with the entry's expectation, and describes the result.
 pub(crate) fn judge(entry: &Entry, report: &Report) -> (Status, String) {
     let ending = ending(report);
+    if let Some(why) = exceeded_limit(report) {
+        return (Status::Unknown, why.to_owned());
+    }
     if entry.expect != ending {
         return (Status::Broken, format!("expected {}, found {ending}", entry.expect));
     }

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use sim::Report;
+use sim::{Outcome, Report};
 
 use super::Done;
 use super::schedule::Job;
@@ -87,11 +87,29 @@ impl<'a> Pair<'a> {
 fn compare(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: RunResult, other: RunResult) -> RunResult {
     match (one, other) {
         (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
+        (RunResult::Ended(one), RunResult::Ended(other))
+            if death::is_cut_short(&one) || death::is_cut_short(&other) =>
+        {
+            RunResult::Ended(without_comparison(one, other))
+        }
         (RunResult::Ended(one), RunResult::Ended(other)) => {
             RunResult::Differs { how: how(first, second, run, &one, &other), first: one }
         }
         (RunResult::Ended(_), ran) | (ran, _) => ran,
     }
+}
+
+/// The report of a run that a limit has ended on at least one side. A failure that the other side has found stands. A
+/// pass does not, since it is not verified.
+fn without_comparison(one: Box<Report>, other: Box<Report>) -> Box<Report> {
+    let (mut cut, other) = if death::is_cut_short(&one) { (one, other) } else { (other, one) };
+    if other.outcome == Outcome::Unknown || other.outcome == Outcome::Fail && !death::is_cut_short(&other) {
+        return other;
+    }
+    if cut.outcome == Outcome::Fail {
+        (cut.outcome, cut.failure) = (Outcome::Unknown, Some(death::unconfirmed_hang()));
+    }
+    cut
 }
 
 /// How two reports of the same run differ, with the first event that does.
@@ -147,6 +165,37 @@ pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: 
         None => {
             let same = one.events();
             Err(format!("with a recorder on, both had the same {same} events: it differs only sometimes"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim::Failure;
+
+    use super::*;
+    use crate::runner::worker::death::{HANG, TIMEOUT};
+    use crate::runner::worker::in_process::InProcess;
+
+    #[test]
+    fn a_limit_that_ends_only_one_side_is_no_nondeterminism() {
+        let ended = |(outcome, signature): (Outcome, &str)| {
+            let mut report = Report::new("a.toml", "kv", 1);
+            (report.outcome, report.failure) =
+                (outcome, (outcome != Outcome::Pass).then(|| Failure::new(signature, 0, "")));
+            RunResult::Ended(Box::new(report))
+        };
+        let (pass, bug) = ((Outcome::Pass, ""), (Outcome::Fail, "linearizable"));
+        let (slow, hang) = ((Outcome::Unknown, TIMEOUT), (Outcome::Fail, HANG));
+        for (a, b, expected) in
+            [(slow, pass, slow), (hang, pass, slow), (hang, slow, slow), (slow, bug, bug), (hang, hang, hang)]
+        {
+            for (one, other) in [(a, b), (b, a)] {
+                let (mut first, mut second) = (InProcess::new(&[]), InProcess::new(&[]));
+                let result = compare(&mut first, &mut second, Run { scenario: 0, seed: 1 }, ended(one), ended(other));
+                let report = result.into_report().unwrap();
+                assert_eq!((report.outcome, signature(&report)), expected, "{one:?}, {other:?}");
+            }
         }
     }
 }

@@ -113,7 +113,7 @@ impl Bugs {
     }
 
     /// Returns whether the bug was not known before.
-    fn insert(&mut self, key: (String, String), bug: Bug) -> bool {
+    pub(super) fn insert(&mut self, key: (String, String), bug: Bug) -> bool {
         match self.by_identity.get_mut(&key) {
             Some(known) => known.add(bug),
             None => return self.by_identity.insert(key, bug).is_none(),

@@ -14,21 +14,34 @@ use crate::runner::worker::{Run, RunResult, Runner, death};
 /// The number of runs that warm up a process before the comparison with a fresh process.
 const WARM_UP_RUNS: u64 = 3;
 
+/// What the repetition of a failing run has shown instead of its failure.
+enum Doubt {
+    /// The run depends on more than its seed.
+    Differs(String),
+    /// The run seemed to hang, but is only slow.
+    GoesOn,
+    /// The harness could not repeat the run.
+    Broken(String),
+}
+
 /// Repeats the run of each bug, and counts differing runs as nondeterministic.
 pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
-    let bugs = tally.totals.bugs.by_identity.iter().map(|((_, identity), bug)| {
+    let bugs = tally.totals.bugs.by_identity.iter().filter_map(|((system, identity), bug)| {
         let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
-        (run, differs(identity, &bug.best, run, runners, stop))
+        Some((system.clone(), run, doubt(identity, &bug.best, run, runners, stop)?))
     });
-    let differing: Vec<(Run, String)> = bugs.filter_map(|(run, how)| Some((run, how?))).collect();
-    for (run, how) in differing {
-        tally.add_differing(run, how);
+    for (system, run, doubt) in bugs.collect::<Vec<_>>() {
+        match doubt {
+            Doubt::Differs(how) => tally.add_differing(run, how),
+            Doubt::GoesOn => tally.totals.retract_hang(system),
+            Doubt::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),
+        }
     }
 }
 
-/// How the run differs in a fresh process, if it does.
-fn differs(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<String> {
-    if was_killed_externally(&best.signature) {
+/// Repeats the run in a fresh process, unless it has no verdict that could be confirmed.
+fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<Doubt> {
+    if death::is_limit(&best.signature) {
         return None;
     }
     let mut fresh = runners.runner_on(Side::First, stop);
@@ -36,23 +49,24 @@ fn differs(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop
     let what = match ran {
         RunResult::Ended(again) => {
             let what = compare(identity, best, &again)?;
-            if death::is_death(&again) {
+            if identity == death::HANG {
+                return Some(Doubt::GoesOn);
+            } else if death::is_cut_short(&again) {
+                // The repetition did not get as far as the failure, so it does not contradict it.
+                return None;
+            } else if death::is_death(&again) {
                 what
             } else {
                 format!("{what}\n{}", first_event(&mut *fresh, run, runners, stop).unwrap_or_else(|why| why))
             }
         }
         RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => {
-            format!("it could not be made: {why}")
+            return Some(Doubt::Broken(why));
         }
         RunResult::BadScenario(_) => "its scenario was invalid".to_owned(),
     };
-    Some(format!("it is not reproducible: in the sweep it failed with {identity}; in a fresh process {what}"))
-}
-
-/// Whether the run's process was killed from outside, which cannot be reproduced.
-fn was_killed_externally(signature: &str) -> bool {
-    ["process:signal-9", "process:signal-15"].contains(&signature)
+    let how = format!("it is not reproducible: in the sweep it failed with {identity}; in a fresh process {what}");
+    Some(Doubt::Differs(how))
 }
 
 /// How the run in a fresh process differs.

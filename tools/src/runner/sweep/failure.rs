@@ -95,7 +95,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[S
     let best = bug.best;
     Failure {
         // The virtual time of a process's death is unknown.
-        at_ns: (!best.signature.starts_with(death::PREFIX)).then_some(best.at_ns),
+        at_ns: (!death::ends_process(&best.signature)).then_some(best.at_ns),
         signature: best.signature,
         identity,
         system,

@@ -3,15 +3,15 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use sim::Report;
 use sim::scenario::ScenarioError;
+use sim::{Failure, Report};
 
 use super::definition::{Definition, StopAfter};
 use super::totals::{RunError, Totals, Warning};
 use crate::runner::pool::plan::Plan;
 use crate::runner::pool::schedule::Schedule;
 use crate::runner::target::Target;
-use crate::runner::worker::{Run, RunResult};
+use crate::runner::worker::{Run, RunResult, death};
 
 /// The totals of a sweep that goes on.
 pub(crate) struct Tally<'a> {
@@ -46,6 +46,11 @@ impl<'a> Tally<'a> {
             self.totals.differing.add_run(self.error(run, how));
             self.totals.rows[run.scenario].differing += 1;
         }
+    }
+
+    /// Records a failure of the harness in a run that is counted already.
+    pub(crate) fn add_broken(&mut self, run: Run, what: String) {
+        self.totals.broken.add_run(self.error(run, what));
     }
 
     /// Counts a run and its duration. Calls `failed` for a run that did not pass, with whether its bug is new. Returns
@@ -99,7 +104,8 @@ impl<'a> Tally<'a> {
         totals.counts.add_run(report.outcome);
         row.counts.add_run(report.outcome);
         row.virtual_ns += u128::from(report.virtual_ns);
-        row.hangs += u64::from(report.failure.as_ref().is_some_and(|failure| failure.matches("process:hang")));
+        let is_out_of_time = |failure: &Failure| failure.matches(death::HANG) || failure.matches(death::TIMEOUT);
+        row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));
         if position < self.definition.measured_seeds() {
             row.metrics.add(&report.metrics);
         }

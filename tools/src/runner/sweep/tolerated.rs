@@ -108,7 +108,7 @@ impl Summary {
             |row: &&ScenarioRow| self.tolerated.iter().any(|it| it.failure.scenarios.contains_key(&row.path));
         let abandoned = self.scenarios.iter().filter(|row| row.abandoned).filter(is_tolerated);
         let line = |row: &ScenarioRow| {
-            format!("{} was abandoned after {MAX_HANGS} hangs: leave it out until they are fixed", row.path)
+            format!("{} was abandoned after {MAX_HANGS} hangs or timeouts: leave it out until they are fixed", row.path)
         };
         self.unfinished.extend(abandoned.map(line));
     }

@@ -15,6 +15,7 @@ use super::coverage::Coverage;
 use super::definition::Definition;
 use super::planted::Search;
 use crate::base::text;
+use crate::runner::worker::death;
 
 /// Everything that a sweep adds up. A change of its serialized form needs a new [`FORMAT`].
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -68,6 +69,19 @@ impl Totals {
         self.counts.runs + self.broken.count
     }
 
+    /// Counts the runs of a system that seemed to hang as runs that were too slow.
+    pub(super) fn retract_hang(&mut self, system: String) {
+        let Some(mut bug) = self.bugs.by_identity.remove(&(system.clone(), death::HANG.to_owned())) else { return };
+        for (&scenario, &runs) in &bug.scenarios {
+            for counts in [&mut self.counts, &mut self.rows[scenario].counts] {
+                (counts.failed, counts.unknown) = (counts.failed - runs, counts.unknown + runs);
+            }
+        }
+        let failure = death::unconfirmed_hang();
+        (bug.best.signature, bug.best.explanation) = (failure.signature, failure.explanation);
+        self.bugs.insert((system, failure.identity), bug);
+    }
+
     /// Adds another shard of the same sweep.
     pub(crate) fn add(&mut self, other: Totals) {
         // All fields, so that a new one is not forgotten here.
@@ -115,7 +129,7 @@ pub(crate) struct Counts {
     pub passed: u64,
     /// Runs with a violation.
     pub failed: u64,
-    /// Runs in which a check gave up.
+    /// Runs in which a check gave up, or that exceeded a limit.
     pub unknown: u64,
 }
 
@@ -182,7 +196,7 @@ pub(crate) struct Row {
     pub broken: u64,
     /// The number of runs that were nondeterministic.
     pub differing: u64,
-    /// The number of runs that failed by hanging.
+    /// The number of runs that hung or ran out of time.
     pub hangs: u64,
 }
 

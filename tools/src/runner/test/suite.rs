@@ -98,20 +98,22 @@ impl Suite<'_> {
         Ok(names(&[])?.into_iter().map(|name| (name.clone(), ignored.contains(&name))).collect())
     }
 
-    /// Whether a test passes on the real machine within this time.
+    /// Whether a test passes on the real machine; `None` if it does not end within this much real time.
     ///
     /// # Errors
     ///
     /// If it cannot be started.
-    pub(crate) fn passes_on_machine(&self, test: &str, limit: Duration) -> Result<bool> {
+    pub(crate) fn passes_on_machine(&self, test: &str, limit: Duration) -> Result<Option<bool>> {
         let (mut command, began) = (self.command(), Instant::now());
         command.args(["--exact", "--include-ignored", "--", test]).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn().with_context(|| format!("cannot start `{}`", self.target.path.display()))?;
         while child.try_wait()?.is_none() && began.elapsed() < limit {
             std::thread::sleep(Duration::from_millis(5));
         }
+        let passes = child.try_wait()?.map(|status| status.success());
         child.kill()?;
-        Ok(child.wait()?.success())
+        child.wait()?;
+        Ok(passes)
     }
 
     /// The scenario of a test. Its path is below the target directory, but no file is written.

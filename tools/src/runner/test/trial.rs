@@ -8,7 +8,7 @@ use std::{fs, slice};
 
 use anyhow::{Context, Result, ensure};
 use sim::trace::{Kind, Record, Recorder};
-use sim::{Failure, Report, RunOptions};
+use sim::{Failure, Outcome, Report, RunOptions};
 
 use super::suite::Suite;
 use crate::base::exit::{BadInput, BadScenarios};
@@ -39,6 +39,8 @@ pub(crate) enum Verdict {
     Ignored,
     /// It needs this, which is not simulated.
     Skipped(String),
+    /// No seed has failed for certain, but a limit has prevented a verdict, for this reason.
+    Unknown(String),
     Failed(Box<Failed>),
 }
 
@@ -96,6 +98,7 @@ impl Trial<'_> {
         sim::validate(system, &scenario).map_err(BadScenarios::from)?;
         let task = Task::new(scenario, system, Vec::new());
         let (mut tried, mut failed, mut refused) = (Tried::new(test, Verdict::Passed), Vec::new(), None);
+        let mut unknown = None;
         let seeds = self.seeds.clone().unwrap_or(0..SEEDS);
         let runs: Vec<Run> = seeds.clone().map(|seed| Run { scenario: 0, seed }).collect();
         self.batch.run(slice::from_ref(&task), &runs, |_, report| {
@@ -105,24 +108,40 @@ impl Trial<'_> {
             let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
             match &report.failure {
                 Some(it) if it.matches(REFUSED) => refused = it.signature.split(':').nth(1).map(str::to_owned),
+                Some(it) if report.outcome == Outcome::Unknown => {
+                    unknown =
+                        Some(format!("seed {}: {}", report.seed, it.explanation.lines().next().unwrap_or_default()))
+                }
                 Some(_) => failed.push(*report),
                 None => {}
             }
-            if tried.is_cut || is_endless || refused.is_some() {
+            if tried.is_cut || is_endless || refused.is_some() || unknown.is_some() {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())
             }
         })?;
-        let is_declined = failed.len() == tried.runs && failed.iter().all(|report| !lacks(report).is_empty());
+        let is_declined = failed.len() + usize::from(unknown.is_some()) == tried.runs
+            && failed.iter().all(|report| !lacks(report).is_empty());
         tried.verdict = match (failed.first(), refused) {
-            (None, None) => Verdict::Passed,
+            (None, None) => unknown.map_or(Verdict::Passed, Verdict::Unknown),
             (None, Some(call)) => Verdict::Skipped(call),
             // Only the machine can tell whether the test has failed for what was declined.
-            (Some(first), _) if is_declined && suite.passes_on_machine(test, self.batch.limits.run_time())? => {
-                Verdict::Skipped(lacks(first).join(", "))
+            (Some(first), _) if is_declined => {
+                let (lacked, limit) = (lacks(first).join(", "), self.batch.limits.run_time());
+                match suite.passes_on_machine(test, limit)? {
+                    Some(true) => {
+                        Verdict::Skipped(format!("{lacked}; it was run once on the real machine, and passed"))
+                    }
+                    Some(false) => self.confirm(&task, failed)?,
+                    None => Verdict::Unknown(format!(
+                        "it needs {lacked}; it was run once on the real machine, and did not end within {}; raise \
+                         --timeout if it is only slow",
+                        humantime::format_duration(limit)
+                    )),
+                }
             }
-            _ => Verdict::Failed(Box::new(self.confirm(&task, failed)?)),
+            _ => self.confirm(&task, failed)?,
         };
         if self.wants_output && matches!(tried.verdict, Verdict::Passed) {
             tried.output = output(&task, test, seeds.start)?;
@@ -131,7 +150,7 @@ impl Trial<'_> {
     }
 
     /// Chooses one of the failures, repeats it in another process, and writes its scenario.
-    fn confirm(&self, task: &Task<'_>, failed: Vec<Report>) -> Result<Failed> {
+    fn confirm(&self, task: &Task<'_>, failed: Vec<Report>) -> Result<Verdict> {
         let count = failed.len();
         let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
         let (failure, replay) = (failure_of(&report), task.replay_line(report.seed));
@@ -141,13 +160,21 @@ impl Trial<'_> {
         let path = Path::new(task.scenario.path());
         fs::create_dir_all(files::folder(path))?;
         files::create(path, task.scenario.source(), true, "the scenario")?;
-        if !death::is_death(&report) {
+        if !death::is_death(&report) || failure.identity == death::HANG {
             let run = Run { scenario: 0, seed: report.seed };
             let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
             let help = "it may use `rdrand`, or a file that has changed";
-            ensure!(again.digest == report.digest, "a test has failed, but its run does not repeat; {help}: {replay}");
+            if failure.identity == death::HANG && again.violations().all(|again| again.identity != death::HANG) {
+                return Ok(Verdict::Unknown(format!(
+                    "seed {}: {}",
+                    report.seed,
+                    death::unconfirmed_hang().explanation
+                )));
+            }
+            let repeats = again.digest == report.digest || death::is_cut_short(&again);
+            ensure!(repeats, "a test has failed, but its run does not repeat; {help}: {replay}");
         }
-        Ok(Failed { count, needs_link: has_link(&report), report, replay })
+        Ok(Verdict::Failed(Box::new(Failed { count, needs_link: has_link(&report), report, replay })))
     }
 }
 

@@ -10,9 +10,17 @@ use sim::scenario::{DECLARED, KNOWN};
 use sim::{Failure, Outcome, Report};
 
 use super::task::Task;
+use super::watchdog::{Overrun, hang_after};
 
 /// The prefix of the signatures of such failures.
-pub(crate) const PREFIX: &str = "process:";
+const PREFIX: &str = "process:";
+
+/// The signature of a run that makes no progress. It is also the identity, unless the run waits for a lock.
+pub(crate) const HANG: &str = "process:hang";
+
+/// The signatures of runs that were ended at a limit. What a run uses depends on the machine, so they are no bugs.
+pub(crate) const TIMEOUT: &str = "unknown:timeout";
+pub(crate) const OUT_OF_MEMORY: &str = "unknown:out-of-memory";
 
 /// The messages of Rust's runtime for a stack overflow and for exhausted memory.
 const OVERFLOW: &str = "has overflowed its stack";
@@ -28,41 +36,91 @@ pub(crate) fn explains_exit(line: &str) -> bool {
 pub(crate) enum Death {
     /// The process exited, or was killed from outside.
     Ended(ExitStatus),
-    /// The parent killed the process because the run did not end within this time.
-    Hung(Duration),
+    /// The parent killed the process because the run had used up this limit.
+    Overran(Overrun, Duration),
+}
+
+/// The signal that has ended a worker, with its usual sender, unless a run can cause it.
+pub(super) fn signal_from_outside(status: ExitStatus) -> Option<(Signal, &'static str)> {
+    let signal = Signal::try_from(status.signal()?).ok()?;
+    let cause = match signal {
+        Signal::SIGKILL => "the machine or its container may be out of memory: lower --jobs or --memory",
+        Signal::SIGXCPU => "it has reached the machine's limit on CPU time: raise `ulimit -t`",
+        Signal::SIGXFSZ => "it has reached the machine's limit on the size of files: raise `ulimit -f`",
+        Signal::SIGSYS => "a seccomp filter forbids one of its system calls, which the kernel's log names",
+        Signal::SIGHUP | Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM | Signal::SIGUSR1 | Signal::SIGALRM => {
+            "another process has sent that signal"
+        }
+        _ => return None,
+    };
+    Some((signal, cause))
+}
+
+/// The signature and the explanation of an overrun.
+fn overran(overrun: Overrun, limit: Duration) -> (&'static str, String) {
+    let [limit, stuck] = [limit, hang_after(limit)].map(humantime::format_duration);
+    let (signature, what, help) = match overrun {
+        Overrun::Slow => (
+            TIMEOUT,
+            format!("the run was still making progress after {limit} of CPU time, so it has no verdict"),
+            "raise --timeout, or give the run less to do",
+        ),
+        Overrun::SlowCheck => (
+            TIMEOUT,
+            format!("a check was still reading the history after {limit} of CPU time, so the run has no verdict"),
+            "raise --timeout, or make the history shorter",
+        ),
+        Overrun::Spinning => (
+            HANG,
+            format!("the run made no progress for {stuck} of CPU time"),
+            "if it is in a long computation and not in an endless loop, raise --timeout",
+        ),
+        Overrun::Locked => (
+            HANG,
+            format!("the run made no progress for {stuck}"),
+            "it waits for a real lock, which no other task can release because all tasks share one thread",
+        ),
+    };
+    (signature, format!("{what}; {help}"))
+}
+
+/// The failure of a run that seemed to hang, but did not when it was made again.
+pub(crate) fn unconfirmed_hang() -> Failure {
+    let text = "the run made no progress for as long as its limit allows, but went on when it was repeated; it has a \
+                long computation, so raise --timeout";
+    Failure::new(TIMEOUT, 0, text)
 }
 
 /// The failure for an abnormal end. `output` has the run's last lines, including the messages of Rust's runtime.
 pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
     let says = |text: &str| output.iter().any(|line| line.contains(text));
     let (mut how, mut text) = match death {
-        Death::Hung(limit) => {
-            let limit = humantime::format_duration(limit);
-            let help = "it loops without an await, blocks, or is slow: --timeout sets the limit";
-            ("hang".to_owned(), format!("the run did not end within {limit} of real time; {help}"))
+        Death::Overran(overrun, limit) => {
+            let (signature, text) = overran(overrun, limit);
+            (signature.to_owned(), text)
         }
         Death::Ended(status) => match status.signal().map(|number| (number, Signal::try_from(number))) {
             None => {
                 let code = status.code().unwrap_or_default();
-                (format!("exit-{code}"), format!("the run ended its process with exit code {code}"))
+                (format!("{PREFIX}exit-{code}"), format!("the run ended its process with exit code {code}"))
             }
-            Some(_) if says(OVERFLOW) => ("stack-overflow".to_owned(), "the run overflowed its stack".to_owned()),
+            Some(_) if says(OVERFLOW) => (format!("{PREFIX}stack-overflow"), "the run overflowed its stack".to_owned()),
             Some((_, Ok(Signal::SIGABRT))) if says(NO_MEMORY) => {
-                let help = "--memory sets the limit";
-                ("out-of-memory".to_owned(), format!("the run exceeded its memory limit; {help}"))
+                let help = "raise --memory, unless the run allocates without end";
+                (OUT_OF_MEMORY.to_owned(), format!("the run exceeded its memory limit, so it has no verdict; {help}"))
             }
-            Some((_, Ok(Signal::SIGABRT))) => ("abort".to_owned(), "the run aborted its process".to_owned()),
+            Some((_, Ok(Signal::SIGABRT))) => (format!("{PREFIX}abort"), "the run aborted its process".to_owned()),
             Some((number, signal)) => {
                 let name = signal.map_or_else(|_| number.to_string(), |signal| format!("{number}, {signal}"));
-                (format!("signal-{number}"), format!("the process of the run was ended by signal {name}"))
+                (format!("{PREFIX}signal-{number}"), format!("the process of the run was ended by signal {name}"))
             }
         },
     };
-    let mut place = None;
+    let mut place = matches!(death, Death::Overran(Overrun::Locked, _)).then_some("lock");
     // The run's own explanation of an exit or a hang is the most precise.
     if let Some((signature, explanation)) = output.iter().rev().find_map(|line| parse_exit_message(line)) {
         if matches!(death, Death::Ended(_)) && !says(OVERFLOW) && !says(NO_MEMORY) {
-            (how, text) = (signature.to_owned(), String::new());
+            (how, text) = (format!("{PREFIX}{signature}"), String::new());
             place = blamed_place(explanation);
         }
         text = format!("{text}{}{explanation}", if text.is_empty() { "" } else { "\n" });
@@ -75,7 +133,7 @@ pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
             text += &format!("\n  {}", without_thread_id(line));
         }
     }
-    let failure = Failure::new(format!("{PREFIX}{how}"), 0, text);
+    let failure = Failure::new(how, 0, text);
     match place {
         Some(place) => Failure { identity: format!("{}:{place}", failure.signature), ..failure },
         None => failure,
@@ -116,7 +174,7 @@ pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
         report.declared = Some(failure);
         report.counters.insert(DECLARED.to_owned(), 1);
     } else {
-        report.outcome = Outcome::Fail;
+        report.outcome = if is_limit(&failure.signature) { Outcome::Unknown } else { Outcome::Fail };
         report.failure = Some(failure);
     }
     report
@@ -124,7 +182,23 @@ pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
 
 /// Whether a report is of that kind.
 pub(crate) fn is_death(report: &Report) -> bool {
-    report.violations().chain(&report.known).any(|failure| failure.signature.starts_with(PREFIX))
+    report.violations().chain(&report.known).any(|failure| ends_process(&failure.signature))
+}
+
+/// Whether a run with this signature has ended its process, and so has neither a digest nor a virtual time.
+pub(crate) fn ends_process(signature: &str) -> bool {
+    signature.starts_with(PREFIX) || is_limit(signature)
+}
+
+/// Whether this is the signature of a run that was ended at a limit.
+pub(crate) fn is_limit(signature: &str) -> bool {
+    [TIMEOUT, OUT_OF_MEMORY].contains(&signature)
+}
+
+/// Whether a limit has decided how the run ended. Another execution may then end differently, although the run is
+/// deterministic.
+pub(crate) fn is_cut_short(report: &Report) -> bool {
+    report.violations().chain(&report.known).any(|failure| is_limit(&failure.signature) || failure.identity == HANG)
 }
 
 #[cfg(test)]
@@ -136,14 +210,14 @@ mod tests {
         let signature =
             |raw: i32, output: &str| failure(Death::Ended(ExitStatus::from_raw(raw)), &[output.to_owned()]).signature;
         assert_eq!(signature(6, "thread 'seed 1' has overflowed its stack"), "process:stack-overflow");
-        assert_eq!(signature(6, "memory allocation of 64 bytes failed"), "process:out-of-memory");
+        assert_eq!(signature(6, "memory allocation of 64 bytes failed"), "unknown:out-of-memory");
         assert_eq!(signature(6, "whatever"), "process:abort");
-        assert_eq!(signature(9, "memory allocation of 64 bytes failed"), "process:signal-9");
+        assert_eq!(signature(11, "memory allocation of 64 bytes failed"), "process:signal-11");
         assert_eq!(signature(7 << 8, ""), "process:exit-7");
         assert_eq!(signature(0, ""), "process:exit-0");
-        let hung = failure(Death::Hung(Duration::from_secs(60)), &[]);
+        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), &[]);
         assert_eq!(hung.signature, "process:hang");
-        assert!(hung.explanation.contains("within 1m"), "{}", hung.explanation);
+        assert!(hung.explanation.contains("for 1m"), "{}", hung.explanation);
     }
 
     #[test]
@@ -152,9 +226,9 @@ mod tests {
         let exited = failure(Death::Ended(ExitStatus::from_raw(1 << 8)), &words("exit-7"));
         assert_eq!(exited.signature, "process:exit-7");
         assert_eq!(exited.explanation, "server-1 called it at x.rs:1\nits last output:\n  printed");
-        let hung = failure(Death::Hung(Duration::from_secs(60)), &words("hang"));
+        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), &words("hang"));
         assert_eq!(hung.signature, "process:hang");
-        assert!(hung.explanation.contains("within 1m") && hung.explanation.contains("\nserver-1 called it"));
+        assert!(hung.explanation.contains("for 1m") && hung.explanation.contains("\nserver-1 called it"));
     }
 
     #[test]

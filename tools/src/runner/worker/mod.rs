@@ -7,7 +7,7 @@
 //! | `runners` | the runners of a command: in worker processes or in this process |
 //! | `in_process` | a runner in this process |
 //! | `remote` | a runner in a worker, which it replaces when the worker dies |
-//! | `limits` | the time and the memory that a run may take |
+//! | `limits`, `watchdog` | the time and the memory that a run may take, and the thread that counts the time |
 //! | `serve` | the worker, `dst worker`: a runner `in_process` that sends its results |
 //! | `protocol` | the messages between a worker and its parent |
 //! | `process` | the parent's handle of a worker |
@@ -27,6 +27,7 @@ pub(crate) mod remote;
 pub(crate) mod runners;
 pub(crate) mod serve;
 pub(crate) mod task;
+pub(crate) mod watchdog;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -71,7 +72,7 @@ pub(crate) enum RunResult {
     BadScenario(Box<ScenarioError>),
     /// The harness failed.
     Broken(String),
-    /// No worker can be started, so no run can be made.
+    /// No run can be made on this machine: no worker starts, or the machine denies what runs need.
     NoWorker(String),
 }
 

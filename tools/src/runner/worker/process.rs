@@ -30,8 +30,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// If one poll takes longer, the process was suspended: Slurm does that to all processes of a task that it preempts.
 const SUSPENDED: Duration = Duration::from_secs(1);
-/// The minimum read timeout, because a timeout of zero is an error.
-const MIN_READ_TIMEOUT: Duration = Duration::from_millis(1);
+/// A worker may use no CPU time for so many times the limit of a run, and for at least this long, before it is given up.
+const BLOCKED_TIMEOUTS: u32 = 5;
+const MIN_BLOCKED: Duration = Duration::from_secs(30);
 
 /// The time that a worker gets to locate a hang. It reads its debug information, which takes seconds on a busy machine.
 const HANG_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -67,7 +68,7 @@ pub(crate) struct Launch {
     /// The encoded setup request of each side.
     setups: [Vec<u8>; 2],
     shown: Arc<Shown>,
-    /// How long a run may take.
+    /// How much CPU time a run may take.
     pub timeout: Duration,
     /// How much memory a run may take.
     pub memory: Option<u64>,
@@ -98,11 +99,16 @@ impl Launch {
         };
         let setup = |is_second| {
             let (executables, tasks) = (Executables::provided(), tasks.iter().map(text).collect());
-            let setup = Setup { memory, is_second, executables, tasks };
+            let setup = Setup { memory, timeout, is_second, executables, tasks };
             frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
         };
         let setups = [setup(false)?, setup(true)?];
         Ok(Launch { program, setups, shown: Shown::new(observer), timeout, memory })
+    }
+
+    /// The real time for which a worker may be blocked.
+    pub(crate) fn blocked_limit(&self) -> Duration {
+        self.timeout.saturating_mul(BLOCKED_TIMEOUTS).max(MIN_BLOCKED)
     }
 }
 
@@ -112,8 +118,6 @@ pub(crate) struct Process {
     stream: UnixStream,
     inbox: Inbox,
     output: Output,
-    /// How long a read waits at most.
-    slice: Duration,
 }
 
 /// The result of waiting for a reply.
@@ -122,7 +126,7 @@ pub(crate) enum Received {
     Reply(Reply),
     /// The worker is gone.
     Closed,
-    /// Nothing in time.
+    /// The worker has given no sign of life in time.
     TimedOut,
     /// The sweep ended.
     Stopped,
@@ -151,7 +155,7 @@ impl Process {
         // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
         let (setup, mut stream) = (launch.setups[side as usize].clone(), process.stream.try_clone().map_err(failed)?);
         thread::spawn(move || io::Write::write_all(&mut stream, &setup));
-        let why = match process.receive(Instant::now(), START_TIMEOUT, stop) {
+        let why = match process.receive(START_TIMEOUT, stop) {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),
             Received::Stopped => return Ok(None),
             Received::Reply(Reply::Cannot(why)) => why,
@@ -172,17 +176,13 @@ impl Process {
         let _ = send(&self.stream, request);
     }
 
-    /// Waits for the next reply, for `limit` from `since` or from the last sign of life. A reply that arrived in time
-    /// counts, even if it is read later. The time in which this process was suspended does not count.
-    pub(crate) fn receive(&mut self, since: Instant, limit: Duration, stop: &Stop) -> Received {
-        let mut deadline = since + limit;
+    /// Waits for the next reply, until there has been no sign of life for `limit` of real time. The time in which this
+    /// process was suspended does not count.
+    pub(crate) fn receive(&mut self, limit: Duration, stop: &Stop) -> Received {
+        let mut silence = Duration::ZERO;
         loop {
-            let began = Instant::now();
             match self.inbox.next() {
-                Ok(Some(Reply::Alive)) => {
-                    deadline = began + limit;
-                    continue;
-                }
+                Ok(Some(Reply::Alive)) => continue,
                 Ok(Some(reply)) => return Received::Reply(reply),
                 Ok(None) => {}
                 Err(why) => return Received::Malformed(why),
@@ -190,22 +190,15 @@ impl Process {
             if stop.drops_runs() {
                 return Received::Stopped;
             }
-            let left = deadline.saturating_duration_since(Instant::now()).clamp(MIN_READ_TIMEOUT, POLL_INTERVAL);
-            if left != self.slice && self.stream.set_read_timeout(Some(left)).is_ok() {
-                self.slice = left;
+            let began = Instant::now();
+            match self.inbox.fill(&self.stream).map_err(|error| error.kind()) {
+                Ok(1..) => silence = Duration::ZERO,
+                Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {
+                    silence += began.elapsed().min(SUSPENDED);
+                }
+                Ok(0) | Err(_) => return Received::Closed,
             }
-            let filled = self.inbox.fill(&self.stream);
-            if began.elapsed() > SUSPENDED {
-                deadline += began.elapsed();
-            }
-            match filled {
-                Ok(0) => return Received::Closed,
-                Ok(_) => continue,
-                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(_) => return Received::Closed,
-            }
-            if Instant::now() >= deadline {
+            if silence >= limit {
                 return Received::TimedOut;
             }
         }
@@ -280,5 +273,5 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
     // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
     drop(command);
     let output = Output::read(pipe, launch.shown.clone());
-    Ok(Process { child, stream, inbox: Inbox::default(), output, slice: POLL_INTERVAL })
+    Ok(Process { child, stream, inbox: Inbox::default(), output })
 }

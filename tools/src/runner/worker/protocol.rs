@@ -5,6 +5,7 @@
 
 use std::io::{self, Read, Write};
 use std::ops::Range;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -13,11 +14,15 @@ use sim::program::Executables;
 use sim::scenario::Diagnostic;
 use sim::{Report, Reseed};
 
+use super::watchdog::Overrun;
+
 /// The configuration of a worker.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Setup {
     /// The limit on its memory, in bytes.
     pub memory: Option<u64>,
+    /// The limit on the CPU time of a run.
+    pub timeout: Duration,
     /// Whether the worker is the second side of a comparison, with more threads and other addresses.
     pub is_second: bool,
     /// The programs of the systems, which the parent has prepared.
@@ -100,8 +105,10 @@ pub(crate) enum Request {
 pub(crate) enum Reply {
     /// The setup is complete.
     Ready,
-    /// The run has gone on to another crash image, so it does not hang. This is not the reply to the request.
+    /// The run is not blocked. This is not the reply to the request.
     Alive,
+    /// The run has used up its time. The worker answers no further request.
+    Overran(Overrun),
     /// A run has ended.
     Ran {
         /// The run's seed, to be sure.

@@ -4,16 +4,20 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
 use sim::scenario::ScenarioError;
 use sim::{Failure, Report};
 
 use super::death::{self, Death};
 use super::process::{Launch, Process, Received, Side};
 use super::protocol::{End, Reply, Request};
+use super::serve::RECORDED;
 use super::task::Task;
-use super::{Run, RunResult, Runner};
+use super::watchdog::Overrun;
+use super::{Run, RunResult, Runner, limits};
 use crate::base::stop::Stop;
 
 /// A worker is replaced after this many runs, which bounds the memory leaks of a system. The simulator does not leak: a
@@ -27,8 +31,6 @@ const MAX_MEMORY_BYTES: u64 = 1 << 30;
 const MEASURE_EVERY: u64 = 16;
 /// Longer runs are not pipelined, because the round trip is negligible beside them.
 const SHORT_RUN: Duration = Duration::from_millis(100);
-/// With a recorder a run may take this many times longer.
-const RECORDED: u32 = 4;
 /// The sweep ends after this many protocol errors in a row.
 const MAX_PROTOCOL_ERRORS: u32 = 3;
 
@@ -119,15 +121,38 @@ impl<'a> Remote<'a> {
         }
     }
 
-    /// Whether the failure may have a cause outside the run: an external kill, such as by the OOM killer, or memory
-    /// that earlier runs leaked.
-    fn may_have_external_cause(&self, failure: &Failure) -> bool {
-        match failure.signature.as_str() {
-            // SIGHUP, SIGINT, SIGKILL, SIGTERM: nothing in a run sends them.
-            "process:signal-1" | "process:signal-2" | "process:signal-9" | "process:signal-15" => true,
-            "process:out-of-memory" => self.made > 0,
-            _ => false,
+    fn died(&self, run: Run, failure: Failure) -> RunResult {
+        RunResult::Ended(Box::new(death::report(&self.tasks[run.scenario], run.seed, failure)))
+    }
+
+    /// The result of a run whose worker has ended, or `None` if the run deserves another try in a fresh worker: a
+    /// signal from outside may not come again, and earlier runs may have leaked memory.
+    fn ended(&self, run: Run, status: ExitStatus, output: &[String]) -> Option<RunResult> {
+        if let Some((signal, cause)) = death::signal_from_outside(status) {
+            let why = format!("two worker processes in a row were ended by {signal}; {cause}");
+            let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
+            return self
+                .is_retry
+                .then(|| if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) });
         }
+        let failure = death::failure(Death::Ended(status), output);
+        if failure.signature == death::OUT_OF_MEMORY {
+            if self.made > 0 && !self.is_retry {
+                return None;
+            }
+            if let Some(limit) = limits::tighter_limit_of_machine(self.launch.memory) {
+                return Some(RunResult::Broken(format!("the machine has refused memory to the run: raise `{limit}`")));
+            }
+        }
+        Some(self.died(run, failure))
+    }
+
+    fn blocked(&self) -> String {
+        format!(
+            "a worker process has used no CPU time for {}: it was stopped, or it waits for a file system or for the \
+             reader of its output",
+            humantime::format_duration(self.launch.blocked_limit())
+        )
     }
 
     fn wait(&mut self, run: Run) -> Option<(RunResult, Duration)> {
@@ -135,9 +160,8 @@ impl<'a> Remote<'a> {
             // The signal that ends the sweep may have ended the worker.
             return (!self.stop.is_interrupted_soon()).then_some((RunResult::NoWorker(why), Duration::ZERO));
         }
-        let (since, limit) = (self.since, self.launch.timeout);
-        let received = self.process.as_mut()?.receive(since, limit, self.stop);
-        let died = |failure| RunResult::Ended(Box::new(death::report(&self.tasks[run.scenario], run.seed, failure)));
+        let since = self.since;
+        let received = self.process.as_mut()?.receive(self.launch.blocked_limit(), self.stop);
         let ran = match received {
             Received::Reply(Reply::Ran { seed, took_ns, end, is_last }) if seed == run.seed => {
                 if is_last {
@@ -149,21 +173,30 @@ impl<'a> Remote<'a> {
             }
             Received::Stopped => return None,
             Received::Closed => match self.process.take()?.end() {
+                Ok((status, _)) if death::signal_from_outside(status).is_some() && self.stop.is_interrupted_soon() => {
+                    return None;
+                }
                 Ok((status, output)) => {
-                    let failure = death::failure(Death::Ended(status), &output);
-                    let is_external = self.may_have_external_cause(&failure);
-                    if is_external && self.stop.is_interrupted_soon() {
-                        return None;
-                    }
-                    if is_external && !self.is_retry {
+                    let Some(ran) = self.ended(run, status, &output) else {
                         self.is_retry = true;
                         return self.wait(run);
-                    }
-                    died(failure)
+                    };
+                    ran
                 }
                 Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
             },
-            Received::TimedOut => died(death::failure(Death::Hung(limit), &self.process.take()?.kill())),
+            Received::Reply(Reply::Overran(overrun)) => {
+                // The place at which a slow run happens to be says nothing.
+                let output = self.process.take().filter(|_| overrun != Overrun::Slow).map(Process::kill);
+                self.died(
+                    run,
+                    death::failure(Death::Overran(overrun, self.launch.timeout), &output.unwrap_or_default()),
+                )
+            }
+            Received::TimedOut => {
+                self.process = None;
+                RunResult::Broken(self.blocked())
+            }
             Received::Reply(Reply::Cannot(why)) => self.protocol_error(&why),
             Received::Reply(_) => self.protocol_error("an unexpected reply"),
             Received::Malformed(why) => self.protocol_error(&why),
@@ -221,7 +254,7 @@ impl<'a> Remote<'a> {
         let folder = folder.as_os_str().as_bytes().to_vec();
         let request = Request::WritePartial { task: run.scenario, seed: run.seed, folder };
         // The partial files are useful with any outcome.
-        let _ = self.ask_within(self.launch.timeout, &request);
+        let _ = self.ask(&request);
         self.process = None;
     }
 
@@ -235,17 +268,17 @@ impl<'a> Remote<'a> {
 
     /// Asks for something else than a run, while none is asked for.
     fn ask(&mut self, request: &Request) -> Result<Reply, String> {
-        self.ask_within(self.launch.timeout * RECORDED, request)
-    }
-
-    fn ask_within(&mut self, limit: Duration, request: &Request) -> Result<Reply, String> {
         self.start()?;
         let process = self.process.as_mut().ok_or("the sweep has ended")?;
         process.send(request);
-        let why = match process.receive(Instant::now(), limit, self.stop) {
+        let why = match process.receive(self.launch.blocked_limit(), self.stop) {
+            Received::Reply(Reply::Overran(_)) => {
+                let limit = humantime::format_duration(self.launch.timeout.saturating_mul(RECORDED));
+                format!("it took more than {limit} of CPU time, which is {RECORDED} times --timeout")
+            }
             Received::Reply(reply) => return Ok(reply),
             Received::Closed => "the worker died".to_owned(),
-            Received::TimedOut => format!("it took longer than {}", humantime::format_duration(limit)),
+            Received::TimedOut => self.blocked(),
             Received::Stopped => "the sweep has ended".to_owned(),
             Received::Malformed(why) => why,
         };

@@ -1,7 +1,7 @@
 //! The worker: `dst worker`, a process that makes runs for a sweep.
 //!
 //! One thread reads requests, and another thread executes them. When the parent is gone, the reader ends the process,
-//! even during a run. A third thread tells the parent that a run with many crash images does not hang.
+//! even during a run. A third thread is the [watchdog](super::watchdog).
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -10,10 +10,8 @@ use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 use std::{process, thread};
 
 use anyhow::{Context, Result, anyhow};
@@ -25,10 +23,14 @@ use super::limits::limit_memory;
 use super::output::MARK;
 use super::process::NAME_HANG;
 use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
-use super::task::{IS_ALIVE, Task};
+use super::task::Task;
+use super::watchdog::Watchdog;
 use super::{Run, RunResult, Runner};
 use crate::base::exit::{BadInput, Exit};
 use crate::runner::registry::Registry;
+
+/// With a recorder a run may take this many times longer.
+pub(super) const RECORDED: u32 = 4;
 
 /// The functions that make the run of a seed and write its files to a folder. The caller knows their formats.
 pub(crate) struct Writers {
@@ -62,12 +64,20 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     if setup.is_second {
         perturb_process();
     }
-    send(&stream, &Reply::Ready)?;
     let stream = Arc::new(Mutex::new(stream));
-    report_life(stream.clone());
+    let shared = stream.clone();
+    let watchdog = Watchdog::start(setup.timeout, move |overrun| {
+        let reply = overrun.map_or(Reply::Alive, Reply::Overran);
+        // If the parent is gone, the reader of requests ends the process.
+        let _ = send(&*shared.lock().unwrap_or_else(PoisonError::into_inner), &reply);
+    })?;
+    send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Ready)?;
     let mut runner = InProcess::new(&tasks);
     for request in requests {
+        let is_plain = matches!(request, Request::Run { .. } | Request::WritePartial { .. });
+        watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDED }));
         let reply = answer(request, &mut runner, &tasks, writers);
+        watchdog.end();
         let stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = send(&*stream, &reply) {
             // Too large for the codec: nothing was written yet.
@@ -79,21 +89,6 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     }
     Ok(Exit::Passed)
 }
-
-/// Sends signs of life from a thread of its own, since the thread of a run cannot use sockets.
-fn report_life(stream: Arc<Mutex<UnixStream>>) {
-    thread::spawn(move || {
-        loop {
-            thread::sleep(LIFE_INTERVAL);
-            if IS_ALIVE.swap(false, Ordering::Relaxed) {
-                let _ = send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Alive);
-            }
-        }
-    });
-}
-
-/// The least time between two signs of life.
-const LIFE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.
 fn perturb_process() {

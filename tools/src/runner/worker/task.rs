@@ -2,17 +2,13 @@
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use sim::fs::FileSystem;
 use sim::scenario::Replay;
 use sim::{DynSystem, Reseed, RunError, RunOptions, Scenario};
 
-use super::RunResult;
+use super::{RunResult, watchdog};
 use crate::base::text;
-
-/// Set whenever a run of this process goes on to another crash image.
-pub(super) static IS_ALIVE: AtomicBool = AtomicBool::new(false);
 
 /// A scenario to run, with any seed.
 #[derive(Clone)]
@@ -65,7 +61,7 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
         reseed,
         model: task.model,
         lossless: task.lossless,
-        on_image: Some(|| IS_ALIVE.store(true, Ordering::Relaxed)),
+        on_image: Some(watchdog::begin_image),
         ..options
     };
     match catch_unwind(AssertUnwindSafe(|| sim::run(task.system, &task.scenario, seed, options))) {

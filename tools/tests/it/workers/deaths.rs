@@ -30,7 +30,8 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
     let failure = failures(&several).remove(0);
     for ended in [one, several] {
         let summary = ended.summary();
-        assert_eq!((&summary["runs"], &summary["passed"], &summary["failed"]), (&10.into(), &9.into(), &1.into()));
+        let kind = if signature.starts_with("unknown:") { "unknown" } else { "failed" };
+        assert_eq!((&summary["runs"], &summary["passed"], &summary[kind]), (&10.into(), &9.into(), &1.into()));
         let failure = &summary["failures"][0];
         assert_eq!(failure["signature"], signature, "{failure}");
         assert_eq!(failure["seed"], 3);
@@ -74,12 +75,13 @@ fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
         (1, "process:hang", "--timeout 2s"),
         (2, "process:abort", ""),
         (3, "process:stack-overflow", ""),
-        (4, "process:out-of-memory", "--memory 512MiB"),
+        (4, "unknown:out-of-memory", "--memory 512MiB"),
         (5, "process:exit-7", ""),
         (7, "process:exit-0", ""),
     ] {
         let ended = dst(&folder, &format!("replay s.toml {seed} {flags}")).end().expect(1);
-        assert!(ended.out.contains(&format!("FAIL {signature}\n")), "{}", ended.out);
+        let verdict = if signature.starts_with("unknown:") { "UNKNOWN" } else { "FAIL" };
+        assert!(ended.out.contains(&format!("{verdict} {signature}\n")), "{}", ended.out);
         let run = dst(&folder, &format!("replay s.toml {seed} {flags} --json")).end().expect(1).json();
         assert_eq!((run.len(), &run[0]["signature"]), (1, &signature.into()));
     }
@@ -97,7 +99,7 @@ fn an_overflow_of_the_stack() {
 
 #[test]
 fn more_memory_than_allowed() {
-    costs_one_seed("seeds = { allocate = [3] }", "--memory 512MiB", "process:out-of-memory");
+    costs_one_seed("seeds = { allocate = [3] }", "--memory 512MiB", "unknown:out-of-memory");
 }
 
 #[test]
@@ -116,8 +118,8 @@ fn an_exit_with_success() {
 
 #[test]
 fn a_hang() {
-    let failure = costs_one_seed("seeds = { hang = [3] }", "--timeout 5s", "process:hang");
-    assert!(failure["explanation"].as_str().unwrap().contains("did not end within 5s"), "{failure}");
+    let failure = costs_one_seed("seeds = { hang = [3] }", "--timeout 3s", "process:hang");
+    assert!(failure["explanation"].as_str().unwrap().contains("no progress for 3s of CPU time"), "{failure}");
     names_the_place(&failure);
 }
 
@@ -125,14 +127,6 @@ fn names_the_place(failure: &Value) {
     let text = failure["explanation"].as_str().unwrap();
     assert!(text.contains("client-0, in "), "{text}");
     assert!(text.contains("does not return to the simulator: it is at tools/examples/misbehaving.rs:"), "{text}");
-}
-
-#[test]
-fn a_time_that_no_run_can_keep() {
-    let folder = scenarios(&[("s", "seeds = {}\nwork = 3_000_000")]);
-    let summary = sweep(&folder, "--seeds 5 --json --timeout 5ms").end().expect(1).summary();
-    assert_eq!((&summary["failed"], &summary["failures"][0]["signature"]), (&3.into(), &"process:hang".into()));
-    assert_eq!((&summary["scenarios"][0]["abandoned"], &summary["complete"]), (&true.into(), &false.into()));
 }
 
 #[test]
@@ -151,7 +145,7 @@ fn a_time_that_never_ends() {
 
 #[test]
 fn a_flood_of_output() {
-    let failure = costs_one_seed("seeds = { flood = [3] }", "--timeout 5s", "process:hang");
+    let failure = costs_one_seed("seeds = { flood = [3] }", "--timeout 3s", "process:hang");
     assert!(failure["explanation"].as_str().unwrap().len() < 10_000, "{failure}");
 }
 
@@ -168,13 +162,13 @@ fn output_that_is_no_text() {
 
 #[test]
 fn a_destructor_that_blocks() {
-    let failure = costs_one_seed("seeds = { block-in-drop = [3] }", "--timeout 5s", "process:hang");
+    let failure = costs_one_seed("seeds = { block-in-drop = [3] }", "--timeout 3s", "process:hang");
     names_the_place(&failure);
 }
 
 #[test]
 fn a_destructor_that_waits_for_the_lock_of_another_task() {
-    let failure = costs_one_seed("seeds = { lock-in-drop = [3] }", "--timeout 5s", "process:hang");
+    let failure = costs_one_seed("seeds = { lock-in-drop = [3] }", "--timeout 3s", "process:hang");
     names_the_place(&failure);
 }
 
@@ -188,10 +182,12 @@ fn a_worker_that_is_killed_from_outside_again_and_again() {
             let _ = kill(Pid::from_raw(*worker), Signal::SIGKILL);
         }
     }
-    let summary = running.end().expect(1).summary();
-    assert_eq!((&summary["runs"], &summary["passed"]), (&10.into(), &9.into()));
-    assert_eq!(summary["failures"][0]["signature"], "process:signal-9");
-    assert_eq!(summary["failures"][0]["seed"], 3);
+    let summary = running.end().expect(3).summary();
+    assert_eq!(
+        (&summary["passed"], &summary["failed"], &summary["harness"][0]["seed"]),
+        (&9.into(), &0.into(), &3.into())
+    );
+    assert!(summary["harness"][0]["what"].as_str().unwrap().contains("ended by SIGKILL"), "{summary}");
 }
 
 #[test]
@@ -283,9 +279,10 @@ fn without_a_worker_the_sweep_ends_as_the_harness_failing() {
 
 #[test]
 fn a_check_that_history_is_too_much_for_leaves_it_in_the_bundle() {
-    for (how, flags, signature) in
-        [("hang-check", "--timeout 5s", "process:hang"), ("allocate-check", "--memory 512MiB", "process:out-of-memory")]
-    {
+    for (how, flags, signature) in [
+        ("hang-check", "--timeout 1s", "unknown:timeout"),
+        ("allocate-check", "--memory 512MiB", "unknown:out-of-memory"),
+    ] {
         let folder = scenarios(&[("s", &format!("seeds = {{ {how} = [1] }}"))]);
         let summary = sweep(&folder, &format!("--seeds 2 --json --out bugs {flags}")).end().expect(1).summary();
         let failure = &summary["failures"][0];

@@ -11,6 +11,7 @@ mod determinism;
 mod endings;
 mod history;
 mod interruption;
+mod limits;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;

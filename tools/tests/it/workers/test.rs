@@ -74,6 +74,12 @@ fn a_loop_that_never_yields_costs_one_run() {
 }
 
 #[test]
+fn a_test_that_is_only_slow_has_not_failed() {
+    let printed = dst("test works_for_long --timeout 200ms --jobs 1", 1);
+    assert_has(&printed, &["... UNKNOWN, seed 0: the run was still making progress", "0 failed; 1 unknown"]);
+}
+
+#[test]
 fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
     let printed = dst("test flaky --seeds 30 -- --skip counts", 1);
     assert_has(&printed, &["is deadlocked", "a short read", "WouldBlock", "--plain-loopback", "0 passed; 5 failed"]);

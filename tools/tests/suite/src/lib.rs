@@ -152,6 +152,13 @@ mod slow {
     fn spins() {
         while std::hint::black_box(true) {}
     }
+
+    #[test]
+    fn works_for_long() {
+        for _ in 0..100_000_000 {
+            std::thread::sleep(std::time::Duration::from_nanos(1));
+        }
+    }
 }
 
 mod unsupported {

@@ -47,7 +47,8 @@ fn topics(summary: &Summary) -> [Topic; 11] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
-    let abandoned = abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung", row.path));
+    let abandoned =
+        abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung or ran out of time", row.path));
     let tolerated = summary.tolerated.iter().map(|Tolerated { failure, reason }| {
         let (name, runs) = (signature(&failure.signature), count(failure.count, "run"));
         let since = summary.history_of(failure).map_or(String::new(), |bug| format!(", {}", words::since(bug)));
@@ -77,7 +78,7 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         topic("bug", "tolerated", tolerated.collect()),
         topic("bug", "tolerated, but in no run", not_occurring.collect()),
         topic("scenario", "without a run that passed: a tolerated bug hides others", masked.collect()),
-        topic("scenario", "abandoned, because runs hung", abandoned.collect()),
+        topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
         topic("scenario", "with declared or known failures, which count as passed", declared.collect()),

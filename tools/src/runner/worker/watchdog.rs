@@ -1,0 +1,166 @@
+//! Enforces `--timeout` from a thread in the process that makes the runs.
+//!
+//! The limit applies to CPU time, so neither a busy machine nor a stopped process brings a run closer to it. A run that
+//! has used up its time is ended at its next sign of progress, and has no verdict. It hangs only if it gives no such
+//! sign for as long as the whole limit. A run can therefore take up to twice its limit.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use nix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+use sim::boundary::{self, Activity};
+
+/// A shorter computation is no hang, however short the limit is.
+const SHORTEST_HANG: Duration = Duration::from_secs(3);
+
+/// The bounds of the interval at which the watchdog looks at the run.
+const MIN_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The time that a run uses between two reports that it is not blocked.
+const REPORT_EVERY: Duration = Duration::from_millis(20);
+
+static HAS_NEW_IMAGE: AtomicBool = AtomicBool::new(false);
+
+/// Notes that the run goes on to another crash image, which gets a whole limit of its own.
+pub(super) fn begin_image() {
+    HAS_NEW_IMAGE.store(true, Ordering::Relaxed);
+}
+
+/// What a run was doing when its time was over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Overrun {
+    /// It was still making progress.
+    Slow,
+    /// It had ended, and a check was reading its history.
+    SlowCheck,
+    /// It was computing, and made no progress.
+    Spinning,
+    /// It was waiting for a lock.
+    Locked,
+}
+
+/// The time without progress after which a run with this limit hangs.
+pub(super) fn hang_after(limit: Duration) -> Duration {
+    limit.max(SHORTEST_HANG)
+}
+
+/// The time that one run has used.
+#[derive(Default)]
+struct Account {
+    limit: Duration,
+    used: Duration,
+    without_progress: Duration,
+    /// Whether the watchdog has seen the run. The interval before that belongs in part to earlier runs.
+    is_open: bool,
+}
+
+impl Account {
+    fn charge(&mut self, time: Duration, activity: Activity) -> Option<Overrun> {
+        self.used += time;
+        let is_stuck = matches!(activity, Activity::Stuck | Activity::Locked);
+        self.without_progress = if is_stuck { self.without_progress + time } else { Duration::ZERO };
+        let (is_over, hangs) = (self.used >= self.limit, self.without_progress >= hang_after(self.limit));
+        match activity {
+            Activity::Advancing => is_over.then_some(Overrun::Slow),
+            Activity::Checking => is_over.then_some(Overrun::SlowCheck),
+            Activity::Stuck => hangs.then_some(Overrun::Spinning),
+            Activity::Locked => hangs.then_some(Overrun::Locked),
+        }
+    }
+}
+
+/// The handle of the watchdog's thread.
+#[derive(Clone, Default)]
+pub(crate) struct Watchdog(Arc<Mutex<Option<Account>>>);
+
+impl Watchdog {
+    /// Starts the thread for limits of at least `timeout`. It calls `report` with `None` now and then while a long run
+    /// is not blocked, and once with the overrun. After that [`Watchdog::end`] never returns, so that no other run
+    /// begins before the process is ended.
+    ///
+    /// # Errors
+    ///
+    /// If the machine does not tell the CPU time, or starts no thread.
+    pub(crate) fn start(timeout: Duration, report: impl Fn(Option<Overrun>) + Send + 'static) -> Result<Watchdog> {
+        cpu_of_other_threads().context("cannot read the CPU time with clock_gettime")?;
+        let watchdog = Watchdog::default();
+        let (own, interval) = (watchdog.clone(), (timeout / 4).clamp(MIN_INTERVAL, MAX_INTERVAL));
+        thread::Builder::new().spawn(move || own.watch(interval, &report)).context("cannot start a thread")?;
+        Ok(watchdog)
+    }
+
+    /// Begins to count the time of a run.
+    pub(crate) fn begin(&self, limit: Duration) {
+        *self.account() = Some(Account { limit, ..Account::default() });
+    }
+
+    /// Stops counting.
+    pub(crate) fn end(&self) {
+        *self.account() = None;
+    }
+
+    fn account(&self) -> MutexGuard<'_, Option<Account>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn watch(&self, interval: Duration, report: &dyn Fn(Option<Overrun>)) {
+        let (mut cpu, mut unreported) = (Duration::ZERO, Duration::ZERO);
+        loop {
+            thread::sleep(interval);
+            let mut guard = self.account();
+            let Some(account) = guard.as_mut() else { continue };
+            let (activity, before) = (boundary::activity(), cpu);
+            cpu = cpu_of_other_threads().expect("the clocks were read before").max(before);
+            // A deadlock uses no CPU time. The nominal interval leaves out any time for which the process was stopped.
+            let time = if activity == Activity::Locked { interval } else { cpu - before };
+            if HAS_NEW_IMAGE.swap(false, Ordering::Relaxed) || !account.is_open {
+                *account = Account { limit: account.limit, is_open: true, ..Account::default() };
+            } else if let Some(overrun) = account.charge(time, activity) {
+                report(Some(overrun));
+                loop {
+                    thread::park();
+                }
+            }
+            unreported += time;
+            if unreported >= REPORT_EVERY {
+                unreported = Duration::ZERO;
+                report(None);
+            }
+        }
+    }
+}
+
+/// The watchdog's own time is left out, or a blocked run would seem to be running.
+fn cpu_of_other_threads() -> nix::Result<Duration> {
+    let read = |clock| clock_gettime(clock).map(Duration::from);
+    Ok(read(ClockId::CLOCK_PROCESS_CPUTIME_ID)?.saturating_sub(read(ClockId::CLOCK_THREAD_CPUTIME_ID)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Activity::*;
+    use super::*;
+
+    /// The first overrun of a run that spends so many seconds on each activity, and the second in which it comes.
+    fn overrun(limit: u64, spans: &[(usize, Activity)]) -> Option<(u64, Overrun)> {
+        let mut account = Account { limit: Duration::from_secs(limit), ..Account::default() };
+        let seconds = spans.iter().flat_map(|&(seconds, activity)| std::iter::repeat_n(activity, seconds));
+        (1..).zip(seconds).find_map(|(at, activity)| Some((at, account.charge(Duration::from_secs(1), activity)?)))
+    }
+
+    #[test]
+    fn only_a_whole_limit_without_progress_is_a_hang() {
+        assert_eq!(overrun(10, &[(9, Advancing)]), None);
+        assert_eq!(overrun(10, &[(30, Advancing)]), Some((10, Overrun::Slow)));
+        assert_eq!(overrun(10, &[(2, Advancing), (30, Checking)]), Some((10, Overrun::SlowCheck)));
+        assert_eq!(overrun(10, &[(8, Advancing), (9, Stuck), (1, Advancing)]), Some((18, Overrun::Slow)));
+        assert_eq!(overrun(10, &[(8, Advancing), (30, Stuck)]), Some((18, Overrun::Spinning)));
+        assert_eq!(overrun(10, &[(30, Locked)]), Some((10, Overrun::Locked)));
+        assert_eq!(overrun(1, &[(2, Stuck), (1, Advancing)]), Some((3, Overrun::Slow)));
+    }
+}

@@ -1,0 +1,101 @@
+//! A limit of the harness or of the machine is never a bug of the system.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::{Sweep, dst, launch, program, scenarios, sweep};
+
+/// Each of the 40 operations of a run computes for milliseconds.
+const SLOW: &str = "seeds = {}\nwork = 100_000_000";
+
+fn signal_workers(sweep: &Sweep, signal: Signal) {
+    sweep.workers.iter().for_each(|worker| kill(Pid::from_raw(*worker), signal).unwrap());
+}
+
+#[test]
+fn a_run_that_is_still_making_progress_is_unknown() {
+    let folder = scenarios(&[("s", SLOW)]);
+    for flags in ["", "--verify", "--out bugs"] {
+        let summary = sweep(&folder, &format!("--seeds 5 --json --timeout 5ms {flags}")).end().expect(1).summary();
+        assert_eq!(
+            (&summary["verdict"], &summary["failed"], &summary["unknown"]),
+            (&"unknown".into(), &0.into(), &3.into())
+        );
+        assert_eq!(summary["failures"][0]["signature"], "unknown:timeout");
+        assert!(summary["failures"][0]["explanation"].as_str().unwrap().contains("raise --timeout"), "{summary}");
+        assert_eq!((&summary["scenarios"][0]["abandoned"], &summary["complete"]), (&true.into(), &false.into()));
+    }
+}
+
+#[test]
+fn no_command_takes_a_slow_run_for_a_bug() {
+    let folder = scenarios(&[("s", SLOW)]);
+    let entry =
+        format!("scenario = \"s.toml\"\nseed = 1\nexpect = \"pass\"\ndigest = \"{0:032}\"\nworld = \"{0:032}\"\n", 0);
+    fs::write(folder.path().join("entry.toml"), entry).unwrap();
+    for (line, code, text) in [
+        ("replay s.toml 1", 1, "UNKNOWN unknown:timeout"),
+        ("replay s.toml 1 --trace", 1, "UNKNOWN unknown:timeout"),
+        ("replay entry.toml", 1, "UNKNOWN entry.toml"),
+        ("corpus run entry.toml", 1, "0 broken, 1 unknown"),
+        ("corpus prune entry.toml", 0, "0 entries to prune"),
+        ("shrink s.toml 1", 2, "--timeout"),
+        ("explain s.toml 1 --text", 2, "raise --timeout"),
+    ] {
+        let ended = dst(&folder, &format!("{line} --timeout 5ms")).end().expect(code);
+        let printed = ended.out + &ended.err.join("\n");
+        assert!(printed.contains(text), "{line}:\n{printed}");
+    }
+}
+
+#[test]
+fn a_hang_that_does_not_repeat_is_unknown() {
+    let folder = scenarios(&[("s", "seeds = { hang-later = [1] }")]);
+    let summary = sweep(&folder, "--seeds 2 --jobs 1 --json --timeout 1s").end().expect(1).summary();
+    assert_eq!(
+        (&summary["verdict"], &summary["failed"], &summary["unknown"]),
+        (&"unknown".into(), &0.into(), &1.into())
+    );
+}
+
+/// A worker that is stopped gets as little CPU time as one on a very busy machine.
+#[test]
+fn time_without_a_processor_does_not_count() {
+    let folder = scenarios(&[("s", "seeds = { slow = [0] }")]);
+    let mut running = sweep(&folder, "--seeds 1 --timeout 10s");
+    running.wait_for("about to misbehave");
+    signal_workers(&running, Signal::SIGSTOP);
+    std::thread::sleep(Duration::from_secs(11));
+    signal_workers(&running, Signal::SIGCONT);
+    running.end().expect(0);
+}
+
+#[test]
+fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
+    let folder = scenarios(&[("s", "seeds = { hang = [0] }")]);
+    let mut running = sweep(&folder, "--seeds 2 --jobs 1 --json --timeout 6s");
+    running.wait_for("about to misbehave");
+    signal_workers(&running, Signal::SIGSTOP);
+    let summary = running.end().expect(3).summary();
+    assert_eq!(
+        (&summary["passed"], &summary["failed"], &summary["nondeterministic"]),
+        (&1.into(), &0.into(), &0.into())
+    );
+    assert!(summary["harness"][0]["what"].as_str().unwrap().contains("no CPU time for 30s"), "{summary}");
+}
+
+#[test]
+fn a_limit_of_the_machine_is_named() {
+    for (how, limit, cause) in [("allocate", "-d 400000", "`ulimit -d`"), ("hang", "-S -t 1", "`ulimit -t`")] {
+        let folder = scenarios(&[("s", &format!("seeds = {{ {how} = [0] }}"))]);
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("ulimit {limit} && exec \"$0\" \"$@\"")]).arg(program());
+        let summary = launch(shell, &folder, "sweep s.toml --seeds 1 --json", "").end().expect(3).summary();
+        assert_eq!(summary["failed"], 0);
+        assert!(summary["harness"][0]["what"].as_str().unwrap().contains(cause), "{summary}");
+    }
+}
