@@ -34,22 +34,22 @@ pub struct Exec<'a> {
 impl Image {
     /// Loads a program into this empty image, and returns its main thread.
     pub fn exec(&mut self, exec: &Exec) -> Result<Thread, LoadError> {
-        let failed = |errno| {
-            let error = std::io::Error::from_raw_os_error(errno);
-            LoadError(format!("{} cannot be mapped: {error}", exec.executable.path().display()))
+        let failed = |errno| match crate::is_denial(errno) {
+            true => LoadError::denied("mmap", &std::io::Error::from_raw_os_error(errno)),
+            false => exec.executable.cannot_map(errno),
         };
         // A gap below the stack catches frames that skip a guard page.
         let top = self.reserve(STACK + (1 << 20)).map_err(failed)?.end;
         self.mmap((top - STACK, STACK), (PROT_READ | PROT_WRITE, MAP_FIXED), Source::Zeros).map_err(failed)?;
         let elf = exec.executable.elf()?;
-        let base = self.load(exec.executable, &elf).map_err(failed)?.start;
+        let base = self.load(exec.executable, &elf).map_err(|errno| exec.executable.cannot_map(errno))?.start;
         let heap = self.reserve(HEAP).map_err(failed)?;
         (self.heap, self.heap_limit) = (heap.start..heap.start, heap.end);
         let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
         let mut first_instruction = entry;
         if let Some(linker) = exec.linker {
             let elf = linker.elf()?;
-            self.linker = self.load(linker, &elf).map_err(failed)?;
+            self.linker = self.load(linker, &elf).map_err(|errno| linker.cannot_map(errno))?;
             first_instruction = self.linker.start.wrapping_add(elf.header.e_entry(Le) as usize);
         }
         // There is no vDSO, so the clocks are system calls.

@@ -107,7 +107,20 @@ impl MappedFile {
     }
 
     fn error(&self, what: &str) -> LoadError {
-        LoadError(format!("{} {what}", self.path.display()))
+        LoadError::Program(format!("{} {what}", self.path.display()))
+    }
+
+    /// Explains an error of [`Image::mmap`](crate::Image::mmap) with this file.
+    pub fn cannot_map(&self, errno: i32) -> LoadError {
+        let error = io::Error::from_raw_os_error(errno);
+        if !crate::is_denial(errno) {
+            return self.error(&format!("cannot be mapped: {error}"));
+        }
+        if self.path.as_os_str().is_empty() {
+            return LoadError::denied("mmap of a file from memfd_create as code", &error);
+        }
+        let help = "move it to a file system that is not mounted with `noexec`, or allow that in the security policy";
+        LoadError::Machine(format!("this machine does not map {} as code: {error}; {help}", self.path.display()))
     }
 
     pub(crate) fn elf(&self) -> Result<Elf<'_>, LoadError> {

@@ -60,5 +60,28 @@ pub const ATOMICS_OBJECT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/atom
 
 /// Why a program cannot be loaded, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct LoadError(pub String);
+pub enum LoadError {
+    /// The program is not one that can run.
+    #[error("{0}")]
+    Program(String),
+    /// The machine lacks or denies something that any program would need.
+    #[error("{0}")]
+    Machine(String),
+}
+
+impl LoadError {
+    /// The machine has failed a call of the simulator with this error.
+    pub fn denied(call: &str, error: &std::io::Error) -> LoadError {
+        let help = match error.raw_os_error() {
+            Some(libc::EMFILE) => "raise `ulimit -n`",
+            Some(libc::EPERM | libc::EACCES | libc::ENOSYS) => "allow it in the seccomp filter or the security policy",
+            _ => "use another machine",
+        };
+        LoadError::Machine(format!("programs need {call}, and this machine answers \"{error}\": {help}"))
+    }
+}
+
+/// Whether an error of an [`Image`] is due to the machine. No argument of a program causes one of these.
+pub fn is_denial(errno: i32) -> bool {
+    matches!(errno, libc::EPERM | libc::EACCES | libc::ENOSYS | libc::EAGAIN | libc::ENFILE)
+}

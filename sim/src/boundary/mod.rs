@@ -73,6 +73,9 @@ pub enum HarnessError {
          something created a HashMap on the run's thread first"
     )]
     HashKeys,
+    /// The machine has denied a call, or lacks a file, that a program needs. The text says what to do.
+    #[error("{0}")]
+    Machine(String),
     /// The simulator's own code panicked.
     #[error("the simulator panicked: {0}")]
     Panic(String),
@@ -113,6 +116,9 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
         let _entered = world::enter(config);
         let ended = panics::catch(program);
         world::end();
+        if let Some(why) = world::with(|world| world.machine_error.take()) {
+            return Err(HarnessError::Machine(why));
+        }
         ended.map_err(|panic| HarnessError::Panic(panic.message()))
     })
 }

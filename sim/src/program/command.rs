@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use loader::LoadError;
+
 use super::Executables;
 use super::executable::file_name;
 use crate::api::node;
@@ -176,11 +178,14 @@ impl Program {
         let declared = paths.remove(&*self.0.path.to_string_lossy());
         let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
-        let process = path.ok_or_else(undeclared).and_then(|path| {
+        let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
             (self.0.path, self.0.root) = (path, root);
-            Process::spawn(self.0).map_err(|error| error.0)
+            Process::spawn(self.0)
         });
         let fail = |why| {
+            if let LoadError::Machine(why) = why {
+                return world::fail_machine(why);
+            }
             let text = format!("{} cannot start {name}: {why}", node.name());
             world::with(|world| {
                 world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text))

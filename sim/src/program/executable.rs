@@ -108,7 +108,7 @@ impl Executable {
 
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
-        loader::check_platform().map_err(|error| ExecutableError(error.0))?;
+        loader::check_platform().map_err(|error| ExecutableError(error.to_string()))?;
         let path = match &self.source {
             Source::Cargo(folder, bin) => super::cargo::build(folder, bin)?,
             Source::Tests(folder, flags) => {
@@ -124,7 +124,7 @@ impl Executable {
         };
         // Libraries are searched beside the file itself, not beside a link to it.
         let path = path.canonicalize().unwrap_or(path);
-        crate::linux::Process::open(None, &path).map_err(|error| ExecutableError(error.0))?;
+        crate::linux::Process::open(None, &path).map_err(|error| ExecutableError(error.to_string()))?;
         Ok(path)
     }
 

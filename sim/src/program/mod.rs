@@ -102,6 +102,10 @@
 //! A handler of a signal such as `SIGTERM` could wake a thread, so the deadlock of such a program, like that of only
 //! some threads, shows as a failure of liveness.
 //!
+//! Trouble on the machine is no failure of the program. If the machine denies a call that the simulator needs, does not
+//! map a file as code, or lacks a library, the run has no report and ends with
+//! [`HarnessError::Machine`](crate::boundary::HarnessError::Machine).
+//!
 //! # Panics
 //!
 //! A panic of a Rust program fails its node at once, in any thread or task, even if the program would catch it.

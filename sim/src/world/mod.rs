@@ -162,6 +162,8 @@ pub(crate) struct World {
     pub first_loss_ns: Option<u64>,
     /// The files of the machine that programs have read, with the hashes of their contents.
     pub machine_files: Map<PathBuf, u128>,
+    /// The first trouble on the machine. It voids the run: see [`fail_machine`].
+    pub machine_error: Option<String>,
     /// See [`Report::declined`](crate::Report::declined).
     pub declined: BTreeSet<String>,
     /// The number of observations in the current poll.
@@ -203,6 +205,7 @@ impl World {
             refused: 0,
             disk_changed: false,
             machine_files: Map::new(),
+            machine_error: None,
             declined: BTreeSet::new(),
             observations: 0,
             outbox: Outbox::default(),
@@ -262,6 +265,18 @@ impl World {
 /// True time: nanoseconds since the run began.
 pub(crate) fn now() -> u64 {
     with(|world| world.kernel.now)
+}
+
+/// Halts the run, if there is one, because the machine has failed the simulator. Whatever the code under test does from
+/// now on is not its fault, so the run ends with an error of the harness in place of a report.
+#[cold]
+pub(crate) fn fail_machine(why: impl ToString) {
+    try_with(|world| {
+        if world.machine_error.is_none() {
+            world.machine_error = Some(why.to_string());
+            world.fail(Failure::new("machine", world.kernel.now, why.to_string()));
+        }
+    });
 }
 
 /// Whether the run has a failure.

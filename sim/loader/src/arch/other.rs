@@ -14,7 +14,7 @@ pub(crate) unsafe fn prepare_thread(_: Option<i32>) -> Result<(), LoadError> {
 /// Checks that this machine can run programs.
 pub fn check_platform() -> Result<(), LoadError> {
     let found = std::env::consts::ARCH;
-    Err(LoadError(format!("programs run only on x86-64, and this machine is {found}: use an x86-64 machine")))
+    Err(LoadError::Machine(format!("programs run only on x86-64, and this machine is {found}: use an x86-64 machine")))
 }
 
 pub(crate) unsafe fn switch(_: &mut Thread, _: Memory, _: &mut Counters) -> Option<(i32, usize)> {

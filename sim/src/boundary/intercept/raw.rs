@@ -21,12 +21,19 @@ pub(super) fn catch() {
     loader::trap_system_calls();
 }
 
-extern "C" fn dispatch(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+extern "C" fn dispatch(_: c_int, information: *mut libc::siginfo_t, context: *mut c_void) {
     use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RDI, REG_RDX, REG_RSI};
+    /// The `si_code` of a call that a seccomp filter has trapped.
+    const SYS_SECCOMP: c_int = 1;
     // SAFETY: the kernel passes the registers of the caller, which has put the arguments of its call there. The signal
     // is synchronous.
     unsafe {
         let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
+        // Making such a call again would trap again. Its caller reports the error.
+        if (*information).si_code == SYS_SECCOMP {
+            registers[REG_RAX as usize] = -i64::from(libc::EPERM);
+            return;
+        }
         let [number, a, b, c, d, e, f] =
             [REG_RAX, REG_RDI, REG_RSI, REG_RDX, REG_R10, REG_R8, REG_R9].map(|name| registers[name as usize]);
         let errno = libc::__errno_location();

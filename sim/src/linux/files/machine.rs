@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{fs, io};
 
-use loader::MappedFile;
+use loader::{LoadError, MappedFile};
 use twox_hash::XxHash3_128;
 
+use crate::world::progress::Busy;
 use crate::world::{self, Passthrough};
 
 pub(crate) type File = Arc<MachineFile>;
@@ -23,6 +24,7 @@ pub(crate) struct MachineFile {
 
 impl MachineFile {
     fn new(mapped: MappedFile) -> Arc<MachineFile> {
+        let _busy = Busy::in_simulator();
         Arc::new(MachineFile { hash: XxHash3_128::oneshot(mapped.bytes()), mapped: Arc::new(mapped) })
     }
 }
@@ -36,7 +38,7 @@ static OPENED: Mutex<BTreeMap<PathBuf, (Version, Arc<MachineFile>)>> = Mutex::ne
 pub(crate) fn open(root: Option<&Path>, path: &Path) -> io::Result<Option<Arc<MachineFile>>> {
     let _passthrough = Passthrough::begin();
     let real = below(root, path);
-    let found = fs::metadata(&real)?;
+    let found = fs::metadata(&real).inspect_err(|error| blame_machine(&real, error))?;
     if found.is_dir() {
         world::try_with(|world| world.machine_files.insert(path.to_owned(), 0));
         return Ok(None);
@@ -47,7 +49,13 @@ pub(crate) fn open(root: Option<&Path>, path: &Path) -> io::Result<Option<Arc<Ma
     let version = (found.ino(), found.len(), found.mtime(), found.mtime_nsec());
     let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
     if opened.get(&real).is_none_or(|(known, _)| *known != version) {
-        opened.insert(real.clone(), (version, MachineFile::new(MappedFile::open(&real)?)));
+        // A file of `/proc` has no length, and can never be mapped.
+        let mapped = MappedFile::open(&real).inspect_err(|error| {
+            if found.len() > 0 {
+                blame_machine(&real, error)
+            }
+        })?;
+        opened.insert(real.clone(), (version, MachineFile::new(mapped)));
     }
     let file = opened[&real].1.clone();
     world::try_with(|world| world.machine_files.insert(path.to_owned(), file.hash));
@@ -57,12 +65,25 @@ pub(crate) fn open(root: Option<&Path>, path: &Path) -> io::Result<Option<Arc<Ma
 /// The names in a directory, sorted.
 pub(super) fn list(root: Option<&Path>, path: &Path) -> io::Result<Vec<String>> {
     let _passthrough = Passthrough::begin();
-    let names = fs::read_dir(below(root, path))?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-    let mut names = names.collect::<io::Result<Vec<_>>>()?;
+    let (real, name) = (below(root, path), |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned());
+    let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
+    let mut names: Vec<String> = names.inspect_err(|error| blame_machine(&real, error))?;
     names.sort_unstable();
     // The run depends on these names, so a copy of its files must have them.
     names.iter().for_each(|name| _ = open(root, &path.join(name)));
     Ok(names)
+}
+
+/// Voids the run if an error says something about the state of the machine, and not about the file.
+fn blame_machine(path: &Path, error: &io::Error) {
+    let help = match error.raw_os_error() {
+        Some(libc::EMFILE) => "raise `ulimit -n`",
+        Some(libc::ENFILE | libc::ENOMEM | libc::EIO | libc::ESTALE | libc::ENOTCONN | libc::ENOSYS) => {
+            "check the machine and its file system"
+        }
+        _ => return,
+    };
+    world::fail_machine(format!("this machine cannot read {}: {error}; {help}", path.display()));
 }
 
 fn below(root: Option<&Path>, path: &Path) -> PathBuf {
@@ -71,7 +92,9 @@ fn below(root: Option<&Path>, path: &Path) -> PathBuf {
 
 /// The library that takes frequent calls past the trap.
 pub(super) fn preloaded_library() -> Option<Arc<MachineFile>> {
-    static LIBRARY: OnceLock<Option<Arc<MachineFile>>> = OnceLock::new();
+    static LIBRARY: OnceLock<io::Result<Arc<MachineFile>>> = OnceLock::new();
     let _passthrough = Passthrough::begin();
-    LIBRARY.get_or_init(|| MappedFile::preloaded_library().ok().map(MachineFile::new)).clone()
+    let library = LIBRARY.get_or_init(|| MappedFile::preloaded_library().map(MachineFile::new));
+    // Without the library a program would run, but its seeds would give other runs than on other machines.
+    library.as_ref().inspect_err(|error| world::fail_machine(LoadError::denied("memfd_create", error))).ok().cloned()
 }

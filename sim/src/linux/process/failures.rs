@@ -148,6 +148,15 @@ impl Process {
         self.image.take();
     }
 
+    /// The dynamic linker has given up, so a library of the machine is missing or does not fit.
+    #[cold]
+    pub(super) fn fail_linking(&self) {
+        let (name, output) = (self.name(), self.last_output());
+        world::fail_machine(format!(
+            "the dynamic linker cannot load {name}: install the libraries that it needs{output}"
+        ));
+    }
+
     pub(super) fn fail_deadlock(&self) {
         let text =
             format!("is deadlocked: every thread waits for another, without a timeout{}", self.describe_threads());

@@ -11,13 +11,13 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use libc::{MS_ASYNC, MS_INVALIDATE, MS_SYNC, PROT_READ, PROT_WRITE};
-use loader::{PAGE, Source, Trap};
+use loader::{LoadError, PAGE, Source, Trap};
 
 use crate::api::fs;
 use crate::linux::descriptors::OpenFile;
 use crate::linux::errno::*;
 use crate::linux::{Result, Thread, require};
-use crate::world::Passthrough;
+use crate::world::{self, Passthrough};
 
 /// Each writable page may split a mapping of the machine, and Linux limits their number.
 pub(super) const MAX_DIRTY: usize = 256;
@@ -114,8 +114,10 @@ impl Thread {
             let _passthrough = Passthrough::begin();
             loader::memory_file()
         });
-        let help = "each mapped file takes a descriptor of the simulator, so raise `ulimit -n`";
-        let mirror = mirror.map_err(|error| self.refuse(format!("the machine answers \"{error}\": {help}")))?;
+        let mirror = mirror.map_err(|error| {
+            world::fail_machine(LoadError::denied("a file from memfd_create for each mapped file", &error));
+            ENODEV
+        })?;
         let address = self.map(range, (clean(protection), flags), Source::Shared(&mirror, offset))?;
         let (range, file, open) = (pages(address, range.1), file.clone(), open.clone());
         self.process.mappings.all.borrow_mut().push(Mapping { range, offset, protection, file, open, _mirror: mirror });

@@ -1,7 +1,7 @@
 //! The calls on the address space. The image does the work.
 
 use libc::{MAP_ANONYMOUS, MAP_PRIVATE, PROT_READ, PROT_WRITE};
-use loader::{Image, PAGE, Source};
+use loader::{Image, LoadError, PAGE, Source};
 
 use super::mappings::pages;
 use crate::base::Errno;
@@ -9,18 +9,36 @@ use crate::linux::descriptors::Object;
 use crate::linux::errno::*;
 use crate::linux::files::ReadOnly;
 use crate::linux::{Result, Thread, require};
+use crate::world;
 
 impl Thread {
     pub(super) fn image<T>(&self, change: impl FnOnce(&mut Image) -> std::result::Result<T, i32>) -> Result<T> {
+        self.change_image(change).inspect_err(|&error| self.blame_machine(error, Source::Zeros))
+    }
+
+    fn change_image<T>(&self, change: impl FnOnce(&mut Image) -> std::result::Result<T, i32>) -> Result<T> {
         match &mut *self.process.image.borrow_mut() {
             Some(image) => change(image).map_err(Errno),
             None => Err(self.refuse("blocking code cannot map files: run the code as a program, or use plain reads")),
         }
     }
 
+    /// Voids the run if the machine has denied a change of the image.
+    #[cold]
+    fn blame_machine(&self, Errno(errno): Errno, source: Source<'_>) {
+        if loader::is_denial(errno) {
+            let call = self.call.get().map_or("mprotect", |call| call.name());
+            world::fail_machine(match source {
+                Source::Elf(file, _) => file.cannot_map(errno),
+                _ => LoadError::denied(call, &std::io::Error::from_raw_os_error(errno)),
+            });
+        }
+    }
+
     /// Maps pages, in place of those that were there.
     pub(super) fn map(&self, range: (usize, usize), how: (i32, i32), source: Source<'_>) -> Result {
-        let address = self.image(|image| image.mmap(range, how, source))?;
+        let mapped = self.change_image(|image| image.mmap(range, how, source));
+        let address = mapped.inspect_err(|&error| self.blame_machine(error, source))?;
         self.process.mappings.remove(&pages(address, range.1));
         Ok(address)
     }

@@ -186,7 +186,8 @@ impl Process {
         let process = Process::new(id, Some(spawn), Some(image), 1);
         let main = Thread::new(process.clone(), id, memory, Some(context));
         if let Some(path) = process.program.as_ref().and_then(|program| program.directory.as_ref()) {
-            main.begin_in(path).map_err(|error| LoadError(format!("its working directory `{path}`: {error}")))?;
+            main.begin_in(path)
+                .map_err(|error| LoadError::Program(format!("its working directory `{path}`: {error}")))?;
         }
         let [reader, writer] = pipes::End::pair(false);
         process.input.replace(Some(writer));
@@ -210,8 +211,8 @@ impl Process {
     pub(crate) fn open(root: Option<&Path>, path: &Path) -> Result<(machine::File, Option<machine::File>), LoadError> {
         let open = |path: &Path| match machine::open(root, path) {
             Ok(Some(file)) => Ok(file),
-            Ok(None) => Err(LoadError(format!("{} is a folder, expected an executable", path.display()))),
-            Err(error) => Err(LoadError(format!("{} cannot be read: {error}", path.display()))),
+            Ok(None) => Err(LoadError::Program(format!("{} is a folder, expected an executable", path.display()))),
+            Err(error) => Err(LoadError::Program(format!("{} cannot be read: {error}", path.display()))),
         };
         let executable = open(path)?;
         let linker = executable.mapped.interpreter()?.map(|linker| open(linker.as_ref())).transpose()?;
@@ -294,8 +295,12 @@ fn new_image() -> Result<Image, LoadError> {
     task::report_overflows();
     let (node, nodes) = (node::this().index(), SLOTS / PER_NODE);
     if node >= nodes {
-        return Err(LoadError(format!("only the first {nodes} nodes can run programs: add those before the others")));
+        return Err(LoadError::Program(format!(
+            "only the first {nodes} nodes can run programs: add those before the others"
+        )));
     }
     let image = (0..PER_NODE).find_map(|index| Image::new(node + index * nodes, fatal::hang_signal()).transpose());
-    image.unwrap_or_else(|| Err(LoadError(format!("a node runs at most {PER_NODE} programs at once: use more nodes"))))
+    image.unwrap_or_else(|| {
+        Err(LoadError::Program(format!("a node runs at most {PER_NODE} programs at once: use more nodes")))
+    })
 }

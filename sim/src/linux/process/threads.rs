@@ -388,6 +388,9 @@ impl Thread {
     }
 
     pub(crate) fn exit_group(&self, code: u8) -> Result {
+        if code != 0 && self.is_in_linker() {
+            self.process.fail_linking();
+        }
         self.process.end(End::Exited(code));
         Ok(0)
     }

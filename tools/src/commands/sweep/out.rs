@@ -107,6 +107,8 @@ impl Out {
             let (minimal, replay) = minimal.unzip();
             failure.minimal = replay;
             let note = bundle(&self.folder, &place, failure, target, batch, minimal.as_deref())
+                // The summary must not offer a command for a file that was not written.
+                .inspect_err(|_| failure.minimal = None)
                 .with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
             if batch.stop.is_interrupted() {
                 failure.minimal = None;

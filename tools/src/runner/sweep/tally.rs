@@ -21,7 +21,7 @@ pub(crate) struct Tally<'a> {
     pub totals: Totals,
     /// The error of a scenario that turned out to be wrong.
     pub bad_scenario: Option<Box<ScenarioError>>,
-    /// Whether the sweep ended because this machine could not start a worker.
+    /// Whether the sweep ended because this machine could make no further run.
     pub has_no_worker: bool,
 }
 

@@ -50,7 +50,7 @@ impl Runner for InProcess<'_> {
         let ran = task::run(&self.tasks[run.scenario], run.seed, options);
         self.kept = std::mem::take(&mut lines.lock().unwrap_or_else(PoisonError::into_inner));
         match ran {
-            RunResult::Broken(why) => Err(why),
+            RunResult::Broken(why) | RunResult::NoWorker(why) => Err(why),
             _ => Ok(self.kept.iter().map(|line| XxHash3_64::oneshot(line.as_bytes())).collect()),
         }
     }

@@ -12,11 +12,13 @@
 //! | `protocol` | the messages between a worker and its parent |
 //! | `process` | the parent's handle of a worker |
 //! | `death` | turns the death of a worker into the failure of its run |
+//! | `changes` | notices that the files of programs change between runs |
 //! | `output` | the output of a worker |
 //!
 //! A worker is another process of the same program. The two exchange messages over a socket, which is the worker's
 //! stdin. The worker's stdout and stderr are a pipe, so output of the code under test is never mistaken for a message.
 
+mod changes;
 pub(crate) mod death;
 pub(crate) mod in_process;
 pub(crate) mod limits;
@@ -72,7 +74,7 @@ pub(crate) enum RunResult {
     BadScenario(Box<ScenarioError>),
     /// The harness failed.
     Broken(String),
-    /// No run can be made on this machine: no worker starts, or the machine denies what runs need.
+    /// No run can be made on this machine: no worker starts, it denies what runs need, or their files change.
     NoWorker(String),
 }
 

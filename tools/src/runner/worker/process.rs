@@ -14,6 +14,7 @@ use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use sim::program::Executables;
 
+use super::changes::Watched;
 use super::output::{Output, Shown};
 use super::protocol::{Inbox, Reply, Request, Setup, TaskText, frame, send};
 use super::task::Task;
@@ -68,6 +69,7 @@ pub(crate) struct Launch {
     /// The encoded setup request of each side.
     setups: [Vec<u8>; 2],
     shown: Arc<Shown>,
+    pub(super) files: Watched,
     /// How much CPU time a run may take.
     pub timeout: Duration,
     /// How much memory a run may take.
@@ -103,7 +105,8 @@ impl Launch {
             frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
         };
         let setups = [setup(false)?, setup(true)?];
-        Ok(Launch { program, setups, shown: Shown::new(observer), timeout, memory })
+        let files = Watched::new(&Executables::provided());
+        Ok(Launch { program, setups, shown: Shown::new(observer), files, timeout, memory })
     }
 
     /// The real time for which a worker may be blocked.

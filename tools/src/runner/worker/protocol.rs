@@ -139,6 +139,8 @@ pub(crate) enum End {
     BadScenario(Vec<Diagnostic>),
     /// The harness failed.
     Broken(String),
+    /// The machine denies what the run needs.
+    Denied(String),
 }
 
 /// A value as a frame: four bytes of length, little endian, and the encoding.

@@ -102,6 +102,8 @@ impl<'a> Remote<'a> {
     pub(crate) fn finish(&mut self) -> Option<(RunResult, Duration)> {
         let run = *self.asked.front()?;
         let (ran, took) = self.wait(run)?;
+        let report = if let RunResult::Ended(report) = &ran { Some(&**report) } else { None };
+        let ran = self.launch.files.check(report).map_or_else(RunResult::NoWorker, |()| ran);
         self.asked.pop_front();
         self.since = Instant::now();
         self.last = took;
@@ -223,6 +225,7 @@ impl<'a> Remote<'a> {
         match end {
             End::Report(report) => RunResult::Ended(report),
             End::Broken(why) => RunResult::Broken(why),
+            End::Denied(why) => RunResult::NoWorker(why),
             End::BadScenario(diagnostics) => {
                 let scenario = &self.tasks[run.scenario].scenario;
                 let error = ScenarioError::new(scenario.draft().source().clone(), diagnostics);
@@ -259,7 +262,9 @@ impl<'a> Remote<'a> {
     }
 
     fn ask_for_report(&mut self, request: &Request) -> Result<Box<Report>, String> {
-        match self.ask(request)? {
+        let reply = self.ask(request);
+        self.launch.files.check(if let Ok(Reply::Report(report)) = &reply { Some(report) } else { None })?;
+        match reply? {
             Reply::Report(report) => Ok(report),
             Reply::Cannot(why) => Err(why),
             _ => Err("an unexpected reply".to_owned()),

@@ -199,7 +199,8 @@ fn end(ran: RunResult) -> End {
     match ran {
         RunResult::Ended(report) => End::Report(report),
         RunResult::BadScenario(error) => End::BadScenario(error.diagnostics().to_vec()),
-        RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => End::Broken(why),
+        RunResult::NoWorker(why) => End::Denied(why),
+        RunResult::Broken(why) | RunResult::Differs { how: why, .. } => End::Broken(why),
     }
 }
 

@@ -12,6 +12,8 @@ mod endings;
 mod history;
 mod interruption;
 mod limits;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod machine;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;

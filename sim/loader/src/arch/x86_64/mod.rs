@@ -35,14 +35,20 @@ pub fn check_platform() -> Result<(), LoadError> {
     require(unsafe { libc::prctl(signals::PR_SET_SYSCALL_USER_DISPATCH, 0usize, 0usize, 0usize, 0usize) } == 0)
 }
 
+/// `has_dispatch` is the result of the latest call, whose error is still in `errno`.
 fn require(has_dispatch: bool) -> Result<(), LoadError> {
     const HWCAP2_FSGSBASE: u64 = 2;
+    let error = std::io::Error::last_os_error();
+    if !has_dispatch && error.raw_os_error().is_some_and(crate::is_denial) {
+        return Err(LoadError::denied("prctl(PR_SET_SYSCALL_USER_DISPATCH)", &error));
+    }
     // SAFETY: the call only reads a value of the process.
     if has_dispatch && unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE != 0 {
         return Ok(());
     }
     let help = "use Linux 5.11 or later, without valgrind, gVisor or an emulator";
-    Err(LoadError(format!("programs need Syscall User Dispatch and FSGSBASE, and this machine lacks one: {help}")))
+    let text = format!("programs need Syscall User Dispatch and FSGSBASE, and this machine lacks one: {help}");
+    Err(LoadError::Machine(text))
 }
 
 /// Prepares the calling thread for programs.
@@ -62,15 +68,14 @@ pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadEr
     };
     if !HAS_PAGE.get_or_init(map_page) {
         let help = "which is in use: run without sanitizers";
-        return Err(LoadError(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
+        return Err(LoadError::Machine(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
     }
     // SAFETY: the page is mapped, the processor has the instruction, and the caller is alone with `HOST`.
     unsafe {
         (GATE as *mut usize).write(gate as *const () as usize);
         asm!("rdfsbase {}", out(reg) HOST.fs);
     }
-    signals::catch(interrupt);
-    Ok(())
+    signals::catch(interrupt)
 }
 
 /// Runs a thread up to a call, which gives `None`, or up to another signal, which gives its number and address.

@@ -5,13 +5,14 @@
 
 use std::arch::naked_asm;
 use std::ffi::{c_int, c_void};
+use std::io;
 use std::sync::OnceLock;
 
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_t, ucontext_t};
 
 use super::{COPYING, copy, leave};
 use crate::thread::{RIP, complete_counter_read, counter_read};
-use crate::{ADDRESSES, Memory, Thread};
+use crate::{ADDRESSES, LoadError, Memory, Thread};
 
 // From `linux/prctl.h`.
 pub(super) const PR_SET_SYSCALL_USER_DISPATCH: c_int = 59;
@@ -45,13 +46,18 @@ pub fn trap_system_calls() -> bool {
 
 /// Installs the handler, and makes this thread's `rdtsc` a fault. All other signals go to other threads from now on:
 /// their handlers would run with the thread-locals of a program.
-pub(super) fn catch(interrupt: Option<c_int>) {
+pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
+    let check =
+        |call, result| if result == 0 { Ok(()) } else { Err(LoadError::denied(call, &io::Error::last_os_error())) };
     // SAFETY: all fields of these structs may be zero, and the handler has the type that `SA_SIGINFO` asks for.
     unsafe {
+        let mut stack: libc::stack_t = std::mem::zeroed();
+        check("sigaltstack", libc::sigaltstack(std::ptr::null(), &raw mut stack))?;
         let mut blocked: libc::sigset_t = std::mem::zeroed();
         libc::sigfillset(&raw mut blocked);
         for signal in SYNCHRONOUS.into_iter().chain(interrupt) {
             libc::sigdelset(&raw mut blocked, signal);
+            let mut installed = Ok(());
             PREVIOUS[signal as usize].get_or_init(|| {
                 let (mut action, mut previous): (sigaction, sigaction) = std::mem::zeroed();
                 action.sa_sigaction = on_signal as *const () as usize;
@@ -64,12 +70,14 @@ pub(super) fn catch(interrupt: Option<c_int>) {
                         _ => libc::SA_RESTART | libc::SA_ONSTACK,
                     };
                 libc::sigaction(signal, std::ptr::null(), &raw mut previous);
-                libc::sigaction(signal, &raw const action, std::ptr::null_mut());
+                installed = check("sigaction", libc::sigaction(signal, &raw const action, std::ptr::null_mut()));
                 previous
             });
+            installed?;
         }
-        libc::pthread_sigmask(libc::SIG_SETMASK, &raw const blocked, std::ptr::null_mut());
-        libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV);
+        // On Linux this changes only the calling thread, and unlike `pthread_sigmask` it sets `errno`.
+        check("sigprocmask", libc::sigprocmask(libc::SIG_SETMASK, &raw const blocked, std::ptr::null_mut()))?;
+        check("prctl(PR_SET_TSC)", libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV))
     }
 }
 

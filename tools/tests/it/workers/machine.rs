@@ -1,0 +1,144 @@
+//! Trouble on the machine is named, and is never a bug of the program. The programs are in `tests/machine`.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use nix::libc;
+use tempfile::TempDir;
+
+use super::{Ended, children, dst, launch, program};
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machine");
+
+const SCENARIO: &str = r#"
+[system]
+name = "programs"
+[system.roles.client]
+command = "./client"
+[run]
+main = "1s"
+[[workload]]
+name = "program"
+[[workload]]
+name = "program"
+phase = "final"
+"#;
+
+#[track_caller]
+fn shell(folder: &TempDir, script: &str) {
+    assert!(
+        Command::new("sh").args(["-ec", script]).current_dir(folder.path()).status().unwrap().success(),
+        "{script}"
+    );
+}
+
+/// A scenario whose client passes with `lib/libcode.so`, and would fail with `bad.so`.
+fn project() -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("s.toml"), SCENARIO).unwrap();
+    let script = format!(
+        "mkdir lib
+         echo 'int code(void) {{ return 0; }}' | cc -shared -fPIC -xc - -o lib/libcode.so
+         echo 'int code(void) {{ return 1; }}' | cc -shared -fPIC -xc - -o bad.so
+         cc -fPIE -pie '{SOURCES}/client.c' -Llib -lcode -Wl,-rpath,\"$PWD/lib\" -o client
+         cc '{SOURCES}/deny.c' -o deny"
+    );
+    shell(&folder, &script);
+    folder
+}
+
+#[track_caller]
+fn blames_machine(ended: Ended, cause: &str) {
+    let printed = ended.out + &ended.err.join("\n");
+    let words = printed.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(matches!(ended.status.code(), Some(2 | 3)) && words.contains(cause), "expected `{cause}` in:\n{printed}");
+    assert!(!["program:", "process:", "nondeterministic"].iter().any(|word| words.contains(word)), "{printed}");
+}
+
+#[test]
+fn a_denied_call_is_named() {
+    let folder = project();
+    dst(&folder, "sweep s.toml --seeds 2").end().expect(0);
+    let (denied, any) = (libc::SECCOMP_RET_ERRNO | libc::EPERM as u32, (-1, 0));
+    for (action, call, (index, value), cause) in [
+        (denied, libc::SYS_prctl, (0, libc::PR_SET_TSC), "PR_SET_TSC"),
+        (denied, libc::SYS_prctl, (0, 59), "PR_SET_SYSCALL_USER_DISPATCH"),
+        (denied, libc::SYS_memfd_create, any, "memfd_create"),
+        (denied, libc::SYS_sigaltstack, any, "sigaltstack"),
+        (denied, libc::SYS_madvise, (2, libc::MADV_DONTNEED), "madvise"),
+        (libc::SECCOMP_RET_TRAP, libc::SYS_memfd_create, any, "memfd_create"),
+        (libc::SECCOMP_RET_KILL_PROCESS, libc::SYS_memfd_create, any, "seccomp"),
+    ] {
+        for line in ["sweep s.toml --seeds 1000000 --jobs 1", "replay s.toml 1"] {
+            let mut deny = Command::new(folder.path().join("deny"));
+            deny.args(format!("{action} {call} {index} {value}").split(' ')).arg(program());
+            blames_machine(launch(deny, &folder, line, "").end(), cause);
+        }
+    }
+}
+
+#[test]
+fn a_file_system_without_execution_is_named() {
+    let folder = project();
+    let unshare = || {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--mount"]);
+        command
+    };
+    if !unshare().arg("true").status().is_ok_and(|status| status.success()) {
+        return crate::browser::skipped("a program on a noexec mount", "user namespaces");
+    }
+    for (path, file) in [("client", "/client as code"), ("lib", "/libcode.so as code")] {
+        let mut command = unshare();
+        let script = format!("mount --bind {path} {path}; mount -o remount,bind,noexec {path}; exec \"$0\" \"$@\"");
+        command.args(["sh", "-ec", &script]).arg(program());
+        let ended = launch(command, &folder, "sweep s.toml --seeds 3", "").end();
+        assert!(ended.out.contains("noexec"), "{}", ended.out);
+        blames_machine(ended, file);
+    }
+}
+
+#[test]
+fn a_missing_library_is_named() {
+    let folder = project();
+    shell(&folder, "rm lib/libcode.so");
+    blames_machine(dst(&folder, "sweep s.toml --seeds 3").end(), "libcode.so: cannot open shared object file");
+}
+
+#[test]
+fn a_file_that_changes_ends_the_sweep() {
+    for (change, cause) in [
+        ("mv bad.so lib/libcode.so", "libcode.so` has changed"),
+        ("cat bad.so > lib/libcode.so", "libcode.so` has changed"),
+        ("rm lib/libcode.so", "libcode.so` has changed"),
+        (": > client", "client` has changed"),
+        ("rm client", "client` has changed"),
+    ] {
+        let folder = project();
+        let running = dst(&folder, "sweep s.toml --seeds 100000000 --jobs 1");
+        // Each run has a thread of its own, so a worker that has had this many threads has finished some runs.
+        let mut threads = std::collections::BTreeSet::new();
+        while threads.len() < 10 {
+            let tasks =
+                children(running.pid().as_raw()).into_iter().flat_map(|id| fs::read_dir(format!("/proc/{id}/task")));
+            threads.extend(tasks.flatten().flatten().map(|task| task.path()));
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        shell(&folder, change);
+        blames_machine(running.end(), cause);
+    }
+}
+
+#[test]
+fn a_bundle_that_cannot_be_written_has_no_replay_line() {
+    let folder = project();
+    shell(&folder, "mv bad.so lib/libcode.so");
+    let sweep = || dst(&folder, "sweep s.toml --seeds 1 --json --out out").end();
+    let written = sweep().expect(1).summary()["failures"][0].take();
+    assert!(written["minimal"].is_string(), "{written}");
+    // A folder without the mark of a bundle is never replaced.
+    shell(&folder, "rm out/*/.dst-bundle out/*/minimal.toml");
+    let failure = sweep().expect(3).summary()["failures"][0].take();
+    assert!(failure["minimal"].is_null() && failure["bundle"].is_null(), "{failure}");
+}
