@@ -23,6 +23,7 @@ mod transfer;
 
 pub(crate) use descriptors::FIRST_OF_BLOCKING;
 pub(crate) use files::descriptor_in;
+pub(crate) use files::machine::Root;
 pub(crate) use process::{End, Process, Spawn, Thread, assertions};
 pub(crate) use syscalls::x86_64::Sysno;
 

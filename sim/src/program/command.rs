@@ -11,7 +11,7 @@ use super::Executables;
 use super::executable::file_name;
 use crate::api::node;
 use crate::base::Failure;
-use crate::linux::{End, Process, Spawn, assertions};
+use crate::linux::{End, Process, Root, Spawn, assertions};
 use crate::world::{self, Crash};
 
 /// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
@@ -174,12 +174,12 @@ impl Program {
         if !world::with(|world| world.kernel.current.alive) {
             return Child(None);
         }
-        let (name, Executables { mut paths, root }) = (self.0.name.clone(), Executables::provided());
+        let (name, Executables { mut paths, root, unread }) = (self.0.name.clone(), Executables::provided());
         let declared = paths.remove(&*self.0.path.to_string_lossy());
         let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
         let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
-            (self.0.path, self.0.root) = (path, root);
+            (self.0.path, self.0.root) = (path, Root { folder: root, unread });
             Process::spawn(self.0)
         });
         let fail = |why| {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
@@ -36,9 +36,12 @@ pub struct Executables {
     /// A folder that stands for `/`: executables, libraries and mounted folders are all looked up below it. With copies
     /// of [`Report::machine_files`](crate::Report::machine_files) there, a run repeats on another machine.
     pub root: Option<PathBuf>,
+    /// The [`Report::unread_files`](crate::Report::unread_files) of that run. They have no copies, but programs find
+    /// them with these lengths. A run that reads one ends with an error.
+    pub unread: Arc<BTreeMap<PathBuf, u64>>,
 }
 
-static PROVIDED: Mutex<Executables> = Mutex::new(Executables { paths: BTreeMap::new(), root: None });
+static PROVIDED: LazyLock<Mutex<Executables>> = LazyLock::new(Mutex::default);
 
 impl Executables {
     /// Those that were provided or prepared so far.
@@ -124,7 +127,8 @@ impl Executable {
         };
         // Libraries are searched beside the file itself, not beside a link to it.
         let path = path.canonicalize().unwrap_or(path);
-        crate::linux::Process::open(None, &path).map_err(|error| ExecutableError(error.to_string()))?;
+        crate::linux::Process::open(&crate::linux::Root::default(), &path)
+            .map_err(|error| ExecutableError(error.to_string()))?;
         Ok(path)
     }
 

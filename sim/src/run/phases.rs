@@ -8,8 +8,6 @@
 //!
 //! The first failure ends the run early.
 
-use std::path::PathBuf;
-
 use ::check::lines::{NO_MODEL, Run};
 
 use super::clients::{Clients, Running};
@@ -39,7 +37,7 @@ pub(super) struct Ended<'a> {
     pub missed_probes: Vec<MissedProbe>,
     pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
-    pub machine_files: Map<PathBuf, u128>,
+    pub machine_files: world::machine::MachineFiles,
 }
 
 impl Ended<'_> {

@@ -89,6 +89,9 @@ pub struct Report {
     /// its contents in hexadecimal; a directory has 32 zeros. The digest holds for these files only.
     #[serde(default)]
     pub machine_files: BTreeMap<PathBuf, String>,
+    /// The files of the machine that programs have listed or looked up but not read, each with its length.
+    #[serde(default)]
+    pub unread_files: BTreeMap<PathBuf, u64>,
     /// What programs have asked for in vain, although a real machine might have it: calls such as `socket(AF_INET6)`,
     /// and for a program with an [overlay](crate::program::Program::overlay) the paths outside of it. The usual probes
     /// of std and the C library are left out.
@@ -128,6 +131,7 @@ impl Report {
             skipped_faults: Vec::new(),
             expect_sweep: BTreeMap::new(),
             machine_files: BTreeMap::new(),
+            unread_files: BTreeMap::new(),
             declined: BTreeSet::new(),
             frozen: None,
             history: None,
@@ -186,7 +190,8 @@ impl Judged<'_> {
             first_loss_ns: crate::world::with(|world| world.first_loss_ns),
             skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),
-            machine_files: machine_files.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
+            machine_files: machine_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
+            unread_files: machine_files.unread,
             declined: crate::world::with(|world| std::mem::take(&mut world.declined)),
             frozen: None,
             history: None,

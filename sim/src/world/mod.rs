@@ -12,6 +12,7 @@
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `outputs` | the messages and results after which crash images are taken |
+//! | `machine` | the files of the real machine that programs have found or read |
 //! | `mutation` | mutations: planted bugs in the simulated environment |
 //! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
@@ -42,6 +43,7 @@ pub(crate) mod fatal;
 pub(crate) mod hook;
 mod lifecycle;
 pub(crate) mod log;
+pub(crate) mod machine;
 mod mutation;
 mod network;
 mod nodes;
@@ -65,9 +67,7 @@ pub(crate) use outputs::Outputs;
 pub(crate) use panics::guarded;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
-use crate::base::collections::Map;
 use crate::base::seed::Seed;
 use crate::base::{Effects, Failure, NodeId, content};
 use crate::devices::disk::{Disk, DiskConfig};
@@ -160,8 +160,8 @@ pub(crate) struct World {
     pub disk_changed: bool,
     /// The time of the first loss of power that met unsynced data.
     pub first_loss_ns: Option<u64>,
-    /// The files of the machine that programs have read, with the hashes of their contents.
-    pub machine_files: Map<PathBuf, u128>,
+    /// The files of the machine that programs have found or read.
+    pub machine_files: machine::MachineFiles,
     /// The first trouble on the machine. It voids the run: see [`fail_machine`].
     pub machine_error: Option<String>,
     /// See [`Report::declined`](crate::Report::declined).
@@ -204,7 +204,7 @@ impl World {
             injected: 0,
             refused: 0,
             disk_changed: false,
-            machine_files: Map::new(),
+            machine_files: machine::MachineFiles::default(),
             machine_error: None,
             declined: BTreeSet::new(),
             observations: 0,

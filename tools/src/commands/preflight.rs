@@ -61,7 +61,9 @@ pub(crate) fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, Limi
 ///
 /// If the copy cannot be started, or the output cannot be written.
 pub(crate) fn show_trace(limits: Limits, console: &Console) -> Result<()> {
-    let setup = serde_json::to_string(&(limits, Executables::provided()))?;
+    // The copy finds the programs of a bundle by itself, and their list may be too long for a variable.
+    let executables = Some(Executables::provided()).filter(|it| it.root.is_none()).unwrap_or_default();
+    let setup = serde_json::to_string(&(limits, executables))?;
     let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
     command.args(std::env::args_os().skip(1)).env(COPY, setup);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());

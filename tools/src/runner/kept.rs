@@ -1,7 +1,8 @@
 //! The programs that a bundle keeps: copies of the files of the machine that its run has read.
 //!
 //! ```text
-//! programs.json                      the path of each executable, and the hash of each file
+//! programs.json                      the path of each executable, the hash of each file, and the names and lengths of
+//!                                    the files that the run has found but not read
 //! root/usr/bin/redis-server          each file, below its path
 //! root/lib/x86_64-linux-gnu/libc.so.6
 //! ```
@@ -31,6 +32,8 @@ pub(crate) const ROOT: &str = "root";
 struct Manifest {
     executables: BTreeMap<String, PathBuf>,
     files: BTreeMap<PathBuf, String>,
+    #[serde(default)]
+    unread: BTreeMap<PathBuf, u64>,
 }
 
 /// Keeps the files of a run in a bundle, if it has read any. A file that one of the `others` has is a hard link to that
@@ -56,8 +59,11 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
             ensure!(is_same(&copy), "`{shown}` has changed during the sweep");
         }
     }
-    let manifest =
-        Manifest { executables: executables::prepare([system], &Silent)?, files: report.machine_files.clone() };
+    let manifest = Manifest {
+        executables: executables::prepare([system], &Silent)?,
+        files: report.machine_files.clone(),
+        unread: report.unread_files.clone(),
+    };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
 }
 
@@ -93,7 +99,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     };
     let list = bundle.join(MANIFEST);
     let text = fs::read(&list).map_err(|error| damaged(&list, &error))?;
-    let Manifest { executables: paths, files } =
+    let Manifest { executables: paths, files, unread } =
         serde_json::from_slice(&text).map_err(|error| damaged(&list, &error))?;
     let current = is_current.then(|| executables::prepare([system], observer)).transpose()?;
     let mut changed = String::new();
@@ -112,7 +118,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     if !is_current {
         observer.say(&format!("with the programs that `{}` keeps; --current-build tests a fix\n", bundle.display()));
         // The second process of a comparison has another working directory.
-        Executables { paths, root: Some(std::path::absolute(bundle.join(ROOT))?) }.provide();
+        Executables { paths, root: Some(std::path::absolute(bundle.join(ROOT))?), unread: unread.into() }.provide();
     }
     if !changed.is_empty() {
         observer.say(&format!(

@@ -18,12 +18,9 @@ mod overlay;
 mod paths;
 mod stat;
 
-use std::sync::Arc;
-
 pub(super) use directories::Directory;
 use libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, O_APPEND, O_DIRECT, O_DSYNC};
 pub(super) use locks::Owner;
-use machine::MachineFile;
 pub(crate) use paths::descriptor_in;
 use stat::{BLOCK, SECTOR};
 
@@ -32,6 +29,7 @@ use super::errno::*;
 use super::transfer::Buffers;
 use super::{Result, Thread, require};
 use crate::api::fs;
+use crate::trace::digest::hash_bytes;
 
 /// An open file on the node's disk.
 pub(crate) struct Regular {
@@ -41,16 +39,26 @@ pub(crate) struct Regular {
 /// A file that is not on the node's disk.
 #[derive(Clone)]
 pub(crate) enum ReadOnly {
-    Machine(Arc<MachineFile>),
+    Machine { file: machine::File, inode: u64 },
     Generated(String),
 }
 
 impl ReadOnly {
-    fn bytes(&self) -> &[u8] {
-        match self {
-            ReadOnly::Machine(file) => file.mapped.bytes(),
+    /// A file as the dynamic linker sees it. It recognizes a library that has several paths by its inode number.
+    fn library(file: machine::File) -> ReadOnly {
+        ReadOnly::Machine { inode: file.hash().unwrap_or_default() as u64, file }
+    }
+
+    /// A file that a program sees at this path. Its status must not depend on contents that the program never reads.
+    fn mounted(file: machine::File, path: &str) -> ReadOnly {
+        ReadOnly::Machine { file, inode: hash_bytes(path.as_bytes()) }
+    }
+
+    fn read(&self) -> Result<&[u8]> {
+        Ok(match self {
+            ReadOnly::Machine { file, .. } => file.read()?.bytes(),
             ReadOnly::Generated(text) => text.as_bytes(),
-        }
+        })
     }
 }
 
@@ -105,9 +113,12 @@ impl Thread {
     /// Appends up to `limit` bytes of a file.
     pub(super) async fn read_file(&self, open: &OpenFile, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         match &open.object {
-            Object::Regular(regular) => drop(regular.file.read_into(into, limit, offset).await?),
+            Object::Regular(regular) => {
+                regular.note_read();
+                regular.file.read_into(into, limit, offset).await?;
+            }
             Object::ReadOnly(file) => {
-                let rest = file.bytes().get(offset as usize..).unwrap_or_default();
+                let rest = file.read()?.get(offset as usize..).unwrap_or_default();
                 into.extend(&rest[..limit.min(rest.len())]);
             }
             Object::Directory(_) => return Err(EISDIR),

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use libc::AT_FDCWD;
 
-use super::machine;
-use crate::devices::disk::{Dentry, DirNo, Follow};
+use super::{Regular, machine};
+use crate::devices::disk::{Dentry, DirNo, Entry, Follow};
 use crate::linux::{Thread, declined};
 use crate::world;
 
@@ -28,9 +28,7 @@ impl Thread {
         }
         // What the program has removed does not come back.
         self.process.copied.borrow_mut().insert(path.clone())
-            && machine::open(self.process.root(), &path).is_ok_and(|file| {
-                world::with(|world| world.disk().provide(at, file.as_ref().map(|file| file.mapped.bytes()))).is_ok()
-            })
+            && machine::open(self.process.root(), &path).is_ok_and(|file| provide(at, file.as_ref()).is_ok())
     }
 
     /// Copies the entries of a directory that is about to be listed, removed or moved, down to a depth.
@@ -48,6 +46,28 @@ impl Thread {
             let found = self.walk(AT_FDCWD, &entry.to_string_lossy(), Follow::Never);
             found.iter().flat_map(Dentry::directory).for_each(|below| self.copy_entries(below, depth - 1));
         }
+    }
+}
+
+/// Puts a copy of a file, or else a directory, on the disk.
+fn provide(at: &Dentry, file: Option<&machine::File>) -> std::io::Result<()> {
+    let (bytes, original) = file.map(machine::File::copy).unzip();
+    world::with(|world| {
+        if let (Entry::File(inode), Some(original)) = (world.disk().provide(at, bytes.as_deref())?, original) {
+            world.machine_files.copies.insert((world.kernel.here(), inode.number), original);
+        }
+        Ok(())
+    })
+}
+
+impl Regular {
+    /// Notes that the contents are about to be read, in case the file is a copy of one of the machine.
+    pub(crate) fn note_read(&self) {
+        let original = world::with(|world| match self.file.entry() {
+            (Entry::File(inode), _) => world.machine_files.copies.remove(&(world.kernel.here(), inode.number)),
+            (Entry::Dir(_), _) => None,
+        });
+        original.inspect(|original| machine::note_read(&original.path, original.hash));
     }
 }
 

@@ -130,10 +130,14 @@ impl Thread {
     fn resolve_for_linker(&self, path: &str) -> Result<Target> {
         match path {
             "/etc/ld.so.preload" => machine::preloaded_library().map(|_| ReadOnly::Generated(PRELOADED.to_owned())),
-            PRELOADED => machine::preloaded_library().map(ReadOnly::Machine),
+            PRELOADED => machine::preloaded_library().map(ReadOnly::library),
             // With the machine's copy, no assertion would reach the simulator.
             assertions::LIBRARY => None,
-            _ if path.starts_with('/') => return self.of_machine(path.into(), ""),
+            _ if path.starts_with('/') => {
+                let file = machine::open(self.process.root(), path.as_ref())?;
+                let directory = || Target::Mounted(path.into(), String::new());
+                return Ok(file.map_or_else(directory, |file| Target::ReadOnly(ReadOnly::library(file))));
+            }
             _ => None,
         }
         .map(Target::ReadOnly)
@@ -167,7 +171,7 @@ impl Thread {
                 Target::ReadOnly(ReadOnly::Generated("hosts: files\n".to_owned()))
             }
             _ if path == &OWN_EXECUTABLE[1..] || path.strip_prefix("bin/") == Some(&program.name) => {
-                return Some(self.of_machine(program.path.clone(), path));
+                return Some(self.of_machine(program.path.clone(), &OWN_EXECUTABLE[1..]));
             }
             _ => return None,
         }))
@@ -175,7 +179,7 @@ impl Thread {
 
     fn of_machine(&self, real: PathBuf, path: &str) -> Result<Target> {
         let file = machine::open(self.process.root(), &real)?;
-        Ok(file.map_or(Target::Mounted(real, path.to_owned()), |file| Target::ReadOnly(ReadOnly::Machine(file))))
+        Ok(file.map_or(Target::Mounted(real, path.to_owned()), |file| Target::ReadOnly(ReadOnly::mounted(file, path))))
     }
 
     /// The name on the disk that a call is about to change. What lies over the disk gives the error `if_there`.

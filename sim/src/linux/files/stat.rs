@@ -28,10 +28,12 @@ impl Metadata {
         Metadata { inode, len, allocated: len, links: 1, attributes: Attributes::new(mode, 0) }
     }
 
-    /// The dynamic linker tells libraries apart by their inodes.
     fn read_only(file: &ReadOnly) -> Metadata {
-        let inode = if let ReadOnly::Machine(file) = file { file.hash as u64 } else { hash_bytes(file.bytes()) };
-        Metadata::foreign(S_IFREG | 0o555, file.bytes().len() as u64, inode)
+        let (len, inode) = match file {
+            ReadOnly::Machine { file, inode } => (file.len, *inode),
+            ReadOnly::Generated(text) => (text.len() as u64, hash_bytes(text.as_bytes())),
+        };
+        Metadata::foreign(S_IFREG | 0o555, len, inode)
     }
 
     fn stream(stream: &dyn Stream) -> Metadata {

@@ -57,10 +57,11 @@ impl Thread {
         let (file, is_private) = (self.file(number)?, flags & libc::MAP_TYPE == MAP_PRIVATE);
         require(file.is_readable() && (is_private || file.is_writable() || protection & PROT_WRITE == 0), EACCES)?;
         match &file.object {
-            Object::ReadOnly(ReadOnly::Machine(file)) if file.mapped.is_elf() => {
-                self.map(range, (protection, flags), Source::Elf(&file.mapped, offset))
+            Object::ReadOnly(ReadOnly::Machine { file, .. }) if file.read()?.is_elf() => {
+                self.map(range, (protection, flags), Source::Elf(file.read()?, offset))
             }
             Object::Regular(regular) if !is_private => {
+                regular.note_read();
                 self.map_shared(range, (protection, flags), (&file, &regular.file), offset)
             }
             // A private mapping need not show later writes to its file, so a copy will do.

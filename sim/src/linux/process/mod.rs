@@ -25,11 +25,12 @@ use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use loader::{Exec, Image, LoadError, Memory, SLOTS};
+use loader::{Exec, Image, LoadError, MappedFile, Memory, SLOTS};
 pub(crate) use threads::Thread;
 
 use super::descriptors::{Descriptors, Object, first_of_blocking};
@@ -51,9 +52,9 @@ const PER_NODE: usize = 4;
 pub(crate) struct Spawn {
     /// The name in its arguments, and in failures.
     pub name: String,
-    /// The executable on the machine, and the folder below which all paths of the machine are looked up.
+    /// The executable on the machine, and where all paths of the machine are looked up.
     pub path: PathBuf,
-    pub root: Option<PathBuf>,
+    pub root: machine::Root,
     pub args: Vec<String>,
     /// `NAME=VALUE`.
     pub env: Vec<String>,
@@ -169,18 +170,12 @@ impl Process {
     /// Loads a program on the running node, and starts its main thread.
     pub(crate) fn spawn(spawn: Spawn) -> Result<Rc<Process>, LoadError> {
         let _passthrough = Passthrough::begin();
-        let (executable, linker) = Process::open(spawn.root.as_deref(), &spawn.path)?;
+        let (executable, linker) = Process::open(&spawn.root, &spawn.path)?;
         let args: Vec<String> = [&spawn.name].into_iter().chain(&spawn.args).cloned().collect();
         let (id, mut image) = (next_id(), new_image()?);
         let random = threads::random_words(id, u64::MAX - 2).flat_map(u64::to_le_bytes);
         let random = random.take(16).collect::<Vec<u8>>().try_into().unwrap_or_default();
-        let exec = Exec {
-            executable: &executable.mapped,
-            linker: linker.as_ref().map(|file| &file.mapped),
-            args: &args,
-            env: &spawn.env,
-            random,
-        };
+        let exec = Exec { executable: &executable, linker: linker.as_ref(), args: &args, env: &spawn.env, random };
         let unprotect = |address, len| Thread::running().is_some_and(|thread| thread.make_dirty(address, len));
         let (context, memory) = (image.exec(&exec)?, image.memory().with_unprotect(unprotect));
         let process = Process::new(id, Some(spawn), Some(image), 1);
@@ -208,19 +203,24 @@ impl Process {
     }
 
     /// Opens an executable that can be loaded, and its dynamic linker.
-    pub(crate) fn open(root: Option<&Path>, path: &Path) -> Result<(machine::File, Option<machine::File>), LoadError> {
-        let open = |path: &Path| match machine::open(root, path) {
+    pub(crate) fn open(
+        root: &machine::Root,
+        path: &Path,
+    ) -> Result<(Arc<MappedFile>, Option<Arc<MappedFile>>), LoadError> {
+        let open = |path: &Path| match machine::open(root, path)
+            .and_then(|file| file.map(|file| file.read().cloned()).transpose())
+        {
             Ok(Some(file)) => Ok(file),
             Ok(None) => Err(LoadError::Program(format!("{} is a folder, expected an executable", path.display()))),
             Err(error) => Err(LoadError::Program(format!("{} cannot be read: {error}", path.display()))),
         };
         let executable = open(path)?;
-        let linker = executable.mapped.interpreter()?.map(|linker| open(linker.as_ref())).transpose()?;
+        let linker = executable.interpreter()?.map(|linker| open(linker.as_ref())).transpose()?;
         Ok((executable, linker))
     }
 
-    pub(super) fn root(&self) -> Option<&Path> {
-        self.program.as_ref()?.root.as_deref()
+    pub(super) fn root(&self) -> &machine::Root {
+        &self.program.as_ref().expect("only programs see files of the machine").root
     }
 
     pub(super) fn user(&self) -> u32 {

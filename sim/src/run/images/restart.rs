@@ -84,11 +84,15 @@ impl Run<'_> {
             enumeration.states = None;
         }
         let (mut opened, mut shown, mut known, mut digests) = (0, None, Vec::<Failure>::new(), XxHash3_128::new());
+        // A replay makes all executions again, so it needs the files of each.
+        let (mut read, mut unread) = (report.machine_files.clone(), report.unread_files.clone());
         while let Some(loss) = losses.get(opened).filter(|_| !has_failed(&report)) {
             on_image.inspect(|on_image| on_image());
             let restart = Some(Restart { loss, faults: &faults });
-            let (again, _) = self.execute(None, restart, plain())?;
+            let (mut again, _) = self.execute(None, restart, plain())?;
             opened += 1;
+            read.append(&mut again.machine_files);
+            unread.append(&mut again.unread_files);
             digests.write(again.digest.as_bytes());
             if has_failed(&again) {
                 (report, shown) = (again, restart);
@@ -104,7 +108,13 @@ impl Run<'_> {
         report.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         add_new(&mut report.known, known);
         digests.write(report.digest.as_bytes());
-        Ok(Report { digest: format!("{:032x}", digests.finish_128()), ..report })
+        unread.retain(|path, _| !read.contains_key(path));
+        Ok(Report {
+            digest: format!("{:032x}", digests.finish_128()),
+            machine_files: read,
+            unread_files: unread,
+            ..report
+        })
     }
 }
 

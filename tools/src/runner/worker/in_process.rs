@@ -30,10 +30,13 @@ impl<'a> InProcess<'a> {
 impl Runner for InProcess<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         let began = Instant::now();
-        Some((
-            task::run(&self.tasks[run.scenario], run.seed, RunOptions { coverage: true, ..RunOptions::default() }),
-            began.elapsed(),
-        ))
+        let options = RunOptions { coverage: true, ..RunOptions::default() };
+        let mut ran = task::run(&self.tasks[run.scenario], run.seed, options);
+        if let RunResult::Ended(report) = &mut ran {
+            // Only a bundle needs these. A log that grows in a listed folder must not make two reports differ.
+            report.unread_files.clear();
+        }
+        Some((ran, began.elapsed()))
     }
 
     fn record(&mut self, run: Run) -> Result<Vec<u64>, String> {

@@ -135,6 +135,10 @@ fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
     let project = Project::new();
     let bundle = project.bundle("");
     let kept: Value = serde_json::from_str(&project.read(&format!("{bundle}/report.json"))).unwrap();
+    // The program has listed this file, and has read only its neighbour.
+    let listed = format!("{}/tests/program/ticker.rs", env!("CARGO_MANIFEST_DIR"));
+    assert!(!project.path(format!("{bundle}/root{listed}")).exists() && kept["machine_files"][&listed].is_null());
+    assert!(project.read(&format!("{bundle}/trace.txt")).contains("stdout: 2 files"));
     project.change_program();
     let current = project.dst(&format!("replay {bundle}/frozen.toml --json --current-build")).expect(1);
     assert_ne!(current.world(), kept["world"]);

@@ -1,6 +1,7 @@
 //! `dst test`, on the package `tests/suite`.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use super::example;
@@ -77,6 +78,31 @@ fn a_loop_that_never_yields_costs_one_run() {
 fn a_test_that_is_only_slow_has_not_failed() {
     let printed = dst("test works_for_long --timeout 200ms --jobs 1", 1);
     assert_has(&printed, &["... UNKNOWN, seed 0: the run was still making progress", "0 failed; 1 unknown"]);
+}
+
+/// The replay line of the one failure in this output: a scenario and a seed.
+fn failed_run(printed: &str) -> (&str, &str) {
+    printed.split("dst replay ").nth(1).unwrap().lines().next().unwrap().split_once(' ').unwrap()
+}
+
+/// Whether a file below this path has the text.
+fn is_written(text: &str, path: &Path) -> bool {
+    match fs::read_dir(path) {
+        Ok(mut entries) => entries.any(|entry| is_written(text, &entry.unwrap().path())),
+        Err(_) => String::from_utf8_lossy(&fs::read(path).unwrap()).contains(text),
+    }
+}
+
+#[test]
+fn a_bundle_has_no_file_that_was_only_listed() {
+    let (out, printed) = (tempfile::tempdir().unwrap(), dst("test lists_its_package --seeds 1 -- --ignored", 1));
+    dst(&format!("sweep {} --seeds 1 --no-shrink --out {}", failed_run(&printed).0, out.path().display()), 1);
+    let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
+    let kept = |name: &str| fs::exists(format!("{}/root{SUITE}/{name}", bundle.display())).unwrap();
+    assert_eq!((kept("data/greeting"), kept("Cargo.toml")), (true, false));
+    let report: serde_json::Value = serde_json::from_slice(&fs::read(bundle.join("report.json")).unwrap()).unwrap();
+    let replayed = dst(&format!("replay {}/frozen.toml", bundle.display()), 1);
+    assert_has(&replayed, &["bytes, and hello", report["world"].as_str().unwrap()]);
 }
 
 #[test]

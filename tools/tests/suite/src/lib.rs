@@ -147,6 +147,18 @@ mod bad {
     }
 }
 
+/// Each of these is run by name.
+mod careless {
+    use super::*;
+
+    #[test]
+    #[ignore]
+    fn lists_its_package() {
+        let sizes = fs::read_dir(".").unwrap().map(|entry| entry.unwrap().metadata().unwrap().len());
+        panic!("{} bytes, and {}", sizes.sum::<u64>(), fs::read_to_string("data/greeting").unwrap());
+    }
+}
+
 mod slow {
     #[test]
     fn spins() {

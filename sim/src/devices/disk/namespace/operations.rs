@@ -124,7 +124,7 @@ impl Disk {
     }
 
     /// Makes a file with these bytes, or else a directory, as if it had always been there.
-    pub(crate) fn provide(&mut self, at: &Dentry, bytes: Option<&[u8]>) -> io::Result<()> {
+    pub(crate) fn provide(&mut self, at: &Dentry, bytes: Option<&[u8]>) -> io::Result<Entry> {
         let entry = if let Some(bytes) = bytes {
             let (inode, stamp) = (self.new_inode(S_IFREG | 0o644, Caller::default(), None), self.stamp());
             inode.links.set(1);
@@ -145,7 +145,7 @@ impl Disk {
         {
             entries.insert(at.name.clone(), entry.clone());
         }
-        Ok(())
+        Ok(entry)
     }
 
     pub(crate) fn remove_file(&mut self, at: &Dentry) -> io::Result<()> {
