@@ -16,6 +16,7 @@
 //! | `errno` | Linux's error numbers |
 //! | `wait_queue` | the readiness of an object, and those who wait for it |
 //! | `intern` | names that are read at run time, as static strings |
+//! | `secrets` | values that are masked in traces and reports |
 //! | `slab` | values in slots that are reused, under names that are not |
 //! | [`seed`] | one seed, many keyed streams of draws |
 //! | [`codec`] | the one place where values become bytes |
@@ -37,6 +38,7 @@ mod nodes;
 mod phase;
 mod problem;
 mod schema;
+mod secrets;
 pub mod seed;
 pub(crate) mod slab;
 mod units;
@@ -55,4 +57,5 @@ pub use nodes::NodeSpec;
 pub(crate) use nodes::{OPERATOR, ZONES, of_role};
 pub use phase::Phase;
 pub(crate) use problem::Problem;
+pub(crate) use secrets::Secrets;
 pub use units::{Capacity, Iops, Offset, Rate, Size, Stamp, Time};

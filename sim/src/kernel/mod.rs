@@ -37,9 +37,9 @@ pub(crate) use step::{Step, Stop};
 pub(crate) use tasks::{BoxFuture, Current, DeferredDrop, TaskId};
 pub(crate) use waker::Wakers;
 
-use crate::base::NodeId;
 use crate::base::seed::{Purpose, Seed};
 use crate::base::slab::Slab;
+use crate::base::{NodeId, Secrets};
 use crate::trace::digest::{Digest, Tag};
 use crate::trace::record::{self, Kind, Message, Record, Recorder};
 use cpu::Cpu;
@@ -62,6 +62,8 @@ pub(crate) struct Kernel {
     pub polls: u64,
     pub digest: Digest,
     pub recorder: Option<Box<Recorder>>,
+    /// What records and failures must not show.
+    pub secrets: Secrets,
     /// Values whose destructors are code under test. [`Step::DropDeferred`] asks the caller to drop them.
     pub deferred_drops: Vec<DeferredDrop>,
     pub wakers: Wakers,
@@ -92,6 +94,7 @@ impl Kernel {
             polls: 0,
             digest: Digest::default(),
             recorder: None,
+            secrets: Secrets::default(),
             deferred_drops: Vec::new(),
             wakers,
             livelock_polls: LIVELOCK_POLLS,
@@ -132,7 +135,9 @@ impl Kernel {
     ) {
         if let Some(recorder) = &mut self.recorder {
             let node = recorder.name_of(node);
-            let record = Record { at_ns: self.now, node, kind, text, message, task, causes: Vec::new() };
+            let mut record = Record { at_ns: self.now, node, kind, text, message, task, causes: Vec::new() };
+            self.secrets.mask(&mut record.text);
+            record.message.iter_mut().for_each(|message| self.secrets.mask(&mut message.content));
             recorder.write(self.current.task.cast(), record);
         }
     }

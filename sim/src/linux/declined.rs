@@ -21,8 +21,11 @@ const PROBED: [&str; 7] = [
 
 const UNIX_SOCKET: &str = "socket(AF_UNIX)";
 
-fn note(what: String) {
-    world::with(|world| world.declined.insert(what));
+fn note(mut what: String) {
+    world::with(|world| {
+        world.kernel.secrets.mask(&mut what);
+        world.declined.insert(what);
+    });
 }
 
 /// Notes the error of a call, if it may be due to the simulator.

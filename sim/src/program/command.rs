@@ -52,6 +52,18 @@ impl Program {
         self
     }
 
+    /// As [`env`](Program::env), for a value that must not be saved. From now on the trace and the failures of the run
+    /// show `${NAME}` in its place, unless it is shorter than six bytes. An encoded or partial value is not recognized,
+    /// and the raw bytes of messages are not masked.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a run.
+    pub fn secret_env(self, name: &str, value: &str) -> Program {
+        world::with(|world| world.kernel.secrets.add(name, value));
+        self.env(name, value)
+    }
+
     /// Lets the program read a folder or a file of the real machine, at the absolute path `at`. A write there fails
     /// with `EROFS`. A relative `folder` begins at the simulator's working directory, which differs between its
     /// processes.

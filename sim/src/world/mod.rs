@@ -244,17 +244,19 @@ impl World {
     }
 
     /// Reports a violation that an oracle found. The run continues if the signature is listed as known.
-    pub(crate) fn report_violation(&mut self, failure: Failure) {
+    pub(crate) fn report_violation(&mut self, mut failure: Failure) {
         if !failure.matches_any(&self.known) {
             self.fail(failure);
         } else if self.tolerated.iter().all(|earlier| earlier.signature != failure.signature) {
             self.record(NodeId::HOST, Kind::Log, |_| format!("known {}: {}", failure.signature, failure.explanation));
+            self.kernel.secrets.mask(&mut failure.explanation);
             self.tolerated.push(failure);
         }
     }
 
     /// Records a failure. The first one halts the run.
-    pub(crate) fn fail(&mut self, failure: Failure) {
+    pub(crate) fn fail(&mut self, mut failure: Failure) {
+        self.kernel.secrets.mask(&mut failure.explanation);
         self.kernel.hash(Tag::Failure, 0, hash_bytes(failure.signature.as_bytes()));
         self.record(NodeId::HOST, Kind::Failure, |_| format!("{}: {}", failure.signature, failure.explanation));
         self.failures.push(failure);
@@ -273,8 +275,10 @@ pub(crate) fn now() -> u64 {
 pub(crate) fn fail_machine(why: impl ToString) {
     try_with(|world| {
         if world.machine_error.is_none() {
-            world.machine_error = Some(why.to_string());
-            world.fail(Failure::new("machine", world.kernel.now, why.to_string()));
+            let mut why = why.to_string();
+            world.kernel.secrets.mask(&mut why);
+            world.machine_error = Some(why.clone());
+            world.fail(Failure::new("machine", world.kernel.now, why));
         }
     });
 }

@@ -16,6 +16,7 @@ use sim::scenario::Draft;
 use sim::{DynSystem, System};
 
 pub use test::own_output;
+pub use test::variables::{provide_variables, variables};
 
 /// Makes a system from the text of its scenario.
 type Read = fn(&str) -> Box<dyn DynSystem>;

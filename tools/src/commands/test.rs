@@ -39,7 +39,7 @@ pub(crate) struct TestArgs {
     /// Neither delay nor split what a test sends on loopback
     #[arg(long)]
     plain_loopback: bool,
-    /// Set a variable, or pass it on; tests get only those of Cargo, and PATH, HOME and USER
+    /// Set a variable, or pass it on, without saving its value; otherwise tests get only those of Cargo, and PATH, HOME and USER
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// Go on after a target with a failure
@@ -155,12 +155,8 @@ impl TestArgs {
             folder: std::env::current_dir()?,
             // These are the targets of a plain `cargo test`, without its doctests.
             flags: self.cargo.0.iter().cloned().chain((!self.names_targets()).then(|| "--tests".to_owned())).collect(),
-            env: ["PATH", "HOME", "USER"]
-                .into_iter()
-                .filter_map(inherited)
-                .map(Ok)
-                .chain(given)
-                .collect::<Result<_>>()?,
+            env: ["PATH", "HOME", "USER"].into_iter().filter_map(inherited).collect(),
+            secret_env: given.collect::<Result<_>>()?,
             time_limit: self.time_limit,
             varies_loopback: !self.plain_loopback,
         })

@@ -43,6 +43,10 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     if let lacked @ [_, ..] = &lacks(report)[..] {
         notes += &format!("note: it has asked for what is not simulated: {}\n", lacked.join(", "));
     }
+    if !failed.variables.is_empty() {
+        let names = failed.variables.join(", ");
+        notes += &format!("note: the values of --env are not saved, so a replay needs {names} in its environment\n");
+    }
     let explanation = failure_of(report).explanation.trim_start_matches("test-0: ");
     format!(
         "seed {}: {explanation}\n\n{notes}{} failed; to repeat this one:\n  {replay}\n",

@@ -1,5 +1,7 @@
 //! The system `test`: one test of a Cargo workspace, as a program on one node. `dst test` writes its scenarios.
 
+pub(crate) mod variables;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -48,8 +50,11 @@ pub(crate) struct Params {
     cpus: usize,
     /// The folders of the machine that it sees. It changes only copies.
     overlays: Vec<String>,
-    /// The whole environment. CARGO_MANIFEST_DIR is the working directory.
+    /// The environment. CARGO_MANIFEST_DIR is the working directory.
     env: BTreeMap<String, String>,
+    /// Further variables, whose values come from the environment of `dst` and are masked in its output.
+    #[serde(default)]
+    pass_env: Vec<String>,
 }
 
 impl System for Test {
@@ -72,6 +77,10 @@ impl System for Test {
         if (&self.folder, &self.flags, &self.target) != (&params.folder, &params.flags, &params.target) {
             cluster.refuse("`folder`, `flags` and `target` cannot be drawn");
         }
+        if let Some(name) = params.pass_env.iter().find(|name| variables::get(name).is_none()) {
+            cluster
+                .refuse(format!("`pass_env` names the variable `{name}`, which is not set: set it for this command"));
+        }
         cluster.nodes(NAME, 1);
     }
 }
@@ -87,12 +96,15 @@ impl Op for Run {
 }
 
 async fn run(cx: Client<Params>, _: NoArgs) {
-    let Params { target, test, cpus, overlays, env, .. } = &*cx.params;
+    let Params { target, test, cpus, overlays, env, pass_env, .. } = &*cx.params;
     // With more threads libtest would wait with a timeout, which hides a deadlock.
     let flags = ["--exact", "--include-ignored", "--nocapture", "--test-threads=1", "--quiet", "--", test];
     let program = Program::new(target).args(flags).cpus(*cpus).allow_panics().livelock_after(LIVELOCK);
     let program = program.current_dir(env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str));
     let program = env.iter().fold(program, |program, (name, value)| program.env(name, value));
+    let program = pass_env.iter().fold(program, |program, name| {
+        program.secret_env(name, &variables::get(name).expect("`build` has found the variable"))
+    });
     let (call, lines) = (history::invoke(Run(test.clone())), Rc::new(RefCell::new(VecDeque::new())));
     let (mut child, printed) = (overlays.iter().fold(program, Program::overlay).spawn(), lines.clone());
     child.close_stdin();

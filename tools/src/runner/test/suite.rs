@@ -36,6 +36,8 @@ pub(crate) struct Settings {
     pub flags: Vec<String>,
     /// Variables beside those of Cargo.
     pub env: BTreeMap<String, String>,
+    /// The variables of `--env`, which take precedence. Their values are written to no file.
+    pub secret_env: BTreeMap<String, String>,
     /// The virtual time that a test may take.
     pub time_limit: Duration,
     /// Whether some seeds make loopback a link.
@@ -63,6 +65,7 @@ impl Settings {
             executables.paths.insert(target.name.clone(), target.path.canonicalize()?);
         }
         executables.provide();
+        builtin::provide_variables(self.secret_env.clone());
         Ok(targets.into_iter().map(|target| Suite { target, settings: self }).collect())
     }
 }
@@ -72,10 +75,16 @@ impl Suite<'_> {
         self.target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str)
     }
 
+    /// The names of the variables whose values a scenario takes from the environment.
+    pub(crate) fn passed_on(&self) -> Vec<String> {
+        self.settings.secret_env.keys().cloned().collect()
+    }
+
     /// The executable on the real machine, as Cargo starts it.
     fn command(&self) -> Command {
         let mut command = Command::new(&self.target.path);
-        command.current_dir(self.package()).envs(&self.target.env).envs(&self.settings.env).stdin(Stdio::null());
+        command.envs(self.target.env.iter().chain(&self.settings.env).chain(&self.settings.secret_env));
+        command.current_dir(self.package()).stdin(Stdio::null());
         command
     }
 
@@ -126,10 +135,11 @@ impl Suite<'_> {
         let Settings { folder, flags, time_limit, varies_loopback, .. } = settings;
         let own = [workspace, target_directory].map(|folder| folder.display().to_string());
         let overlays: BTreeSet<&str> = SYSTEM_FOLDERS.into_iter().chain([&*own[0], &own[1], self.package()]).collect();
-        let env: BTreeMap<_, _> = self.target.env.iter().chain(&settings.env).collect();
+        let env = self.target.env.iter().chain(&settings.env);
+        let env: BTreeMap<_, _> = env.filter(|(name, _)| !settings.secret_env.contains_key(*name)).collect();
         let table = serde_json::json!({ "system": {
             "name": "test", "folder": folder, "flags": flags, "target": name, "test": test,
-            "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": env,
+            "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": env, "pass_env": self.passed_on(),
         }});
         let loopback = if *varies_loopback { "loopback = { chance = 0.5 }\n" } else { "" };
         let text =

@@ -51,6 +51,8 @@ pub(crate) struct Failed {
     /// One of them, and the command that replays it.
     pub report: Report,
     pub replay: String,
+    /// The variables that this command needs in its environment.
+    pub variables: Vec<String>,
     /// Whether all of them have TCP on a loopback that is a link.
     pub needs_link: bool,
 }
@@ -133,7 +135,7 @@ impl Trial<'_> {
                     Some(true) => {
                         Verdict::Skipped(format!("{lacked}; it was run once on the real machine, and passed"))
                     }
-                    Some(false) => self.confirm(&task, failed)?,
+                    Some(false) => self.confirm(suite, &task, failed)?,
                     None => Verdict::Unknown(format!(
                         "it needs {lacked}; it was run once on the real machine, and did not end within {}; raise \
                          --timeout if it is only slow",
@@ -141,7 +143,7 @@ impl Trial<'_> {
                     )),
                 }
             }
-            _ => self.confirm(&task, failed)?,
+            _ => self.confirm(suite, &task, failed)?,
         };
         if self.wants_output && matches!(tried.verdict, Verdict::Passed) {
             tried.output = output(&task, test, seeds.start)?;
@@ -150,7 +152,7 @@ impl Trial<'_> {
     }
 
     /// Chooses one of the failures, repeats it in another process, and writes its scenario.
-    fn confirm(&self, task: &Task<'_>, failed: Vec<Report>) -> Result<Verdict> {
+    fn confirm(&self, suite: &Suite<'_>, task: &Task<'_>, failed: Vec<Report>) -> Result<Verdict> {
         let count = failed.len();
         let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
         let (failure, replay) = (failure_of(&report), task.replay_line(report.seed));
@@ -174,7 +176,13 @@ impl Trial<'_> {
             let repeats = again.digest == report.digest || death::is_cut_short(&again);
             ensure!(repeats, "a test has failed, but its run does not repeat; {help}: {replay}");
         }
-        Ok(Verdict::Failed(Box::new(Failed { count, needs_link: has_link(&report), report, replay })))
+        Ok(Verdict::Failed(Box::new(Failed {
+            count,
+            needs_link: has_link(&report),
+            report,
+            replay,
+            variables: suite.passed_on(),
+        })))
     }
 }
 

@@ -101,7 +101,7 @@ impl Launch {
         };
         let setup = |is_second| {
             let (executables, tasks) = (Executables::provided(), tasks.iter().map(text).collect());
-            let setup = Setup { memory, timeout, is_second, executables, tasks };
+            let setup = Setup { memory, timeout, is_second, executables, variables: builtin::variables(), tasks };
             frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
         };
         let setups = [setup(false)?, setup(true)?];

@@ -3,6 +3,7 @@
 //! The parent sends the texts of the scenarios once, so editing a file during a sweep has no effect. The worker then
 //! answers requests in order. Both are the same executable, so the protocol has no versions.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::time::Duration;
@@ -27,6 +28,8 @@ pub(crate) struct Setup {
     pub is_second: bool,
     /// The programs of the systems, which the parent has prepared.
     pub executables: Executables,
+    /// The variables that scenarios may pass on to their programs. The worker's own environment may differ.
+    pub variables: BTreeMap<String, String>,
     /// The scenarios to run.
     pub tasks: Vec<TaskText>,
 }

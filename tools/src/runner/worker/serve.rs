@@ -137,6 +137,7 @@ fn read_requests(stream: UnixStream) -> Receiver<Request> {
 fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
     setup.memory.map_or(Ok(()), limit_memory)?;
     setup.executables.clone().provide();
+    builtin::provide_variables(setup.variables.clone());
     let task = |text: &TaskText| {
         let mut scenario = Scenario::parse(&text.path, &text.scenario)?;
         scenario.add_known(&text.known);

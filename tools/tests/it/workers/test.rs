@@ -11,11 +11,21 @@ const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
 /// Runs a command in the package, and returns all that it has printed.
 #[track_caller]
 fn dst(line: &str, code: i32) -> String {
+    run(&mut command(line), code)
+}
+
+fn command(line: &str) -> Command {
     let mut command = Command::new(example("misbehaving"));
     command.args(line.split(' ')).current_dir(SUITE).env("SECRET", "1");
-    let output = command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR").output().unwrap();
+    command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR").env_remove("TOKEN");
+    command
+}
+
+#[track_caller]
+fn run(command: &mut Command, code: i32) -> String {
+    let output = command.output().unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{line}\n{printed}");
+    assert_eq!(output.status.code(), Some(code), "{command:?}\n{printed}");
     printed
 }
 
@@ -103,6 +113,22 @@ fn a_bundle_has_no_file_that_was_only_listed() {
     let report: serde_json::Value = serde_json::from_slice(&fs::read(bundle.join("report.json")).unwrap()).unwrap();
     let replayed = dst(&format!("replay {}/frozen.toml", bundle.display()), 1);
     assert_has(&replayed, &["bytes, and hello", report["world"].as_str().unwrap()]);
+}
+
+#[test]
+fn the_value_of_a_variable_is_in_no_file() {
+    const TOKEN: &str = "t0ps3cr3t";
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().display();
+    let printed = dst(&format!("test its_token --seeds 1 --env TOKEN={TOKEN} --junit {out}/1.xml -- --ignored"), 1);
+    assert_has(&printed, &["of 9 bytes", "left: \"${TOKEN}\"", "a replay needs TOKEN in its environment"]);
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), 2), &["`TOKEN`, which is not set"]);
+    let files = format!("--out {out}/bugs --results {out}/results --junit {out}/2.xml --markdown {out}/2.md");
+    run(command(&format!("sweep {scenario} --seeds 2 --verify --no-shrink {files}")).env("TOKEN", TOKEN), 1);
+    assert!(is_written("of 9 bytes", &folder.path().join("2.xml")));
+    assert!(is_written("${TOKEN}", &folder.path().join("bugs")));
+    assert!(!is_written(TOKEN, folder.path()) && !is_written(TOKEN, &Path::new(SUITE).join(scenario)));
 }
 
 #[test]

@@ -153,6 +153,15 @@ mod careless {
 
     #[test]
     #[ignore]
+    fn prints_its_token() {
+        let token = env::var("TOKEN").unwrap();
+        fs::write("/tmp/token", &token).unwrap();
+        connection().0.write_all(token.as_bytes()).unwrap();
+        assert_eq!(token, "", "of {} bytes", token.len());
+    }
+
+    #[test]
+    #[ignore]
     fn lists_its_package() {
         let sizes = fs::read_dir(".").unwrap().map(|entry| entry.unwrap().metadata().unwrap().len());
         panic!("{} bytes, and {}", sizes.sum::<u64>(), fs::read_to_string("data/greeting").unwrap());

@@ -1,0 +1,23 @@
+//! The values of the variables that a scenario only names. They may be secret, so they are never written to a file.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::sync::{Mutex, PoisonError};
+
+static PROVIDED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+
+/// The variables that the runs of this process can pass on to a test: those that were provided, and then those of its
+/// own environment.
+pub fn variables() -> BTreeMap<String, String> {
+    let own = env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    own.chain(PROVIDED.lock().unwrap_or_else(PoisonError::into_inner).clone()).collect()
+}
+
+/// Sets variables for tests, without a change to the environment of this process.
+pub fn provide_variables(variables: BTreeMap<String, String>) {
+    *PROVIDED.lock().unwrap_or_else(PoisonError::into_inner) = variables;
+}
+
+pub(super) fn get(name: &str) -> Option<String> {
+    PROVIDED.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned().or_else(|| env::var(name).ok())
+}
