@@ -1,4 +1,5 @@
-//! What all layers share: exit codes and errors, files, signals, the identity of the build, and small pieces of text.
+//! What all layers share: exit codes and errors, files, signals, child processes, the identity of the build, and
+//! small pieces of text.
 
 pub(crate) mod build;
 pub(crate) mod cpu;
@@ -6,4 +7,5 @@ pub(crate) mod escape;
 pub(crate) mod exit;
 pub(crate) mod files;
 pub(crate) mod stop;
+pub(crate) mod supervisor;
 pub(crate) mod text;

@@ -83,7 +83,7 @@ impl Stop {
 
 /// Whether the process that started this one asked for the signal to be ignored: the mask in proc_pid_status(5). Where
 /// there is no such file, it did not.
-fn is_ignored(signal: i32) -> bool {
+pub(super) fn is_ignored(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());

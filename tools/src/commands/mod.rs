@@ -156,6 +156,9 @@ A script can tell a bug from bad input by the exit code: `case $? in 1) ...`.";
 
 /// Runs the command of this process, on its terminal.
 pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
+    if let Err(error) = crate::base::supervisor::intercept() {
+        return error::print(&error, &Console::of_worker());
+    }
     let is_worker = std::env::args_os().nth(1).is_some_and(|command| command == process::COMMAND);
     let console = if is_worker { Ok(Console::of_worker()) } else { Console::terminal() };
     match &console {

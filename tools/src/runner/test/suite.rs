@@ -10,6 +10,7 @@ use sim::program::{Executables, TestTarget};
 use sim::{Scenario, Time};
 
 use crate::base::exit::{BadInput, BadScenarios};
+use crate::base::supervisor;
 
 /// What the seeds vary. None of it is a fault: a correct test meets all of it on a busy machine.
 const VARIATION: &str = r#"
@@ -81,11 +82,11 @@ impl Suite<'_> {
     }
 
     /// The executable on the real machine, as Cargo starts it.
-    fn command(&self) -> Command {
-        let mut command = Command::new(&self.target.path);
+    fn command(&self) -> Result<Command> {
+        let mut command = supervisor::command(&self.target.path)?;
         command.envs(self.target.env.iter().chain(&self.settings.env).chain(&self.settings.secret_env));
         command.current_dir(self.package()).stdin(Stdio::null());
-        command
+        Ok(command)
     }
 
     /// The name of each test, and whether it has `#[ignore]`.
@@ -95,7 +96,7 @@ impl Suite<'_> {
     /// If the executable does not list them.
     pub(crate) fn list(&self) -> Result<Vec<(String, bool)>> {
         let names = |flags: &[&str]| -> Result<Vec<String>> {
-            let listed = self.command().args(["--list", "--format=terse"]).args(flags).output()?;
+            let listed = self.command()?.args(["--list", "--format=terse"]).args(flags).output()?;
             if !listed.status.success() {
                 let title = format!("`{}` does not list its tests: {}", self.target.name, listed.status);
                 return Err(BadInput::error(title, String::from_utf8_lossy(&listed.stderr).trim()));
@@ -113,15 +114,14 @@ impl Suite<'_> {
     ///
     /// If it cannot be started.
     pub(crate) fn passes_on_machine(&self, test: &str, limit: Duration) -> Result<Option<bool>> {
-        let (mut command, began) = (self.command(), Instant::now());
+        let (mut command, began) = (self.command()?, Instant::now());
         command.args(["--exact", "--include-ignored", "--", test]).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn().with_context(|| format!("cannot start `{}`", self.target.path.display()))?;
         while child.try_wait()?.is_none() && began.elapsed() < limit {
             std::thread::sleep(Duration::from_millis(5));
         }
         let passes = child.try_wait()?.map(|status| status.success());
-        child.kill()?;
-        child.wait()?;
+        supervisor::end(&mut child)?;
         Ok(passes)
     }
 

@@ -1,10 +1,15 @@
 //! `dst test`, on the package `tests/suite`.
 
 use std::fs;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
-use super::example;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::{example, is_alive};
 
 const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
 
@@ -129,6 +134,43 @@ fn the_value_of_a_variable_is_in_no_file() {
     assert!(is_written("of 9 bytes", &folder.path().join("2.xml")));
     assert!(is_written("${TOKEN}", &folder.path().join("bugs")));
     assert!(!is_written(TOKEN, folder.path()) && !is_written(TOKEN, &Path::new(SUITE).join(scenario)));
+}
+
+#[test]
+fn no_process_of_a_run_on_the_machine_survives() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("daemon");
+    let line = |flags| format!("test a_daemon --seeds 1 --env DAEMON={} {flags} -- --ignored", file.display());
+    let wait_until = |what: &str, holds: &dyn Fn() -> bool| {
+        let began = Instant::now();
+        while !holds() {
+            assert!(began.elapsed() < Duration::from_secs(600), "{what}");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    };
+    let take_daemon = || {
+        let id = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
+        fs::remove_file(&file).map(|()| id).unwrap()
+    };
+    assert_has(
+        &dst(&line("--env LINGER=0"), 2),
+        &["skipped, needs /proc/self/status; it was run once on the real machine"],
+    );
+    assert!(!is_alive(take_daemon()));
+    assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 1), &["UNKNOWN", "did not end within 5s"]);
+    assert!(!is_alive(take_daemon()));
+    // A negative id stands for the process group, to which a terminal sends Ctrl-C.
+    for (signal, sign) in [(Signal::SIGINT, -1), (Signal::SIGTERM, 1), (Signal::SIGKILL, 1), (Signal::SIGKILL, -1)] {
+        let mut command = command(&line("--env LINGER=1000 --timeout 1h"));
+        let mut child = command.process_group(0).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        wait_until("the test has not started its daemon", &|| file.exists());
+        let daemon = take_daemon();
+        assert!(is_alive(daemon));
+        kill(Pid::from_raw(sign * child.id() as i32), signal).unwrap();
+        assert_eq!(child.wait().unwrap().signal(), Some(signal as i32));
+        assert!(signal == Signal::SIGKILL || !is_alive(daemon), "{signal}");
+        wait_until("the daemon has survived", &|| !is_alive(daemon));
+    }
 }
 
 #[test]

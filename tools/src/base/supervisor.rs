@@ -1,0 +1,171 @@
+//! Makes sure that no process which `dst test` has started outlives it.
+//!
+//! Cargo, build scripts and tests on the real machine may start daemons, which leave their process group and their
+//! session. And `dst` may be killed, and then cannot clean up. So a command runs below a *supervisor*: another copy of
+//! this program, which adopts all orphans of the command. When the command ends, or the supervisor's parent does, the
+//! supervisor kills every process that is left.
+//!
+//! ```text
+//! dst test ── supervisor ── dst test ─┬─ cargo
+//!                                     ├─ workers
+//!                                     └─ supervisor ── a test on the real machine
+//! ```
+
+use std::ffi::OsString;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{self, Child, Command, ExitStatus};
+use std::{env, fs, io};
+
+use anyhow::{Context, Result};
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::waitpid;
+use nix::unistd::{Pid, getpid, getppid, setpgid};
+use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+use super::{build, stop};
+
+/// The hidden command of a supervisor. Its arguments are the id of its parent, a program, and the program's arguments.
+const COMMAND: &str = "supervise";
+
+/// Marks the copy of `dst test` that does the work. Its value is the name by which the user has started the program.
+const SUPERVISED: &str = "DST_SUPERVISED";
+
+/// Plays the part of the supervisor, or of the first process of `dst test`, if that is what this process is. It then
+/// ends the process with the exit code of the command.
+///
+/// # Errors
+///
+/// If the machine denies a call that supervision needs, or the command cannot be started.
+pub(crate) fn intercept() -> Result<()> {
+    let args: Vec<OsString> = env::args_os().collect();
+    let status = match &args[..] {
+        _ if !cfg!(target_os = "linux") => return Ok(()),
+        [_, command, parent, program, args @ ..] if command == COMMAND => {
+            let parent = parent.to_str().and_then(|id| id.parse().ok()).context("expected the id of a process")?;
+            let mut command = Command::new(program);
+            env::var_os(SUPERVISED).inspect(|name| _ = command.arg0(name));
+            supervise(Pid::from_raw(parent), command.args(args))?
+        }
+        [name, command, ..] if command == "test" && env::var_os(SUPERVISED).is_none() => {
+            wait_for_supervisor(below_supervisor(&build::running()?)?.args(&args[1..]).env(SUPERVISED, name))?
+        }
+        _ => return Ok(()),
+    };
+    process::exit(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1))
+}
+
+/// A command that leaves no process behind. For callers of [`crate::run_from`], whose program is not `dst` and so cannot
+/// be a supervisor, it is a plain command.
+///
+/// # Errors
+///
+/// If the file of this program cannot be found.
+pub(crate) fn command(program: &Path) -> io::Result<Command> {
+    if env::var_os(SUPERVISED).is_some() { below_supervisor(program) } else { Ok(Command::new(program)) }
+}
+
+/// Ends such a command with all of its processes, and waits for that.
+///
+/// # Errors
+///
+/// If the process cannot be signalled.
+pub(crate) fn end(child: &mut Child) -> io::Result<()> {
+    if child.try_wait()?.is_none() {
+        kill(id_of(child), if env::var_os(SUPERVISED).is_some() { Signal::SIGTERM } else { Signal::SIGKILL })?;
+    }
+    child.wait().map(drop)
+}
+
+fn below_supervisor(program: &Path) -> io::Result<Command> {
+    let mut command = Command::new(build::running()?);
+    command.arg(COMMAND).arg(getpid().to_string()).arg(program).env_remove(SUPERVISED);
+    Ok(command)
+}
+
+fn id_of(child: &Child) -> Pid {
+    Pid::from_raw(child.id() as i32)
+}
+
+/// The end of a child, and the signals that ask a process to end. Those that are ignored, as under nohup(1), stay so.
+fn signals() -> Result<Signals> {
+    let from_terminal = [SIGINT, SIGHUP, SIGQUIT].into_iter().filter(|signal| !stop::is_ignored(*signal));
+    Signals::new(from_terminal.chain([SIGTERM, SIGCHLD])).context("cannot catch signals")
+}
+
+/// How the wait for a child has ended.
+enum Waited {
+    Ended(ExitStatus),
+    Interrupted(i32),
+}
+
+fn wait(child: &mut Child, signals: &mut Signals) -> Result<Waited> {
+    loop {
+        if let Some(signal) = signals.wait().find(|signal| *signal != SIGCHLD) {
+            return Ok(Waited::Interrupted(signal));
+        }
+        if let Some(status) = child.try_wait()? {
+            return Ok(Waited::Ended(status));
+        }
+    }
+}
+
+/// After a signal this process dies of it as usual, but only once the supervisor has cleaned up.
+fn wait_for_supervisor(supervisor: &mut Command) -> Result<ExitStatus> {
+    let mut signals = signals()?;
+    let mut child = supervisor.spawn().context("cannot start a copy of this program")?;
+    match wait(&mut child, &mut signals)? {
+        Waited::Ended(status) => Ok(status),
+        Waited::Interrupted(signal) => {
+            kill(id_of(&child), Signal::SIGTERM)?;
+            let status = child.wait()?;
+            signal_hook::low_level::emulate_default_handler(signal)?;
+            Ok(status)
+        }
+    }
+}
+
+fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
+    let mut signals = signals()?;
+    #[cfg(target_os = "linux")]
+    {
+        use nix::sys::prctl;
+        prctl::set_child_subreaper(true).context("this machine denies prctl(PR_SET_CHILD_SUBREAPER)")?;
+        prctl::set_pdeathsig(Signal::SIGTERM).context("this machine denies prctl(PR_SET_PDEATHSIG)")?;
+    }
+    anyhow::ensure!(getppid() == parent, "the process that wanted this command has ended");
+    let mut child = command.spawn().with_context(|| format!("cannot start `{}`", command.get_program().display()))?;
+    // The command stays in the process group that has the terminal. The supervisor must survive a kill of that group.
+    let waited = setpgid(getpid(), getpid())
+        .context("this machine denies setpgid")
+        .and_then(|()| wait(&mut child, &mut signals));
+    let _ = child.kill();
+    kill_descendants();
+    Ok(match waited? {
+        Waited::Ended(status) => status,
+        Waited::Interrupted(signal) => ExitStatus::from_raw(signal),
+    })
+}
+
+/// The children of a killed process become children of this one, so each round kills one generation.
+fn kill_descendants() {
+    loop {
+        let killed: Vec<Pid> = children().filter(|child| kill(*child, Signal::SIGKILL).is_ok()).collect();
+        if killed.is_empty() {
+            return;
+        }
+        killed.into_iter().for_each(|child| _ = waitpid(child, None));
+    }
+}
+
+/// The children of this process, according to proc_pid_stat(5).
+fn children() -> impl Iterator<Item = Pid> {
+    let parent_of = |id: i32| {
+        let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
+        String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok().map(Pid::from_raw)
+    };
+    let ids =
+        fs::read_dir("/proc").into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    ids.filter(move |id| parent_of(*id) == Some(getpid())).map(Pid::from_raw)
+}
