@@ -115,15 +115,19 @@ async fn run(cx: Client<Params>, _: NoArgs) {
             printed.pop_front();
         }
     });
-    let mut has_begun = false;
+    let (mut has_begun, mut has_passed) = (false, false);
     while let Some(line) = child.next_line().await {
         has_begun |= line.ends_with("running 1 test");
+        has_passed |= line.contains("test result: ok.");
     }
     let code = child.wait().await;
     call.ok(code);
     let output = own_output(test, lines.take());
     match code {
-        0 if has_begun => {}
+        0 if has_begun && has_passed => {}
+        0 if has_begun => {
+            event::note(Failed("failed", format!("the test has exited with code 0 before its end\n{output}")))
+        }
         0 => event::note(Failed("missing", format!("`{target}` has no test `{test}`"))),
         101 => event::note(Failed("failed", format!("the test has failed\n{output}"))),
         code => event::note(Failed("failed", format!("the test has exited with code {code}\n{output}"))),

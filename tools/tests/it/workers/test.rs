@@ -72,7 +72,8 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
         "did not panic as expected",
         "for another reason\n\nnote: it has asked for what is not simulated: socket(AF_INET6)\n",
         "thread 101 (bad::never_ends) waits",
-        "0 passed; 4 failed; 0 ignored; 2 skipped",
+        "exited with code 0 before its end",
+        "0 passed; 5 failed; 0 ignored; 2 skipped",
         "note: 1 target did not run",
     ] {
         assert_has(&printed, &[part]);
@@ -80,7 +81,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
-        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="4""#, r#"type="test:failed""#, "needs clone"],
+        &[r#"name="suite/lib/suite" tests="7""#, r#"failures="5""#, r#"type="test:failed""#, "needs clone"],
     );
 }
 

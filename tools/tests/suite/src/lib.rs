@@ -142,6 +142,11 @@ mod bad {
     }
 
     #[test]
+    fn exits_early() {
+        std::process::exit(0);
+    }
+
+    #[test]
     fn aborts() {
         std::process::abort();
     }
