@@ -1,7 +1,7 @@
 //! The output of a worker. A bounded part goes to the observer; the last lines are kept to explain the worker's death.
 
 use std::collections::VecDeque;
-use std::io::{PipeReader, Read};
+use std::io::{BufRead, PipeReader, Read};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -57,7 +57,7 @@ impl Output {
         thread::spawn(move || {
             let _end = end;
             let mut splitter = Splitter::default();
-            let mut chunk = [0; 4096];
+            let mut chunk = [0; 64 << 10];
             while let Ok(read @ 1..) = pipe.read(&mut chunk) {
                 splitter.split(&chunk[..read], |line| take(line, &lines, &shown));
             }
@@ -117,17 +117,22 @@ struct Splitter {
 }
 
 impl Splitter {
-    fn split(&mut self, bytes: &[u8], mut each: impl FnMut(&[u8])) {
-        for &byte in bytes {
-            match byte {
-                b'\n' => {
-                    each(&self.line);
-                    self.line.clear();
-                }
-                // A mark is kept even in a truncated line.
-                MARK if self.line.len() <= WIDTH => self.line.push(MARK),
-                _ if self.line.len() < WIDTH => self.line.push(byte),
-                _ => {}
+    /// It searches with the library's memchr, not byte by byte. A worker that floods its output waits for this function,
+    /// and that wait does not count towards its time limit.
+    fn split(&mut self, mut bytes: &[u8], mut each: impl FnMut(&[u8])) {
+        while !bytes.is_empty() {
+            let all = bytes;
+            let part = &all[..bytes.skip_until(b'\n').expect("a slice can be read")];
+            let text = part.strip_suffix(b"\n").unwrap_or(part);
+            let (kept, cut) = text.split_at(text.len().min(WIDTH.saturating_sub(self.line.len())));
+            self.line.extend_from_slice(kept);
+            // A mark is kept even in a truncated line.
+            if self.line.len() == WIDTH && cut.contains(&MARK) {
+                self.line.push(MARK);
+            }
+            if text.len() < part.len() {
+                each(&self.line);
+                self.line.clear();
             }
         }
     }
