@@ -2,7 +2,7 @@
 //!
 //! 1. *set-up*: all nodes boot; `setup` workloads run until they are done.
 //! 2. *main*: faults are injected, `main` workloads run.
-//! 3. *heal*: every fault is undone, every failpoint is off, every node is up.
+//! 3. *heal*: every fault is undone, every failpoint is off, every node is up, and links and disks stop failing.
 //! 4. *quiet*: the system must make progress. `main` workloads end and `final` ones follow; without `final` ones, each
 //!    client must complete an operation that it invoked after the heal.
 //!
@@ -65,6 +65,7 @@ impl<'a> Prepared<'a> {
     /// Returns the time of the heal, if the run gets there.
     fn phases(&self, end: Option<Phase>) -> Result<Option<u64>, ScenarioError> {
         let (table, injector) = (&self.run.plan.run, &self.injector);
+        world::begin_phase(Phase::Setup);
         let clients = self.boot()?;
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
@@ -79,6 +80,7 @@ impl<'a> Prepared<'a> {
         if end == Some(Phase::Main) {
             return Ok(None);
         }
+        world::begin_phase(Phase::Main);
         injector.begin_main(table.main.nanos());
         let main = clients.start(Phase::Main, self)?;
         self.main(world::now() + table.main.nanos());
@@ -91,8 +93,8 @@ impl<'a> Prepared<'a> {
         world::with(|world| {
             world.probes.disable_buggify();
             world.mutations.heal();
-            world.net.heal(world.kernel.now);
         });
+        world::begin_phase(Phase::Final);
         self.loss().inspect(|loss| loss.reboot());
         let healed = world::now();
         self.quiet(&clients, &main, healed)?;

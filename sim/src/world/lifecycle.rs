@@ -1,10 +1,11 @@
-//! Boots and crashes of nodes, and the end of a run.
+//! Boots and crashes of nodes, and the phases and the end of a run.
 
 use std::panic::Location;
+use std::task::Waker;
 
 use super::events::announce;
 use super::{RoleMain, World, drop_deferred, with};
-use crate::base::NodeId;
+use crate::base::{NodeId, Phase};
 use crate::devices::disk::CrashState;
 use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
@@ -128,4 +129,15 @@ pub(crate) fn end() {
     drop(with(|world| std::mem::take(&mut world.listeners)));
     drop(with(|world| std::mem::take(&mut world.history)));
     drop(with(|world| world.nodes.iter_mut().filter_map(|node| node.main.take()).collect::<Vec<_>>()));
+}
+
+/// Gives the links and the disks the settings of a phase of a scenario.
+pub(crate) fn begin_phase(phase: Phase) {
+    let foreign: Vec<Waker> = with(|world| {
+        let (now, config) = (world.kernel.now, world.disk_config.during(phase));
+        world.net.begin_phase(now, phase);
+        let wakers: Vec<Waker> = world.disks.iter_mut().flat_map(|disk| disk.rebase(now, config)).collect();
+        wakers.into_iter().filter_map(|waker| world.kernel.wake_waker(waker)).collect()
+    });
+    foreign.into_iter().for_each(Waker::wake);
 }

@@ -60,7 +60,7 @@ pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{
     format_if_shown, note, observe, observe_named, subscribe, subscribe_by_name, subscribe_to_notes,
 };
-pub(crate) use lifecycle::{Crash, boot, crash, crash_into, end, set_main, spawn_on};
+pub(crate) use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
 pub(crate) use nodes::{Process, RoleMain, processes};
 pub(crate) use outputs::Outputs;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::draws::CrashModel;
 use super::model::FileSystem;
-use crate::base::{Capacity, Iops, Latency, Problem, Rate, Time};
+use crate::base::{Capacity, Iops, Latency, Phase, Problem, Rate, Time};
 
 /// The settings of a disk: the table `[disk]`. Construct it with `..DiskConfig::default()`, since settings will be
 /// added.
@@ -44,6 +44,11 @@ pub struct DiskConfig {
     pub lying_sync: bool,
     /// The atomic write unit in bytes, which a crash never tears: 1, 8, 512 or 4096.
     pub atomic: u16,
+    /// The settings before and after the main phase of a scenario. There the probabilities of errors, of `corrupt_read`
+    /// and of `misdirect` are 0 unless this table sets them. A [`Simulation`](crate::Simulation) has no phases, and
+    /// ignores the table.
+    #[serde(skip_serializing_if = "DiskPatch::is_empty")]
+    pub quiet: DiskPatch,
     #[doc(hidden)]
     #[serde(skip)]
     pub non_exhaustive: (),
@@ -68,6 +73,7 @@ impl Default for DiskConfig {
             misdirect: 0.0,
             lying_sync: false,
             atomic: 512,
+            quiet: DiskPatch::default(),
             non_exhaustive: (),
         }
     }
@@ -93,6 +99,23 @@ impl DiskConfig {
         [("read", self.read), ("write", self.write), ("sync", self.sync)]
             .iter()
             .find_map(|(key, latency)| latency.problem(key))
+    }
+
+    /// The settings in a phase of a scenario. The phases with a deadline have no random faults, since no system can
+    /// promise progress within a given time while any operation may fail.
+    pub(crate) fn during(self, phase: Phase) -> DiskConfig {
+        let reliable = DiskConfig {
+            read_error: 0.0,
+            write_error: 0.0,
+            sync_error: 0.0,
+            corrupt_read: 0.0,
+            misdirect: 0.0,
+            ..self
+        };
+        match phase {
+            Phase::Main => self,
+            Phase::Setup | Phase::Final => reliable.patched(&self.quiet),
+        }
     }
 
     /// This configuration with `patch` on top.
@@ -170,6 +193,10 @@ pub struct DiskPatch {
 }
 
 impl DiskPatch {
+    fn is_empty(&self) -> bool {
+        *self == DiskPatch::default()
+    }
+
     /// Whether a successful sync may lose or misplace data with this patch.
     pub(crate) fn can_lose_silently(&self) -> bool {
         DiskConfig::default().patched(self).can_lose_silently()

@@ -293,6 +293,12 @@ impl Device {
         self.settle(now)
     }
 
+    /// Replaces the settings below all patches. Returns the wakers of operations whose timing may have changed.
+    pub(super) fn rebase(&mut self, now: u64, base: DiskConfig) -> Vec<Waker> {
+        self.base = base;
+        self.settle(now)
+    }
+
     /// Undoes one stall. After the last stall, returns the wakers of all waiting operations.
     pub(crate) fn unstall(&mut self) -> Vec<Waker> {
         self.stalls -= 1;

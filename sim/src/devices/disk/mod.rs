@@ -353,9 +353,20 @@ impl Disk {
     /// changed.
     pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
         let wakers = self.device.patch(now, fault, patch);
+        self.follow_device();
+        wakers
+    }
+
+    /// Replaces the settings below all patches. Returns the wakers of operations whose timing may have changed.
+    pub(crate) fn rebase(&mut self, now: u64, base: DiskConfig) -> Vec<Waker> {
+        let wakers = self.device.rebase(now, base);
+        self.follow_device();
+        wakers
+    }
+
+    fn follow_device(&mut self) {
         self.space.limit.set(self.device.limit());
         self.model = self.device.effective.crash_model();
-        wakers
     }
 
     /// Leaves only `free` bytes for a fault, or ends the fault with `None`.

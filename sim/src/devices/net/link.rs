@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MessageId;
 use crate::base::seed::{Draw, Key, Probability};
-use crate::base::{Latency, Problem, Rate, Size, Time};
+use crate::base::{Latency, Phase, Problem, Rate, Size, Time};
 
 /// The settings of a link: the table `[network]`. Construct it with `..LinkConfig::default()`, since settings will be
 /// added.
@@ -36,7 +36,8 @@ pub struct LinkConfig {
     /// Whether a node reaches itself over such a link too. Otherwise loopback neither delays nor splits TCP and UDP.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub loopback: bool,
-    /// The settings that change when a scenario heals. A [`Simulation`](crate::Simulation) never heals.
+    /// The settings before and after the main phase of a scenario. There `loss`, `duplicate`, `reorder` and `corrupt`
+    /// are 0 unless this table sets them. A [`Simulation`](crate::Simulation) has no phases, and ignores the table.
     #[serde(skip_serializing_if = "LinkPatch::is_empty")]
     pub quiet: LinkPatch,
     #[doc(hidden)]
@@ -81,6 +82,17 @@ impl LinkConfig {
         let probabilities =
             [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder), ("corrupt", self.corrupt)];
         Problem::of_probabilities(&probabilities).or_else(|| self.latency.problem("latency"))
+    }
+
+    /// The settings in a phase of a scenario. The phases with a deadline have no random faults, since no protocol can
+    /// promise progress within a given time while any message may be lost.
+    pub(crate) fn during(self, phase: Phase) -> LinkConfig {
+        match phase {
+            Phase::Main => self,
+            Phase::Setup | Phase::Final => {
+                LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, corrupt: 0.0, ..self }.patched(&self.quiet)
+            }
+        }
     }
 
     /// This configuration with `patch` on top.

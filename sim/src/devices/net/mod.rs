@@ -16,7 +16,7 @@ pub(crate) use sockets::{Arrived, Port, REPLY_PORT, Sockets};
 
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::base::slab::{Id, Slab};
-use crate::base::{Addr, Effects, NodeId};
+use crate::base::{Addr, Effects, NodeId, Phase};
 use crate::trace::digest::hash_bytes;
 
 /// Latency of a native datagram from a node to itself. TCP and UDP have none: Linux delivers them within the call.
@@ -143,7 +143,9 @@ pub(crate) enum Arrival {
 /// All links, and all messages in flight.
 pub(crate) struct Net {
     seed: Seed,
-    /// The settings of every link while no fault is active.
+    /// The settings of every link, as they were given.
+    given: LinkConfig,
+    /// The settings of every link in this phase, while no fault is active.
     config: LinkConfig,
     names: Vec<String>,
     /// `links[from][to]`. A link is created at its first use: most pairs of a large cluster never talk.
@@ -159,7 +161,15 @@ fn link_key(seed: Seed, from: &str, to: &str) -> Key {
 
 impl Net {
     pub(crate) fn new(seed: Seed, config: LinkConfig) -> Net {
-        Net { seed, config, names: Vec::new(), links: Vec::new(), messages: Slab::default(), has_looped_back: false }
+        Net {
+            seed,
+            given: config,
+            config,
+            names: Vec::new(),
+            links: Vec::new(),
+            messages: Slab::default(),
+            has_looped_back: false,
+        }
     }
 
     pub(crate) fn add_node(&mut self, name: &str) {
@@ -189,12 +199,12 @@ impl Net {
         }
     }
 
-    /// Applies [`LinkConfig::quiet`] to all links.
-    pub(crate) fn heal(&mut self, now: u64) {
-        let quiet = self.config.patched(&self.config.quiet);
-        if quiet != self.config {
-            self.config = quiet;
-            self.links.iter_mut().flatten().flatten().for_each(|link| link.rebase(now, quiet));
+    /// Gives all links the settings of a phase.
+    pub(crate) fn begin_phase(&mut self, now: u64, phase: Phase) {
+        let config = self.given.during(phase);
+        if config != self.config {
+            self.config = config;
+            self.links.iter_mut().flatten().flatten().for_each(|link| link.rebase(now, config));
         }
     }
 

@@ -14,6 +14,7 @@ use super::locate::{Item, Places, key_at, value_at};
 use super::plan::{Every, FaultRule, Plan, When};
 use super::recovery::Suppressed;
 use super::target::{Target, Targets};
+use crate::api::fs::DiskConfig;
 use crate::api::net::LinkConfig;
 use crate::base::Problem;
 use crate::base::Time;
@@ -164,6 +165,9 @@ impl Rules<'_> {
             LinkConfig::default().patched(&self.plan.network.get_ref().quiet).problem()
         {
             self.report(title, self.span(&["network", "quiet", key]), expected, "");
+        }
+        if let Some(Problem { key, title, expected }) = DiskConfig::default().patched(&self.plan.disk.quiet).problem() {
+            self.report(title, self.span(&["disk", "quiet", key]), expected, "");
         }
     }
 

@@ -39,12 +39,32 @@ fn operations_during_a_fault_are_counted_by_client_also_in_a_frozen_run() {
 }
 
 #[test]
-fn links_have_their_quiet_properties_after_the_heal() {
-    let under = |network: &str| run(&scenario("", "", network), 1, RunOptions::default());
-    assert!(under("[network]\nloss = 1.0").failure.is_some());
-    let healed = under("[network]\nloss = 1.0\n[network.quiet]\nloss = 0.0");
-    assert_eq!(signature(&healed), None);
-    assert!(healed.counters["net.lost"] > 100);
+fn links_fail_only_in_the_main_phase_unless_the_scenario_asks_otherwise() {
+    let setup = "[[workload]]\nname = 'probe'\nphase = 'setup'\n";
+    for (key, counter) in [("loss", "net.lost"), ("corrupt", "net.corrupted")] {
+        let under = |more: &str| run(&scenario("", "", &format!("[network]\n{key} = 1.0\n{more}")), 1, <_>::default());
+        let healed = under(setup);
+        assert_eq!(signature(&healed), None, "{key}");
+        assert!(healed.counters[counter] > 100, "{key}");
+        assert!(under(&format!("quiet.{key} = 1.0")).failure.is_some(), "{key}");
+    }
+}
+
+#[test]
+fn disks_fail_only_in_the_main_phase_unless_the_scenario_asks_otherwise() {
+    for (key, counter) in [("write_error", "disk.write_errors"), ("sync_error", "disk.sync_errors")] {
+        // The main phase is over before the first request arrives, and the clients still run after it.
+        let errors = |main: &str, more: &str| {
+            let text = format!(
+                "[system]\nname = 'toy'\n[run]\nmain = '{main}'\n[disk]\n{key} = 1.0\n{more}\n[[workload]]\nname = 'load'"
+            );
+            let report = run(&Scenario::parse("disks.toml", &text).unwrap(), 1, RunOptions::default());
+            report.counters.get(counter).copied().unwrap_or(0)
+        };
+        assert!(errors("1s", "") > 0, "{key}");
+        assert_eq!(errors("1us", ""), 0, "{key}");
+        assert!(errors("1us", &format!("quiet.{key} = 1.0")) > 0, "{key}");
+    }
 }
 
 #[test]
