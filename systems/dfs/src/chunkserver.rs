@@ -15,7 +15,9 @@ use sim::collections::{Map, Set};
 use sim::rpc::{CallOptions, Incoming, Server};
 use sim::sync::{Mutex, Notify, mpsc};
 use sim::time::Instant;
-use sim::{NodeId, always, buggify, group, node, observe, planted, reachable, rpc, select, sometimes, task, time};
+use sim::{
+    NodeId, always, buggify, event, group, node, observe, planted, reachable, rpc, select, sometimes, task, time,
+};
 use storage::StorageError;
 
 use crate::chunk::Origin;
@@ -25,6 +27,7 @@ use crate::messages::{ChunkService, Content, PORT, Reply, Request};
 use crate::primary::Primary;
 use crate::record::ALIGN;
 use crate::server::masters;
+use crate::store::notes::LeastReplicas;
 use crate::store::{Mutation, Store, StoreError};
 use crate::{Handle, Params, Version, drift_adjusted};
 
@@ -37,6 +40,7 @@ const PIECES: u32 = 4;
 /// Runs a chunkserver.
 pub async fn boot(params: Rc<Params>) {
     let mut server = Server::<ChunkService>::bind(PORT).expect("the port is free");
+    event::note(LeastReplicas(params.least_replicas));
     let mut incarnation = u64::from(node::incarnation()) << 16;
     storage::restart(async || {
         incarnation += 1;
@@ -127,7 +131,7 @@ impl ChunkServer {
             Request::Read(handle, ..) if !self.may_read(handle) => Reply::Failed,
             Request::Read(handle, offset, len) => self.read(handle, offset, len).await,
             Request::Copy(handle, version, ..) if !self.has(handle, version) => Reply::Failed,
-            Request::Copy(handle, _, offset, len) => self.read(handle, offset, len).await,
+            Request::Copy(handle, _, offset, len) => self.read_piece(handle, offset, len).await,
             Request::Adopt { .. } | Request::Apply { .. } => self.execute(request).await,
         };
         if !buggify!("dfs.reply-dropped") {
@@ -220,6 +224,15 @@ impl ChunkServer {
         match self.store.read(handle, offset, len).await {
             Ok(bytes) => Reply::Data(bytes, self.store.len_of(handle).unwrap_or(0)),
             Err(error) => self.reply(Err(error)),
+        }
+    }
+
+    /// Reads a piece for a clone. If the piece is corrupt, its first block may still be the only intact copy.
+    async fn read_piece(&self, handle: Handle, offset: u32, len: u32) -> Reply {
+        let first = self.params.block_bytes - offset % self.params.block_bytes;
+        match self.read(handle, offset, len).await {
+            Reply::Failed if first < len => self.read(handle, offset, first).await,
+            reply => reply,
         }
     }
 

@@ -30,6 +30,7 @@
 //! | After copy-on-write of a chunk that holds only after `located_ms`, since clients cache chunk locations | [`RegularReads`](testing::checks::RegularReads) | `snapshots` |
 //! | An acknowledged record is read at its offset from every replica; nothing else is read as a record | [`RecordsStay`](testing::checks::RecordsStay) | `records` |
 //! | Only disk faults corrupt a replica, and all corruption is detected and repaired | [`DamageHasACause`](testing::checks::DamageHasACause) | `rot` |
+//! | No chunk is lost while fewer than `least_replicas` of its replicas are damaged at a time | [`ChunksStay`](testing::checks::ChunksStay) | `dense-rot` |
 //! | A full or failing disk costs no replica | [`DamageHasACause`](testing::checks::DamageHasACause) | `full-swarm` |
 //! | A snapshot has nothing that was written after it | [`RegularReads`](testing::checks::RegularReads) | `snapshots` |
 //! | Namespace operations are linearizable | [`Linearizable`](sim::check::Linearizable) of [`Names`](testing::checks::Names) | `names` |
@@ -57,9 +58,6 @@
 //! # Limits
 //!
 //! With a cached chunk location, a read or a write may go to a file that has just been deleted or renamed.
-//!
-//! The master drops a surplus replica without verifying the others. If all of those have undetected damage, the chunk
-//! is lost. The fault budget does not prevent that, so dense disk faults can end in `liveness:final`.
 //!
 //! # Sources
 //!

@@ -71,7 +71,7 @@ pub enum Request {
     },
     /// Reads up to so many bytes of a chunk from an offset on: [`Reply::Data`].
     Read(Handle, u32, u32),
-    /// As `Read`, of a frozen chunk with this version, for a clone.
+    /// As `Read`, of a frozen chunk with this version, for a clone. The reply may end before a corrupt block.
     Copy(Handle, Version, u32, u32),
 }
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use blocks::checksum;
 use bytes::Bytes;
-use notes::{Metadata, Stored, Storing};
+use notes::{Metadata, Stored, Storing, Unreadable};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 use sim::event::note;
@@ -300,6 +300,9 @@ impl Store {
             && self.update(handle, |of| of.volatile.is_damaged = true)
         {
             observe!(Damaged { handle, lasts });
+            if let Ok(replica) = self.get(handle) {
+                note(Unreadable { handle, metadata: Metadata::of(&replica), sums: replica.sums, block: self.block });
+            }
         }
     }
 

@@ -1,5 +1,7 @@
 //! What a store tells the checks. These details would crowd a trace.
 
+use std::ops::Range;
+
 use sim::collections::Map;
 
 use super::blocks::checksum;
@@ -36,11 +38,36 @@ impl Metadata {
     }
 }
 
+/// The master may leave a chunk with as few as this many replicas, and delete the others.
+pub(crate) struct LeastReplicas(pub usize);
+
 /// A replica is about to get this state, or to be dropped. A crash leaves the old state or the new one.
 pub(crate) struct Storing(pub Handle, pub Option<Metadata>);
 
 /// A replica has this state, or is dropped. The server may say so to others from now on.
 pub(crate) struct Stored(pub Handle, pub Option<Metadata>);
+
+/// A read of a replica has failed.
+pub(crate) struct Unreadable {
+    pub handle: Handle,
+    pub metadata: Metadata,
+    /// The checksum of each block.
+    pub sums: Vec<u32>,
+    /// The bytes of a block.
+    pub block: u32,
+}
+
+impl Unreadable {
+    /// The blocks that do not match their checksums, if the file has these bytes.
+    pub(crate) fn mismatches<'a>(&'a self, bytes: &'a [u8]) -> impl Iterator<Item = Range<u32>> + 'a {
+        self.sums.iter().enumerate().filter_map(|(at, sum)| {
+            let from = at as u32 * self.block;
+            let to = (from + self.block).min(self.metadata.len);
+            let found = bytes.get(from as usize..to as usize).map(|block| checksum(self.metadata.file, at, block));
+            (found != Some(*sum)).then_some(from..to)
+        })
+    }
+}
 
 /// Recovery reads the disk, or is about to discard what it cannot read.
 pub(crate) struct Recovering;

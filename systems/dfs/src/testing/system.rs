@@ -5,8 +5,8 @@ use sim::check::Linearizable;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
-    DamageHasACause, FileOp, LastReplica, NameOp, Names, NothingStaleServed, OnAllMembers, OnePrimary, Placement,
-    RecordsStay, RegularReads, ReplicasRecover,
+    ChunksStay, DamageHasACause, FileOp, LastReplica, NameOp, Names, NothingStaleServed, OnAllMembers, OnePrimary,
+    Placement, RecordsStay, RegularReads, ReplicasRecover,
 };
 use super::metrics::{Acknowledged, TooFewReplicas};
 use super::{bugs, workload};
@@ -51,6 +51,7 @@ impl System for Dfs {
             .invariant::<OnePrimary>()
             .invariant::<NothingStaleServed>()
             .invariant::<DamageHasACause>()
+            .invariant::<ChunksStay>()
             .invariant::<ReplicasRecover>()
             .invariant::<Placement>()
             .protected::<LastReplica>()

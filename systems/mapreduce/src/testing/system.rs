@@ -6,7 +6,7 @@ use dfs::events::{
 };
 use dfs::server::MASTER;
 use dfs::testing::checks::{
-    DamageHasACause, LastReplica, NothingStaleServed, OnAllMembers, OnePrimary, ReplicasRecover,
+    ChunksStay, DamageHasACause, LastReplica, NothingStaleServed, OnAllMembers, OnePrimary, ReplicasRecover,
 };
 use rsm::testing::operator;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
@@ -69,6 +69,7 @@ impl System for MapReduce {
             .invariant::<OnePrimary>()
             .invariant::<NothingStaleServed>()
             .invariant::<DamageHasACause>()
+            .invariant::<ChunksStay>()
             .protected::<LastReplica>()
             .consistency::<Completion>()
             .work::<Mapped>()

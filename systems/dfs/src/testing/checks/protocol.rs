@@ -3,10 +3,9 @@
 use sim::check::Invariant;
 use sim::collections::{Map, Set};
 use sim::event::{Crashed, On};
-use sim::system::Protect;
 use sim::{NodeId, ensure, fs};
 
-use crate::events::{Acked, Applied, Confirmed, Damaged, Dropped, HoldsLease, Leased, Members, Replicas, Verified};
+use crate::events::{Acked, Applied, Confirmed, Damaged, Dropped, HoldsLease, Leased, Replicas, Verified};
 use crate::{CLOCK_DRIFT, Handle, Version};
 
 /// A mutation is acknowledged only when each member has it on its disk: the same bytes at the same offset.
@@ -164,45 +163,6 @@ impl Invariant for DamageHasACause {
         on.fold::<Replicas>(|this, _, event| {
             this.finished.insert(event.handle);
         });
-    }
-}
-
-/// Keeps faults from destroying the last replica of a chunk: one member keeps an intact disk.
-#[derive(Default)]
-pub struct LastReplica {
-    /// By chunk: the entry that made it so, and the members.
-    members: Map<Handle, (u64, Vec<NodeId>)>,
-    /// Servers whose disks were wiped, as long as the master takes them for members.
-    wiped: Set<(Handle, NodeId)>,
-}
-
-impl Protect for LastReplica {
-    fn subscribe(on: &mut On<Self>) {
-        on.fold::<Members>(|this, _, event| {
-            let members = this.members.entry(event.handle).or_default();
-            if event.index >= members.0 {
-                *members = (event.index, event.members.clone());
-                this.wiped.retain(|(handle, node)| *handle != event.handle || event.members.contains(node));
-            }
-        });
-        on.fold::<Crashed>(|this, moment, event| {
-            if event.wiped {
-                let of = this.members.iter().filter(|(_, (_, members))| members.contains(&moment.node));
-                this.wiped.extend(of.map(|(handle, _)| (*handle, moment.node)));
-            }
-        });
-    }
-
-    fn memories(&self) -> Vec<Vec<NodeId>> {
-        Vec::new()
-    }
-
-    fn disks(&self) -> Vec<Vec<NodeId>> {
-        let whole = |(handle, (_, members)): (&Handle, &(u64, Vec<NodeId>))| -> Vec<NodeId> {
-            members.iter().copied().filter(|member| !self.wiped.contains(&(*handle, *member))).collect()
-        };
-        let sets: Set<Vec<NodeId>> = self.members.iter().map(whole).filter(|set| !set.is_empty()).collect();
-        sets.into_iter().collect()
     }
 }
 
