@@ -43,9 +43,9 @@ pub(crate) fn text(entry: &Entry<'_>, name: &str, is_swarm: bool) -> Result<Stri
     );
     text += &workloads(description);
     text += &faults;
-    text += "# How often something must happen in a run, and in a whole sweep: counts of faults, events and operations. A number is the\n\
-             # minimum; a table may have a maximum too: { least = 1, most = 3 }, and { most = 0 } for what must never happen.\n\
-             [expect.run]\nops_ok = 1\n\n[expect.sweep]\ncrash = 1\n";
+    text += "# How often something must happen in a whole sweep: counts of faults, events and operations. A number is the minimum,\n\
+             # and { most = 0 } says that something must never happen. [expect.run] has the bounds that hold in every single run.\n\
+             [expect.sweep]\nops_ok = 10\ncrash = 1\n";
     Ok(text)
 }
 
