@@ -24,20 +24,64 @@ pub(super) enum Choices {
     /// The n-th validation pass: every `one_of` gives its n-th alternative, every range one of its ends, and every
     /// entry with a `chance` is enabled.
     Pass(usize),
+    /// The seed's [`Corner`].
+    Corner(u64),
 }
+
+/// A way to pin all draws to their extremes. Consecutive seeds take turns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Corner {
+    /// All entries are enabled, with the low end of each range and the first of all alternatives.
+    Lowest,
+    /// All entries are enabled, with the high end of each range and the last of all alternatives.
+    Highest,
+    /// All entries are enabled, and faults are as frequent and as long as possible. The seed chooses the other ends and
+    /// the alternatives.
+    Densest,
+    /// The seed chooses the entries, the ends and the alternatives.
+    Mixed,
+}
+
+impl Corner {
+    fn of(seed: u64) -> Corner {
+        [Corner::Lowest, Corner::Highest, Corner::Densest, Corner::Mixed][(seed % 4) as usize]
+    }
+}
+
+/// The draws that give the ends of a range.
+const LOW: Draw = Draw(0);
+const HIGH: Draw = Draw(u64::MAX);
 
 impl Choices {
     fn draw(self, path: &str) -> Draw {
         match self {
             Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, path).draw(0, 0),
-            Choices::Pass(n) => Draw(if n % 2 == 0 { 0 } else { u64::MAX }),
+            Choices::Pass(n) => [LOW, HIGH][n % 2],
+            Choices::Corner(seed) => match Corner::of(seed) {
+                Corner::Lowest => LOW,
+                Corner::Highest => HIGH,
+                Corner::Densest if path.ends_with("].every") => LOW,
+                Corner::Densest if path.ends_with("].for") => HIGH,
+                Corner::Densest | Corner::Mixed => [LOW, HIGH][Choices::Seed(seed).index(path, 2)],
+            },
         }
     }
 
     fn index(self, path: &str, len: usize) -> usize {
         match self {
-            Choices::Seed(_) => self.draw(path).below(len as u64) as usize,
             Choices::Pass(n) => n % len,
+            Choices::Corner(seed) if matches!(Corner::of(seed), Corner::Densest | Corner::Mixed) => {
+                Choices::Seed(seed).index(path, len)
+            }
+            Choices::Seed(_) | Choices::Corner(_) => self.draw(path).below(len as u64) as usize,
+        }
+    }
+
+    fn enables_all_entries(self) -> bool {
+        match self {
+            Choices::Seed(_) => false,
+            Choices::Pass(_) => true,
+            Choices::Corner(seed) => Corner::of(seed) != Corner::Mixed,
         }
     }
 }
@@ -117,7 +161,9 @@ impl Draws {
         for (key, value) in rule.iter_mut().filter(|(_, value)| may_draw(value)) {
             let path = [path, ".", key.get_ref()].concat();
             match (key.get_ref().as_str(), parts(value.get_ref())) {
-                ("every" | "for", _) => {}
+                ("every" | "for", _) if !matches!(self.choices, Choices::Corner(_)) => {}
+                // The high end would only leave the fault out, and is invalid if it lies beyond the main phase.
+                ("every", _) if self.choices.draw(&path).0 != LOW.0 => {}
                 ("do", Some((Kind::OneOf, _))) => self.visit_children(&path, value.get_mut()),
                 _ => self.visit(&path, value),
             }
@@ -201,8 +247,7 @@ fn draw(
                     .label("expected a number from 0 to 1")
             })?;
             let entry = path.ends_with("].enabled");
-            let yes =
-                (entry && matches!(choices, Choices::Pass(_))) || choices.draw(path).chance(Probability::new(chance));
+            let yes = (entry && choices.enables_all_entries()) || choices.draw(path).chance(Probability::new(chance));
             Ok((Drawn::Value(Value::Boolean(yes), yes.to_string()), 2))
         }
         Kind::Draw => {

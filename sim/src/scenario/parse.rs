@@ -143,6 +143,8 @@ pub struct Scenario {
     description: Arc<str>,
     /// The plan of every seed, if the file has no draws.
     fixed: Option<Arc<Plan>>,
+    /// How a seed settles the draws.
+    choices: fn(u64) -> Choices,
     known: Vec<String>,
 }
 
@@ -187,6 +189,7 @@ impl Scenario {
             description: plan.description.as_str().into(),
             fixed: plan.draws.is_empty().then(|| Arc::new(plan)),
             draft: draft.clone(),
+            choices: Choices::Seed,
             known: Vec::new(),
         }
     }
@@ -200,12 +203,23 @@ impl Scenario {
         let mut plan = match &self.fixed {
             Some(plan) => Plan::clone(plan),
             None => {
-                let Sample { plan, problems, .. } = self.draft.read(Choices::Seed(seed));
+                let Sample { plan, problems, .. } = self.draft.read((self.choices)(seed));
                 plan.filter(|_| problems.is_empty()).ok_or_else(|| self.error(problems))?
             }
         };
         plan.expect.known.extend_from_slice(&self.known);
         Ok(plan)
+    }
+
+    /// This scenario with its draws pinned to their extremes, which ordinary seeds rarely combine.
+    ///
+    /// Each range gives one of its ends, except that the `every` of a fault is either at its low end or drawn as usual.
+    /// Four kinds of corner take turns from seed to seed: the lowest values, the highest values, the most frequent and
+    /// longest faults, and a random mix. In the first three, all entries are enabled. The text of the scenario does not
+    /// change, so `dst` can repeat a run of a corner only from a [frozen file](crate::RunOptions::freeze).
+    #[must_use]
+    pub fn corners(self) -> Scenario {
+        Scenario { choices: Choices::Corner, fixed: None, ..self }
     }
 
     /// Adds signatures to `known` of `[expect]`.

@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{FULL, HEADER, scenario};
 use crate::scenario::plan::{Action, Every};
@@ -130,4 +130,25 @@ fn a_late_fault_may_stay_out_of_a_short_run() {
     assert!(Scenario::parse("x.toml", &format!("{HEADER}{fault}")).is_err());
     let scenario = scenario(&format!("{HEADER}[run]\nmain = {{ draw = [\"10s\", \"20s\"] }}\n{fault}"));
     assert!((0..50).all(|seed| scenario.plan(seed).is_ok()));
+}
+
+#[test]
+fn corners_have_only_the_ends_of_ranges() {
+    let text = format!(
+        "{HEADER}a = {{ draw = [1, 1000] }}\nb = {{ one_of = [1, 2, 3] }}\n[[fault]]\nname = 'f'\n\
+         enabled = {{ chance = 0.1 }}\nevery = {{ draw = ['1s', '5s'] }}\nfor = {{ draw = ['1ms', '9ms'] }}\n\
+         do = {{ crash = 'server' }}\n"
+    );
+    let corners = scenario(&text).corners();
+    let of_seed = |seed: u64| {
+        let draws: BTreeMap<String, String> = corners.plan(seed).unwrap().draws.into_iter().collect();
+        ["system.a", "system.b", "fault[f].enabled", "fault[f].every", "fault[f].for"]
+            .map(|path| draws.get(path).cloned().unwrap_or_default())
+    };
+    assert_eq!(of_seed(0), ["1", "1", "true", "\"1s\"", "\"1ms\""]);
+    assert_eq!(of_seed(1), ["1000", "3", "true", "", "\"9ms\""]);
+    assert_eq!(of_seed(2)[2..], ["true", "\"1s\"", "\"9ms\""]);
+    let mixed: Vec<[String; 5]> = (3..200).step_by(4).map(of_seed).collect();
+    let distinct = |nth: usize| mixed.iter().map(|draws| &draws[nth]).collect::<BTreeSet<_>>().len();
+    assert_eq!([0, 1, 2, 3, 4].map(distinct), [2, 3, 2, 2, 2]);
 }

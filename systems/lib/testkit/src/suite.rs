@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use sim::event::EVENTS;
 use sim::system::{PlantedInfo, Search};
 use sim::testing::Test;
-use sim::{DynSystem, RunOptions, Scenario};
+use sim::{DynSystem, Outcome, RunOptions, Scenario};
 use storage::snapshot::Snapshots;
 
 use crate::any::any;
@@ -24,6 +24,8 @@ const SEEDS: NonZeroU64 = NonZeroU64::new(2).unwrap();
 const SEEDS_FOR_EVENTS: u64 = 20;
 /// The number of runs of the swarm that are frozen.
 const FROZEN: u64 = 20;
+/// The seeds of each swarm with its draws pinned to their extremes.
+const CORNERS: u64 = 100;
 /// The number of random values of each replicated state.
 const STATES: u64 = 256;
 
@@ -32,6 +34,7 @@ const STATES: u64 = 256;
 /// | test | shows |
 /// |---|---|
 /// | `scenario::NAME` | the scenario passes, as a test of [`sim::scenario_tests!`] and with the same variables |
+/// | `corners::NAME` | ignored by default: the swarm passes with its draws [pinned to their extremes](Scenario::corners) |
 /// | `planted::BUG::SCENARIO` | the scenario finds the bug, by a declared oracle and within the declared seeds |
 /// | `declarations` | the declarations have no errors, and a swarm finds each planted bug |
 /// | `events` | every event that the system declares does happen |
@@ -69,6 +72,10 @@ impl Suite {
             let (test, file) = (format!("scenario::{name}"), format!("scenarios/{}/{name}.toml", description.name));
             self.add(test.clone(), move |of| Test::new(test, SEEDS).scenario(&[&*of.0()], &root(), &file));
         }
+        for name in scenarios.names().into_iter().filter(|name| name.ends_with("swarm")) {
+            let trial = self.trial(format!("corners::{name}"), move |of| corners_pass(of, &name));
+            self.trials.push(trial.with_ignored_flag(true));
+        }
         let mut recorded = recorded_seeds();
         for bug in description.planted {
             for search in bug.found_by.clone() {
@@ -86,12 +93,33 @@ impl Suite {
     }
 
     fn add(&mut self, name: String, test: impl FnOnce(Scenarios) + Send + 'static) {
+        self.trials.push(self.trial(name, test));
+    }
+
+    fn trial(&self, name: String, test: impl FnOnce(Scenarios) + Send + 'static) -> Trial {
         let scenarios = self.scenarios;
-        self.trials.push(Trial::test(name, move || {
+        Trial::test(name, move || {
             test(scenarios);
             Ok(())
-        }));
+        })
     }
+}
+
+/// `dst` cannot name a corner, so each run that does not pass is left behind as a frozen file.
+fn corners_pass(of: Scenarios, name: &str) {
+    let (corners, system) = (of.load(name).corners(), of.0().description().name);
+    let mut failures = String::new();
+    for seed in (0..CORNERS).filter(|seed| of.run(&corners, *seed).outcome != Outcome::Pass) {
+        let report = of.run_with(&corners, seed, RunOptions { freeze: true, ..RunOptions::default() });
+        let file = format!("target/tmp/corners/{system}-{name}-{seed}.toml");
+        let path = root().join(&file);
+        std::fs::create_dir_all(path.parent().expect("the file is in a folder"))
+            .and_then(|()| std::fs::write(&path, report.frozen.expect("a frozen text was asked for")))
+            .unwrap_or_else(|error| panic!("cannot write `{file}`: {error}"));
+        let signature = report.failure.map(|failure| failure.signature).unwrap_or_default();
+        failures += &format!("\n{signature}: cargo dst replay {file}");
+    }
+    assert!(failures.is_empty(), "corners of {system}/{name} do not pass:{failures}");
 }
 
 /// The seeds that `dst corpus run --record` found the bugs with, by scenario file and bug.
