@@ -143,6 +143,34 @@ fn results_are_1_minimal_and_independent_of_jobs() {
     }
 }
 
+/// Few seeds meet the short time in which syncs fail, and each of the kills before it shifts the timing.
+const NARROW_WINDOW: &str = r#"
+system = { name = "journal", clients = 3 }
+run = { main = "2s", max_down = "all" }
+workload = [{ name = "append", args = { think_ms = [5, 80] } }]
+fault = [
+    { every = { draw = ["100ms", "150ms"] }, times = 12, for = "30ms", do = { kill = "journal" } },
+    { at = "1850ms", for = "25ms", do = { disk = { nodes = "journal", set = { sync_error = 0.2 } } } },
+]
+"#;
+
+#[test]
+fn a_failure_that_depends_on_exact_timing_shrinks() {
+    let (folder, name) = (tempfile::tempdir().unwrap(), "wal.ignore-sync-error");
+    let file = folder.path().join("narrow.toml");
+    fs::write(&file, NARROW_WINDOW).unwrap();
+    let (system, scenario) = (journal::system(), Scenario::load(&file).unwrap());
+    let fails = |seed: &u64| {
+        let options = RunOptions { planted: vec![name.to_owned()], ..RunOptions::default() };
+        let failure = sim::run(&*system, &scenario, *seed, options).unwrap().failure;
+        failure.is_some_and(|failure| failure.signature.starts_with("durable"))
+    };
+    let seed = (0..SWARM_SEEDS).find(fails).expect("some seed finds the bug");
+    let shrunk = shrink(&Bug { name: name.to_owned(), scenario: file.display().to_string(), seed }, "2").unwrap();
+    let faults = |when: &str| shrunk[when]["faults"].as_u64().unwrap();
+    assert!(faults("before") >= 12 && faults("after") <= 5, "{shrunk}");
+}
+
 #[test]
 fn needless_faults_nodes_and_clients_are_noticed() {
     let scenario = r#"

@@ -108,6 +108,7 @@ impl Search<'_> {
     /// Tries all passes, other seeds and event triggers. Rounding costs many runs per fault, so it waits until few
     /// faults remain.
     fn explore(&mut self) -> Result<()> {
+        self.round(&passes::opening())?;
         self.reduce(&passes::structural())?;
         self.reduce(&passes::with_other_seeds())?;
         self.reduce(&passes::all())?;
@@ -142,21 +143,27 @@ impl Search<'_> {
         let first = self.case.clone();
         loop {
             let before = self.case.clone();
-            for pass in passes {
-                let mut from = 0;
-                loop {
-                    let context = Context { entry: self.judge.entry, report: &self.report };
-                    let proposed = pass.propose(&self.case, &context);
-                    let rest = proposed.get(from..).unwrap_or_default();
-                    let Some((taken, report)) = self.judge.first(rest)? else { break };
-                    self.take(rest[taken].clone(), report);
-                    from += taken;
-                }
-            }
+            self.round(passes)?;
             if self.case == before {
                 return Ok(self.case != first);
             }
         }
+    }
+
+    /// Applies each pass once.
+    fn round(&mut self, passes: &[Box<dyn Pass>]) -> Result<()> {
+        for pass in passes {
+            let mut from = 0;
+            loop {
+                let context = Context { entry: self.judge.entry, report: &self.report };
+                let proposed = pass.propose(&self.case, &context);
+                let rest = proposed.get(from..).unwrap_or_default();
+                let Some((taken, report)) = self.judge.first(rest)? else { break };
+                self.take(rest[taken].clone(), report);
+                from += taken;
+            }
+        }
+        Ok(())
     }
 
     fn take(&mut self, case: Case, report: Report) {

@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `planted` | planted bugs, if several are left |
 //! | `faults` | faults, many at a time and then each |
+//! | `afresh` | all but a few faults, with many other seeds |
 //! | `nodes` | nodes and clients |
 //! | `work` | workloads, operations and time |
 //! | `settings` | parameters that differ from their defaults |
 //! | `times` | digits of times and numbers, and the length of faults |
 
+mod afresh;
 mod faults;
 pub(crate) mod nodes;
 mod planted;
@@ -34,6 +36,13 @@ pub(crate) trait Pass {
     /// Simpler cases, in the order to try. After accepting candidate n, the search asks again and continues at index n,
     /// since the earlier candidates were rejected.
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case>;
+}
+
+/// The passes that come first. The later passes fit the case ever more closely to its seed, so
+/// that other seeds would no longer fail.
+pub(crate) fn opening() -> Vec<Box<dyn Pass>> {
+    let planted: Box<dyn Pass> = Box::new(planted::Planted);
+    std::iter::once(planted).chain(faults::passes()).chain([Box::new(afresh::Afresh) as Box<dyn Pass>]).collect()
 }
 
 /// Passes that change the seed. They run when the current seed allows no further reduction.
