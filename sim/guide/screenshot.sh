@@ -21,7 +21,7 @@ cd "$folder"
 "$dst" explain small.toml
 
 # The page opens at the failure. Zoom in on the write and the read that misses it; the times are nanoseconds.
-echo '<script>ready.then(() => page.timeline.show(858_200_000, 872_500_000))</script>' >>run.html
+echo '<script>ready.then(() => page.timeline.show(1_335_000_000, 1_349_300_000))</script>' >>run.html
 
 flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking
   --disable-component-update --disable-sync --disable-lcd-text --hide-scrollbars --user-data-dir="$folder/profile")
