@@ -56,8 +56,8 @@ pub(crate) fn intercept() -> Result<()> {
     process::exit(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1))
 }
 
-/// A command that leaves no process behind. For callers of [`crate::run_from`], whose program is not `dst` and so cannot
-/// be a supervisor, it is a plain command.
+/// A command that leaves no process behind. For callers of [`crate::run_from`], whose program is not `dst` and so
+/// cannot be a supervisor, it is a plain command.
 ///
 /// # Errors
 ///

@@ -33,7 +33,11 @@ pub(crate) fn set_up_copy() -> Result<()> {
     let Ok(setup) = std::env::var(COPY) else { return Ok(()) };
     let (limits, executables): (Limits, Executables) = serde_json::from_str(&setup).context(COPY)?;
     executables.provide();
-    let end = |overrun: Option<_>| overrun.into_iter().for_each(|_| process::exit(1));
+    let end = |overrun: Option<_>| {
+        if overrun.is_some() {
+            process::exit(1)
+        }
+    };
     Watchdog::start(limits.run_time(), end)?.begin(limits.run_time());
     limits.memory_bytes().map_or(Ok(()), limit_memory)
 }

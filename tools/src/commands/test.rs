@@ -39,7 +39,8 @@ pub(crate) struct TestArgs {
     /// Neither delay nor split what a test sends on loopback
     #[arg(long)]
     plain_loopback: bool,
-    /// Set a variable, or pass it on, without saving its value; otherwise tests get only those of Cargo, and PATH, HOME and USER
+    /// Set a variable, or pass it on, without saving its value; otherwise tests get only those of Cargo, and
+    /// PATH, HOME and USER
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// Go on after a target with a failure

@@ -1,6 +1,6 @@
 //! The files of the real machine that programs read: executables, libraries, and the folders that are mounted.
 //!
-//! Each is opened once in a process. The report of a run lists those that it has read, and those that it has only found.
+//! Each is opened once in a process. The report of a run lists those that it has read or only found.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -117,8 +117,8 @@ struct Splitter {
 }
 
 impl Splitter {
-    /// It searches with the library's memchr, not byte by byte. A worker that floods its output waits for this function,
-    /// and that wait does not count towards its time limit.
+    /// It searches with the library's memchr, not byte by byte. A worker that floods its output waits for this
+    /// function, and that wait does not count towards its time limit.
     fn split(&mut self, mut bytes: &[u8], mut each: impl FnMut(&[u8])) {
         while !bytes.is_empty() {
             let all = bytes;

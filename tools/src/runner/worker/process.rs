@@ -31,7 +31,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// If one poll takes longer, the process was suspended: Slurm does that to all processes of a task that it preempts.
 const SUSPENDED: Duration = Duration::from_secs(1);
-/// A worker may use no CPU time for so many times the limit of a run, and for at least this long, before it is given up.
+/// A worker is given up when it has used no CPU time for so many times the limit of a run, and for at least this long.
 const BLOCKED_TIMEOUTS: u32 = 5;
 const MIN_BLOCKED: Duration = Duration::from_secs(30);
 
