@@ -19,7 +19,7 @@ use crate::world;
 pub(super) enum Due {
     /// A fault ends.
     Undo { id: u32 },
-    /// A node that panicked is started again.
+    /// A supervisor starts a node again.
     Restart { node: NodeId },
     /// A nemesis takes its next step.
     Step { firing: u32 },
@@ -37,6 +37,8 @@ pub(super) struct Active {
     pub ends_rule: bool,
     /// The counter of the fault's effects at its beginning.
     pub before: u64,
+    /// The virtual time at which it must end, unless the main phase ends earlier; `None` if it lasts to the heal.
+    pub ends: Option<u64>,
 }
 
 /// A running nemesis.
@@ -76,6 +78,14 @@ pub(super) struct State {
     pub exact_faults: Vec<(Exact, usize)>,
 }
 
+/// The first time from `at` on at which the injector can act.
+///
+/// In the middle of a poll other polls of this nanosecond may follow. The next moment that is surely between two steps,
+/// and the same in a frozen run, is then the next nanosecond.
+pub(super) fn between_polls(at: u64) -> u64 {
+    world::with(|world| if world.kernel.current.node == NodeId::HOST { at } else { at.max(world.kernel.now + 1) })
+}
+
 impl State {
     /// Schedules a rule for that time.
     pub(super) fn schedule(&mut self, at: u64, rule: usize, about: Option<NodeId>) {
@@ -86,11 +96,7 @@ impl State {
 
     /// Adds an entry to the agenda, unless it would start a fault after the main phase.
     pub(super) fn push(&mut self, at: u64, due: Due) {
-        // In the middle of a poll other polls of this nanosecond may follow: the next moment that is surely between two
-        // steps, and the same in a frozen run, is the next nanosecond.
-        let at = world::with(
-            |world| if world.kernel.current.node == NodeId::HOST { at } else { at.max(world.kernel.now + 1) },
-        );
+        let at = between_polls(at);
         if matches!(due, Due::Step { .. } | Due::Fire { .. }) && at >= self.main_ends {
             return;
         }

@@ -1,10 +1,10 @@
 //! From a due rule to an applied fault, and to its undoing.
 
-use super::agenda::{Active, Due, Firing, InjectedFault};
+use super::agenda::{Active, Due, Firing, InjectedFault, between_polls};
 use super::rule::slot;
 use super::{Injector, targets};
 use crate::api::event::Moment;
-use crate::base::NodeId;
+use crate::base::{NodeId, Stamp};
 use crate::fault::nemesis::{NemesisRun, Step};
 use crate::fault::{self, Fault, Nemesis, SystemHooks};
 use crate::kernel::BoxFuture;
@@ -158,11 +158,12 @@ impl Injector {
             rule.fired += u64::from(ends_rule);
             let name = rule.name.clone();
             state.injected.push(InjectedFault { name, fault: fault.clone(), text: text.clone(), exact, lasts });
+            let ends = lasts.map(|lasts| between_polls(exact.ns.saturating_add(lasts)));
             if !fault.is_momentary() {
-                state.active.insert(id, Active { rule: index, fault: fault.clone(), ends_rule, before });
+                state.active.insert(id, Active { rule: index, fault: fault.clone(), ends_rule, before, ends });
             }
-            if let Some(lasts) = lasts {
-                state.push(exact.ns.saturating_add(lasts), Due::Undo { id });
+            if let Some(ends) = ends {
+                state.push(ends, Due::Undo { id });
             }
             state.applying = true;
         }
@@ -173,10 +174,18 @@ impl Injector {
         }
     }
 
+    /// A fault that ends at another time than the report states would make the run test something else.
+    fn assert_ends_now(&self, id: u32, ends: Option<u64>) {
+        let (state, now) = (self.state.borrow(), world::now());
+        let planned = ends.unwrap_or(u64::MAX).min(state.main_ends);
+        assert!(now == planned, "fault {id} ends at {}, but its plan says {}", Stamp(now), Stamp(planned));
+    }
+
     pub(super) fn undo(&self, id: u32) {
-        let Some(Active { rule, fault, ends_rule, before }) = self.state.borrow_mut().active.remove(&id) else {
+        let Some(Active { rule, fault, ends_rule, before, ends }) = self.state.borrow_mut().active.remove(&id) else {
             return;
         };
+        self.assert_ends_now(id, ends);
         if let Some((count, means)) = fault.evidence() {
             let idle = world::with(|world| {
                 let idle = count(&world.effects) == before;

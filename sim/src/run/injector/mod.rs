@@ -106,9 +106,11 @@ impl Injector {
         }
     }
 
-    /// From now on no event triggers a fault.
+    /// Ends the main phase, at its planned time or earlier. From now on no event triggers a fault.
     pub(super) fn end_main(&self) {
-        self.state.borrow_mut().in_main = false;
+        let mut state = self.state.borrow_mut();
+        state.in_main = false;
+        state.main_ends = state.main_ends.min(world::now());
         world::with(|world| world.exact_fault = None);
     }
 
@@ -147,14 +149,14 @@ impl Injector {
             if world::with(|world| world.kernel.halted) {
                 continue;
             }
-            let due = self.state.borrow().agenda.peek().map(|due| due.0.0);
-            let next = due.into_iter().chain(self.reseed.get().map(|reseed| reseed.at_ns)).min();
+            let next = self.next_due();
             if next.is_none_or(|next| next > deadline) && now >= deadline {
                 return true;
             }
             let horizon = next.map_or(deadline, |next| next.min(deadline));
             if world::run_to(horizon) == Stop::Idle {
-                if next.is_none() && !done() {
+                // An event may have triggered a fault meanwhile, whose end is on the agenda now.
+                if self.next_due().is_none() && !done() {
                     return false;
                 }
                 world::with(|world| world.kernel.advance_to(world.kernel.horizon));

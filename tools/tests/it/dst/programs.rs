@@ -90,6 +90,17 @@ kill = 1
 }
 
 #[test]
+fn a_fault_at_an_event_ends_on_time_although_no_timer_is_pending() {
+    let fault = "[[fault]]\nwhen.event = 'program.hello'\nfor = '1ms'\ndo.crash = 'self'\n";
+    let client = printing("history.model = 'none'", &["any line"]);
+    let scenario =
+        format!("{CACHE}files.'/etc/banner' = \"hello\\n\"\n[system.events]\nhello.line = 'hello'\n{client}{fault}");
+    let trace = on(&scenario, "replay FILE 1 --kind node").expect(Exit::Passed).out;
+    let reboot = trace.lines().find(|line| line.contains("boot (incarnation 2)")).expect(&trace);
+    assert!(reboot.trim_start().starts_with("0.001"), "{trace}");
+}
+
+#[test]
 fn a_line_that_never_comes_is_a_failure() {
     assert_has(&failure(&format!("{CACHE}ready.line = 'up'\n{REDIS}")), &["program:not-ready: ", "server-0", "`up`"]);
     assert_has(&failure(&format!("{CACHE}ready.port = 1\n{REDIS}")), &["program:not-ready: ", "port 1"]);
