@@ -46,8 +46,11 @@ pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHoo
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
         Fault::Restart(nodes) => {
+            // A process that another fault has killed stays down until that fault ends.
+            let stays_down = |node: NodeId| !world::with(|world| world.kernel.is_up(node)) && hooks.is_held_down(node);
+            let booting: Vec<NodeId> = nodes.iter().copied().filter(|&node| !stays_down(node)).collect();
             world::crash(nodes, Crash::Power);
-            nodes.iter().for_each(|&node| world::boot(node));
+            booting.into_iter().for_each(|node| world::boot(node));
         }
         Fault::Reconfigure { nodes, with } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, Some(with)));
@@ -88,8 +91,6 @@ pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             wake(world::with(|world| switch(world, id, fault, false)));
             let has_ended = |node: &NodeId| world::with(|world| world.disk_of(*node).device.aborted.is_some());
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
-            // The machine of a process that was killed meanwhile is rebooted too.
-            nodes.iter().copied().filter(has_ended).for_each(|node| world::with(|world| world.crash_disk(node, None)));
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
         Fault::Restart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}

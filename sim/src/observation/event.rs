@@ -165,7 +165,7 @@ crate::event! {
     }
 
     /// A node crashed: it lost its memory, and its unsynced data unless it was only killed. Also reported when a node
-    /// that is down loses its disk.
+    /// that is down already loses power or its disk.
     "sim.crashed" => pub struct Crashed {
         /// The incarnation that ended, now or before.
         pub incarnation: u32,

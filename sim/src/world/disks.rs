@@ -24,7 +24,7 @@ impl World {
     }
 
     /// Applies a power loss to the node's disk.
-    pub(crate) fn crash_disk(&mut self, node: NodeId, state: Option<&CrashState>) {
+    pub(super) fn crash_disk(&mut self, node: NodeId, state: Option<&CrashState>) {
         if self.before_power_loss(node) {
             self.first_loss_ns.get_or_insert(self.kernel.now);
         }

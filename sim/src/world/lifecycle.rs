@@ -39,24 +39,25 @@ impl World {
     /// Crashes one node, and returns the event to announce. A node that is down can still lose its disk.
     fn crash(&mut self, node: NodeId, crash: Crash, state: Option<&CrashState>) -> Option<Crashed> {
         let is_up = self.kernel.is_up(node);
-        if crash != Crash::Process {
+        let loses_power = crash != Crash::Process && self.has_power(node);
+        if loses_power {
             self.power_off(node);
         }
-        let text = match (crash, is_up) {
-            (Crash::Process, true) => "killed",
-            (Crash::Power, true) => "crash",
-            (Crash::Disk, true) => "crash, disk lost",
-            (Crash::Disk, false) => "disk lost",
-            (_, false) => return None,
+        let text = match crash {
+            Crash::Process if is_up => "killed",
+            Crash::Power if loses_power => "crash",
+            Crash::Disk if is_up => "crash, disk lost",
+            Crash::Disk => "disk lost",
+            Crash::Process | Crash::Power => return None,
         };
         self.record(node, Kind::Node, |_| text.to_owned());
         let (killed, wiped) = (crash == Crash::Process, crash == Crash::Disk);
         if is_up {
             self.effects.ops_in_flight_at_crash += self.history.in_flight();
             self.kill(node);
-            if !killed {
-                self.crash_disk(node, state);
-            }
+        }
+        if loses_power {
+            self.crash_disk(node, state);
         }
         if wiped {
             self.wipe_disk(node);

@@ -9,7 +9,7 @@ use crate::base::seed::Draw;
 use crate::fault::Fault;
 use crate::fault::nemesis::shuffled;
 use crate::scenario::target::{Count, Target, Targets, ZONES};
-use crate::world::{self, guarded};
+use crate::world::{self, World, guarded};
 
 /// A source of draws.
 type Draws<'a> = &'a mut dyn FnMut() -> Draw;
@@ -127,15 +127,18 @@ fn pick<T>(mut pool: Vec<T>, count: Count, draw: Draws<'_>) -> Vec<T> {
     (0..count.of(pool.len())).map(|_| pool.remove(draw().below(pool.len() as u64) as usize)).collect()
 }
 
-/// Restricts a fault to the nodes that it can hit: a crashed node cannot crash or pause, and an empty disk cannot rot.
+/// Restricts a fault to the nodes that it can hit. A dead process cannot be killed or paused, a machine that is off
+/// cannot lose power, and an empty disk cannot rot.
 pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, String> {
     let down: std::cell::RefCell<Set<NodeId>> = std::cell::RefCell::default();
-    let up = |nodes: Vec<NodeId>| -> Vec<NodeId> {
-        let (up, not): (Vec<NodeId>, Vec<NodeId>) =
-            world::with(|world| nodes.into_iter().partition(|&node| world.kernel.is_up(node)));
-        down.borrow_mut().extend(not);
-        up
+    let only = |nodes: Vec<NodeId>, can_hit: fn(&World, NodeId) -> bool| -> Vec<NodeId> {
+        let (hit, missed): (Vec<NodeId>, Vec<NodeId>) =
+            world::with(|world| nodes.into_iter().partition(|&node| can_hit(world, node)));
+        down.borrow_mut().extend(missed);
+        hit
     };
+    let up = |nodes| only(nodes, |world, node| world.kernel.is_up(node));
+    let powered = |nodes| only(nodes, World::has_power);
     let written = |nodes: Vec<NodeId>, files: &str| -> Vec<NodeId> {
         world::with(|world| nodes.into_iter().filter(|&node| world.disk_of(node).durable_sectors(files) > 0).collect())
     };
@@ -144,11 +147,11 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
         Fault::BadSectors { nodes, sectors, files } => {
             Fault::BadSectors { nodes: written(nodes, &files), sectors, files }
         }
-        Fault::Crash(nodes) => Fault::Crash(up(nodes)),
+        Fault::Crash(nodes) => Fault::Crash(powered(nodes)),
         Fault::Kill(nodes) => Fault::Kill(up(nodes)),
         Fault::Terminate(nodes) => Fault::Terminate(up(nodes)),
         Fault::AbortJournal(nodes) => Fault::AbortJournal(up(nodes)),
-        Fault::Restart(nodes) => Fault::Restart(up(nodes)),
+        Fault::Restart(nodes) => Fault::Restart(powered(nodes)),
         Fault::Pause(nodes) => Fault::Pause(up(nodes)),
         other => other,
     };
