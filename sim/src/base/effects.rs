@@ -124,6 +124,8 @@ effects! {
     idle_faults => "fault.idle",
     /// Panics after which a supervisor restarted the node.
     panics_restarted => "panic.restarted",
+    /// Exits of programs after which a supervisor restarted the node.
+    exits_restarted => "exit.restarted",
     /// Panics in destructors of crashed nodes, which no real machine runs.
     panics_on_dead_nodes => "panics_on_dead_nodes",
 }

@@ -144,7 +144,8 @@ impl Program {
     ///
     /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the
     /// node is down as after a kill. Any other end fails the node as a panic does, with the signature
-    /// `program:NAME:exit-CODE` or `program:NAME:SIGNAL`, and with the last lines of its output.
+    /// `program:NAME:exit-CODE` or `program:NAME:SIGNAL`, and with the last lines of its output. See also
+    /// [`restart_on_exit`](Program::restart_on_exit).
     pub async fn serve(self) {
         self.serve_watched(|_, _| {}).await;
     }

@@ -97,8 +97,9 @@
 //! | `livelock:NAME` | has a thread that ran for 5 virtual seconds without waiting | each thread and its backtrace |
 //! | `process:hang` | loops without system calls and counted atomics | the place |
 //!
-//! The first three are failures of the node, which `panics = "restart"` turns into restarts. A failure of liveness lists
-//! the threads and connections of the programs too.
+//! The first three are failures of the node, which `panics = "restart"` turns into restarts.
+//! [`Program::restart_on_exit`] does so for exits alone. A failure of liveness lists the threads and connections of the
+//! programs too.
 //! A handler of a signal such as `SIGTERM` could wake a thread, so the deadlock of such a program, like that of only
 //! some threads, shows as a failure of liveness.
 //!

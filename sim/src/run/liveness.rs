@@ -73,7 +73,12 @@ fn programs(clients: &[NodeId]) -> String {
     let nodes = clients.iter().take(MAX_PROGRAMS / 2).chain(&others);
     let processes =
         nodes.flat_map(|&node| world::processes(node).into_iter().filter_map(move |process| process.describe(node)));
-    processes.take(MAX_PROGRAMS).map(|text| format!("\n{text}")).collect()
+    // A server that is restarted again and again is mostly down, and has no threads to show.
+    let exits: Vec<String> = world::with(|world| {
+        let exits = world.nodes.iter().filter_map(|node| node.last_exit.as_ref());
+        exits.map(|why| format!("before its last restart, {why}")).collect()
+    });
+    processes.chain(exits).take(MAX_PROGRAMS).map(|text| format!("\n{text}")).collect()
 }
 
 const MAX_PROGRAMS: usize = 5;

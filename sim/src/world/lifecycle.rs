@@ -36,7 +36,20 @@ impl World {
         self.close_connections(id);
     }
 
-    /// Crashes one node, and returns the event to announce. A node that is down can still lose its disk.
+    /// Hands a node whose process has ended to the supervisor, which kills what is left and boots it again.
+    pub(crate) fn restart_later(&mut self, node: NodeId, why: String) {
+        self.node(node).last_exit = Some(why);
+        self.to_restart.push(node);
+        self.kernel.halted = true;
+    }
+
+    /// Whether the machine of a node is on. It stays on when its process is killed, and keeps its page cache.
+    pub(crate) fn has_power(&self, node: NodeId) -> bool {
+        self.nodes[node.index()].machine.is_on
+    }
+
+    /// Crashes one node, and returns the event to announce. A node whose process is dead can still lose power, and one
+    /// without power can still lose its disk.
     fn crash(&mut self, node: NodeId, crash: Crash, state: Option<&CrashState>) -> Option<Crashed> {
         let is_up = self.kernel.is_up(node);
         let loses_power = crash != Crash::Process && self.has_power(node);

@@ -144,8 +144,8 @@ pub(crate) struct World {
     pub failures: Vec<Failure>,
     /// The first violation of each known signature.
     pub tolerated: Vec<Failure>,
-    /// Supervised nodes that have panicked and have not been killed yet.
-    pub panicked: Vec<NodeId>,
+    /// Supervised nodes that have panicked or exited, and have not been killed yet.
+    pub to_restart: Vec<NodeId>,
     /// Whether each successful operation halts the kernel, because the host waits for progress.
     pub halts_at_progress: bool,
     /// Present while crash states are enumerated for restarts.
@@ -197,7 +197,7 @@ impl World {
             coverage: None,
             effects: Effects::default(),
             failures: Vec::new(),
-            panicked: Vec::new(),
+            to_restart: Vec::new(),
             halts_at_progress: false,
             outputs: None,
             exact_fault: None,

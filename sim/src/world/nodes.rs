@@ -38,6 +38,8 @@ pub(crate) struct Node {
     pub main: Option<RoleMain>,
     /// Whether a panic restarts the node instead of failing the run.
     pub is_supervised: bool,
+    /// Why a supervisor has last had to restart it.
+    pub last_exit: Option<String>,
     pub sockets: Sockets,
     pub machine: Machine,
     /// The stream behind `sim::rand`, and the number of draws so far.
@@ -86,6 +88,7 @@ impl World {
             groups: vec![group],
             main: None,
             is_supervised: false,
+            last_exit: None,
             sockets: Sockets::default(),
             machine: Machine::default(),
             random: self.seed.key(Purpose::Node, name),

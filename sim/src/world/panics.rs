@@ -155,9 +155,8 @@ pub(super) fn in_task(panic: &Panic) {
 pub(crate) fn end(world: &mut World, node: NodeId, failure: Failure) {
     world.record(node, Kind::Panic, |_| failure.explanation.clone());
     if world.node(node).is_supervised {
-        world.panicked.push(node);
-        world.kernel.halted = true;
-        return;
+        world.effects.panics_restarted += 1;
+        return world.restart_later(node, failure.explanation);
     }
     world.fail(failure);
     world.kill(node);

@@ -124,6 +124,16 @@ impl Process {
     /// Reports the end of a server that nothing has asked to stop.
     pub(crate) fn fail_ended(&self, end: End) {
         match end {
+            End::Exited(code) if self.program.as_ref().is_some_and(|program| program.restarts_on_exit) => {
+                let text =
+                    format!("{} on {} exited with code {code}{}", self.name(), node::this().name(), self.last_output());
+                world::with(|world| {
+                    let node = world.kernel.here();
+                    world.record(node, Kind::Node, |_| format!("exited with code {code}"));
+                    world.effects.exits_restarted += 1;
+                    world.restart_later(node, text);
+                });
+            }
             End::Exited(code) => {
                 let (output, mut causes) =
                     (self.last_output(), self.program.iter().flat_map(|program| &program.causes));

@@ -164,16 +164,23 @@ impl Injector {
         }
     }
 
-    /// Kills the nodes that panicked, and schedules their restarts.
+    /// The next time at which the injector has something to do.
+    fn next_due(&self) -> Option<u64> {
+        let due = self.state.borrow().agenda.peek().map(|due| due.0.0);
+        due.into_iter().chain(self.reseed.get().map(|reseed| reseed.at_ns)).min()
+    }
+
+    /// Kills the supervised nodes that have panicked or exited, and schedules their restarts.
     fn supervise(&self) {
-        let (now, panicked) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.panicked)));
-        if panicked.is_empty() {
+        let (now, stopped) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.to_restart)));
+        if stopped.is_empty() {
             return;
         }
-        world::crash(&panicked, Crash::Process);
-        world::with(|world| world.effects.panics_restarted += panicked.len() as u64);
+        world::crash(&stopped, Crash::Process);
         let mut state = self.state.borrow_mut();
-        panicked.iter().for_each(|&node| state.push(now + SUPERVISOR_NS, Due::Restart { node }));
+        for node in stopped {
+            state.push(now + SUPERVISOR_NS, Due::Restart { node });
+        }
     }
 
     /// Performs all due entries of the agenda.

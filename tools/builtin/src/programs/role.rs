@@ -161,15 +161,17 @@ impl Role {
         let of_server = [
             ("ready", self.ready.is_some()),
             ("exit_causes", !self.exit_causes.is_empty()),
+            ("restart_on_exit", self.restart_on_exit),
             ("versions", !self.versions.is_empty()),
         ];
         let of_client =
             [("connect", self.connect.is_some()), ("redis", self.redis.is_some()), ("history", self.history.is_some())];
-        let rules: [(_, &[_], _); 4] = [
+        let rules: [(_, &[_], _); 5] = [
             (!is_client, &of_client, "only the role `client` can have it"),
             (is_client, &of_server, "only a server can have it"),
             (self.redis.is_some(), &of_client[..1], "there is either `redis` or `connect`"),
             (self.servers().is_some(), &of_program, "a built-in client runs no program"),
+            (self.restart_on_exit, &of_server[1..2], "with `restart_on_exit` no exit is a failure"),
         ];
         let mut applying = rules.into_iter().filter(|(applies, ..)| *applies);
         applying.find_map(|(_, keys, why)| Some((keys.iter().find(|(_, is_set)| *is_set)?.0, why)))
