@@ -200,7 +200,7 @@ impl Thread {
             request @ (libc::FIOCLEX | libc::FIONCLEX) => {
                 self.close_on_exec(number, Some(request == libc::FIOCLEX)).map(|_| 0)
             }
-            // Nothing is a terminal.
+            request if file.stream().is_some_and(Stream::is_terminal) => self.terminal_ioctl(request, argument),
             request
                 if file.socket().is_err() || request >> 8 & 0xFF == libc::TCGETS >> 8 && request != libc::TIOCOUTQ =>
             {

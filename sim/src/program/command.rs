@@ -140,6 +140,26 @@ impl Program {
         self
     }
 
+    /// Lets a supervisor start the server again 100 ms after it has exited, with any code, as systemd's `Restart=always`
+    /// does. The node keeps its page cache, as after a kill. A panic, an abort or a fatal signal still fails the run.
+    ///
+    /// Use it for a server that is designed to exit on an error, such as a failed sync. The counter `exit.restarted` has
+    /// the number of such restarts.
+    pub fn restart_on_exit(mut self) -> Program {
+        self.0.restarts_on_exit = true;
+        self
+    }
+
+    /// Chooses whether standard output is a terminal or a pipe. Standard error is always a pipe.
+    ///
+    /// The C library, Python and Perl write each line to a terminal at once, and collect kilobytes for a pipe. A
+    /// [watcher](Child::watch) would see a line from such a buffer late or never. So the default is a terminal for
+    /// [`serve`](Program::serve) and [`serve_watched`](Program::serve_watched), and otherwise a pipe.
+    pub fn terminal(mut self, is_terminal: bool) -> Program {
+        self.0.has_terminal = Some(is_terminal);
+        self
+    }
+
     /// Runs the program as the server of the calling node, with an empty standard input. It never returns.
     ///
     /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the

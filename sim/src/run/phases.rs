@@ -98,6 +98,7 @@ impl<'a> Prepared<'a> {
         self.loss().inspect(|loss| loss.reboot());
         let healed = world::now();
         self.quiet(&clients, &main, healed)?;
+        self.end_lines();
         if let Some(points) = self.points.as_ref().filter(|points| points.check().is_some()) {
             points.visit_all();
         }
@@ -143,15 +144,20 @@ impl<'a> Prepared<'a> {
             record_phase("final");
             await_workloads(injector, deadline, &clients.start(Phase::Final, self)?, "final");
         }
-        world::with(|world| {
-            if world.failures.is_empty() && !clients.nodes.iter().any(|&node| world.history.has_ok_since(node, healed))
-            {
-                let why = match has_final {
-                    true => "the final workloads ended without a success: see their operations with `--trace`",
-                    false => "no client was running any more: give the scenario a workload with `phase = \"final\"`",
+        Ok(())
+    }
+
+    /// Shows the invariants what servers have printed last without a line break, which they would otherwise never see.
+    fn end_lines(&self) {
+        for node in (0..self.nodes.len() as u16).map(NodeId::new) {
+            for process in world::processes(node).into_iter().filter(|process| process.has_abandoned_line()) {
+                let (ending, deadline) = (process.clone(), world::now() + self.run.plan.run.quiet.nanos());
+                let task = async move {
+                    ending.end_line();
+                    world::with(|world| world.kernel.halted = true);
                 };
-                let text = format!("no operation that was invoked after the heal completed, because {why}");
-                world.fail(Failure::new("vacuous:no-operation-after-heal", world.kernel.now, text));
+                world::spawn_on(node, Box::pin(task));
+                self.injector.run_until(deadline, &|| !process.has_abandoned_line());
             }
         });
         Ok(())

@@ -19,6 +19,12 @@ pub(crate) trait Process {
     /// Asks it to stop if it is the node's server, and says whether it is.
     fn terminate(&self) -> bool;
 
+    /// Whether it is a server that has printed the beginning of a line, and is not about to print the rest.
+    fn has_abandoned_line(&self) -> bool;
+
+    /// Passes that text on as a line. Only a task of its node may call this.
+    fn end_line(&self);
+
     /// What its threads are doing, unless it has ended.
     fn describe(&self, node: NodeId) -> Option<String>;
 }

@@ -184,6 +184,18 @@ impl world::Process for Process {
         is_server
     }
 
+    fn has_abandoned_line(&self) -> bool {
+        let is_waiting =
+            |thread: &Rc<Thread>| thread.call.get().is_some_and(|call| ![Sysno::write, Sysno::writev].contains(&call));
+        self.program.as_ref().is_some_and(|program| program.is_server)
+            && self.console.has_partial_line()
+            && self.threads().iter().all(is_waiting)
+    }
+
+    fn end_line(&self) {
+        self.console.flush();
+    }
+
     fn describe(&self, node: NodeId) -> Option<String> {
         let mut text = format!("{} on {}:{}", self.name(), node.name(), self.describe_threads());
         let descriptors = self.descriptors.borrow();

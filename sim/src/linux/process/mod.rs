@@ -75,6 +75,10 @@ pub(crate) struct Spawn {
     pub causes: Vec<(String, String)>,
     /// Whether it is the node's server.
     pub is_server: bool,
+    /// Whether a supervisor restarts the node when its server exits.
+    pub restarts_on_exit: bool,
+    /// Whether standard output is a terminal. By default only that of a server whose output is a log is one.
+    pub has_terminal: Option<bool>,
     /// Whether a panic is only output.
     pub allows_panics: bool,
     /// Whether its standard output has a reader.
@@ -178,6 +182,7 @@ impl Process {
         let exec = Exec { executable: &executable, linker: linker.as_ref(), args: &args, env: &spawn.env, random };
         let unprotect = |address, len| Thread::running().is_some_and(|thread| thread.make_dirty(address, len));
         let (context, memory) = (image.exec(&exec)?, image.memory().with_unprotect(unprotect));
+        let has_terminal = spawn.has_terminal.unwrap_or(spawn.is_server && !spawn.is_read);
         let process = Process::new(id, Some(spawn), Some(image), 1);
         let main = Thread::new(process.clone(), id, memory, Some(context));
         if let Some(path) = process.program.as_ref().and_then(|program| program.directory.as_ref()) {
@@ -188,10 +193,8 @@ impl Process {
         process.input.replace(Some(writer));
         _ = main.install(Object::Stream(Box::new(reader)), libc::O_RDONLY);
         for is_error in [false, true] {
-            _ = main.install(
-                Object::Stream(Box::new(Output { console: process.console.clone(), is_error })),
-                libc::O_WRONLY,
-            );
+            let output = Output { console: process.console.clone(), is_error, is_terminal: has_terminal && !is_error };
+            _ = main.install(Object::Stream(Box::new(output)), libc::O_WRONLY);
         }
         main.start();
         world::with(|world| {

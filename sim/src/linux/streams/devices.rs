@@ -94,6 +94,11 @@ impl Console {
         }
     }
 
+    /// Whether a log ends in the middle of a line.
+    pub(crate) fn has_partial_line(&self) -> bool {
+        !self.has_messages && self.partial.borrow().iter().any(|line| !line.is_empty())
+    }
+
     /// Ends the lines that have no line break yet.
     pub(crate) fn flush(&self) {
         let partial = [false, true].into_iter().zip(self.partial.take());
@@ -138,10 +143,11 @@ pub(crate) fn printable(line: &str) -> String {
     first.chars().chain(rest.flat_map(str::chars)).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-/// Standard output or standard error: a pipe whose reader never falls behind.
+/// Standard output or standard error: a pipe or a terminal whose reader never falls behind.
 pub(crate) struct Output {
     pub console: Rc<Console>,
     pub is_error: bool,
+    pub is_terminal: bool,
 }
 
 impl Stream for Output {
@@ -161,6 +167,10 @@ impl Stream for Output {
     }
 
     fn file_type(&self) -> u32 {
-        libc::S_IFIFO
+        if self.is_terminal { libc::S_IFCHR } else { libc::S_IFIFO }
+    }
+
+    fn is_terminal(&self) -> bool {
+        self.is_terminal
     }
 }

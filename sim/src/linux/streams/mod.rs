@@ -6,6 +6,7 @@
 //! | `pipes` | pipes and socket pairs |
 //! | `counters` | eventfd and timerfd |
 //! | `devices` | `/dev/null` and its like, and the output of a program |
+//! | `terminal` | the settings of an output that is a terminal |
 //! | `epoll`, `poll` | waiting for several of them |
 
 mod counters;
@@ -14,6 +15,7 @@ mod epoll;
 pub(super) mod pipes;
 pub(super) mod poll;
 pub(super) mod sockets;
+mod terminal;
 
 use std::any::Any;
 use std::net::SocketAddrV4;
@@ -55,6 +57,11 @@ pub(crate) trait Stream: Any {
     /// The bits of `S_IFMT`.
     fn file_type(&self) -> u32 {
         0
+    }
+
+    /// Whether it answers the requests of [`terminal`].
+    fn is_terminal(&self) -> bool {
+        false
     }
 }
 

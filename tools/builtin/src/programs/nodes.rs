@@ -46,6 +46,8 @@ pub(super) fn program(params: &Params, role: &str) -> Program {
     let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill(params)));
     let program = role.exit_causes.iter().fold(program, |program, (cause, text)| program.exit_cause(cause, text));
     let program = if role.allow_panics { program.allow_panics() } else { program };
+    let program = if role.restart_on_exit { program.restart_on_exit() } else { program };
+    let program = program.terminal(role.terminal.unwrap_or(true));
     role.publish.iter().copied().fold(program, Program::publish)
 }
 

@@ -46,6 +46,11 @@ pub(super) struct Role {
     /// Whether a panic of a Rust program is only output. By default it fails the node, in any thread or task.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_panics: bool,
+    /// Whether a supervisor starts the server again 100 ms after an exit. A panic or a fatal signal still fails the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restart_on_exit: bool,
+    /// Whether standard output is a terminal, to which programs write each line at once. By default it is.
+    pub terminal: Option<bool>,
     /// Other releases of a server, by the name that the fault `restart_as` gives.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub versions: BTreeMap<String, Version>,
@@ -156,6 +161,7 @@ impl Role {
             ("files", !self.files.is_empty()),
             ("publish", !self.publish.is_empty()),
             ("allow_panics", self.allow_panics),
+            ("terminal", self.terminal.is_some()),
             ("history", self.history.is_some()),
         ];
         let of_server = [
