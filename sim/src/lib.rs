@@ -203,6 +203,7 @@ pub use observation::history::OpError;
 pub use run::report::{Outcome, Report};
 pub use run::reseed::{Reseed, Stream};
 pub use run::timeline::{Planned, main_begins, timeline};
+pub use run::vacuous::is_mostly_vacuous;
 pub use run::{RunError, RunOptions, run, validate};
 pub use scenario::parse::Scenario;
 pub use system::client::Client;

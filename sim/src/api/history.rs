@@ -5,14 +5,18 @@
 //! linearizability: one operation at a time) whose operation ended unknown is retired, and its node continues as a new
 //! one. A node with concurrent operations has a process for each.
 
+use std::fmt::Display;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
 use crate::observation::history::{AnyOp, OpError, Value};
-pub use crate::observation::history::{Ended, Entry, History, Import, Line, Op};
+pub use crate::observation::history::{Ended, Entry, History, Import, Line, Op, OpClass};
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::record::Kind;
 use crate::world;
+
+/// The most characters of an error that are kept.
+const MAX_ERROR: usize = 200;
 
 /// An operation in progress.
 #[derive(Debug)]
@@ -35,6 +39,17 @@ impl<O: Op> Call<O> {
     /// The operation returned `ret`.
     pub fn ok(mut self, ret: O::Ret) {
         end(self.index.take(), Ended::Ok, ValueHasher::hash(&ret), Some(Rc::new(ret)));
+    }
+
+    /// Notes why the operation does not succeed, such as the reply of a server. The trace shows the text, and so does the
+    /// explanation of a run that is vacuous or makes no progress. It is no part of the digest.
+    pub fn note_error(&self, error: impl Display) {
+        let Some(index) = self.index else { return };
+        let error: String = error.to_string().chars().take(MAX_ERROR).collect();
+        world::try_with(|world| {
+            world.record(world.kernel.current.node, Kind::Log, |_| format!("error: {error}"));
+            world.history.note_error(index, error);
+        });
     }
 
     /// The operation had no effect, and never will.

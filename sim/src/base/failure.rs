@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::glob_matches;
 
+/// The first part of the signature of a run that has tested nothing.
+pub(crate) const VACUOUS: &str = "vacuous";
+
 /// One violation in one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {

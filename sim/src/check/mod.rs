@@ -53,7 +53,7 @@ impl From<linearizable::Verdict> for Verdict {
     }
 }
 
-/// The beginning of the unknown verdict of a check that has nothing to check.
+/// The words in the unknown verdict of a check that has nothing to check. Its run is vacuous.
 pub(crate) const UNCHECKED: &str = "nothing was checked";
 
 /// A finished run.
@@ -74,8 +74,8 @@ pub struct Finished {
 impl Finished {
     /// The verdict of a check of the operations `O` that has nothing to check, because none of them succeeded.
     ///
-    /// It is unknown if clients invoked such kinds of operation, perhaps with another type. It is a pass if they did
-    /// not, as in a scenario of another workload, or if nothing at all succeeded: that run fails as vacuous.
+    /// It makes the run vacuous if clients invoked such kinds of operation, perhaps with another type. It is a pass if they did
+    /// not, as in a scenario of another workload, or if nothing at all succeeded: that run is vacuous anyway.
     pub fn without_a_success<O: Op>(&self) -> Option<Verdict> {
         (!self.history.has_ok_of(TypeId::of::<O>())).then(|| self.unchecked(O::KINDS, type_name::<O>()))
     }

@@ -2,7 +2,7 @@
 
 use ::check::models::*;
 
-use crate::api::history::Op;
+use crate::api::history::{Op, OpClass};
 
 /// Implements [`Op`] with the name of its model, and one kind for each variant.
 macro_rules! ops {
@@ -41,5 +41,9 @@ impl<O: Op> Op for KeyedOp<O> {
 
     fn kind(&self) -> &'static str {
         self.op.kind()
+    }
+
+    fn class(&self) -> OpClass {
+        self.op.class()
     }
 }

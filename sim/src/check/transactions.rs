@@ -7,7 +7,7 @@ pub use ::check::transactions::*;
 use serde::{Deserialize, Serialize};
 
 use super::{Check, Details, Finished, Verdict, Violation};
-use crate::api::history::Op;
+use crate::api::history::{Op, OpClass};
 
 /// A client operation: a transaction whose accesses are known in advance. It returns the same accesses with the results
 /// of the reads.
@@ -28,6 +28,11 @@ impl Debug for Txn {
 impl Op for Txn {
     type Ret = Vec<Access>;
     const KINDS: &'static [&'static str] = &["transaction"];
+
+    fn class(&self) -> OpClass {
+        let writes = self.accesses.iter().any(|one| matches!(one, Access::Append { .. } | Access::Write { .. }));
+        if writes { OpClass::Write } else { OpClass::Read }
+    }
 
     fn model(&self) -> Option<&'static str> {
         let has_registers = self.accesses.iter().any(|one| matches!(one, Access::Read { .. } | Access::Write { .. }));

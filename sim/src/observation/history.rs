@@ -12,7 +12,8 @@ use check::{Operation, Outcome};
 use serde::de::DeserializeOwned;
 use serde::{Deserializer, Serialize};
 
-use crate::base::NodeId;
+use crate::base::collections::Map;
+use crate::base::{NodeId, Stamp};
 
 /// A client operation.
 pub trait Op: Clone + Debug + Hash + Serialize + 'static {
@@ -24,6 +25,11 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     fn kind(&self) -> &'static str {
         let [kind] = Self::KINDS else { panic!("`Op::kind` must say which of {:?} {self:?} is", Self::KINDS) };
         kind
+    }
+    /// Whether the operation reads or writes, which decides whether a run is [vacuous](crate::Report::vacuous). The
+    /// default goes by the [kind](OpClass::of_kind).
+    fn class(&self) -> OpClass {
+        OpClass::of_kind(self.kind())
     }
     /// The [model](check::jepsen::Model::names) that `dst check-history` checks an export of the operation against.
     /// `Debug` of the operation and its result must then give what the model reads. Without a model, the system's
@@ -38,6 +44,24 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     /// A result in an export, in the syntax of `Debug`. Implement it if `Debug` of the result is only a summary.
     fn export(ret: &Self::Ret) -> String {
         format!("{ret:?}")
+    }
+}
+
+/// What an operation does to the data of a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OpClass {
+    /// It only observes the data.
+    Read,
+    /// It may change the data.
+    Write,
+    /// It does neither, such as a compaction or a reconnection.
+    Other,
+}
+
+impl OpClass {
+    /// The kinds `get`, `read`, `scan`, `list` and `contains` are reads, and all others are writes.
+    pub fn of_kind(kind: &str) -> OpClass {
+        if matches!(kind, "get" | "read" | "scan" | "list" | "contains") { OpClass::Read } else { OpClass::Write }
     }
 }
 
@@ -89,10 +113,22 @@ pub struct Entry {
     ret: Option<Rc<dyn Value>>,
 }
 
+impl Entry {
+    pub(crate) fn is_ok(&self) -> bool {
+        matches!(self.ended, Some((_, Ended::Ok)))
+    }
+
+    pub(crate) fn class(&self) -> OpClass {
+        self.op.op_class()
+    }
+}
+
 /// A type-erased operation.
 pub(crate) trait AnyOp: Value {
     /// [`Op::model`] and [`Op::level`].
     fn checked_as(&self) -> (Option<&'static str>, Option<Level>);
+    /// [`Op::class`].
+    fn op_class(&self) -> OpClass;
     /// [`Op::export`] of a result of this operation.
     fn exported(&self, ret: &dyn Any) -> Option<String>;
 }
@@ -100,6 +136,10 @@ pub(crate) trait AnyOp: Value {
 impl<O: Op> AnyOp for O {
     fn checked_as(&self) -> (Option<&'static str>, Option<Level>) {
         (self.model(), self.level())
+    }
+
+    fn op_class(&self) -> OpClass {
+        self.class()
     }
 
     fn exported(&self, ret: &dyn Any) -> Option<String> {
@@ -125,9 +165,56 @@ pub struct History {
     /// The processes without an open operation, with their nodes.
     idle: Vec<(NodeId, u32)>,
     next_process: u32,
+    /// The number of operations of the setup phase, once that has ended.
+    of_setup: Option<usize>,
+    /// The [errors](crate::history::Call::note_error) of operations, by their indexes.
+    errors: Map<usize, String>,
 }
 
 impl History {
+    pub(crate) fn end_setup(&mut self) {
+        self.of_setup = Some(self.entries.len());
+    }
+
+    /// The operations that were invoked after the setup phase, with their indexes.
+    pub(crate) fn after_setup(&self) -> impl Iterator<Item = (usize, &Entry)> + Clone {
+        self.entries.iter().enumerate().skip(self.of_setup.unwrap_or(self.entries.len()))
+    }
+
+    pub(crate) fn note_error(&mut self, index: usize, error: String) {
+        self.errors.insert(index, error);
+    }
+
+    /// What some operations are, given by their indexes, and how they have ended: `5 put (3 failed, 2 unknown), 1 get (in
+    /// progress since 12.300000000s)`. The last error among them follows.
+    pub(crate) fn summarize(&self, indexes: impl Iterator<Item = usize>) -> String {
+        #[derive(Default)]
+        struct OfKind {
+            count: u64,
+            outcomes: Map<&'static str, u64>,
+            /// When the operation that has not ended was invoked.
+            open: Option<u64>,
+        }
+        let (mut kinds, mut error) = (Map::<&str, OfKind>::new(), None);
+        for index in indexes {
+            let entry = &self.entries[index];
+            let of_kind = kinds.entry(entry.kind).or_default();
+            of_kind.count += 1;
+            match entry.ended {
+                Some((_, how)) => *of_kind.outcomes.entry(how.name()).or_default() += 1,
+                None => of_kind.open = Some(entry.invoked),
+            }
+            error = self.errors.get(&index).or(error);
+        }
+        let words = kinds.into_iter().map(|(kind, OfKind { count, outcomes, open })| {
+            let outcomes = outcomes.into_iter().map(|(how, count)| format!("{count} {how}"));
+            let open = open.map(|since| format!("in progress since {}", Stamp(since)));
+            format!("{count} {kind} ({})", outcomes.chain(open).collect::<Vec<_>>().join(", "))
+        });
+        let words: Vec<String> = words.chain(error.map(|error| format!("with the last error `{error}`"))).collect();
+        if words.is_empty() { "no operation".to_owned() } else { words.join(", ") }
+    }
+
     /// Adds an invoked operation, and returns its index.
     pub(crate) fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
         let process = self.process_of(node);
@@ -196,13 +283,12 @@ impl History {
 
     /// How many operations ended with a result.
     pub(crate) fn ok_count(&self) -> u64 {
-        self.entries.iter().filter(|entry| matches!(entry.ended, Some((_, Ended::Ok)))).count() as u64
+        self.entries.iter().filter(|entry| entry.is_ok()).count() as u64
     }
 
     /// Whether an operation of this type ended with a result.
     pub(crate) fn has_ok_of(&self, op: TypeId) -> bool {
-        let is_ok = |entry: &&Entry| matches!(entry.ended, Some((_, Ended::Ok)));
-        self.entries.iter().filter(is_ok).any(|entry| (&*entry.op as &dyn Any).type_id() == op)
+        self.entries.iter().any(|entry| entry.is_ok() && (&*entry.op as &dyn Any).type_id() == op)
     }
 
     /// How many operations of nodes have begun and not ended.
@@ -224,7 +310,7 @@ impl History {
             .iter()
             .rev()
             .take_while(|entry| entry.invoked >= since)
-            .any(|entry| entry.node == node && matches!(entry.ended, Some((_, Ended::Ok))))
+            .any(|entry| entry.node == node && entry.is_ok())
     }
 
     /// The operations of one type, as the linearizability checker takes them.

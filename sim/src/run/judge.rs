@@ -1,6 +1,7 @@
-//! The third stage of a run: checks, expectations and metrics. A run in which nothing happened is vacuous, and fails.
+//! The third stage of a run: checks, expectations and metrics.
 
 use super::phases::Ended;
+use crate::api::history::History;
 use crate::base::Failure;
 use crate::check::{UNCHECKED, Verdict};
 use crate::metric::Metrics;
@@ -17,6 +18,8 @@ pub(super) struct Judged<'a> {
     pub declared: Option<Failure>,
     /// The failures with known signatures.
     pub known: Vec<Failure>,
+    /// Why the run has tested nothing, whatever its failures are.
+    pub vacuous: Option<Failure>,
     pub metrics: Metrics,
 }
 
@@ -33,16 +36,14 @@ impl<'a> Ended<'a> {
         let expect = &prepared.run.plan.expect;
         let is_known = |failure: &Failure| failure.matches_any(&expect.known);
         let is_declared = |failure: &Failure| failure.matches_any(&expect.fails);
-        let ended_as_expected = failures.first().is_some_and(|first| is_known(first) || is_declared(first));
+        let vacuous = self.vacuous(!failures.is_empty());
         let metrics =
             prepared.measures.of(finished, &prepared.injector.injections(), prepared.instance.client_role().as_deref());
         failures.extend(prepared.instance.checks().into_iter().filter_map(|check| self.check(&check)));
         // A check may use `always!`.
         failures.extend(take_failures());
-        if finished.history.ok_count() == 0 && !ended_as_expected {
-            let text = "no client operation completed: nothing was tested";
-            failures.push(Failure::new("vacuous:no-operation-completed", finished.end_ns, text));
-        }
+        let unchecked: Vec<Failure> = failures.extract_if(.., |failure| failure.matches(VACUOUS)).collect();
+        let mut vacuous = vacuous.or(unchecked.into_iter().next());
         // A failure may have ended the run before its counters were complete, and a restart on an image cuts it short.
         if failures.is_empty() && prepared.loss().is_none() {
             failures = self.unmet_expectations();
@@ -58,8 +59,13 @@ impl<'a> Ended<'a> {
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
         if declared.is_some() {
             self.counters.insert(DECLARED.to_owned(), 1);
+            // The run has shown what its scenario is about.
+            vacuous = None;
         }
-        Judged { ended: self, failures, declared, known, metrics }
+        if let (Some(vacuous), Some(known)) = (&mut vacuous, known.first()) {
+            vacuous.explanation += &format!("; the run has the known failure {}", known.signature);
+        }
+        Judged { ended: self, failures, declared, known, vacuous, metrics }
     }
 
     /// An error or a panic of a check is a failure, never a pass.

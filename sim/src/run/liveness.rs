@@ -93,16 +93,6 @@ struct Watch {
     sent: Vec<Vec<u64>>,
 }
 
-/// A client's operations of one kind.
-#[derive(Default)]
-struct Tried {
-    count: u64,
-    /// How many operations ended in each way.
-    outcomes: Map<&'static str, u64>,
-    /// When the operation that has not ended was invoked.
-    open: Option<u64>,
-}
-
 impl Watch {
     /// Starts now.
     fn begin() -> Watch {
@@ -136,26 +126,12 @@ impl Watch {
         format!("  {} tried {}; {answers}", world::with(|world| world.name_of(client)), self.tried(client))
     }
 
-    /// `5 put (3 failed, 2 unknown), 1 get (since 12.300000000s)`
+    /// The operations of a client that had not ended when the watch began.
     fn tried(&self, client: NodeId) -> String {
-        let mut kinds: Map<&str, Tried> = Map::new();
         history::peek(|history| {
-            let is_of_now = |ended: Option<(u64, Ended)>| ended.is_none_or(|(at, _)| at >= self.since);
-            for entry in history.entries().iter().filter(|entry| entry.node == client && is_of_now(entry.ended)) {
-                let tried = kinds.entry(entry.kind).or_default();
-                tried.count += 1;
-                match entry.ended {
-                    Some((_, how)) => *tried.outcomes.entry(how.name()).or_default() += 1,
-                    None => tried.open = Some(entry.invoked),
-                }
-            }
-        });
-        let words = kinds.into_iter().map(|(kind, Tried { count, outcomes, open })| {
-            let outcomes = outcomes.into_iter().map(|(how, count)| format!("{count} {how}"));
-            let open = open.map(|since| format!("in progress since {}", Stamp(since)));
-            format!("{count} {kind} ({})", outcomes.chain(open).collect::<Vec<_>>().join(", "))
-        });
-        let words: Vec<String> = words.collect();
-        if words.is_empty() { "no operation".to_owned() } else { words.join(", ") }
+            let is_tried = |entry: &Entry| entry.node == client && entry.ended.is_none_or(|(at, _)| at >= self.since);
+            let entries = history.entries().iter().enumerate();
+            history.summarize(entries.filter(|(_, entry)| is_tried(entry)).map(|(index, _)| index))
+        })
     }
 }

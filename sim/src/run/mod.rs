@@ -22,6 +22,7 @@ mod prepare;
 pub(crate) mod report;
 pub(crate) mod reseed;
 pub(crate) mod timeline;
+pub(crate) mod vacuous;
 mod warnings;
 
 use crate::api::history;

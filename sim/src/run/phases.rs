@@ -18,7 +18,7 @@ use super::warnings;
 use crate::api::history::{self, History};
 use crate::api::probe::{MissedProbe, ProbeKind};
 use crate::base::collections::Map;
-use crate::base::{Counters, Failure, NodeId, Phase};
+use crate::base::{Counters, NodeId, Phase};
 use crate::check::Finished;
 use crate::scenario::ScenarioError;
 use crate::system;
@@ -77,6 +77,7 @@ impl<'a> Prepared<'a> {
         }
 
         record_phase("main");
+        world::with(|world| world.history.end_setup());
         if end == Some(Phase::Main) {
             return Ok(None);
         }
@@ -159,8 +160,7 @@ impl<'a> Prepared<'a> {
                 world::spawn_on(node, Box::pin(task));
                 self.injector.run_until(deadline, &|| !process.has_abandoned_line());
             }
-        });
-        Ok(())
+        }
     }
 
     /// Collects the results, then tears the world down: the teardown is not part of digest, counters or history.
@@ -212,7 +212,7 @@ fn record_phase(name: &'static str) {
     world::with(|world| world.record(NodeId::HOST, Kind::Phase, |_| name.to_owned()));
 }
 
-/// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok`.
+/// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok` for each kind that was invoked.
 fn count_operations(history: &History, counters: &mut Counters) {
     let mut counts = Map::<_, u64>::new();
     for entry in history.entries() {
@@ -221,8 +221,6 @@ fn count_operations(history: &History, counters: &mut Counters) {
     }
     for ((kind, how), count) in counts {
         *counters.entry(format!("ops_{how}")).or_default() += count;
-        if how == "ok" {
-            *counters.entry(format!("op.{kind}.ok")).or_default() += count;
-        }
+        *counters.entry(format!("op.{kind}.ok")).or_default() += if how == "ok" { count } else { 0 };
     }
 }

@@ -23,9 +23,9 @@ use crate::scenario::{self, Bounds};
 pub enum Outcome {
     /// All checks passed, and the run was not vacuous.
     Pass,
-    /// A check failed, or the run was vacuous.
+    /// A check failed.
     Fail,
-    /// A check gave up, or the run exceeded a limit of time or memory.
+    /// A check gave up, the run was [vacuous](Report::vacuous), or it exceeded a limit of time or memory.
     Unknown,
 }
 
@@ -41,7 +41,7 @@ pub struct Report {
     pub seed: u64,
     /// How the run ended.
     pub outcome: Outcome,
-    /// The earliest violation.
+    /// Why the run did not pass: the earliest violation, or else the reason for an unknown outcome.
     pub failure: Option<Failure>,
     /// All later violations.
     pub later_failures: Vec<Failure>,
@@ -49,6 +49,21 @@ pub struct Report {
     pub declared: Option<Failure>,
     /// The failures that the scenario lists as known. They do not affect the outcome.
     pub known: Vec<Failure>,
+    /// Why the run has tested nothing, if that is so. Such a run is *vacuous*. Unless it has a violation, its outcome is
+    /// unknown and this is also its `failure`.
+    ///
+    /// | signature | a run counts only if |
+    /// |---|---|
+    /// | `vacuous:no-operation-completed`, `vacuous:only-setup` | an operation that a client invoked after the setup phase has succeeded |
+    /// | `vacuous:no-operation-after-heal` | one that was invoked after the heal has succeeded |
+    /// | `vacuous:no-write` | a [write](crate::history::Op::class) has succeeded, if clients tried one |
+    /// | `vacuous:no-read` | a read has succeeded, if clients tried one |
+    /// | `vacuous:CHECK` | an operation of each type that a check judges has succeeded, if clients tried one |
+    ///
+    /// A run that a failure ends early needs neither a read nor an operation after the heal. A run that fails as its
+    /// scenario declares is never vacuous.
+    #[serde(default)]
+    pub vacuous: Option<Failure>,
     /// The digest of the whole run: of `world`, the seed, the draws and the faults.
     pub digest: String,
     /// The digest of everything that the system could observe.
@@ -115,6 +130,7 @@ impl Report {
             later_failures: Vec::new(),
             declared: None,
             known: Vec::new(),
+            vacuous: None,
             digest: String::new(),
             world: String::new(),
             virtual_ns: 0,
@@ -136,6 +152,11 @@ impl Report {
             frozen: None,
             history: None,
         }
+    }
+
+    /// Whether the run is [vacuous](Report::vacuous), and nothing else is wrong with it.
+    pub fn is_only_vacuous(&self) -> bool {
+        self.vacuous.is_some() && self.failure == self.vacuous
     }
 
     /// All violations, declared ones included.
@@ -167,11 +188,13 @@ impl Judged<'_> {
             system: run.plan.system_name().to_owned(),
             seed: run.seed,
             outcome: match &failure {
+                None if self.vacuous.is_some() => Outcome::Unknown,
                 None => Outcome::Pass,
                 Some(failure) if is_unknown(failure) => Outcome::Unknown,
                 Some(_) => Outcome::Fail,
             },
-            failure,
+            failure: failure.or_else(|| self.vacuous.clone()),
+            vacuous: self.vacuous,
             later_failures: failures.collect(),
             declared: self.declared,
             known: self.known,

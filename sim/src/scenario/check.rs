@@ -13,6 +13,7 @@ use super::plan::{ImagesTable, Plan, What, When, WorkloadTable};
 use super::target::{Target, Targets, ZONES};
 use super::translate::diagnostic;
 use crate::api::probe::{PROBES, ProbeKind};
+use crate::base::failure::{VACUOUS, is_of};
 use crate::base::{Phase, glob_matches};
 use crate::fault::Fault;
 use crate::system::{Description, Instance, NodeSpec, OPERATOR};
@@ -65,6 +66,7 @@ pub(super) fn unknown_names(
     names.images(plan);
     names.max_down(&plan.run.max_down);
     plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
+    plan.expect.known.iter().chain(&plan.expect.fails).for_each(|signature| names.accepted_failure(signature));
     names.problems
 }
 
@@ -274,6 +276,14 @@ impl Names<'_> {
             let help = suggest(pattern, "probes", sites.map(|probe| probe.name));
             let problem = Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.anywhere(pattern));
             self.report(problem.label("no `sometimes!` or `reachable!` has this name").help(help));
+        }
+    }
+
+    fn accepted_failure(&mut self, signature: &str) {
+        if is_of(signature, VACUOUS) {
+            let problem = Diagnostic::error(format!("expected the signature of a failure, found `{signature}`"));
+            let help = "remove it: a sweep reports an occasional vacuous run, and fails only if most runs are vacuous";
+            self.report(problem.at(self.anywhere(signature)).label("a run that tested nothing cannot pass").help(help));
         }
     }
 

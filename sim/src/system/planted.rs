@@ -65,19 +65,8 @@ pub struct Search {
 }
 
 /// The prefixes of the signatures that the simulator and the tools report for any system.
-const OWN_SIGNATURES: [&str; 11] = [
-    "always",
-    "check-error",
-    "deadlock",
-    "expect",
-    "liveness",
-    "livelock",
-    "panic",
-    "process",
-    "program",
-    "unknown",
-    "vacuous",
-];
+const OWN_SIGNATURES: [&str; 10] =
+    ["always", "check-error", "deadlock", "expect", "liveness", "livelock", "panic", "process", "program", "unknown"];
 
 impl PlantedInfo {
     /// Whether a failure with this signature counts as finding the bug.

@@ -93,8 +93,8 @@ fn run(world: SimulationBuilder, program: Program<'_>) -> Ran {
         Ok(run) => {
             let reasons: Vec<String> = run.failures.iter().map(describe).chain(run.value.err()).collect();
             let verdict = if reasons.is_empty() { Ok(()) } else { Err(reasons.join("\n")) };
-            Ran { digest: format!("{:032x}", run.digest), verdict }
+            Ran::new(format!("{:032x}", run.digest), verdict)
         }
-        Err(error) => Ran { digest: String::new(), verdict: Err(error.to_string()) },
+        Err(error) => Ran::new(String::new(), Err(error.to_string())),
     }
 }

@@ -2,7 +2,8 @@
 //! [`scenario_tests!`](crate::scenario_tests).
 //!
 //! A test runs with the seeds from 0, and ends at the first one that fails. It then prints the command that repeats
-//! this run. Variables of the environment change that for all tests:
+//! this run. Runs of a scenario that are [vacuous](crate::Report::vacuous) fail the test only if they are the majority.
+//! Variables of the environment change the seeds of all tests:
 //!
 //! | variable | effect |
 //! |---|---|
@@ -22,6 +23,8 @@ use std::num::NonZeroU64;
 
 use settings::Settings;
 
+use crate::run::vacuous::is_mostly_vacuous;
+
 /// A test that makes a run for each of its seeds. The macros declare these; a test harness of your own can too.
 #[derive(Clone, Debug)]
 pub struct Test {
@@ -34,6 +37,14 @@ struct Ran {
     digest: String,
     /// Why the run failed, if it did.
     verdict: Result<(), String>,
+    /// Whether it has not passed only because it has tested nothing.
+    is_vacuous: bool,
+}
+
+impl Ran {
+    fn new(digest: String, verdict: Result<(), String>) -> Ran {
+        Ran { digest, verdict, is_vacuous: false }
+    }
 }
 
 /// The first seed that did not pass.
@@ -57,18 +68,33 @@ impl Test {
         Test::new(module.split("::").skip(1).chain([function]).collect::<Vec<_>>().join("::"), seeds)
     }
 
-    /// Makes the runs of the first `most` seeds, until one does not pass.
+    /// Makes the runs of the first `most` seeds, until one fails. Vacuous runs are a failure only if most runs are.
     fn first_failure(&self, most: usize, run: &dyn Fn(u64) -> Ran) -> Option<Failed> {
         let settings = Settings::of_process();
-        settings.seeds(self.seeds).take(most).find_map(|seed| {
+        let (mut runs, mut vacuous, mut first_vacuous) = (0, 0, None);
+        for seed in settings.seeds(self.seeds).take(most) {
             let first = run(seed);
             let differs =
                 |second: &Ran| second.digest != first.digest || second.verdict.is_ok() != first.verdict.is_ok();
-            match settings.verify.then(|| run(seed)).filter(differs) {
-                Some(second) => Some(Failed { seed, why: difference(&first, &second), is_repeatable: false }),
-                None => first.verdict.err().map(|why| Failed { seed, why, is_repeatable: true }),
+            if let Some(second) = settings.verify.then(|| run(seed)).filter(differs) {
+                return Some(Failed { seed, why: difference(&first, &second), is_repeatable: false });
             }
-        })
+            runs += 1;
+            let Err(why) = first.verdict else { continue };
+            let failed = Failed { seed, why, is_repeatable: true };
+            if !first.is_vacuous {
+                return Some(failed);
+            }
+            vacuous += 1;
+            first_vacuous.get_or_insert(failed);
+        }
+        let Failed { seed, why, is_repeatable } = first_vacuous?;
+        let why = format!("{why}\n{vacuous} of {runs} runs tested nothing");
+        if !is_mostly_vacuous(vacuous, runs) {
+            eprintln!("note: seed {seed} does not count: {why}");
+            return None;
+        }
+        Some(Failed { seed, why, is_repeatable })
     }
 
     /// The command that repeats a failure, from any folder of the workspace.

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::{Ran, Test, describe, quoted};
-use crate::run::report::Outcome;
 use crate::run::{RunOptions, run, validate};
 use crate::scenario::Scenario;
 use crate::system::DynSystem;
@@ -60,11 +59,12 @@ impl Test {
 }
 
 fn one_run(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Ran {
-    match run(system, scenario, seed, RunOptions::default()) {
-        Ok(report) if report.outcome == Outcome::Pass => Ran { digest: report.digest, verdict: Ok(()) },
-        Ok(report) => Ran { digest: report.digest, verdict: Err(report.failure.iter().map(describe).collect()) },
-        Err(error) => Ran { digest: String::new(), verdict: Err(error.to_string()) },
-    }
+    let report = match run(system, scenario, seed, RunOptions::default()) {
+        Ok(report) => report,
+        Err(error) => return Ran::new(String::new(), Err(error.to_string())),
+    };
+    let verdict = report.failure.as_ref().map_or(Ok(()), |failure| Err(describe(failure)));
+    Ran { is_vacuous: report.is_only_vacuous(), ..Ran::new(report.digest, verdict) }
 }
 
 /// The scenario files below a folder, relative to it and sorted.

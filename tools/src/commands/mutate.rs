@@ -103,7 +103,12 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
 
     // Every mutation would get the credit for a failure of the unmutated environment.
     let baseline = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
-    let failed = |report: &Report| Some(FailedRun::new(&baseline, report, report.failure.as_ref()?));
+    let mut vacuous = 0;
+    let failed = |report: &Report| {
+        vacuous += u64::from(report.is_only_vacuous());
+        let counts = !report.is_only_vacuous() || sim::is_mostly_vacuous(vacuous, args.seeds);
+        Some(FailedRun::new(&baseline, report, report.failure.as_ref().filter(|_| counts)?))
+    };
     if let Some(FailedRun { signature, replay, .. }) = search(&batch, &baseline, 0..args.seeds, failed)? {
         console.say(&format!("the scenario fails without any mutation, with {signature}:\n  {replay}\n"));
         return Ok(Exit::BugFound);

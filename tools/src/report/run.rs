@@ -143,6 +143,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "also": report.later_failures,
         "declared": report.declared,
         "known": report.known,
+        "vacuous": report.vacuous,
         "virtual_ns": report.virtual_ns,
         "events": report.events,
         "draws": report.draws.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),

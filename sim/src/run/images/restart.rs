@@ -64,8 +64,8 @@ impl PowerLoss {
     /// Names this loss of power in the report of its execution.
     pub(in crate::run) fn name_in(&self, report: &mut Report) {
         let node = world::with(|world| world.name_of(self.node));
-        let Report { failure, later_failures, declared, known, faults, .. } = report;
-        for failure in failure.iter_mut().chain(later_failures).chain(declared).chain(known) {
+        let Report { failure, later_failures, declared, known, vacuous, faults, .. } = report;
+        for failure in failure.iter_mut().chain(later_failures).chain(declared).chain(known).chain(vacuous) {
             failure.explanation += &format!("\nafter a restart of {node} on the image of {}", self.place());
         }
         faults.push(format!("{} [images]: crash {node}", self.place()));

@@ -1,4 +1,4 @@
-//! No run passes vacuously: each defect that makes a run meaningless is a failure with a signature of its own, and the
+//! No run passes vacuously: each defect that makes a run meaningless has a signature of its own, and the
 //! same run without the defect passes.
 
 use std::cell::Cell;
@@ -268,13 +268,17 @@ fn every_defect_is_a_failure_with_its_own_signature_and_without_it_the_run_passe
         ("check errs", MAIN.to_owned(), "check-error:judge".to_owned()),
         ("check is unknown", MAIN.to_owned(), "unknown:judge".to_owned()),
         ("check panics", MAIN.to_owned(), format!("check-panic:judge:{here}:_")),
-        ("workload does nothing", MAIN.to_owned(), "vacuous:no-operation-after-heal".to_owned()),
-        ("workload does nothing", MAIN.to_owned() + FINAL, "vacuous:no-operation-after-heal".to_owned()),
+        ("workload does nothing", MAIN.to_owned(), "vacuous:no-operation-completed".to_owned()),
+        ("workload does nothing", MAIN.to_owned() + FINAL, "vacuous:no-operation-completed".to_owned()),
     ] {
         let report = run(defect, &file);
         let found = report.failure.as_ref().map(|failure| failure.signature.as_str());
         assert_eq!(found, Some(signature.as_str()), "{defect}: {:?}", report.failure);
-        let verdict = if defect == "check is unknown" { Outcome::Unknown } else { Outcome::Fail };
+        let verdict = if matches!(defect, "check is unknown" | "workload does nothing") {
+            Outcome::Unknown
+        } else {
+            Outcome::Fail
+        };
         assert_eq!(report.outcome, verdict, "{defect}");
 
         let sound = run("none", &file);
@@ -328,18 +332,79 @@ fn what_was_probably_not_meant_is_warned_of() {
 fn a_run_in_which_no_operation_completes_says_so_too() {
     for defect in ["never answers", "workload does nothing", "never boots"] {
         let report = run(defect, MAIN);
-        assert!(
-            report.later_failures.iter().any(|failure| failure.signature == "vacuous:no-operation-completed"),
-            "{defect}: {:?}",
-            report.later_failures
-        );
+        assert_eq!(report.vacuous.as_ref().unwrap().signature, "vacuous:no-operation-completed", "{defect}");
+        // A violation is a bug all the same.
+        assert_eq!(report.is_only_vacuous(), defect == "workload does nothing");
     }
     // Not even with no workload at all.
     let report = run("none", "workload = []");
-    let signatures: Vec<&str> =
-        report.failure.iter().chain(&report.later_failures).map(|failure| failure.signature.as_str()).collect();
-    assert_eq!(signatures, ["vacuous:no-operation-after-heal", "vacuous:no-operation-completed"]);
-    assert_eq!(report.outcome, Outcome::Fail);
+    assert_eq!((report.is_only_vacuous(), report.outcome), (true, Outcome::Unknown));
+}
+
+#[test]
+fn a_known_failure_makes_no_pass_of_a_run_that_it_ends_before_anything_is_tested() {
+    let knowing = |defect: &str, file: &str| run(defect, &format!("{file}[expect]\nknown = ['panic']"));
+    let at_boot = knowing("never boots", MAIN);
+    assert_eq!((at_boot.outcome, at_boot.known.len()), (Outcome::Unknown, 1));
+    assert!(at_boot.failure.unwrap().explanation.contains("the run has the known failure panic:"));
+    // The server panics at its fifth call.
+    let in_setup = knowing("server panics", &format!("{SETUP}{MAIN}"));
+    assert_eq!(in_setup.failure.unwrap().signature, "vacuous:only-setup");
+    assert_eq!(knowing("server panics", MAIN).outcome, Outcome::Pass);
+    // To show that failure is the purpose of this scenario.
+    assert_eq!(run("never boots", &format!("{MAIN}[expect]\nfails = ['panic']")).outcome, Outcome::Pass);
+}
+
+#[test]
+fn a_vacuous_run_cannot_be_declared_or_known() {
+    for key in ["known", "fails"] {
+        let text = format!("system = {{ name = 'fragile', defect = 'none' }}\nexpect.{key} = ['vacuous:no-write']");
+        let error = sim::validate(&Fragile, &Scenario::parse("fragile.toml", &text).unwrap()).unwrap_err();
+        assert!(error.to_string().contains("a run that tested nothing cannot pass"), "{error}");
+    }
+    let by_pattern = run("workload does nothing", &format!("{MAIN}[expect]\nknown = ['*']"));
+    assert_eq!(by_pattern.outcome, Outcome::Unknown);
+}
+
+#[test]
+fn a_run_needs_a_write_and_a_read_if_its_clients_try_them() {
+    use sim::models::{RegisterOp, RegisterRet};
+
+    /// Its operations of the kind that the defect names fail.
+    struct Picky;
+    impl System for Picky {
+        type Params = Params;
+        fn describe(m: &mut Manifest<Self>) {
+            m.name("picky", "Refuses one kind.").client_role("client").ops::<RegisterOp>().workload("do", work);
+        }
+        fn build(&self, _: &Params, cluster: &mut Cluster) {
+            cluster.nodes("client", 1);
+        }
+    }
+    async fn work(cx: Client<Params>, _: sim::NoArgs) {
+        while cx.running() {
+            for op in [RegisterOp::Read, RegisterOp::Write { value: 1 }, RegisterOp::Cas { expected: 1, new: 2 }] {
+                let (is_refused, call) = (cx.params.defect.contains(op.kind()), cx.invoke(op));
+                if is_refused {
+                    call.note_error("not today");
+                    call.fail();
+                } else {
+                    call.ok(RegisterRet::Done);
+                }
+            }
+            time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+    let refusing = |kinds: &str| {
+        let scenario = Scenario::parse("picky.toml", &format!("system = {{ name = 'picky', defect = '{kinds}' }}"));
+        sim::run(&Picky, &scenario.unwrap(), 1, RunOptions::default()).unwrap()
+    };
+    let no_write = refusing("write cas").failure.unwrap();
+    assert_eq!(no_write.signature, "vacuous:no-write");
+    assert!(no_write.explanation.ends_with(" failed), with the last error `not today`"), "{}", no_write.explanation);
+    assert_eq!(refusing("read").failure.unwrap().signature, "vacuous:no-read");
+    let no_cas = refusing("cas");
+    assert_eq!((no_cas.outcome, no_cas.counters["op.cas.ok"]), (Outcome::Pass, 0));
 }
 
 #[test]

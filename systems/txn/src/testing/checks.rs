@@ -7,7 +7,7 @@ use sim::check::transactions::{Access, Key};
 use sim::check::{Check, Finished, Invariant, Verdict, Violation};
 use sim::collections::{Map, Set};
 use sim::event::{Crashed, Moment, On};
-use sim::history::{Import, Op};
+use sim::history::{Import, Op, OpClass};
 use sim::{NodeId, ensure};
 
 use crate::events::{
@@ -393,6 +393,10 @@ impl Op for Bank {
             Bank::Transfer { .. } => "transfer",
             Bank::Audit => "audit",
         }
+    }
+
+    fn class(&self) -> OpClass {
+        if matches!(self, Bank::Audit) { OpClass::Read } else { OpClass::Write }
     }
 }
 

@@ -76,6 +76,9 @@ impl Session {
             return Err("expected an invocation of this process before a completion".to_owned());
         }
         self.log.add(&node::this().name(), self.number, event.clone())?;
+        if let (Some(call), Some(error)) = (&call, event.field("error")) {
+            call.note_error(error);
+        }
         match (call, what) {
             (None, _) => _ = self.open.insert(process, history::invoke(Printed::of(&self.log, &event))),
             (Some(call), "ok") => call.ok(Answer(event.field("value").cloned())),

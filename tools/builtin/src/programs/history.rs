@@ -10,7 +10,7 @@ use check::transactions::Level;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::check::{Check, Finished, Verdict};
-use sim::history::Op;
+use sim::history::{Op, OpClass};
 use sim::scenario::suggest;
 
 /// The model of a client whose lines are no history.
@@ -104,6 +104,8 @@ pub(super) struct Printed {
     kind: &'static str,
     text: String,
     #[serde(skip)]
+    class: OpClass,
+    #[serde(skip)]
     log: Rc<Log>,
 }
 
@@ -115,11 +117,20 @@ impl Printed {
         let fields = ["key", "value"].into_iter().filter_map(field);
         let fields: Vec<String> = fields.map(|(name, value)| format!("{name}: {:?}", AsRust(value))).collect();
         let text = if fields.is_empty() { f.to_owned() } else { format!("{f} {{ {} }}", fields.join(", ")) };
-        Printed { kind, text, log: log.clone() }
+        Printed { kind, text, class: class(f, invocation), log: log.clone() }
     }
 
     pub(super) fn line(log: &Rc<Log>, line: &str) -> Printed {
-        Printed { kind: "line", text: format!("{line:?}"), log: log.clone() }
+        Printed { kind: "line", text: format!("{line:?}"), class: OpClass::Other, log: log.clone() }
+    }
+}
+
+/// A transaction is a read if all its micro-operations are, such as `[:r :x nil]`.
+fn class(f: &str, invocation: &Value) -> OpClass {
+    let is_read = |step: &Value| matches!(step, Value::Seq(words) if matches!(words.first().and_then(Value::name), Some("r" | "read")));
+    match invocation.field("value") {
+        Some(Value::Seq(steps)) if f == "txn" && steps.iter().all(is_read) => OpClass::Read,
+        _ => OpClass::of_kind(f),
     }
 }
 
@@ -146,6 +157,10 @@ impl Op for Printed {
 
     fn kind(&self) -> &'static str {
         self.kind
+    }
+
+    fn class(&self) -> OpClass {
+        self.class
     }
 
     fn model(&self) -> Option<&'static str> {

@@ -69,7 +69,7 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
             () if connection.redis.append && rand::chance(0.8) => KvOp::Append { key, value },
             () => KvOp::Put { key, value },
         };
-        _ = cx.record(op.clone(), connection.execute(&op)).await;
+        connection.record(&cx, &op).await;
         time::sleep(rand::duration(Duration::ZERO, args.think.duration())).await;
     }
 }
@@ -79,7 +79,7 @@ pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
     let mut connection = Connection::of(&cx.params);
     for key in 0..connection.redis.keys {
         let op = KvOp::Get { key: format!("k{key}") };
-        while cx.record(op.clone(), connection.execute(&op)).await.is_err() {
+        while !connection.record(&cx, &op).await {
             time::sleep(Duration::from_millis(100)).await;
         }
     }
@@ -97,20 +97,50 @@ impl Connection<'_> {
         Connection { redis, stream: None }
     }
 
-    async fn execute(&mut self, op: &KvOp) -> Result<KvRet, OpError> {
+    /// Performs an operation and records it in the history. Returns whether it has succeeded.
+    async fn record(&mut self, cx: &Client<Params>, op: &KvOp) -> bool {
+        let call = cx.invoke(op.clone());
+        let outcome = self.execute(op).await.map_err(|Unanswered { outcome, why }| {
+            call.note_error(why);
+            outcome
+        });
+        let is_ok = outcome.is_ok();
+        call.end_with(outcome);
+        is_ok
+    }
+
+    async fn execute(&mut self, op: &KvOp) -> Result<KvRet, Unanswered> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
-            None => BufReader::new(connect::open(connect::draw(&self.redis.server), self.redis.port).await?),
+            None => {
+                let opened = connect::open(connect::draw(&self.redis.server), self.redis.port).await;
+                BufReader::new(opened.map_err(Unanswered::failed)?)
+            }
         };
-        let Ok(Ok(outcome)) = time::timeout(TIMEOUT, exchange(&mut stream, op)).await else {
-            return Err(OpError::Unknown);
-        };
-        self.stream = outcome.is_ok().then_some(stream);
-        outcome
+        let reply = time::timeout(TIMEOUT, exchange(&mut stream, op)).await;
+        let ret = reply.map_err(|_| Unanswered::unknown("no reply"))?.map_err(Unanswered::unknown)??;
+        self.stream = Some(stream);
+        Ok(ret)
     }
 }
 
-async fn exchange(stream: &mut BufReader<TcpStream>, op: &KvOp) -> io::Result<Result<KvRet, OpError>> {
+/// An operation without a result.
+struct Unanswered {
+    outcome: OpError,
+    why: String,
+}
+
+impl Unanswered {
+    fn failed(why: impl ToString) -> Unanswered {
+        Unanswered { outcome: OpError::Failed, why: why.to_string() }
+    }
+
+    fn unknown(why: impl ToString) -> Unanswered {
+        Unanswered { outcome: OpError::Unknown, why: why.to_string() }
+    }
+}
+
+async fn exchange(stream: &mut BufReader<TcpStream>, op: &KvOp) -> io::Result<Result<KvRet, Unanswered>> {
     let words: &[&str] = match op {
         KvOp::Get { key } => &["GET", key],
         KvOp::Put { key, value } => &["SET", key, value],
@@ -133,11 +163,13 @@ async fn exchange(stream: &mut BufReader<TcpStream>, op: &KvOp) -> io::Result<Re
         (KvOp::Get { .. }, _) if line == "$-1" => Ok(KvRet::Value(String::new())),
         (KvOp::Put { .. }, _) if line == "+OK" => Ok(KvRet::Done),
         (KvOp::Append { .. }, _) if number(':').is_some() => Ok(KvRet::Done),
-        _ if line.starts_with("-LOADING") => Err(OpError::Failed),
-        _ if line.starts_with('-') && !MISFITS.iter().any(|error| line.starts_with(error)) => Err(OpError::Unknown),
+        _ if line.starts_with("-LOADING") => Err(Unanswered::failed(line)),
+        _ if line.starts_with('-') && !MISFITS.iter().any(|error| line.starts_with(error)) => {
+            Err(Unanswered::unknown(line))
+        }
         _ => {
             complain("bad-reply", format!("expected Redis' reply to `{}`, found {line:?}", words.join(" ")));
-            Err(OpError::Unknown)
+            Err(Unanswered::unknown(line))
         }
     })
 }

@@ -128,7 +128,7 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
         let (partitions, recorder) = Partitions::recorder();
         let options = RunOptions { recorder: Some(recorder), history: true, ..RunOptions::default() };
         let report = task::run(&task, seed, options).into_report()?;
-        side.failed += u64::from(report.outcome != Outcome::Pass);
+        side.failed += u64::from(report.outcome != Outcome::Pass && !report.is_only_vacuous());
         let history = report.history.unwrap_or_default();
         let partitions = partitions.take();
         let wrong = reads::wrong(&history);

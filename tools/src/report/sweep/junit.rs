@@ -131,6 +131,11 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
             _ => format!("{}: {}", findings(failures.iter().copied(), unmet.len()), signatures.join(", ")),
         };
         failed(NonSuccessKind::Failure, first, &message, &texts)
+    } else if let Some(vacuous) =
+        row.vacuous.as_ref().filter(|_| row.is_mostly_vacuous && !summary.demands.expect_found)
+    {
+        let text = format!("seed {}: {}\n  {}\n", vacuous.seed, vacuous.explanation, vacuous.replay);
+        failed(NonSuccessKind::Failure, &vacuous.signature, &vacuous.share_of(row.counts.runs), &text)
     } else if row.counts.runs == 0 {
         let mut status = TestCaseStatus::skipped();
         status.set_message("this scenario had no run");
@@ -139,6 +144,7 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
         TestCaseStatus::success()
     };
     let mut out = row.counts.line() + &row.declared().map_or(String::new(), |declared| format!("; {declared}"));
+    out.extend(row.vacuous.iter().map(|it| format!("\n{}: {}", it.share_of(row.counts.runs), it.replay)));
     let not_yet = summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path);
     out.extend(not_yet.map(|unmet| format!("\n{}", unmet.explanation)));
     let tolerated = summary.tolerated.iter().filter(|it| it.failure.scenarios.contains_key(&row.path));

@@ -39,6 +39,7 @@ pub(super) fn page(summary: &Summary) -> String {
     let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
     let head = ["scenario", "expectation", "sweep"];
     page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
+    page.vacuous(summary);
     page.tolerated(summary);
     summary.history.iter().for_each(|history| page.history(history));
     let later = |it: &Secondary| [code(&it.signature), code(&it.system), it.count.to_string()];
@@ -51,7 +52,11 @@ pub(super) fn page(summary: &Summary) -> String {
     page.planted("Canaries", &summary.canaries);
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
     page.section("Crash states", "\n", summary.crash_states.iter().map(|states| listed(states.to_string())));
-    let declared = summary.scenarios.iter().filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
+    let declared = summary
+        .scenarios
+        .iter()
+        .filter(|row| !row.is_mostly_vacuous)
+        .filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
     page.table("Counted as passed", ["scenario", "runs"], declared);
     let warnings = summary.warnings.iter().map(|warning| [code(&warning.system), code(&warning.text)]);
     page.table("Warnings", ["system", "warning"], warnings);
@@ -79,6 +84,19 @@ impl Page {
             self.table(title, ["bug", "system", "evidence"], rows);
         }
         self.section("Warnings about the history", "\n", history.warnings.iter().map(listed));
+    }
+
+    fn vacuous(&mut self, summary: &Summary) {
+        for (is_most, title) in
+            [(true, "Most runs tested nothing"), (false, "Some runs tested nothing, and do not count")]
+        {
+            let rows = summary.scenarios.iter().filter(|row| row.is_mostly_vacuous == is_most).filter_map(|row| {
+                let vacuous = row.vacuous.as_ref()?;
+                let runs = format!("{} of {}", vacuous.runs, row.counts.runs);
+                Some([code(&row.path), runs, code(&vacuous.explanation), code(&vacuous.replay)])
+            });
+            self.table(title, ["scenario", "runs", "the first of them", "replay"], rows);
+        }
     }
 
     fn tolerated(&mut self, summary: &Summary) {

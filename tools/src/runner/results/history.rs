@@ -102,10 +102,12 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
 
 fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
+    // A run that tested nothing is no evidence that a bug is fixed.
+    let runs = row.counts.runs - row.vacuous_runs.without_failure();
     Scenario {
         hash: short_hash(&row.hash),
-        runs: row.counts.runs,
-        failed: row.counts.runs - row.counts.passed,
+        runs,
+        failed: runs - row.counts.passed,
         situations: row.situations as u32,
         redundant: row.saturation.filter(|_| !is_alone).map(|it| it.new_seeds == 0 && row.own_situations == 0),
         no_faults: row.faults() == 0 && !row.counters.contains_key("restart"),

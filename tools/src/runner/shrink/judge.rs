@@ -219,5 +219,5 @@ impl Judge<'_> {
 
 /// Whether too little happened in a run for it to mean anything.
 pub(crate) fn is_vacuous(report: &Report) -> bool {
-    report.violations().any(|failure| failure.signature.starts_with("vacuous:"))
+    report.vacuous.as_ref().is_some_and(|vacuous| vacuous.matches("vacuous:no-operation-*"))
 }

@@ -39,6 +39,7 @@ impl Summary {
             true if self.seeds.is_none() && expected.most != Some(0) => Some("it takes --seeds".to_owned()),
             true => None,
             false if self.is_cut() || runs == 0 => Some("the sweep is not complete".to_owned()),
+            false if row.is_mostly_vacuous => Some("most runs tested nothing".to_owned()),
             false if row.counts.failed + row.harness_failures > 0 => Some("runs that fail end early".to_owned()),
             false => None,
         };

@@ -66,8 +66,7 @@ impl Failure {
 
     /// The command that shrinks the run. `None` for an ended process or an unmet expectation.
     pub(crate) fn shrink(&self) -> Option<String> {
-        let is_bug =
-            !["process:", "vacuous:", "unknown:", "expect:"].iter().any(|kind| self.signature.starts_with(kind));
+        let is_bug = !["process:", "unknown:", "expect:"].iter().any(|kind| self.signature.starts_with(kind));
         (self.repeats && is_bug).then(|| self.replay.replacen("dst replay ", "dst shrink ", 1))
     }
 

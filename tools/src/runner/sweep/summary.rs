@@ -17,6 +17,7 @@ use super::failure::{Failure, failure};
 use super::planted::Search;
 use super::tolerated::{Entry, Tolerated};
 use super::totals::{Counts, Row, RunError, Totals, Warning};
+use super::vacuous::{Vacuous, VacuousRuns};
 use crate::base::build::Build;
 use crate::base::text;
 use crate::runner::crash_states::CrashStates;
@@ -220,6 +221,15 @@ pub(crate) struct ScenarioRow {
     pub saturation: Option<Saturation>,
     /// Whether the sweep left the scenario early, because too many runs hung.
     pub abandoned: bool,
+    /// The runs that tested nothing, if there are any. They are among the unknown ones, or show a tolerated bug.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vacuous: Option<Vacuous>,
+    /// Whether these are so many that the sweep fails.
+    #[serde(rename = "mostly_vacuous")]
+    pub is_mostly_vacuous: bool,
+    /// What `vacuous` is computed from.
+    #[serde(skip)]
+    pub vacuous_runs: VacuousRuns,
 }
 
 /// The totals of all scenarios of a system.
@@ -302,7 +312,13 @@ impl Summary {
     pub(crate) fn judge(&mut self, demands: &Demands) {
         self.demands = demands.clone();
         self.tolerate(&demands.tolerated);
+        self.judge_vacuous_runs();
         self.judge_expectations();
+    }
+
+    /// The scenarios that fail the sweep because most of their runs have tested nothing, each with these runs.
+    pub(crate) fn mostly_vacuous(&self) -> impl Iterator<Item = (&ScenarioRow, &Vacuous)> {
+        self.scenarios.iter().filter(|row| row.is_mostly_vacuous).filter_map(|row| Some((row, row.vacuous.as_ref()?)))
     }
 
     /// The state of a failure's bug across commits, if the sweep has a history.
@@ -337,6 +353,12 @@ impl ScenarioRow {
     /// The operations of clients.
     pub(crate) fn operations(&self) -> u64 {
         OPERATIONS.iter().filter_map(|name| self.counters.get(*name)).sum()
+    }
+
+    /// The kinds of operation that clients have invoked, and that have succeeded in no run.
+    pub(crate) fn kinds_without_success(&self) -> impl Iterator<Item = &str> {
+        let zeros = self.counters.iter().filter(|(_, successes)| **successes == 0);
+        zeros.filter_map(|(name, _)| name.strip_prefix("op.")?.strip_suffix(".ok"))
     }
 
     /// The runs that passed in spite of a declared or known failure.
@@ -381,6 +403,9 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             own_situations: 0,
             saturation: (counts.runs > WINDOW).then_some(saturation),
             abandoned: row.is_abandoned(),
+            vacuous: None,
+            is_mostly_vacuous: false,
+            vacuous_runs: row.vacuous.clone(),
         });
     }
     for system in systems.keys() {

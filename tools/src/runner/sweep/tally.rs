@@ -53,7 +53,7 @@ impl<'a> Tally<'a> {
         self.totals.broken.add_run(self.error(run, what));
     }
 
-    /// Counts a run and its duration. Calls `failed` for a run that did not pass, with whether its bug is new. Returns
+    /// Counts a run and its duration. Calls `failed` for a run that shows a failure, with whether its bug is new. Returns
     /// `Break` if the sweep must end.
     pub(crate) fn add(
         &mut self,
@@ -91,7 +91,7 @@ impl<'a> Tally<'a> {
             }
         };
         self.add_report(run, &report);
-        if report.failure.is_some() {
+        if report.failure.is_some() && !report.is_only_vacuous() {
             let is_new = self.totals.bugs.add_run(run.scenario, &self.targets[run.scenario], &report);
             failed(&report, is_new);
         }
@@ -103,6 +103,7 @@ impl<'a> Tally<'a> {
         let row = &mut totals.rows[run.scenario];
         totals.counts.add_run(report.outcome);
         row.counts.add_run(report.outcome);
+        row.vacuous.add_run(&self.targets[run.scenario], report);
         row.virtual_ns += u128::from(report.virtual_ns);
         let is_out_of_time = |failure: &Failure| failure.matches(death::HANG) || failure.matches(death::TIMEOUT);
         row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));
@@ -126,10 +127,10 @@ impl<'a> Tally<'a> {
 
     /// Whether the sweep has the results that it was to stop after.
     fn has_enough(&self) -> bool {
-        let Totals { counts, searches, .. } = &self.totals;
+        let Totals { bugs, searches, .. } = &self.totals;
         match self.definition.request.stop_after {
             StopAfter::Never => false,
-            StopAfter::Failures(most) => counts.failed + counts.unknown >= most,
+            StopAfter::Failures(most) => bugs.by_identity.values().map(|bug| bug.count).sum::<u64>() >= most,
             StopAfter::Found => searches.iter().all(|search| search.found),
         }
     }

@@ -63,6 +63,10 @@ pub(crate) fn load(path: &Path, registry: &Registry<'_>) -> Result<Vec<Entry>> {
             problems
                 .push(Diagnostic::error(format!("unknown system `{}`", system.get_ref())).at(system.span()).help(help));
         }
+        if signature.get_ref().split(':').next() == Some("vacuous") {
+            let help = "remove it: a sweep reports an occasional vacuous run, and fails only if most runs are vacuous";
+            problems.push(Diagnostic::error("a run that tested nothing is no bug").at(signature.span()).help(help));
+        }
         for (text, help) in [(signature, "copy it from the sweep's summary"), (reason, "say why the bug stays for now")]
         {
             if text.get_ref().trim().is_empty() {

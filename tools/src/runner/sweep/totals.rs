@@ -14,6 +14,7 @@ use super::counters::CounterTable;
 use super::coverage::Coverage;
 use super::definition::Definition;
 use super::planted::Search;
+use super::vacuous::VacuousRuns;
 use crate::base::text;
 use crate::runner::worker::death;
 
@@ -50,7 +51,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 2;
 
 impl Totals {
     /// The totals of no run.
@@ -129,7 +130,7 @@ pub(crate) struct Counts {
     pub passed: u64,
     /// Runs with a violation.
     pub failed: u64,
-    /// Runs in which a check gave up, or that exceeded a limit.
+    /// Runs in which a check gave up, that tested nothing, or that exceeded a limit.
     pub unknown: u64,
 }
 
@@ -198,6 +199,8 @@ pub(crate) struct Row {
     pub differing: u64,
     /// The number of runs that hung or ran out of time.
     pub hangs: u64,
+    /// The runs that tested nothing.
+    pub vacuous: VacuousRuns,
 }
 
 /// A sweep abandons a scenario after so many hangs, since each costs a whole timeout.
@@ -211,6 +214,7 @@ impl Row {
         self.metrics.add(&other.metrics);
         self.broken += other.broken;
         self.differing += other.differing;
+        self.vacuous.add(&other.vacuous);
         // Each shard abandons a scenario on its own.
         self.hangs = self.hangs.max(other.hangs);
     }

@@ -24,6 +24,8 @@ pub(crate) enum Verdict {
     Unknown,
     /// No check objected, but a counter is out of its bounds.
     UnmetExpectation,
+    /// No check objected, but most runs of a scenario tested nothing.
+    Vacuous,
     /// An argument, a scenario or a shard is invalid.
     BadInput,
     /// A run could not be made or repeated, or a result could not be written.
@@ -37,7 +39,9 @@ impl Verdict {
     pub(crate) fn exit(self) -> Exit {
         match self {
             Verdict::Pass | Verdict::Found => Exit::Passed,
-            Verdict::NotFound | Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => Exit::BugFound,
+            Verdict::NotFound | Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation | Verdict::Vacuous => {
+                Exit::BugFound
+            }
             Verdict::BadInput => Exit::BadInput,
             Verdict::HarnessFailed | Verdict::Incomplete => Exit::HarnessFailed,
         }
@@ -52,6 +56,7 @@ impl Verdict {
             Verdict::Bug => "A bug was found",
             Verdict::Unknown => "A check gave up",
             Verdict::UnmetExpectation => "An expectation is not met",
+            Verdict::Vacuous => "Most runs of a scenario tested nothing",
             Verdict::BadInput => "The input is invalid",
             Verdict::HarnessFailed => "The harness failed",
             Verdict::Incomplete => "Incomplete: no verdict",
@@ -89,6 +94,7 @@ impl Summary {
         let has = |kind: &Verdict| self.failures.iter().any(|failure| Verdict::of(failure) == *kind);
         let failed = FINDINGS.map(|(kind, _)| kind).into_iter().find(has);
         let failed = failed.or((!self.unmet.is_empty()).then_some(Verdict::UnmetExpectation));
+        let failed = failed.or(self.mostly_vacuous().next().map(|_| Verdict::Vacuous));
         if self.nondeterministic + self.harness_failures > 0 || !self.errors.is_empty() {
             Verdict::HarnessFailed
         } else if self.bad_scenario.is_some() {
@@ -125,6 +131,9 @@ impl Summary {
             Verdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
             Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => {
                 format!("FAIL, {}", findings(&self.failures, self.unmet.len()))
+            }
+            Verdict::Vacuous => {
+                format!("FAIL, {} tested nothing in most runs", count(self.mostly_vacuous().count() as u64, "scenario"))
             }
             Verdict::BadInput => "BAD SCENARIO".to_owned(),
             Verdict::HarnessFailed => "HARNESS FAILED".to_owned(),

@@ -130,7 +130,7 @@ fn what_an_earlier_sweep_made_is_removed_and_nothing_else() {
     let out = tempfile::tempdir().unwrap();
     let sweep =
         |scenario: &str| dst(&format!("sweep tests/{scenario} --seeds 20 --json --out {}", out.path().display()));
-    sweep("others/vacuous.toml").expect(Exit::BugFound);
+    sweep("others/failing.toml").expect(Exit::BugFound);
     let stale = files(out.path());
     assert_eq!(stale.len(), 1);
     sweep("scenarios/calm.toml --shard slice:1/2").expect(Exit::Passed);

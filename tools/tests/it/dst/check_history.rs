@@ -189,5 +189,5 @@ fn concurrent_operations_of_a_client_are_exported_as_different_processes() {
 #[test]
 fn a_run_whose_check_finds_nothing_to_check_is_unknown() {
     let run = on_local(true, "replay", "--json").expect(Exit::BugFound).last();
-    assert_eq!(json!([run["verdict"], run["signature"]]), json!(["unknown", "unknown:linearizable"]));
+    assert_eq!(json!([run["verdict"], run["signature"]]), json!(["unknown", "vacuous:linearizable"]));
 }

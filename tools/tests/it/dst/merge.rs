@@ -62,9 +62,10 @@ fn the_sum_of_the_shards_is_what_one_sweep_says() {
         "tests/scenarios --seeds 3..9 --fresh monday --canary forgetful.stale --canary forgetful.harmless",
         "tests/scenarios --seeds 7..19 --planted forgetful.stale --planted forgetful.panics",
         "tests/scenarios/calm.toml --seeds 9 --planted forgetful.harmless",
-        "tests/others/unmet.toml tests/others/vacuous.toml --seeds 5",
+        "tests/others/unmet.toml tests/others/failing.toml --seeds 5",
+        "tests/others/seldom-idle.toml tests/others/vacuous.toml --seeds 12",
         "tests/others/never.toml tests/others/too-often.toml --seeds 5",
-        "tests/others/leaky.toml tests/others/vacuous.toml --seeds 12 --verify",
+        "tests/others/leaky.toml tests/others/failing.toml --seeds 12 --verify",
     ] {
         let whole = dst(&format!("sweep {flags} --json"));
         for of in [1, 2, 3, 7] {
@@ -119,7 +120,7 @@ fn a_shard_makes_every_nth_run_and_judges_no_whole() {
     assert_eq!(summary["seeds"], json!([0, 5]));
     assert_eq!(summary["build"]["executable"].as_str().unwrap().len(), 32);
     assert!(summary["build"]["commit"].is_string());
-    let ended = dst("sweep tests/others/vacuous.toml --seeds 10..20 --shard slice:3/4 --json").expect(Exit::BugFound);
+    let ended = dst("sweep tests/others/failing.toml --seeds 10..20 --shard slice:3/4 --json").expect(Exit::BugFound);
     let seeds: Vec<u64> = ended.json().iter().filter_map(|line| line["seed"].as_u64()).collect();
     assert_eq!(seeds, [12, 16]);
     let ended = dst("sweep tests/scenarios/calm.toml --seeds 4 --shard slice:1/2").expect(Exit::Passed);
@@ -135,7 +136,7 @@ fn failed_seeds(ended: &Ended) -> Vec<u64> {
 
 #[test]
 fn a_label_has_its_own_seeds_and_prints_them() {
-    let sweep = |flags: &str| dst(&format!("sweep tests/others/vacuous.toml {flags}")).expect(Exit::BugFound);
+    let sweep = |flags: &str| dst(&format!("sweep tests/others/failing.toml {flags}")).expect(Exit::BugFound);
     let monday = sweep("--fresh monday --seeds 2..4 --json");
     let first = monday.last()["first_seed"].as_u64().unwrap();
     assert_eq!((failed_seeds(&monday), first % 1_000_000_000), (vec![first, first + 1], 2));
@@ -152,7 +153,7 @@ fn a_label_has_its_own_seeds_and_prints_them() {
 fn shards_with_a_time_share_no_seed() {
     let results = Results::new();
     let shard = |index| {
-        let line = format!("sweep tests/others/vacuous.toml --for 200ms --shard slice:{index}/3 --results @ --json");
+        let line = format!("sweep tests/others/failing.toml --for 200ms --shard slice:{index}/3 --results @ --json");
         failed_seeds(&results.dst(&line))
     };
     let seeds = [1, 2, 3].map(shard);
@@ -249,7 +250,7 @@ fn merge_never_guesses_the_sweep() {
     let monday = results.file("").display().to_string();
     results.refuses("merge @ --fresh tuesday", "expected a sweep with the label tuesday");
     results.refuses(&format!("sweep tests/scenarios --results {monday}"), "found the folder of one sweep");
-    results.dst("sweep tests/others/vacuous.toml --seeds 1 --fresh tuesday --results @").expect(Exit::BugFound);
+    results.dst("sweep tests/others/failing.toml --seeds 1 --fresh tuesday --results @").expect(Exit::BugFound);
     results.refuses("merge @", "expected one sweep of this build");
     results.dst("merge @ --fresh tuesday").expect(Exit::BugFound);
     results.dst(&format!("merge {monday}")).expect(Exit::Passed);

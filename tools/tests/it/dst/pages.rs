@@ -63,7 +63,7 @@ fn a_scenario_that_turns_out_to_be_wrong_is_an_error() {
 
 #[test]
 fn a_scenario_that_had_no_run_is_skipped() {
-    let (junit, _) = pages("tests/others/vacuous.toml tests/scenarios --seeds 3 --fail-fast", Exit::BugFound);
+    let (junit, _) = pages("tests/others/failing.toml tests/scenarios --seeds 3 --fail-fast", Exit::BugFound);
     assert_eq!(junit.matches("<skipped ").count(), 3, "{junit}");
 }
 

@@ -213,7 +213,7 @@ fn a_server_that_does_not_come_back_fails_the_client_that_connects() {
 }
 
 /// A client with these keys, which prints these lines in the final phase.
-fn printing(keys: &str, lines: &[&str]) -> String {
+pub(super) fn printing(keys: &str, lines: &[&str]) -> String {
     let workloads =
         "[[workload]]\nname = 'ready'\n[[workload]]\nname = 'program'\nphase = 'final'\nargs.args = ['/h']\n";
     format!("[system.roles.client]\ncommand = 'cat'\nfiles.'/h' = '''{}'''\n{keys}\n{workloads}", lines.join("\n"))
@@ -264,7 +264,8 @@ fn what_a_client_prints_is_its_history() {
     let put = r#"{:process 1, :type :invoke, :f :put, :key "k", :value "a"}"#;
     let got = r#"{"process": 0, "type": "ok", "f": "get", "value": "a"}"#;
     let put_ends = |how| format!("{{:process 1, :type :{how}, :f :put}}");
-    on(&printing("", &[put, &put_ends("info"), get, got]), "replay FILE 1").expect(Exit::Passed);
+    let other_put = [put.replace("\"k\"", "\"other\""), put_ends("ok")].join("\n");
+    on(&printing("", &[&other_put, put, &put_ends("info"), get, got]), "replay FILE 1").expect(Exit::Passed);
     let story = on(&printing("", &[get, got]), "explain FILE 1 --text").out;
     assert_has(&story, &["client-0 begins get { key: \"k\" }, which cannot be linearized"]);
     for (lines, expected) in [

@@ -126,15 +126,9 @@ fn it_stops_after_enough_failures() {
 
 #[test]
 fn a_range_of_seeds_is_that_range() {
-    let ended = dst("sweep tests/others/vacuous.toml --seeds 40..43 --json").expect(Exit::BugFound);
+    let ended = dst("sweep tests/others/failing.toml --seeds 40..43 --json").expect(Exit::BugFound);
     let seeds: Vec<_> = ended.json().iter().filter_map(|line| line["seed"].as_u64()).collect();
     assert_eq!(seeds, [40, 41, 42]);
-}
-
-#[test]
-fn a_run_in_which_nothing_happened_is_a_failure() {
-    let ended = dst("sweep tests/others/vacuous.toml --seeds 2 --json").expect(Exit::BugFound);
-    assert!(ended.last()["failures"][0]["signature"].as_str().unwrap().starts_with("vacuous:"));
 }
 
 #[test]

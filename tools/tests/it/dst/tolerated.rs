@@ -25,7 +25,7 @@ fn a_tolerated_bug_is_reported_and_does_not_fail_but_any_other_does() {
         let out = results.dst(&format!("{line} --tolerate @/t.toml")).expect(Exit::Passed).out;
         assert!(out.contains("(it has no disk): cargo dst replay") && !out.contains("in no run"), "{out}");
     }
-    let line = format!("sweep tests/others/vacuous.toml {CRASH} --tolerate @/t.toml --json");
+    let line = format!("sweep tests/others/failing.toml {CRASH} --tolerate @/t.toml --json");
     let summary = results.dst(&line).expect(Exit::BugFound).last();
     assert_eq!(
         (&summary["tolerated"][0]["signature"], &summary["failures"][1]),
@@ -48,9 +48,9 @@ fn an_entry_that_does_not_occur_is_reported_by_a_whole_sweep() {
 #[test]
 fn a_scenario_whose_runs_are_all_tolerated_is_named() {
     let results = Results::new();
-    tolerate(&results, &[["plain", "vacuous", "no clients yet"]]);
-    let out = results.dst("sweep tests/others/vacuous.toml --seeds 4 --tolerate @/t.toml").expect(Exit::Passed).out;
-    assert!(out.contains("vacuous.toml: no run passed"), "{out}");
+    tolerate(&results, &[["plain", "expect:crash", "no faults yet"]]);
+    let out = results.dst("sweep tests/others/failing.toml --seeds 4 --tolerate @/t.toml").expect(Exit::Passed).out;
+    assert!(out.contains("failing.toml: no run passed"), "{out}");
 }
 
 #[test]
@@ -58,7 +58,11 @@ fn mistakes_are_refused() {
     let results = Results::of(&format!("{CRASH} --fail-fast"), 1);
     let sweep = format!("sweep {CRASH} --tolerate @/t.toml");
     results.refuses(&sweep, "cannot read the tolerated bugs");
-    for (entry, says) in [(["forgetfull", "x", "y"], "unknown system"), (["forgetful", "x", " "], "an empty one")] {
+    for (entry, says) in [
+        (["forgetfull", "x", "y"], "unknown system"),
+        (["forgetful", "x", " "], "an empty one"),
+        (["forgetful", "vacuous", "y"], "is no bug"),
+    ] {
         tolerate(&results, &[entry]);
         results.refuses(&sweep, says);
     }

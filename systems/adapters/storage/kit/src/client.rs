@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shell::transaction::{COUNTER, STRIDE, Transaction};
-use sim::history::Op;
+use sim::history::{Op, OpClass};
 use sim::net::UdpSocket;
 use sim::{Client, NoArgs, NodeId, node, rand, rpc};
 
@@ -37,6 +37,14 @@ impl Op for Request {
             Request::Maintain => "maintain",
             Request::Reopen => "reopen",
             Request::Snapshot(_) => "snapshot",
+        }
+    }
+
+    fn class(&self) -> OpClass {
+        match self {
+            Request::Commit(_) => OpClass::Write,
+            Request::Read | Request::Snapshot(_) => OpClass::Read,
+            Request::Maintain | Request::Reopen => OpClass::Other,
         }
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::{Check, Finished, Verdict, Violation};
 use sim::collections::{Map, Set};
-use sim::history::{Import, Op};
+use sim::history::{Import, Op, OpClass};
 
 /// An operation on the content of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -74,6 +74,10 @@ impl Op for FileOp {
             FileOp::Records { .. } => "records",
             FileOp::Snapshot { .. } => "snapshot",
         }
+    }
+
+    fn class(&self) -> OpClass {
+        if matches!(self, FileOp::Read { .. } | FileOp::Records { .. }) { OpClass::Read } else { OpClass::Write }
     }
 }
 

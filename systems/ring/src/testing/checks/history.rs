@@ -5,7 +5,7 @@ use sim::check::linearizable::{Operation, Outcome};
 use sim::check::sessions::{self, Access, Write};
 use sim::check::{Check, Finished, Verdict, Violation};
 use sim::collections::{Map, Set};
-use sim::history::{Import, Op};
+use sim::history::{Import, Op, OpClass};
 
 /// An operation of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -54,6 +54,10 @@ impl Op for RingOp {
             RingOp::Delete { .. } => "delete",
             RingOp::Last => "last",
         }
+    }
+
+    fn class(&self) -> OpClass {
+        if matches!(self, RingOp::Get { .. } | RingOp::Last) { OpClass::Read } else { OpClass::Write }
     }
 }
 

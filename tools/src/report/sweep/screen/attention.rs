@@ -43,7 +43,7 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
 }
 
-fn topics(summary: &Summary) -> [Topic; 11] {
+fn topics(summary: &Summary) -> [Topic; 13] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
@@ -62,11 +62,21 @@ fn topics(summary: &Summary) -> [Topic; 11] {
     };
     let masked =
         rows().filter(is_masked).map(|row| format!("{}: no run passed; a tolerated bug hides others", row.path));
+    let vacuous = rows().filter(|row| !row.is_mostly_vacuous).filter_map(|row| {
+        let vacuous = row.vacuous.as_ref()?;
+        Some(format!("{}: {} ({}): {}", row.path, vacuous.share_of(row.counts.runs), vacuous.signature, vacuous.replay))
+    });
+    // Failures end their runs early, and the section of a vacuous scenario says more.
+    let unsuccessful = rows().filter(|row| row.counts.failed == 0 && !row.is_mostly_vacuous).flat_map(|row| {
+        row.kinds_without_success().map(|kind| format!("{}: no `{kind}` succeeded in any run", row.path))
+    });
     let warnings = summary.warnings.iter().map(|warning| format!("warning: {}: {}", warning.system, warning.text));
     let later = summary.only_later.iter().map(|Secondary { system, signature, count: runs }| {
         format!("{system}: {signature} in {}, each time after another violation", count(*runs, "run"))
     });
-    let declared = rows().filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
+    let declared = rows()
+        .filter(|row| !row.is_mostly_vacuous)
+        .filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
     let not_yet = |too_short: bool| {
         let unmet = summary.not_yet.iter().filter(|unmet| unmet.too_short == too_short);
         unmet.map(|unmet| format!("{}: {}", unmet.scenario, unmet.explanation)).collect()
@@ -79,6 +89,8 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         topic("bug", "tolerated, but in no run", not_occurring.collect()),
         topic("scenario", "without a run that passed: a tolerated bug hides others", masked.collect()),
         topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
+        topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
+        topic("kind", "of operation that never succeeded", unsuccessful.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
         topic("scenario", "with declared or known failures, which count as passed", declared.collect()),

@@ -18,7 +18,7 @@ const FULL_BUGS: usize = 2;
 const MAX_BUGS: usize = 6;
 /// Without `--verbose`, this many fixed bugs are named, and this many that lack evidence.
 const MAX_ABSENT: usize = 2;
-/// Without `--verbose`, this many unmet expectations are shown.
+/// Without `--verbose`, this many unmet expectations are shown, and this many scenarios that tested nothing.
 const MAX_UNMET: usize = 4;
 /// Without `--verbose`, this many failures of the harness are shown.
 const MAX_HARNESS_FAILURES: usize = 2;
@@ -30,6 +30,7 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
         bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS)),
         absent(summary, limit(MAX_ABSENT)),
         unmet(&summary.unmet, width, limit(MAX_UNMET)),
+        vacuous(summary, width, limit(MAX_UNMET)),
         planted("planted bugs", &summary.planted),
         planted("canaries", &summary.canaries),
         harness(summary, limit(MAX_HARNESS_FAILURES)),
@@ -118,6 +119,25 @@ fn unmet(all: &[Unmet], width: usize, most: usize) -> String {
     }
     if all.len() > most {
         text += &format!("  and {} more; --verbose shows all\n", all.len() - most);
+    }
+    text
+}
+
+fn vacuous(summary: &Summary, width: usize, most: usize) -> String {
+    let scenarios = summary.mostly_vacuous().count();
+    if scenarios == 0 {
+        return String::new();
+    }
+    let title = format!("{} tested nothing in most runs", count(scenarios as u64, "scenario"));
+    let mut text = format!("{}\n", title.red().bold());
+    for (row, vacuous) in summary.mostly_vacuous().take(most) {
+        text += &format!("\n  {}: {}\n", row.path, vacuous.share_of(row.counts.runs));
+        text +=
+            &paragraph(&format!("seed {}: {}", vacuous.seed, text::one_line(4 * width, &vacuous.explanation)), width);
+        text += &format!("    {}\n", vacuous.replay.cyan());
+    }
+    if scenarios > most {
+        text += &format!("  and {} more; --verbose shows all\n", scenarios - most);
     }
     text
 }
