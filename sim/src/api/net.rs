@@ -70,6 +70,15 @@ use crate::devices::net::{Arrived, REPLY_PORT};
 pub use crate::devices::net::{BindError, LinkConfig, LinkPatch, Order};
 use crate::world::{self, World};
 
+/// The number of TCP connections that the code of a node has accepted on a port since the run began.
+///
+/// The operating system completes a handshake on its own, so a `connect` succeeds even if the server never calls
+/// `accept`. A workload that wants to know whether a server is alive can wait for this number to grow. No real client
+/// could read it, so the code under test must not depend on it.
+pub fn accepted(at: Addr) -> u64 {
+    world::with(|world| world.node(at.node).accepted.get(&at.port).copied().unwrap_or(0))
+}
+
 /// A received datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Datagram {

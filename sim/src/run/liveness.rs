@@ -1,7 +1,5 @@
 //! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
 
-use crate::base::collections::Map;
-
 use super::clients::Running;
 use super::injector::Injector;
 use crate::api::history::{self, Ended};

@@ -5,6 +5,7 @@ use std::rc::{Rc, Weak};
 
 use super::World;
 use super::transport::Machine;
+use crate::base::collections::Map;
 use crate::base::seed::{Key, Purpose};
 use crate::base::{GroupId, NodeId};
 use crate::devices::disk::Disk;
@@ -48,6 +49,8 @@ pub(crate) struct Node {
     pub last_exit: Option<String>,
     pub sockets: Sockets,
     pub machine: Machine,
+    /// The number of TCP connections that its code has accepted on each port, in all incarnations.
+    pub accepted: Map<u16, u64>,
     /// The stream behind `sim::rand`, and the number of draws so far.
     pub random: Key,
     pub draws: u64,
@@ -97,6 +100,7 @@ impl World {
             last_exit: None,
             sockets: Sockets::default(),
             machine: Machine::default(),
+            accepted: Map::new(),
             random: self.seed.key(Purpose::Node, name),
             draws: 0,
             locals: Vec::new(),

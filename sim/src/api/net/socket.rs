@@ -134,6 +134,8 @@ impl Socket {
 
     pub(crate) fn accept(&self) -> Result<(Socket, SocketAddrV4), Errno> {
         let (id, waiters, peer) = self.on_stack(|stack, _| stack.accept(self.id.cast()))?;
+        let port = self.local_addr().port();
+        world::with(|world| *world.node(self.node).accepted.entry(port).or_default() += 1);
         Ok((Socket { id: id.cast(), waiters, ..*self }, peer))
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::history::Op;
-use sim::net::TcpStream;
+use sim::net::{self, TcpStream};
 use sim::{Client, NoArgs, NodeId, OpError, node, rand, time};
 
 use super::params::{CLIENT, Params};
@@ -13,7 +13,7 @@ use super::params::{CLIENT, Params};
 /// For a connection, and for a reply.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The built-in client that opens and closes TCP connections.
+/// The built-in client that opens TCP connections, and closes each when the server has accepted it.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Connect {
@@ -48,12 +48,34 @@ pub(super) fn draw(server: &str) -> NodeId {
     nodes[rand::below(nodes.len() as u64) as usize]
 }
 
-pub(super) async fn open(node: NodeId, port: u16) -> Result<TcpStream, OpError> {
-    time::timeout(TIMEOUT, TcpStream::connect(node.port(port))).await.ok().and_then(Result::ok).ok_or(OpError::Failed)
+/// Opens a connection, or says why that has failed.
+pub(super) async fn open(node: NodeId, port: u16) -> Result<TcpStream, String> {
+    match time::timeout(TIMEOUT, TcpStream::connect(node.port(port))).await {
+        Ok(connected) => connected.map_err(|error| format!("cannot connect to {}:{port}: {error}", node.name())),
+        Err(_) => Err(format!("cannot connect to {}:{port}: timed out", node.name())),
+    }
+}
+
+/// Opens a connection, and waits until the server accepts one. The handshake alone shows only that a socket listens.
+pub(super) async fn get_accepted(node: NodeId, port: u16) -> Result<(), String> {
+    let before = net::accepted(node.port(port));
+    let _stream = open(node, port).await?;
+    let accepted = async {
+        let mut pause = Duration::from_millis(1);
+        while net::accepted(node.port(port)) == before {
+            time::sleep(pause).await;
+            pause *= 2;
+        }
+    };
+    let unaccepted = |_| format!("{} listens on port {port}, but does not call accept", node.name());
+    time::timeout(TIMEOUT, accepted).await.map_err(unaccepted)
 }
 
 async fn attempt(cx: &Client<Params>, node: NodeId, port: u16) -> bool {
-    let is_open = cx.record(Connection(node), async { open(node, port).await.map(drop) }).await.is_ok();
+    let call = cx.invoke(Connection(node));
+    let outcome = get_accepted(node, port).await.inspect_err(|error| call.note_error(error));
+    let is_open = outcome.is_ok();
+    call.end_with(outcome.map_err(|_| OpError::Failed));
     time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(100))).await;
     is_open
 }

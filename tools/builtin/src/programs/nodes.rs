@@ -83,11 +83,17 @@ pub(super) async fn await_ready(cx: Client<Params>, Patience { within }: Patienc
     let deadline = time::now() + within.duration();
     for (name, ready) in cx.params.roles.iter().filter_map(|(name, role)| Some((name, role.ready.as_ref()?))) {
         for node in node::of_role(name) {
+            let mut last_error = None;
             let wait = async {
-                while !match ready {
-                    Ready::Line(_) => cx.params.ready.borrow().contains(&node),
-                    Ready::Port(port) => connect::open(node, *port).await.is_ok(),
-                } {
+                loop {
+                    match ready {
+                        Ready::Line(_) if cx.params.ready.borrow().contains(&node) => return,
+                        Ready::Line(_) => {}
+                        Ready::Port(port) => match connect::get_accepted(node, *port).await {
+                            Ok(()) => return,
+                            Err(error) => last_error = Some(error),
+                        },
+                    }
                     time::sleep(Duration::from_millis(10)).await;
                 }
             };
@@ -98,8 +104,9 @@ pub(super) async fn await_ready(cx: Client<Params>, Patience { within }: Patienc
                         (format!("accepted no connection on port {port}"), "a port on loopback needs `publish`, and ")
                     }
                 };
+                let why = last_error.map_or(String::new(), |error| format!(": {error}"));
                 let help = format!("{help}`replay --kind log` shows what it has printed");
-                return complain("not-ready", format!("{} has {lack} within {within}\n  {help}", node.name()));
+                return complain("not-ready", format!("{} has {lack} within {within}{why}\n  {help}", node.name()));
             }
         }
     }

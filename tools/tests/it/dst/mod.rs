@@ -27,6 +27,7 @@ mod system;
 mod tcp;
 mod tolerated;
 mod usage;
+mod vacuous;
 mod width;
 
 use std::io::{self, Write};

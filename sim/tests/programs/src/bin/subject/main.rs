@@ -6,6 +6,7 @@ mod files;
 mod maelstrom;
 mod mappings;
 mod panics;
+mod servers;
 mod signals;
 mod sockets;
 mod threads;
@@ -30,6 +31,7 @@ fn main() {
         "pointers" => pointers(),
         "echo" => echo(),
         "cache" => cache(),
+        "server" => servers::server(&args[1]),
         "writer" => writer(),
         "ask" => ask(&args[1]),
         "datagram" => datagram(),
@@ -165,16 +167,19 @@ fn echo() {
     }
 }
 
-/// Prints `/etc/banner`. Then answers GET and SET of Redis' protocol from its memory, on loopback.
+/// Prints `/etc/banner`. Then answers GET and SET of Redis' protocol from its memory, on loopback. With the variable
+/// `REPLICA` it rejects each write.
 fn cache() {
     let (listener, values) = (TcpListener::bind("127.0.0.1:6379").unwrap(), Mutex::new(BTreeMap::new()));
     print!("{}", fs::read_to_string("/etc/banner").unwrap_or_default());
+    let is_replica = env::var_os("REPLICA").is_some();
     let serve = |mut stream: &TcpStream| {
         let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
         while let Some(count) = lines.next() {
             let words: Vec<String> = lines.by_ref().take(2 * count[1..].parse::<usize>().unwrap()).collect();
             let reply = match &words[..] {
                 [_, _, _, key] => values.lock().unwrap().get(key).cloned().unwrap_or("$-1".to_owned()),
+                [_, _, _, _, _, _] if is_replica => "-READONLY This is a replica.".to_owned(),
                 [_, set, _, key, len, value] if set == "SET" => {
                     values.lock().unwrap().insert(key.clone(), format!("{len}\r\n{value}"));
                     "+OK".to_owned()

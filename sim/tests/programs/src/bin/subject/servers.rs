@@ -1,0 +1,25 @@
+//! Servers on port 80 that look healthier than they are.
+
+use std::net::TcpListener;
+use std::time::Duration;
+use std::{fs, process, thread};
+
+pub fn server(flaw: &str) {
+    let listener = TcpListener::bind("0.0.0.0:80").unwrap();
+    let is_first_boot = fs::File::create_new("/booted").is_ok();
+    match flaw {
+        "never-accepts" => thread::sleep(Duration::from_secs(3600)),
+        // The C library decides from the kind of standard output whether it buffers this line.
+        "prints-with-stdio" => unsafe { _ = libc::puts(c"checksum mismatch".as_ptr()) },
+        "prints-half-a-line" => eprint!("checksum mismatch"),
+        "exits-once" if is_first_boot => process::exit(1),
+        "panics-once" if is_first_boot => panic!("on purpose"),
+        "aborts-once" if is_first_boot => process::abort(),
+        "exits-always" => {
+            eprintln!("cannot read the log");
+            process::exit(1)
+        }
+        _ => {}
+    }
+    listener.incoming().for_each(drop);
+}

@@ -1,0 +1,97 @@
+//! Runs that test nothing are no passes, and no bugs either.
+
+use std::fs;
+
+use serde_json::json;
+use tools::Exit;
+
+use super::dst;
+use super::merge::Results;
+use super::programs::{CACHE, REDIS, assert_has, failure, on};
+
+/// A server with a flaw, and the client that only connects.
+fn flawed(flaw: &str, keys: &str) -> String {
+    let server = CACHE.replace("[\"cache\"]", &format!("['server', '{flaw}']"));
+    format!("{server}{keys}\n[system.roles.client]\nconnect.port = 80\n")
+}
+
+#[test]
+fn a_sweep_of_runs_that_tested_nothing_fails_and_says_why() {
+    let sweep = "sweep tests/others/vacuous.toml --seeds 4";
+    let screen = dst(sweep).expect(Exit::BugFound).out;
+    assert_has(&screen, &["4 of 4 runs tested nothing", "the clients invoked none", "FAIL, 1 scenario tested nothing"]);
+    let summary = dst(&format!("{sweep} --json")).expect(Exit::BugFound).last();
+    assert_eq!(json!([summary["verdict"], summary["unknown"], summary["failures"]]), json!(["vacuous", 4, []]));
+    let replay = summary["scenarios"][0]["vacuous"]["replay"].as_str().unwrap().replace("cargo dst ", "");
+    assert_has(&dst(&replay).expect(Exit::BugFound).out, &["UNKNOWN vacuous:no-operation-completed"]);
+    // Neither other scenarios nor a shard hide it.
+    dst(&format!("{sweep} tests/scenarios/calm.toml tests/scenarios/plain.toml")).expect(Exit::BugFound);
+    dst(&format!("{sweep} --shard slice:1/2")).expect(Exit::BugFound);
+}
+
+#[test]
+fn an_occasional_run_that_tested_nothing_is_reported_and_is_no_bug() {
+    let sweep = "sweep tests/others/seldom-idle.toml --seeds 40 --fail-fast";
+    let summary = dst(&format!("{sweep} --json")).expect(Exit::Passed).last();
+    let runs = summary["scenarios"][0]["vacuous"]["runs"].as_u64().unwrap();
+    assert_eq!(json!([summary["passed"], summary["unknown"], summary["failures"]]), json!([40 - runs, runs, []]));
+    assert_has(&dst(sweep).out, &[&format!("{runs} of 40 runs tested nothing"), "cargo dst replay "]);
+}
+
+#[test]
+fn a_server_that_rejects_every_write_does_not_pass() {
+    let scenario = format!("{CACHE}env.REPLICA = 'yes'\n{REDIS}");
+    let screen = on(&scenario, "sweep FILE --seeds 3").expect(Exit::BugFound).out;
+    assert_has(&screen, &["no write succeeded", "-READONLY"]);
+}
+
+#[test]
+fn a_client_whose_writing_transactions_all_fail_does_not_pass() {
+    let txn = |step: &str, how: &str| {
+        ["invoke", how].map(|it| format!("{{:process 0, :type :{it}, :f :txn, :value [{step}]}}"))
+    };
+    let lines = [txn("[:append :x 1]", "fail, :error :conflict"), txn("[:r :x nil]", "ok")].concat().join("\n");
+    let client = super::programs::printing("history.model = 'list-append'", &[&lines]);
+    assert_has(&failure(&client), &["vacuous:no-write", ":conflict"]);
+}
+
+#[test]
+fn a_listening_socket_is_not_a_server() {
+    on(&flawed("none", "ready.port = 80"), "replay FILE 1").expect(Exit::Passed);
+    let deaf = "server-0 listens on port 80, but does not call accept";
+    assert_has(&failure(&flawed("never-accepts", "ready.port = 80")), &["program:not-ready", deaf]);
+    assert_has(&failure(&flawed("never-accepts", "")), &["liveness:final", deaf]);
+}
+
+#[test]
+fn a_known_or_tolerated_exit_before_the_first_operation_does_not_pass() {
+    let scenario = flawed("exits-always", "ready.port = 80");
+    let known = on(&scenario, "sweep FILE --seeds 3 --known program:subject:exit-1").expect(Exit::BugFound).out;
+    assert_has(&known, &["3 of 3 runs tested nothing", "program:subject:exit-1"]);
+    let results = Results::new();
+    let file = results.0.path().join("tolerated.toml");
+    fs::write(&file, "[[tolerated]]\nsystem = 'programs'\nsignature = 'program'\nreason = 'later'").unwrap();
+    let tolerated = on(&scenario, &format!("sweep FILE --seeds 3 --tolerate {}", file.display()));
+    assert_has(&tolerated.expect(Exit::BugFound).out, &["3 of 3 runs tested nothing"]);
+}
+
+#[test]
+fn an_invariant_sees_output_that_a_pipe_or_a_missing_line_break_would_hold_back() {
+    let never = "[system.events]\nbad.line = 'mismatch'\n[system.invariants]\nintact = { event = 'bad', never = true }";
+    for flaw in ["prints-with-stdio", "prints-half-a-line"] {
+        assert_has(&failure(&(flawed(flaw, "") + never)), &["invariant:intact"]);
+    }
+    on(&(flawed("prints-with-stdio", "terminal = false") + never), "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
+fn a_restart_after_an_exit_hides_neither_a_panic_nor_a_server_that_stays_down() {
+    let supervised = |flaw| flawed(flaw, "restart_on_exit = true");
+    assert_has(&failure(&flawed("exits-once", "")), &["program:subject:exit-1"]);
+    let run = on(&supervised("exits-once"), "replay FILE 1 --json").expect(Exit::Passed).last();
+    assert_eq!(run["dose"]["exit.restarted"], 1);
+    assert_has(&failure(&supervised("panics-once")), &["program:subject:panic:"]);
+    assert_has(&failure(&supervised("aborts-once")), &["program:subject:SIGABRT"]);
+    let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::BugFound).out;
+    assert_has(&short, &["FAIL liveness:final", "exited with code 1", "cannot read the log"]);
+}
