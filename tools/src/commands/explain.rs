@@ -15,7 +15,7 @@ use crate::report::explain::{page, story};
 use crate::report::file_systems::paragraph;
 use crate::runner::batch::Batch;
 use crate::runner::file_systems;
-use crate::runner::observer::Silent;
+use crate::runner::observer::OnlyProgress;
 use crate::runner::recording::RecordOptions;
 use crate::runner::registry::Registry;
 use crate::runner::worker::Workers;
@@ -75,7 +75,8 @@ pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console
         files::create(&file, page::html(&run, chart)?, force, "the page")?;
         console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
     }
-    let found = file_systems::of(&run.report, &target.task(), &Batch { observer: Arc::new(Silent), ..batch })?;
+    let observer = Arc::new(OnlyProgress(batch.observer.clone()));
+    let found = file_systems::of(&run.report, &target.task(), &Batch { observer, ..batch })?;
     console.print(&paragraph(found.as_ref()))?;
     Ok(Exit::Passed)
 }

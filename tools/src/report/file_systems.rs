@@ -7,29 +7,27 @@ use crate::runner::file_systems::{FileSystems, Reruns};
 const ENOUGH: u64 = 3;
 
 /// A line with the result, and one with the command that shows the failure on another file system, if there is one.
-pub(crate) fn lines(FileSystems { runs, own, others }: &FileSystems) -> Vec<String> {
+pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> Vec<String> {
     let (seen, unseen): (Vec<&Reruns>, Vec<&Reruns>) = others.iter().partition(|reruns| reruns.failed > 0);
-    let rate = |it: &Reruns| if *runs > 1 { format!(" ({} of {runs} runs)", it.failed) } else { String::new() };
-    let list = |all: &[&Reruns], more: &dyn Fn(&Reruns) -> String| {
-        all.iter().map(|it| format!("{}{}", it.model.name(), more(it))).collect::<Vec<_>>().join(", ")
-    };
+    let list = |all: &[&Reruns]| all.iter().map(|reruns| reruns.model.name()).collect::<Vec<_>>().join(", ");
     let mut parts = Vec::new();
     if !seen.is_empty() {
-        parts.push(format!("also on {}", list(&seen, &rate)));
+        parts.push(format!("also on {}", list(&seen)));
     }
     if !unseen.is_empty() {
         let (each, name) = (if unseen.len() > 1 { " each" } else { "" }, own.model.name());
         let worth = match own.failed {
             _ if unseen.iter().all(|it| it.complete == *runs) => ", with all crash states".to_owned(),
-            _ if *runs == 1 => ", not with all crash states".to_owned(),
             failed @ ENOUGH.. => format!("; {failed} on {name}"),
             failed => format!(", which says little: only {failed} on {name}"),
         };
-        parts.push(format!("not seen on {} ({}{each}{worth})", list(&unseen, &|_| String::new()), count(*runs, "run")));
+        // The scope is a part of the claim: a crash at another moment may well show the bug there.
+        let scope = if *seeds == 1 { "this one seed".to_owned() } else { count(*seeds, "seed") };
+        parts.push(format!("not seen on {} with {scope} ({}{each}{worth})", list(&unseen), count(*runs, "run")));
     }
     let otherwise: Vec<&Reruns> = unseen.into_iter().filter(|it| it.failed_otherwise > 0).collect();
     if !otherwise.is_empty() {
-        parts.push(format!("other failures on {}", list(&otherwise, &|_| String::new())));
+        parts.push(format!("other failures on {}", list(&otherwise)));
     }
     let replay = seen.first().and_then(|it| Some(format!("  on {}: {}", it.model.name(), it.replay.as_ref()?)));
     [format!("file systems: {}", parts.join("; "))].into_iter().chain(replay).collect()
@@ -50,15 +48,16 @@ mod tests {
     fn an_absence_is_not_made_to_look_stronger_than_it_is() {
         let reruns =
             |model, failed, failed_otherwise| Reruns { model, failed, failed_otherwise, complete: 0, replay: None };
-        let line = |runs, own, others| lines(&FileSystems { runs, own: reruns(Posix, own, 0), others }).concat();
+        let line =
+            |runs, seeds, own, others| lines(&FileSystems { runs, seeds, own: reruns(Posix, own, 0), others }).concat();
         assert_eq!(
-            line(32, 2, vec![reruns(Ext4, 0, 4), reruns(Btrfs, 7, 0)]),
-            "file systems: also on btrfs (7 of 32 runs); not seen on ext4 (32 runs, which says little: only 2 on \
+            line(32, 20, 2, vec![reruns(Ext4, 0, 4), reruns(Btrfs, 7, 0)]),
+            "file systems: also on btrfs; not seen on ext4 with 20 seeds (32 runs, which says little: only 2 on \
              posix); other failures on ext4"
         );
         assert_eq!(
-            line(1, 1, vec![reruns(Ext4, 0, 0)]),
-            "file systems: not seen on ext4 (1 run, not with all crash states)"
+            line(8, 1, 8, vec![reruns(Ext4, 0, 0)]),
+            "file systems: not seen on ext4 with this one seed (8 runs; 8 on posix)"
         );
     }
 }

@@ -1,5 +1,7 @@
 //! How runs and searches report to their caller while they are under way.
 
+use std::sync::Arc;
+
 /// Receives what is not a result: the output of runs, and the progress of searches.
 pub(crate) trait Observer: Send + Sync {
     /// Takes whole lines of text.
@@ -16,6 +18,17 @@ pub(crate) trait Progress {
 
     /// Sets the status message.
     fn now(&mut self, what: String);
+}
+
+/// An observer for reruns, whose output was shown already or is of no interest.
+pub(crate) struct OnlyProgress(pub Arc<dyn Observer>);
+
+impl Observer for OnlyProgress {
+    fn say(&self, _: &str) {}
+
+    fn search(&self, limit: u64) -> Box<dyn Progress + '_> {
+        self.0.search(limit)
+    }
 }
 
 /// An observer that discards everything.

@@ -31,7 +31,7 @@ use crate::commands::preflight;
 use crate::report::{self, run};
 use crate::runner::batch::Batch;
 use crate::runner::corpus::entry;
-use crate::runner::observer::Silent;
+use crate::runner::observer::OnlyProgress;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::worker::Workers;
@@ -231,7 +231,7 @@ fn report_end(
     }
     // A variant of a run, or one in a debugger, is not varied further.
     let is_plain = args.reseed_at.is_none() && args.model.is_none() && args.break_at.is_none();
-    let batch = Batch::new(workers, args.limits.get(), Arc::new(Silent));
+    let batch = Batch::new(workers, args.limits.get(), Arc::new(OnlyProgress(Arc::new(console.clone()))));
     let file_systems = if is_plain { file_systems::of(report, task, &batch)? } else { None };
     if !args.json {
         console.print(&report::file_systems::paragraph(file_systems.as_ref()))?;

@@ -1,5 +1,6 @@
 //! The runs that this machine makes: a whole sweep, or one shard.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -19,8 +20,9 @@ use crate::commands::console::Console;
 use crate::commands::error;
 use crate::report::sweep::{Files, NOT_ENDED};
 use crate::runner::batch::Batch;
-use crate::runner::observer::Silent;
+use crate::runner::observer::OnlyProgress;
 use crate::runner::pool::lane::Lane;
+use crate::runner::pool::plan::Plan;
 use crate::runner::pool::schedule::Job;
 use crate::runner::pool::shard::Shard;
 use crate::runner::pool::verify::Pair;
@@ -153,10 +155,11 @@ impl Local<'_> {
         }
         let unconfirmed = if is_saved { save(&tally.totals, false) } else { Ok(()) };
         confirm::confirm(&mut tally, &runners, &stop.renewed());
+        // What follows only adds to the verdict, and is no part of the cost of the sweep.
+        meter.stop();
         // Whoever expects a planted bug knows its cause.
         let is_wanted = !self.demands.expect_found && !stop.is_interrupted() && is_saved;
-        let silent = Batch { observer: Arc::new(Silent), ..batch.renewed() };
-        let tried = if is_wanted { tally.totals.bugs.try_file_systems(&tasks, &silent) } else { Ok(()) };
+        let tried = if is_wanted { self.after_verdict(shard, &mut tally.totals, &tasks, &plan) } else { Ok(()) };
         if let (Some(error), Some(run)) = (tally.bad_scenario, &tally.totals.bad_scenario) {
             error::print(&BadScenarios::from(*error).into(), console);
             console.say(&format!("stopped: with seed {} the scenario is invalid (see above)\n", run.seed));
@@ -168,6 +171,26 @@ impl Local<'_> {
         let saved = if is_saved && !is_interrupted { save(&tally.totals, written.is_ok()) } else { unconfirmed };
         let errors = [written, saved, tried].into_iter().filter_map(Result::err).collect();
         Ok(Attempt { totals: current(&tally.totals), is_interrupted, errors })
+    }
+
+    /// Says the verdict if the summary will take longer, and reruns the bugs under other file systems.
+    fn after_verdict(&self, shard: Option<Shard>, totals: &mut Totals, tasks: &[Task<'_>], plan: &Plan) -> Result<()> {
+        let has_bundles = self.out.is_some() && !totals.bugs.by_identity.is_empty();
+        let next = match (totals.bugs.suspected() > 0, has_bundles) {
+            (false, false) => return Ok(()),
+            (true, false) => "trying other file systems",
+            (false, true) => "writing the bundles",
+            (true, true) => "trying other file systems, then writing the bundles",
+        };
+        let mut summary = Summary::new(self.definition, shard, totals.clone());
+        summary.judge(&self.demands);
+        self.console.say(&format!("{}; now {next}\n", summary.conclusion()));
+        let Totals { bugs, rows, .. } = totals;
+        let runs_of = |scenario: usize, most: usize| {
+            (0..rows[scenario].counts.runs).take(most).filter_map(|nth| plan.run(scenario, nth)).collect()
+        };
+        let observer = Arc::new(OnlyProgress(self.batch.observer.clone()));
+        bugs.try_file_systems(tasks, &runs_of, &Batch { observer, ..self.batch.renewed() })
     }
 
     /// What the sweep is about to run, in one line.
@@ -196,16 +219,30 @@ struct Meter {
     before: Cost,
     began: Instant,
     cpu: Duration,
+    last_reading: OnceCell<Cost>,
 }
 
 impl Meter {
     fn new(before: Cost, jobs: usize) -> Meter {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let began_ms = if before.began_ms == 0 { now } else { before.began_ms };
-        Meter { before: Cost { began_ms, jobs, ..before }, began: Instant::now(), cpu: cpu::used() }
+        Meter {
+            before: Cost { began_ms, jobs, ..before },
+            began: Instant::now(),
+            cpu: cpu::used(),
+            last_reading: OnceCell::new(),
+        }
+    }
+
+    fn stop(&self) {
+        let reading = self.read();
+        self.last_reading.get_or_init(|| reading);
     }
 
     fn read(&self) -> Cost {
+        if let Some(reading) = self.last_reading.get() {
+            return *reading;
+        }
         let cpu = self.before.cpu + cpu::used().saturating_sub(self.cpu);
         Cost { wall: self.before.wall + self.began.elapsed(), cpu, ..self.before }
     }

@@ -71,7 +71,7 @@ impl Plan {
     }
 
     /// The n-th run of a scenario, if it has so many.
-    pub(super) fn run(&self, scenario: usize, n: u64) -> Option<Run> {
+    pub(crate) fn run(&self, scenario: usize, n: u64) -> Option<Run> {
         Some(Run { scenario, seed: self.slices[scenario].first_seed + self.position(scenario, n)? })
     }
 

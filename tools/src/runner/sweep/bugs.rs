@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use sim::Report;
 
 use crate::runner::batch::Batch;
-use crate::runner::file_systems::{FileSystems, Suspect};
+use crate::runner::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
 use crate::runner::target::Target;
+use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 
 /// A bug, and the shortest run that shows it.
@@ -22,6 +23,11 @@ pub(crate) struct Bug {
     pub best: Example,
     /// The first few runs, as seed and scenario index.
     pub examples: Vec<(u64, usize)>,
+    /// The first runs with it, until they are rerun under other file systems. `None` if some run shows it without any
+    /// lost data.
+    suspects: Option<Vec<Suspect>>,
+    /// The result of these reruns.
+    pub file_systems: Option<FileSystems>,
 }
 
 impl Bug {
@@ -32,6 +38,17 @@ impl Bug {
         self.examples.extend(other.examples);
         self.examples.sort_unstable();
         self.examples.truncate(EXAMPLES);
+        self.suspects = self.suspects.take().zip(other.suspects).map(|(mut suspects, more)| {
+            suspects.extend(more);
+            suspects.sort_unstable();
+            suspects.truncate(TRIALS);
+            suspects
+        });
+        let found = self.file_systems.take().into_iter().chain(other.file_systems).filter(|_| self.suspects.is_some());
+        self.file_systems = found.reduce(|mut sum, more| {
+            sum.add(more);
+            sum
+        });
         let cost = |example: &Example| (example.events, example.seed, example.scenario);
         if cost(&other.best) < cost(&self.best) {
             self.best = other.best;
@@ -58,10 +75,6 @@ pub(crate) struct Example {
     pub explanation: String,
     /// The command that replays the run.
     pub replay: String,
-    /// Present if lost data may be the cause, until the reruns under other file systems are made.
-    pub suspect: Option<Suspect>,
-    /// The result of these reruns.
-    pub file_systems: Option<FileSystems>,
 }
 
 /// How many examples are kept besides the best one.
@@ -97,10 +110,15 @@ impl Bugs {
             at_ns: failure.at_ns,
             explanation: failure.explanation.clone(),
             replay: target.replay_line(report.seed),
-            suspect: Suspect::of(report),
+        };
+        let bug = Bug {
+            count: 1,
+            scenarios: [(scenario, 1)].into(),
+            best,
+            examples: vec![(report.seed, scenario)],
+            suspects: Suspect::of(scenario, report).map(|suspect| vec![suspect]),
             file_systems: None,
         };
-        let bug = Bug { count: 1, scenarios: [(scenario, 1)].into(), best, examples: vec![(report.seed, scenario)] };
         self.insert(key(&failure.identity), bug)
     }
 
@@ -121,17 +139,37 @@ impl Bugs {
         false
     }
 
-    /// Finds the file systems on which the shortest run of each bug still fails.
+    /// The number of bugs that are still to be rerun under other file systems.
+    pub(crate) fn suspected(&self) -> usize {
+        self.by_identity.values().filter(|bug| bug.suspects.as_ref().is_some_and(|runs| !runs.is_empty())).count()
+    }
+
+    /// Finds the file systems on which each bug still occurs. `runs_of` returns the first runs of a scenario in this
+    /// sweep, up to a number.
     ///
     /// # Errors
     ///
     /// If a run cannot be made.
-    pub(crate) fn try_file_systems(&mut self, tasks: &[Task<'_>], batch: &Batch) -> Result<()> {
-        for Bug { best, .. } in self.by_identity.values_mut() {
-            if let Some(suspect) = best.suspect.as_ref().filter(|_| !batch.stop.is_interrupted()) {
-                best.file_systems = suspect.file_systems(&tasks[best.scenario], batch)?;
-                best.suspect.take_if(|_| !batch.stop.is_interrupted());
+    pub(crate) fn try_file_systems(
+        &mut self,
+        tasks: &[Task<'_>],
+        runs_of: &dyn Fn(usize, usize) -> Vec<Run>,
+        batch: &Batch,
+    ) -> Result<()> {
+        let budget = SWEEP_BUDGET / self.suspected().max(1) as u32;
+        for ((_, identity), Bug { suspects, file_systems, .. }) in &mut self.by_identity {
+            let Some(suspects) = suspects.as_mut().filter(|runs| !runs.is_empty()) else { continue };
+            // All seeds of a short sweep fit into the trials. In a long one, variants of the failing runs say more.
+            let mut others = runs_of(suspects[0].scenario, TRIALS + 1);
+            if others.len() > TRIALS {
+                others.clear();
             }
+            let found = Inquiry { identity, suspects, others, tasks, budget }.file_systems(batch)?;
+            if batch.stop.is_interrupted() {
+                break;
+            }
+            *file_systems = found;
+            suspects.clear();
         }
         Ok(())
     }

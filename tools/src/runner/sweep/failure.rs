@@ -35,7 +35,7 @@ pub(crate) struct Failure {
     /// Whether the run was the same when it was repeated in a fresh process. If not, it depends on more than its
     /// seed, and `harness` has the difference.
     pub repeats: bool,
-    /// The file systems on which that run still fails, if it needs a loss of power.
+    /// The file systems on which the bug still occurs, if it needs a loss of power.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file_systems: Option<FileSystems>,
     /// In how many runs of each scenario.
@@ -111,7 +111,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[S
             .map(|(seed, scenario)| Example { scenario: path(*scenario), seed: *seed })
             .collect(),
         repeats: true,
-        file_systems: best.file_systems,
+        file_systems: bug.file_systems,
         bundle: None,
         minimal: None,
     }

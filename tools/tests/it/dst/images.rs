@@ -89,13 +89,42 @@ fn a_missing_sync_of_the_directory_is_seen_only_on_posix() {
     let case = Case::new("directory", CRASH);
     let (failure, run) = case.failure();
     let on_posix = &failure["file_systems"]["own"]["failed"];
-    for command in [format!("replay {run}"), format!("explain {run} --text"), "sweep @ --seeds 8".to_owned()] {
-        let line = format!("not seen on ext4, xfs, btrfs (32 runs each; {on_posix} on posix)");
-        assert_eq!(case.dst(&command).after("file systems: "), line);
+    let sweep = case.dst("sweep @ --seeds 8");
+    assert_eq!(
+        sweep.after("file systems: "),
+        format!("not seen on ext4, xfs, btrfs with 8 seeds (32 runs each; {on_posix} on posix)")
+    );
+    assert!(sweep.err.contains("unknown; now trying other file systems"), "the verdict comes first: {}", sweep.err);
+    for command in [format!("replay {run}"), format!("explain {run} --text")] {
+        let ended = case.dst(&command);
+        assert!(
+            ended.after("file systems: ").starts_with("not seen on ext4, xfs, btrfs with this one seed ("),
+            "{}",
+            ended.out
+        );
     }
-    assert_eq!(case.dst(&format!("replay {run} --json")).last()["file_systems"], failure["file_systems"]);
     let replay = Case::new("directory", &states(100)).dst("replay @/store.toml 1");
-    assert_eq!(replay.after("file systems: "), "not seen on ext4, xfs, btrfs (1 run each, with all crash states)");
+    let line = "not seen on ext4, xfs, btrfs with this one seed (1 run each, with all crash states)";
+    assert_eq!(replay.after("file systems: "), line);
+}
+
+#[test]
+fn a_sweep_claims_nothing_that_its_own_seeds_refute() {
+    // The two flaws have one identity, and only that of the file shows on ext4.
+    let case = Case::new("directory", CRASH);
+    let file = case.0.path().join("store.toml");
+    let drawn = "{ one_of = ['directory', 'directory', 'directory', 'file'] }";
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("'directory'", drawn)).unwrap();
+    let mut refuted = 0;
+    for first in (0..60).step_by(10) {
+        let sweep = case.dst(&format!("sweep @ --seeds {first}..{}", first + 10));
+        let fails = |seed: u64| case.dst(&format!("replay @/store.toml {seed} --model ext4")).exit == Exit::BugFound;
+        if (first..first + 10).any(fails) {
+            refuted += 1;
+            assert!(sweep.after("file systems: ").starts_with("also on ext4"), "{}", sweep.out);
+        }
+    }
+    assert!(refuted >= 3, "{refuted}");
 }
 
 #[test]
@@ -110,7 +139,7 @@ fn a_missing_sync_of_the_file_is_seen_on_all_and_each_can_be_replayed() {
         }
         let replay = case.dst(&format!("replay {run}"));
         assert!(replay.after("file systems: ").starts_with("also on ext4") && !replay.out.contains("not seen"));
-        assert_eq!(others[0]["replay"], replay.after("on ext4: "));
+        case.dst(replay.after("on ext4: cargo dst ")).expect(Exit::BugFound);
     }
 }
 
