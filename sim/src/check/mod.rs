@@ -127,6 +127,10 @@ pub trait Check: 'static {
     /// The name in signatures and `breaks`.
     const NAME: &'static str;
 
+    /// Whether the check is of a safety property: once it rejects a history, it rejects every continuation of it. Such a
+    /// check is also applied now and then while a long run is in progress, and a violation ends the run there.
+    const IS_SAFETY: bool = false;
+
     /// Checks the run. An error means that the check itself could not do its work, and is reported as a failure.
     fn check(run: &Finished) -> Result<Verdict, String>;
 }
@@ -191,6 +195,7 @@ where
     M::Op: Op<Ret = M::Ret>,
 {
     const NAME: &'static str = "linearizable";
+    const IS_SAFETY: bool = true;
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         if let Some(verdict) = run.without_a_success::<M::Op>() {

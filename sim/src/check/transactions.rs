@@ -52,6 +52,7 @@ pub struct Isolated;
 
 impl Check for Isolated {
     const NAME: &'static str = "isolation";
+    const IS_SAFETY: bool = true;
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         if let Some(verdict) = run.without_a_success::<Txn>() {

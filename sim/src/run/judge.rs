@@ -3,7 +3,8 @@
 use super::phases::Ended;
 use crate::api::history::History;
 use crate::base::Failure;
-use crate::check::{UNCHECKED, Verdict};
+use crate::base::failure::VACUOUS;
+use crate::check::{Finished, UNCHECKED, Verdict, Violation};
 use crate::metric::Metrics;
 use crate::scenario::plan::{DECLARED, KNOWN};
 use crate::system::NamedCheck;
@@ -39,7 +40,12 @@ impl<'a> Ended<'a> {
         let vacuous = self.vacuous(!failures.is_empty());
         let metrics =
             prepared.measures.of(finished, &prepared.injector.injections(), prepared.instance.client_role().as_deref());
-        failures.extend(prepared.instance.checks().into_iter().filter_map(|check| self.check(&check)));
+        for check in prepared.instance.checks() {
+            let Some(failure) = self.check(&check) else { continue };
+            // An interim check may have found it already, with a smaller budget for its explanation.
+            failures.retain(|earlier| !check.is_safety || earlier.signature != failure.signature);
+            failures.push(failure);
+        }
         // A check may use `always!`.
         failures.extend(take_failures());
         let unchecked: Vec<Failure> = failures.extract_if(.., |failure| failure.matches(VACUOUS)).collect();
@@ -76,38 +82,16 @@ impl<'a> Ended<'a> {
         let (end, _busy) = (self.finished.end_ns, world::progress::Busy::in_check());
         Some(match panics::catch(|| check(&self.finished)) {
             Ok(Ok(Verdict::Pass)) => return None,
-            Ok(Ok(Verdict::Fail(violation))) => {
-                let at_ns = violation.at_ns.unwrap_or(end);
-                let failure = Failure::of_violation(name, &violation, at_ns, violation.explanation.clone());
-                match self.unplaced_kind(&failure) {
-                    Some(kind) if failure.linearization().is_some_and(|data| data.keys > 1) => {
-                        failure.refined(format!("{kind}:several-keys"))
-                    }
-                    Some(kind) => failure.refined(kind),
-                    None => failure,
-                }
-            }
-            // An early loss of power comes before the first success. The first execution had something to check.
-            Ok(Ok(Verdict::Unknown(why))) if why.starts_with(UNCHECKED) && self.prepared.loss().is_some() => {
-                return None;
-            }
+            Ok(Ok(Verdict::Fail(violation))) => of_violation(name, &violation, &self.finished),
+            Ok(Ok(Verdict::Unknown(why))) if why.contains(UNCHECKED) => match self.prepared.loss() {
+                // An early loss of power comes before the first success. The first execution had something to check.
+                Some(_) => return None,
+                None => Failure::new(format!("{VACUOUS}:{name}"), end, why),
+            },
             Ok(Ok(Verdict::Unknown(why))) => Failure::new(format!("unknown:{name}"), end, why),
             Ok(Err(error)) => Failure::new(format!("check-error:{name}"), end, error),
             Err(panic) => panic.failure(&format!("check-panic:{name}"), end, &format!("the check `{name}`")),
         })
-    }
-
-    /// The kind of the operation that has no place in a linearization. Of several, the first to complete counts: the
-    /// others may only wait for it.
-    fn unplaced_kind(&self, failure: &Failure) -> Option<&'static str> {
-        let unplaced = failure.linearization()?.operations.iter().filter(|step| step.place.is_none());
-        let step = unplaced.min_by_key(|step| step.ended_ns)?;
-        let mut entries = self.finished.history.entries().iter();
-        let entry = entries.find(|entry| {
-            (entry.process, entry.invoked, entry.ended.map(|(at, _)| at))
-                == (step.process, step.invoked_ns, step.ended_ns)
-        });
-        entry.map(|entry| entry.kind)
     }
 
     fn unmet_expectations(&self) -> Vec<Failure> {
@@ -127,4 +111,28 @@ impl<'a> Ended<'a> {
         }
         failures
     }
+}
+
+/// The failure for a violation that the check `name` has found in a run.
+pub(super) fn of_violation(name: &str, violation: &Violation, run: &Finished) -> Failure {
+    let at_ns = violation.at_ns.unwrap_or(run.end_ns);
+    let failure = Failure::of_violation(name, violation, at_ns, violation.explanation.clone());
+    match unplaced_kind(&failure, &run.history) {
+        Some(kind) if failure.linearization().is_some_and(|data| data.keys > 1) => {
+            failure.refined(format!("{kind}:several-keys"))
+        }
+        Some(kind) => failure.refined(kind),
+        None => failure,
+    }
+}
+
+/// The kind of the operation that has no place in a linearization. Of several, the first to complete counts: the others
+/// may only wait for it.
+fn unplaced_kind(failure: &Failure, history: &History) -> Option<&'static str> {
+    let unplaced = failure.linearization()?.operations.iter().filter(|step| step.place.is_none());
+    let step = unplaced.min_by_key(|step| step.ended_ns)?;
+    let entry = history.entries().iter().find(|entry| {
+        (entry.process, entry.invoked, entry.ended.map(|(at, _)| at)) == (step.process, step.invoked_ns, step.ended_ns)
+    });
+    entry.map(|entry| entry.kind)
 }

@@ -1,16 +1,16 @@
 //! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
 
 use super::clients::Running;
-use super::injector::Injector;
-use crate::api::history::{self, Ended};
-use crate::base::{Failure, NodeId, Stamp, Time};
+use super::prepare::Prepared;
+use crate::api::history::{self, Entry};
+use crate::base::{Failure, NodeId, Time};
 use crate::world;
 
 /// Waits until all of `running` are done; a timeout is a liveness failure.
-pub(super) fn await_workloads(injector: &Injector, deadline: u64, running: &Running, phase: &str) {
+pub(super) fn await_workloads(run: &Prepared<'_>, deadline: u64, running: &Running, phase: &str) {
     let watch = Watch::begin();
     let bound = deadline.saturating_sub(world::now());
-    let live = injector.run_until(deadline, &|| running.left.get() == 0);
+    let live = run.run_until(deadline, &|| running.left.get() == 0);
     let failed = world::has_failed();
     if running.left.get() == 0 || failed {
         return;
@@ -29,7 +29,7 @@ pub(super) fn await_workloads(injector: &Injector, deadline: u64, running: &Runn
 }
 
 /// After the heal each client that is still running must complete an operation.
-pub(super) fn await_progress(injector: &Injector, quiet: Time, main: &Running) {
+pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
     let healed = world::now();
     let waiting = || -> Vec<NodeId> {
         let clients = main.clients.borrow();
@@ -37,7 +37,7 @@ pub(super) fn await_progress(injector: &Injector, quiet: Time, main: &Running) {
     };
     let watch = Watch::begin();
     world::with(|world| world.halts_at_progress = true);
-    let live = injector.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
+    let live = run.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
     world::with(|world| world.halts_at_progress = false);
     let without = waiting();
     if without.is_empty() || world::has_failed() {

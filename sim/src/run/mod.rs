@@ -5,8 +5,8 @@
 //! | stage | result | |
 //! |---|---|---|
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
-//! | `phases` | `Ended` | runs workloads and faults, drops all code under test, and opens the crash `images` |
-//! | `judge` | `Judged` | applies the checks and the scenario's expectations |
+//! | `phases` | `Ended` | runs workloads and faults, with `interim` checks; drops all code under test, and opens the crash `images` |
+//! | `judge` | `Judged` | applies the checks and the scenario's expectations, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds digest and frozen scenario |
 //!
 //! A run that restarts a node on its crash images goes through these stages once more for each image.
@@ -15,6 +15,7 @@ mod availability;
 mod clients;
 mod images;
 pub(crate) mod injector;
+mod interim;
 mod judge;
 mod liveness;
 mod phases;

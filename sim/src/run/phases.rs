@@ -70,7 +70,7 @@ impl<'a> Prepared<'a> {
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
             record_phase("setup");
-            await_workloads(injector, world::now() + table.setup.nanos(), &setup, "setup");
+            await_workloads(self, world::now() + table.setup.nanos(), &setup, "setup");
         }
         if world::has_failed() {
             return Ok(None);
@@ -91,6 +91,7 @@ impl<'a> Prepared<'a> {
 
         record_phase("heal");
         injector.heal();
+        self.interim.heal();
         world::with(|world| {
             world.probes.disable_buggify();
             world.mutations.heal();
@@ -111,7 +112,7 @@ impl<'a> Prepared<'a> {
             Some(points) if points.run_main(ends) => return world::drop_deferred(),
             Some(points) => points.loss().into_iter().for_each(PowerLoss::miss),
             // An idle world is no deadlock yet: paused and crashed nodes continue after the heal.
-            None => _ = self.injector.run_until(ends, &|| false),
+            None => _ = self.run_until(ends, &|| false),
         }
         if !world::has_failed() {
             world::with(|world| world.kernel.advance_to(ends));
@@ -131,19 +132,19 @@ impl<'a> Prepared<'a> {
     }
 
     fn quiet(&self, clients: &Clients, main: &Running, healed: u64) -> Result<(), ScenarioError> {
-        let (plan, injector) = (&self.run.plan, &self.injector);
+        let plan = &self.run.plan;
         let deadline = healed + plan.run.quiet.nanos();
         let has_final = plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
         if !has_final {
-            await_progress(injector, plan.run.quiet, main);
+            await_progress(self, plan.run.quiet, main);
         }
         main.stop.set(true);
         if !world::has_failed() {
-            await_workloads(injector, deadline, main, "main");
+            await_workloads(self, deadline, main, "main");
         }
         if has_final && !world::has_failed() {
             record_phase("final");
-            await_workloads(injector, deadline, &clients.start(Phase::Final, self)?, "final");
+            await_workloads(self, deadline, &clients.start(Phase::Final, self)?, "final");
         }
         Ok(())
     }

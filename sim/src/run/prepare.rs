@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::images::{Points, PowerLoss};
 use super::injector::Injector;
+use super::interim::Interim;
 use super::reseed::Reseed;
 use crate::base::seed::Seed;
 use crate::fault::Fault;
@@ -34,6 +35,7 @@ pub(super) struct Prepared<'a> {
     pub nodes: Vec<NodeSpec>,
     pub measures: Measures,
     pub injector: Rc<Injector>,
+    pub interim: Interim,
     /// Present if the run takes crash images.
     pub points: Option<Rc<Points>>,
     /// The enabled failpoints, sorted.
@@ -107,7 +109,7 @@ impl<'a> Run<'a> {
         let measures = instance.install_measures();
         let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, loss);
-        Ok(Prepared { run: self, instance, nodes, measures, injector, points, buggify })
+        Ok(Prepared { run: self, instance, nodes, measures, injector, interim: Interim::new(), points, buggify })
     }
 
     fn enable_buggify(&self, world: &mut World) -> Vec<String> {

@@ -53,7 +53,7 @@ fn tagged(Exported { kind, invocation, .. }: &Exported, kinds: &[&str]) -> Json 
 pub(super) fn judge(checks: &[NamedCheck], export: &Export, budget: u64) -> Result<Findings, ParseError> {
     let (run, checked) = import(checks, export, budget)?;
     let (mut findings, mut has_evidence) = (Findings::default(), false);
-    for &NamedCheck { name, check, reader } in checks {
+    for &NamedCheck { name, check, reader, .. } in checks {
         let kinds = reader.map_or(&[][..], |reader| reader.kinds);
         if !run.history.entries().iter().any(|entry| kinds.contains(&entry.kind)) {
             continue;

@@ -48,6 +48,8 @@ type Precondition<P> = Box<dyn Fn(&Client<P>, toml::Table) -> Result<(), ReadErr
 pub struct NamedCheck {
     pub(crate) name: &'static str,
     pub(crate) check: fn(&Finished) -> Result<Verdict, String>,
+    /// [`Check::IS_SAFETY`].
+    pub(crate) is_safety: bool,
     /// Reads the check's operations from an export.
     pub(crate) reader: Option<Reader>,
 }
@@ -301,13 +303,18 @@ impl<S: System> Manifest<S> {
 
     /// Declares a check, which runs after the run.
     pub fn check<C: Check>(&mut self) -> &mut Self {
-        self.add_check(NamedCheck { name: C::NAME, check: C::check, reader: None })
+        self.add_check(NamedCheck { name: C::NAME, check: C::check, is_safety: C::IS_SAFETY, reader: None })
     }
 
     /// As [`Manifest::check`], for a check that reads only the operations `O`. `dst check-history` applies it to an
     /// export too. There [`Finished::nodes`] has only the names of the nodes that invoked operations.
     pub fn check_of<O: Import, C: Check>(&mut self) -> &mut Self {
-        self.add_check(NamedCheck { name: C::NAME, check: C::check, reader: Some(Reader::of::<O>()) })
+        self.add_check(NamedCheck {
+            name: C::NAME,
+            check: C::check,
+            is_safety: C::IS_SAFETY,
+            reader: Some(Reader::of::<O>()),
+        })
     }
 
     fn add_check(&mut self, check: NamedCheck) -> &mut Self {

@@ -6,6 +6,8 @@ mod frozen;
 mod groups;
 mod history_out;
 mod images;
+mod interim;
+mod power;
 mod restarts;
 mod rules;
 mod store;

@@ -207,6 +207,8 @@ pub(super) struct Judged<const CHECK: usize>;
 
 impl<const CHECK: usize> Check for Judged<CHECK> {
     const NAME: &'static str = CHECKS[CHECK];
+    // The last one includes the eventual models, which judge the final reads.
+    const IS_SAFETY: bool = CHECK < 2;
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         judge(run, CHECK)
