@@ -41,8 +41,8 @@ impl<O: Op> Call<O> {
         end(self.index.take(), Ended::Ok, ValueHasher::hash(&ret), Some(Rc::new(ret)));
     }
 
-    /// Notes why the operation does not succeed, such as the reply of a server. The trace shows the text, and so does the
-    /// explanation of a run that is vacuous or makes no progress. It is no part of the digest.
+    /// Notes why the operation does not succeed, such as the reply of a server. The trace shows the text, and so does
+    /// the explanation of a run that is vacuous or makes no progress. It is no part of the digest.
     pub fn note_error(&self, error: impl Display) {
         let Some(index) = self.index else { return };
         let error: String = error.to_string().chars().take(MAX_ERROR).collect();

@@ -74,8 +74,8 @@ pub struct Finished {
 impl Finished {
     /// The verdict of a check of the operations `O` that has nothing to check, because none of them succeeded.
     ///
-    /// It makes the run vacuous if clients invoked such kinds of operation, perhaps with another type. It is a pass if they did
-    /// not, as in a scenario of another workload, or if nothing at all succeeded: that run is vacuous anyway.
+    /// It makes the run vacuous if clients invoked such kinds of operation, perhaps with another type. It is a pass if
+    /// they did not, as in a scenario of another workload, or if nothing at all succeeded: that run is vacuous anyway.
     pub fn without_a_success<O: Op>(&self) -> Option<Verdict> {
         (!self.history.has_ok_of(TypeId::of::<O>())).then(|| self.unchecked(O::KINDS, type_name::<O>()))
     }
@@ -127,8 +127,8 @@ pub trait Check: 'static {
     /// The name in signatures and `breaks`.
     const NAME: &'static str;
 
-    /// Whether the check is of a safety property: once it rejects a history, it rejects every continuation of it. Such a
-    /// check is also applied now and then while a long run is in progress, and a violation ends the run there.
+    /// Whether the check is of a safety property: once it rejects a history, it rejects every continuation of it. Such
+    /// a check is also applied now and then while a long run is in progress, and a violation ends the run there.
     const IS_SAFETY: bool = false;
 
     /// Checks the run. An error means that the check itself could not do its work, and is reported as a failure.

@@ -185,8 +185,8 @@ impl History {
         self.errors.insert(index, error);
     }
 
-    /// What some operations are, given by their indexes, and how they have ended: `5 put (3 failed, 2 unknown), 1 get (in
-    /// progress since 12.300000000s)`. The last error among them follows.
+    /// What some operations are, given by their indexes, and how they have ended: `5 put (3 failed, 2 unknown), 1 get
+    /// (in progress since 12.300000000s)`. The last error among them follows.
     pub(crate) fn summarize(&self, indexes: impl Iterator<Item = usize>) -> String {
         #[derive(Default)]
         struct OfKind {

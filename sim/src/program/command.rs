@@ -140,11 +140,12 @@ impl Program {
         self
     }
 
-    /// Lets a supervisor start the server again 100 ms after it has exited, with any code, as systemd's `Restart=always`
-    /// does. The node keeps its page cache, as after a kill. A panic, an abort or a fatal signal still fails the run.
+    /// Lets a supervisor start the server again 100 ms after it has exited, with any code, as systemd's
+    /// `Restart=always` does. The node keeps its page cache, as after a kill. A panic, an abort or a fatal signal still
+    /// fails the run.
     ///
-    /// Use it for a server that is designed to exit on an error, such as a failed sync. The counter `exit.restarted` has
-    /// the number of such restarts.
+    /// Use it for a server that is designed to exit on an error, such as a failed sync. The counter `exit.restarted`
+    /// has the number of such restarts.
     pub fn restart_on_exit(mut self) -> Program {
         self.0.restarts_on_exit = true;
         self

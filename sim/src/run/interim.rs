@@ -1,9 +1,9 @@
 //! Checks of the history while a run is in progress, so that a long run ends soon after its verdict is settled.
 //!
 //! An invariant ends a run at once, but a check normally sees the history only at the end. A system that has lost data
-//! often goes on to retry for the whole quiet phase, which can cost many times as much as a passing run. So the checks of
-//! [safety properties](crate::check::Check::IS_SAFETY) are also applied on the way. Their schedule depends on the number
-//! of events alone, so it is the same in every replay, and they leave no mark on a run that they do not end.
+//! often goes on to retry for the whole quiet phase, which can cost many times as much as a passing run. So the checks
+//! of [safety properties](crate::check::Check::IS_SAFETY) are also applied on the way. Their schedule depends on the
+//! number of events alone, so it is the same in every replay, and they leave no mark on a run that they do not end.
 
 use std::cell::Cell;
 
@@ -32,8 +32,8 @@ impl Interim {
         self.0.update(|due| due.min(events() + events() / 4));
     }
 
-    /// Whether a check is due. The intervals grow geometrically, so all interim checks together cost only a few times as
-    /// much as the final one.
+    /// Whether a check is due. The intervals grow geometrically, so all interim checks together cost only a few times
+    /// as much as the final one.
     fn take_due(&self) -> bool {
         let is_due = events() >= self.0.get();
         if is_due {

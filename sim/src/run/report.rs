@@ -49,8 +49,8 @@ pub struct Report {
     pub declared: Option<Failure>,
     /// The failures that the scenario lists as known. They do not affect the outcome.
     pub known: Vec<Failure>,
-    /// Why the run has tested nothing, if that is so. Such a run is *vacuous*. Unless it has a violation, its outcome is
-    /// unknown and this is also its `failure`.
+    /// Why the run has tested nothing, if that is so. Such a run is *vacuous*. Unless it has a violation, its outcome
+    /// is unknown and this is also its `failure`.
     ///
     /// | signature | a run counts only if |
     /// |---|---|

@@ -29,7 +29,8 @@ impl Ended<'_> {
         Some(Failure::new(format!("{VACUOUS}:{name}"), self.finished.end_ns, explanation))
     }
 
-    /// Describes the operations of clients after the setup phase that are `wanted`. `None` if one of them has succeeded.
+    /// Describes the operations of clients after the setup phase that are `wanted`. `None` if one of them has
+    /// succeeded.
     fn without_success(&self, wanted: impl Fn(&Entry) -> bool) -> Option<Tried> {
         let history = &self.finished.history;
         let is_of_client = |entry: &Entry| self.finished.nodes[entry.node.index()].role != OPERATOR;

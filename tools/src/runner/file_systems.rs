@@ -193,8 +193,8 @@ impl Inquiry<'_> {
         Ok(is_gone)
     }
 
-    /// Adds the results of some trials under the own model, and under those that have not shown the failure yet. `None` if
-    /// not all of these runs have a result. `made` is called after each trial.
+    /// Adds the results of some trials under the own model, and under those that have not shown the failure yet. `None`
+    /// if not all of these runs have a result. `made` is called after each trial.
     fn rerun(
         &self,
         trials: &[Trial],

@@ -127,7 +127,10 @@ impl Printed {
 
 /// A transaction is a read if all its micro-operations are, such as `[:r :x nil]`.
 fn class(f: &str, invocation: &Value) -> OpClass {
-    let is_read = |step: &Value| matches!(step, Value::Seq(words) if matches!(words.first().and_then(Value::name), Some("r" | "read")));
+    let is_read = |step: &Value| match step {
+        Value::Seq(words) => matches!(words.first().and_then(Value::name), Some("r" | "read")),
+        _ => false,
+    };
     match invocation.field("value") {
         Some(Value::Seq(steps)) if f == "txn" && steps.iter().all(is_read) => OpClass::Read,
         _ => OpClass::of_kind(f),

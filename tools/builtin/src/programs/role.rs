@@ -46,7 +46,8 @@ pub(super) struct Role {
     /// Whether a panic of a Rust program is only output. By default it fails the node, in any thread or task.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_panics: bool,
-    /// Whether a supervisor starts the server again 100 ms after an exit. A panic or a fatal signal still fails the run.
+    /// Whether a supervisor starts the server again 100 ms after an exit. A panic or a fatal signal still fails the
+    /// run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_on_exit: bool,
     /// Whether standard output is a terminal, to which programs write each line at once. By default it is.

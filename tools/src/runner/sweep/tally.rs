@@ -53,8 +53,8 @@ impl<'a> Tally<'a> {
         self.totals.broken.add_run(self.error(run, what));
     }
 
-    /// Counts a run and its duration. Calls `failed` for a run that shows a failure, with whether its bug is new. Returns
-    /// `Break` if the sweep must end.
+    /// Counts a run and its duration. Calls `failed` for a run that shows a failure, with whether its bug is new.
+    /// Returns `Break` if the sweep must end.
     pub(crate) fn add(
         &mut self,
         run: Run,

@@ -1,7 +1,7 @@
 //! The runs of a sweep that have [tested nothing](sim::Report::vacuous).
 //!
-//! An occasional one is no bug: faults may well keep every write of a short run from succeeding. But a scenario in which
-//! most runs are vacuous gives no evidence, and fails the sweep.
+//! An occasional one is no bug: faults may well keep every write of a short run from succeeding. But a scenario in
+//! which most runs are vacuous gives no evidence, and fails the sweep.
 
 use std::collections::BTreeMap;
 
@@ -80,7 +80,8 @@ impl VacuousRuns {
 }
 
 impl Summary {
-    /// Finds the runs that do not count, and the scenarios that mostly have such runs. The tolerated bugs must be known.
+    /// Finds the runs that do not count, and the scenarios that mostly have such runs. The tolerated bugs must be
+    /// known.
     pub(super) fn judge_vacuous_runs(&mut self) {
         for row in &mut self.scenarios {
             let is_tolerated = |identity: &String| {
@@ -95,8 +96,8 @@ impl Summary {
                 all
             });
         }
-        // A shard may have a single run of a scenario. It fails only if it is vacuous as a whole, and leaves the rest to
-        // the merge.
+        // A shard may have a single run of a scenario. It fails only if it is vacuous as a whole, and leaves the rest
+        // to the merge.
         let all: u64 = self.scenarios.iter().flat_map(|row| &row.vacuous).map(|vacuous| vacuous.runs).sum();
         let is_judged = (self.shard.is_none() || is_mostly_vacuous(all, self.counts.runs)) && !self.is_cut();
         for row in self.scenarios.iter_mut().filter(|_| is_judged) {
