@@ -12,7 +12,7 @@ use crate::base::text;
 pub enum Exit {
     /// 0: no bug was found.
     Passed = 0,
-    /// 1: a bug was found, a check gave up, or an expectation is not met.
+    /// 1: a bug was found, runs had no verdict, or an expectation is not met.
     BugFound = 1,
     /// 2: bad input or usage.
     BadInput = 2,

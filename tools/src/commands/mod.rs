@@ -145,7 +145,7 @@ Examples:
 
 Exit codes:
   0  no bug found
-  1  a bug was found, a check gave up, or an expectation is not met
+  1  a bug was found, runs had no verdict, or an expectation is not met
   2  bad input or usage
   3  the harness itself failed: nondeterminism, I/O, an incomplete sweep
 

@@ -20,7 +20,7 @@ pub(crate) enum Verdict {
     NotFound,
     /// A run showed a bug of the system.
     Bug,
-    /// No run showed a bug, but a check gave up.
+    /// No run showed a bug, but a check gave up, or a run reached its limit of time or memory.
     Unknown,
     /// No check objected, but a counter is out of its bounds.
     UnmetExpectation,
@@ -54,7 +54,7 @@ impl Verdict {
             Verdict::Found => "Passed: every planted bug was found",
             Verdict::NotFound => "A planted bug was not found",
             Verdict::Bug => "A bug was found",
-            Verdict::Unknown => "A check gave up",
+            Verdict::Unknown => "A check gave up, or a run reached a limit",
             Verdict::UnmetExpectation => "An expectation is not met",
             Verdict::Vacuous => "Most runs of a scenario tested nothing",
             Verdict::BadInput => "The input is invalid",
@@ -76,7 +76,7 @@ impl Verdict {
 /// The verdicts that failures lead to, in order of precedence, each with the name of such a failure.
 const FINDINGS: [(Verdict, &str); 3] = [
     (Verdict::Bug, "distinct bug"),
-    (Verdict::Unknown, "undecided check"),
+    (Verdict::Unknown, "unknown result"),
     (Verdict::UnmetExpectation, "unmet expectation"),
 ];
 
