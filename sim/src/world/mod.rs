@@ -13,7 +13,7 @@
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `outputs` | the messages and results after which crash images are taken |
 //! | `machine` | the files of the real machine that programs have found or read |
-//! | `mutation` | mutations: planted bugs in the simulated environment |
+//! | `mutation`, `requests` | mutations: planted bugs in the simulated environment, and their effects on sockets |
 //! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
 //! # Contracts
@@ -50,6 +50,7 @@ mod nodes;
 mod outputs;
 pub(crate) mod panics;
 pub(crate) mod progress;
+mod requests;
 mod runaway;
 mod transport;
 mod waker;

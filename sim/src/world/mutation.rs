@@ -4,6 +4,7 @@ use crate::base::collections::Map;
 use std::collections::VecDeque;
 
 use super::World;
+use super::requests::Requests;
 use crate::base::NodeId;
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::devices::net::Message;
@@ -14,6 +15,10 @@ use crate::trace::record::Kind;
 ///
 /// A mutation is switched on like a planted bug, by its [`name`](Mutation::name). In a scenario it lasts until the
 /// heal.
+///
+/// The mutations of the network also apply to plain sockets, of native nodes and of programs. There a datagram is a
+/// *reply* if its receiver has sent an unanswered one to its sender. On a TCP connection, a *request* is all that the
+/// connecting end has written since the other end last wrote, and the next write of the accepting end is its reply.
 ///
 /// ```
 /// use std::time::Duration;
@@ -39,13 +44,15 @@ pub enum Mutation {
     RenameInTwoSteps,
     /// A read bypasses the page cache. Bytes beyond the durable length are zeros.
     StaleReads,
-    /// One message in eight is sent twice.
+    /// One message in eight is sent twice. On a TCP connection, the bytes of one write in eight are.
     Duplicates,
-    /// A restarted node receives the last messages of its previous incarnation again.
+    /// A restarted node receives the last messages of its previous incarnation again. Each request of a TCP
+    /// connection comes on a new connection.
     OldMessages,
-    /// One reply in eight is lost.
+    /// One reply in eight is lost. A TCP connection is reset in place of the reply.
     RepliesLost,
-    /// One call in eight ignores its reply, and sends its request again.
+    /// One call in eight ignores its reply, and sends its request again. With TCP the copy goes on a new connection,
+    /// and it is the reply to the copy that is ignored.
     CallsRetried,
     /// Sleeps, timeouts and intervals take half their time.
     SleepEndsEarly,
@@ -118,10 +125,10 @@ impl Mutation {
 }
 
 /// The number of messages that [`Mutation::OldMessages`] repeats.
-const REPEATED: usize = 16;
+pub(super) const REPEATED: usize = 16;
 
 /// The old messages arrive within this time after the boot. A node needs a moment to recover and to bind its ports.
-const REPEAT_WITHIN_NS: u64 = 200_000_000;
+pub(super) const REPEAT_WITHIN_NS: u64 = 200_000_000;
 
 /// The mutations of one run.
 #[derive(Default)]
@@ -134,6 +141,7 @@ pub(crate) struct Mutations {
     pub fired: u64,
     /// The last messages that each node received.
     received: Map<NodeId, VecDeque<Message>>,
+    pub(super) requests: Requests,
 }
 
 impl Mutations {
@@ -146,6 +154,13 @@ impl Mutations {
     #[inline]
     pub(crate) fn is_on(&self, mutation: Mutation) -> bool {
         self.on & 1 << mutation as u16 != 0
+    }
+
+    /// Whether a mutation of the network is on.
+    #[inline]
+    pub(crate) fn affect_network(&self) -> bool {
+        use Mutation::*;
+        self.is_on(Duplicates) || self.is_on(OldMessages) || self.is_on(RepliesLost) || self.is_on(CallsRetried)
     }
 
     pub(crate) fn heal(&mut self) {
@@ -187,5 +202,6 @@ impl World {
                 self.transmit(message, draw.below(REPEAT_WITHIN_NS));
             }
         }
+        self.repeat_old_requests(node);
     }
 }

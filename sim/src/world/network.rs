@@ -6,7 +6,7 @@ use super::{Mutation, World};
 use crate::base::seed::Draw;
 use crate::base::{Addr, NodeId, content};
 use crate::devices::net::tcp::Header;
-use crate::devices::net::{Arrival, Loss, Message, MessageId, Packet, REPLY_PORT};
+use crate::devices::net::{Arrival, Loss, Message, MessageId, Packet};
 use crate::trace::digest::Tag;
 use crate::trace::record::{self, Kind};
 use crate::trace::segment::{Segment, excerpt};
@@ -21,11 +21,8 @@ impl World {
         assert!(to.node.index() < self.nodes.len(), "sim: sent to {to}, which is no node of the cluster");
         let mut message = Message::new(from, self.kernel.current.incarnation, to, payload);
         self.announce_send(&mut message);
-        if to.port == REPLY_PORT && self.mutates(Mutation::RepliesLost) {
-            return self.lose(&message, Loss::Random);
-        }
-        if self.mutates(Mutation::Duplicates) {
-            self.transmit(message.clone(), 0);
+        if self.mutations.affect_network() {
+            return self.transmit_mutated(message);
         }
         self.transmit(message, 0);
     }

@@ -152,6 +152,9 @@ impl World {
         let mut message = Message::new(from, self.kernel.incarnation(from.node), to, payload);
         message.packet = packet;
         self.announce_send(&mut message);
+        if self.mutations.affect_network() && matches!(packet, Packet::Udp | Packet::LocalUdp) {
+            return self.transmit_mutated(message);
+        }
         self.transmit(message, delay);
     }
 

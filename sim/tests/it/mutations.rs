@@ -1,9 +1,15 @@
 //! Each mutation breaks its assumption, and the assumption holds without the mutation.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
+use sim::net::{TcpListener, TcpStream, UdpSocket};
 use sim::time::{self, SystemTime};
-use sim::{Mutation, NodeId, Sim, Simulation, fs, node, rpc};
+use sim::{Mutation, NodeId, Sim, Simulation, fs, node, rpc, task};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use crate::programs::subject;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -100,6 +106,90 @@ fn of_messages() {
         sim.run_for(SECOND);
         sim.received(server) == 50
     });
+}
+
+/// Checks the mutations of the network against a server that answers each request with the number of requests that its
+/// incarnation has had before. `ask` makes so many calls, and returns the replies that came.
+fn break_sockets(
+    server: impl Fn(&Sim) -> NodeId + Sync,
+    ask: impl AsyncFn(NodeId, usize) -> Vec<u8> + Copy + Sync + 'static,
+) {
+    let replies = |sim: &Sim, server: NodeId, calls: usize| {
+        sim.run_for(SECOND);
+        sim.wait(sim.client(&format!("client-{calls}"), async move { ask(server, calls).await }), 1_000 * SECOND)
+            .unwrap()
+    };
+    let in_order = Vec::from_iter(0..50);
+    breaks(Mutation::Duplicates, |sim| replies(sim, server(sim), 50).windows(2).all(|pair| pair[0] != pair[1]));
+    breaks(Mutation::RepliesLost, |sim| replies(sim, server(sim), 50).len() == 50);
+    breaks(Mutation::CallsRetried, |sim| {
+        let replies = replies(sim, server(sim), 50);
+        assert!(replies.len() == 50 && replies.is_sorted_by(|a, b| a < b), "each call has one reply: {replies:?}");
+        replies == in_order
+    });
+    breaks(Mutation::OldMessages, |sim| {
+        let server = server(sim);
+        assert_eq!(replies(sim, server, 50), in_order);
+        sim.crash(server);
+        sim.boot(server);
+        replies(sim, server, 1) == [0]
+    });
+}
+
+fn program(command: &str) -> impl Fn(&Sim) -> NodeId + Sync + use<> {
+    let program = subject(command);
+    move |sim| {
+        let program = program.clone();
+        sim.node("server", move || program.clone().serve())
+    }
+}
+
+#[test]
+fn of_udp_sockets() {
+    let ask = async |server: NodeId, calls| {
+        let (socket, mut replies) = (UdpSocket::bind(2).unwrap(), Vec::new());
+        for _ in 0..calls {
+            socket.send_to([0], server.port(1));
+            replies.extend(time::timeout(SECOND, socket.recv_from()).await.map(|reply| reply.payload[0]));
+        }
+        replies
+    };
+    let serve = || async {
+        let socket = UdpSocket::bind(1).unwrap();
+        for count in 0.. {
+            socket.send_to([count], socket.recv_from().await.from);
+        }
+    };
+    break_sockets(|sim| sim.node("server", serve), ask);
+    break_sockets(program("count-udp"), ask);
+}
+
+#[test]
+fn of_tcp_connections() {
+    let ask = async |server: NodeId, calls| {
+        let (mut stream, mut replies) = (TcpStream::connect(server.port(1)).await.unwrap(), Vec::new());
+        for _ in 0..calls {
+            stream.write_u8(0).await.unwrap();
+            match stream.read_u8().await {
+                Ok(reply) => replies.push(reply),
+                Err(_) => stream = TcpStream::connect(server.port(1)).await.unwrap(),
+            }
+        }
+        replies
+    };
+    let serve = || async {
+        let (listener, count) = (TcpListener::bind(1).unwrap(), Rc::new(Cell::new(0)));
+        loop {
+            let (mut stream, count) = (listener.accept().await.unwrap().0, count.clone());
+            task::spawn(async move {
+                while stream.read_u8().await.is_ok() {
+                    _ = stream.write_u8(count.replace(count.get() + 1)).await;
+                }
+            });
+        }
+    };
+    break_sockets(|sim| sim.node("server", serve), ask);
+    break_sockets(program("count-tcp"), ask);
 }
 
 #[test]

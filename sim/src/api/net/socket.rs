@@ -159,7 +159,10 @@ impl Socket {
     #[inline]
     pub(crate) fn send(&self, data: &[u8], to: Option<SocketAddrV4>) -> Result<usize, Errno> {
         match self.protocol {
-            Protocol::Tcp => self.on_stack(|stack, cx| stack.with(self.id.cast(), cx, |tcp, cx| tcp.send(data, cx))),
+            Protocol::Tcp => self.call(|world| match world.mutations.affect_network() {
+                true => world.write_mutated(self.node, self.id.cast(), data),
+                false => world.tcp(self.node, |stack, cx| stack.with(self.id.cast(), cx, |tcp, cx| tcp.send(data, cx))),
+            }),
             Protocol::Udp => self.call(|world| self.send_datagram(world, data, to)),
         }
     }

@@ -25,7 +25,7 @@ fn built(bin: &str) -> PathBuf {
 }
 
 /// Call it outside of a run.
-fn subject(command: &str) -> Program {
+pub(crate) fn subject(command: &str) -> Program {
     Program::new(built("subject")).args(command.split(' '))
 }
 

@@ -71,6 +71,7 @@ impl Stack {
         let id = listener.accept_queue.pop_front().ok_or(Errno(libc::EAGAIN))?;
         let (socket, waiters) = (self.socket(id), Rc::<WaitQueue>::default());
         (socket.owner, socket.phase) = (Owner::Handle(waiters.clone()), Phase::Connected);
+        socket.is_accepted = true;
         Ok((id, waiters, socket.remote))
     }
 
@@ -100,6 +101,19 @@ impl Stack {
                 Ok(())
             }
         }
+    }
+
+    /// Opens a connection after `delay` nanoseconds, sends these bytes and ends it. No process owns the socket, so
+    /// nobody reads the answer or learns of an error.
+    pub(crate) fn send_alone(&mut self, to: SocketAddrV4, bytes: &[u8], delay: u64, cx: &mut Context<'_>) {
+        let id = self.sockets.insert(Socket::new(Owner::Nobody, Options::default()));
+        if self.begin_handshake(id, to, cx).is_err() {
+            return self.settle(id, cx);
+        }
+        cx.outbox.segments.last_mut().expect("a handshake begins with a segment").delay += delay;
+        let socket = self.socket(id);
+        socket.outgoing.buffer.extend(bytes);
+        socket.is_write_shut = true;
     }
 
     fn begin_handshake(&mut self, id: SocketId, to: SocketAddrV4, cx: &mut Context<'_>) -> Result<(), Errno> {

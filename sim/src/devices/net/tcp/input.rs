@@ -152,8 +152,9 @@ impl Socket {
             }
             self.receive_ack(header, cx);
             self.restart_keep_alive(cx.now);
-            // A shutdown from before the handshake sends its FIN now, but only at an end that has answered a SYN.
-            if !is_active && self.is_write_shut {
+            // A shutdown from before the handshake sends its FIN now, but only at an end that has answered a SYN, and
+            // for `send_alone`.
+            if (!is_active || self.is_orphan()) && self.is_write_shut {
                 self.shutdown(Shutdown::Write, cx);
             }
             self.wake(ANY, cx);

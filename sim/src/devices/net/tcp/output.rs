@@ -147,6 +147,12 @@ impl Socket {
         len as usize
     }
 
+    /// As [`Socket::enqueue`], whether the bytes fit or not.
+    pub(crate) fn enqueue_all(&mut self, data: &[u8], cx: &mut Context<'_>) {
+        self.outgoing.buffer.extend(data);
+        self.push(cx);
+    }
+
     /// A draw, if the seed cuts what begins at `seq`.
     #[inline]
     fn draw_split(&self, purpose: u64, seq: u64, cx: &Context<'_>) -> Option<Draw> {

@@ -53,6 +53,8 @@ pub(super) enum Owner {
 pub(crate) struct Socket {
     pub local: SocketAddrV4,
     pub options: Options,
+    /// Whether `accept` has returned it.
+    pub is_accepted: bool,
     /// Reported once, to the first call that asks.
     pub error: Option<Errno>,
     /// The records that a read and a segment follow from: of the last arrival of data, and of the last write.
@@ -77,6 +79,7 @@ impl Socket {
         Socket {
             local: UNBOUND,
             options,
+            is_accepted: false,
             error: None,
             arrival: 0,
             written: 0,
@@ -275,6 +278,12 @@ impl Socket {
             self.send_control(RST | ACK, self.outgoing.highest, cx);
         }
         self.finish(State::Closed, cx);
+    }
+
+    /// Ends the connection as a reset from the network does: both ends get ECONNRESET.
+    pub(crate) fn reset(&mut self, cx: &mut Context<'_>) {
+        self.error = Some(Errno(libc::ECONNRESET));
+        self.abort(cx);
     }
 
     /// Ends the connection with an error.

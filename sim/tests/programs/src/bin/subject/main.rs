@@ -35,6 +35,8 @@ fn main() {
         "writer" => writer(),
         "ask" => ask(&args[1]),
         "datagram" => datagram(),
+        "count-tcp" => sockets::count_tcp(),
+        "count-udp" => sockets::count_udp(),
         "resets" => sockets::resets(),
         "files" => files::files(),
         "mounted" => files::mounted(&args[1]),
