@@ -1,9 +1,10 @@
 //! Unsynced directory operations, and their dependencies.
 //!
 //! A change updates some directory entries atomically: a rename removes one entry and replaces another. A change
-//! depends on the earlier changes of the same entries, and on changes whose loss would orphan a file. A crash keeps any
-//! set of changes that is closed under these dependencies. A sync makes a change durable together with its
-//! dependencies.
+//! depends on the earlier changes of the same entries, and on its anchors: the changes whose loss would orphan a file.
+//! A crash keeps any set of unsynced changes that is closed under these dependencies. A sync makes a change durable
+//! together with its dependencies, but POSIX does not promise that it saves the anchors, which are in other
+//! directories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -63,6 +64,8 @@ pub(super) struct Change {
     pub sets: Vec<EntryUpdate>,
     /// The unsynced changes that it depends on.
     pub after: Vec<u64>,
+    /// Further changes that it depends on in a crash, but that its sync does not save.
+    pub anchors: Vec<u64>,
     /// Whether it gives a new file or directory its first name.
     pub is_creation: bool,
     /// The inode number of the file or directory from which it takes a name.
@@ -135,8 +138,12 @@ impl Changes {
 
     /// The wanted changes and all their dependencies, in order.
     pub(super) fn closure(&self, wanted: impl Fn(&Change) -> bool) -> BTreeSet<u64> {
+        self.closure_of(self.iter().filter(|(_, change)| wanted(change)).map(|(id, _)| id).collect())
+    }
+
+    /// These changes and all that their sync saves, in order.
+    pub(super) fn closure_of(&self, mut open: Vec<u64>) -> BTreeSet<u64> {
         let mut found = BTreeSet::new();
-        let mut open: Vec<u64> = self.iter().filter(|(_, change)| wanted(change)).map(|(id, _)| id).collect();
         while let Some(id) = open.pop() {
             if let Some(change) = self.list.get(&id)
                 && found.insert(id)
@@ -151,8 +158,8 @@ impl Changes {
     pub(super) fn kept(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
         let mut kept = BTreeSet::new();
         for (id, change) in self.iter() {
-            let is_possible =
-                change.after.iter().all(|before| kept.contains(before) || !self.list.contains_key(before));
+            let mut dependencies = change.after.iter().chain(&change.anchors);
+            let is_possible = dependencies.all(|before| kept.contains(before) || !self.list.contains_key(before));
             if is_possible && keeps(id) {
                 kept.insert(id);
             }
@@ -164,6 +171,12 @@ impl Changes {
     pub(super) fn merge(&mut self, is_durable: impl Fn(&EntryUpdate) -> bool) -> bool {
         if self.list.len() < self.merge_at {
             return false;
+        }
+        // A merge follows only `after`, and must not move a change behind one that it anchors.
+        for change in self.list.values_mut() {
+            change.after.append(&mut change.anchors);
+            change.after.sort_unstable();
+            change.after.dedup();
         }
         let old: Vec<u64> = self.list.keys().copied().take(self.list.len() / 2).collect();
         for id in old {

@@ -66,6 +66,8 @@ pub(super) enum Behaviour {
     FullFailsMkdir,
     /// On a full disk the creation of an empty file fails.
     FullFailsCreate,
+    /// The sync of a directory does not save the changes elsewhere that keep its moved entries reachable.
+    SyncOrphansEntries,
 }
 
 impl FileSystem {
@@ -87,7 +89,7 @@ impl FileSystem {
         use Behaviour::*;
         use FileSystem::*;
         let named: &[FileSystem] = match behaviour {
-            Garbage | SyncedFileLosesName | DroppedSectorsStayLost | DirectorySyncFails => &[],
+            Garbage | SyncedFileLosesName | DroppedSectorsStayLost | DirectorySyncFails | SyncOrphansEntries => &[],
             NamesOutOfOrder | BothNames | ReadOnlyFailsWithEio | FullFailsOverwrite => &[Btrfs],
             TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir => &[Ext4, Xfs],
             AbortToReadOnly | ReadOnlySyncSucceeds => &[Ext4, Btrfs],

@@ -41,6 +41,13 @@ impl Directory {
     }
 }
 
+/// What a new change depends on besides the changes of its own entries. See [`Change`].
+#[derive(Default)]
+struct Dependencies {
+    after: BTreeSet<u64>,
+    anchors: Vec<u64>,
+}
+
 /// All that is below the root, in the order of the paths.
 pub(crate) struct Tree<File> {
     pub files: Vec<(String, File)>,
@@ -81,8 +88,11 @@ impl Namespace {
     // ---- updates ----------------------------------------------------------------------------------------------
 
     /// Applies a change to the cache. The change depends on the last changes of its entries, and on `others`.
-    fn change(&mut self, seq: u64, sets: Vec<EntryUpdate>, others: impl IntoIterator<Item = u64>) {
-        let mut after: BTreeSet<u64> = others.into_iter().collect();
+    fn change(&mut self, seq: u64, sets: Vec<EntryUpdate>, others: Dependencies) {
+        let Dependencies { mut after, mut anchors } = others;
+        if !self.model.allows(Behaviour::SyncOrphansEntries) {
+            after.extend(anchors.drain(..));
+        }
         after.extend(self.changes.last().filter(|_| !self.model.allows(Behaviour::NamesOutOfOrder)));
         let is_creation = match &sets[..] {
             [EntryUpdate { value: Some(Entry::File(inode)), .. }] => inode.links.get() == 0,
@@ -113,8 +123,8 @@ impl Namespace {
             }
         }
         let after = after.into_iter().filter(|&before| before != seq).collect();
-        self.changes
-            .add(seq, Change { first: seq, sets, after, is_creation, unlinks: replaced.last().map(Entry::number) });
+        let unlinks = replaced.last().map(Entry::number);
+        self.changes.add(seq, Change { first: seq, sets, after, anchors, is_creation, unlinks });
         let dirs = &self.dirs;
         if self.changes.merge(|set| dirs.get(&set.dir).is_some_and(|dir| dir.durable.contains_key(&set.name))) {
             self.index_changes();

@@ -142,6 +142,56 @@ fn a_write_with_o_dsync_syncs_its_own_pages_and_the_length_that_they_need() {
 }
 
 #[test]
+fn under_posix_the_sync_of_a_directory_saves_no_name_elsewhere() {
+    async fn sync(directories: &[&str]) {
+        for directory in directories {
+            fs::sync_dir(directory).await.unwrap();
+        }
+    }
+    let renamed_in_new_directory = async || {
+        fs::create_dir("d").await.unwrap();
+        put("d/draft", &[b'A'; SECTOR]).await;
+        fs::rename("d/draft", "d/f").await.unwrap();
+        sync(&["d"]).await;
+    };
+    assert_eq!(leave("", renamed_in_new_directory), [Posix]);
+
+    async fn moved_to_new_directory(synced: &[&str]) {
+        fs::create_dir("d").await.unwrap();
+        durable("d/f", &[b'A'; SECTOR]).await;
+        sync(&["d"]).await;
+        fs::create_dir("new").await.unwrap();
+        fs::rename("d/f", "new/f").await.unwrap();
+        sync(synced).await;
+    }
+    assert_eq!(leave("d/f=A", async || moved_to_new_directory(&["new"]).await), [Posix]);
+    assert_eq!(leave("", async || moved_to_new_directory(&["new", "d"]).await), [Posix]);
+    assert_eq!(leave("", async || moved_to_new_directory(&["new"]).await), []);
+    assert_eq!(leave("", async || moved_to_new_directory(&["", "new", "d"]).await), []);
+
+    async fn two_directories() {
+        fs::create_dir_all("d/x").await.unwrap();
+        fs::create_dir_all("e/x").await.unwrap();
+        durable("d/x/f", &[b'A'; SECTOR]).await;
+        sync(&["d", "d/x", "e"]).await;
+    }
+    let other_directory_renamed = async || {
+        two_directories().await;
+        fs::rename("d/x", "d/y").await.unwrap();
+        fs::rename("e/x", "e/y").await.unwrap();
+        sync(&["e"]).await;
+    };
+    assert_eq!(leave("d/x/f=A", other_directory_renamed), [Posix]);
+    let source_removed = async || {
+        two_directories().await;
+        fs::rename("d/x/f", "e/f").await.unwrap();
+        fs::remove_dir("d/x").await.unwrap();
+        sync(&["d"]).await;
+    };
+    assert_eq!(leave("", source_removed), [Posix]);
+}
+
+#[test]
 fn only_posix_loses_a_synced_new_file_or_shows_garbage() {
     let synced = async || {
         fs::create_dir_all("d/e").await.unwrap();

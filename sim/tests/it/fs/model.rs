@@ -2,8 +2,9 @@
 //! outcome must occur.
 //!
 //! The model of bytes is in [`bytes`]. The model of directories: any unsynced operation may be lost, but atomically,
-//! only together with the later ones on the same entry, and never so that a file is orphaned. A file that moves
-//! between directories gets its new name and loses its old one in two operations.
+//! only together with the later ones on the same entry, and never so that a file is orphaned, unless a sync has
+//! saved a move or a removal. A file that moves between directories gets its new name and loses its old one in two
+//! operations.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -194,7 +195,11 @@ impl Model {
         let is_file = |node: &usize| self.nodes[*node].is_some();
         let files =
             |tree: &Tree| -> BTreeSet<usize> { paths(tree).into_values().filter(|node| is_file(node)).collect() };
-        let stays: Vec<usize> = files(&self.durable).intersection(&files(&self.cached)).copied().collect();
+        let mut stays: Vec<usize> = files(&self.durable).intersection(&files(&self.cached)).copied().collect();
+        let takes_a_name = |change: &Change| change.is_rename || change.sets.iter().any(|(_, value)| value.is_none());
+        if rules.model == FileSystem::Posix && self.changes.iter().any(|it| it.is_sure && takes_a_name(it)) {
+            stays.clear();
+        }
         let mut why = String::from("names that cannot be");
         for choice in 0..1u32 << open.len() {
             let kept = |i: usize| open.iter().position(|&o| o == i).is_none_or(|bit| choice >> bit & 1 == 1);

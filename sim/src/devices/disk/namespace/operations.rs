@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use libc::{W_OK, X_OK};
 
-use super::{Caller, Dentry, Directory, Follow, Namespace, ROOT, below, directory};
+use super::{Caller, Dentry, Dependencies, Directory, Follow, Namespace, ROOT, below, directory};
 use crate::devices::disk::changes::EntryUpdate;
 use crate::devices::disk::metadata::{Attributes, S_IFDIR, S_IFLNK, S_IFREG};
 use crate::devices::disk::model::Behaviour;
@@ -158,7 +158,7 @@ impl Disk {
             self.namespace.may_change(at)?;
         }
         at.file()?;
-        self.namespace.change(seq, vec![at.set(None)], []);
+        self.namespace.change(seq, vec![at.set(None)], Dependencies::default());
         self.namespace.touch(at);
         Ok(())
     }
@@ -197,19 +197,21 @@ impl Disk {
         }
         let returning = other.filter(|_| how == Rename::Exchange);
         names.check_entries((from, entry), (to, other), returning)?;
-        let mut after = names.before_move(entry, to.dir);
-        match (returning, other) {
-            (Some(other), _) => after.extend(names.before_move(other, from.dir)),
-            (None, Some(Entry::Dir(replaced))) => after.extend(names.before_removal(*replaced)?),
-            _ => {}
-        }
+        let mut needed = match (returning, other) {
+            (Some(other), _) => Dependencies { anchors: names.before_move(other, from.dir), ..Dependencies::default() },
+            (None, Some(Entry::Dir(replaced))) => names.before_removal(*replaced)?,
+            _ => Dependencies::default(),
+        };
+        needed.anchors.extend(names.before_move(entry, to.dir));
         let (unlink, link) = (from.set(returning), to.set(Some(entry)));
         let is_moved_file = returning.is_none() && directory(entry).is_none() && from.dir != to.dir;
         if is_moved_file && names.model.allows(Behaviour::BothNames) {
-            names.change(seq, vec![link], after);
-            names.change(seq + 1, vec![unlink], [seq]);
+            // A sync may save the new name without its anchors, so the removal of the old name needs them too.
+            let linked = Dependencies { after: [seq].into(), anchors: needed.anchors.clone() };
+            names.change(seq, vec![link], needed);
+            names.change(seq + 1, vec![unlink], linked);
         } else {
-            names.change(seq, vec![unlink, link], after);
+            names.change(seq, vec![unlink, link], needed);
         }
         [from, to].into_iter().for_each(|at| names.touch(at));
         Ok(())
@@ -232,18 +234,26 @@ impl Namespace {
     }
 
     fn add(&mut self, at: &Dentry, entry: &Entry, seq: u64) {
-        self.change(seq, vec![at.set(Some(entry))], []);
+        self.change(seq, vec![at.set(Some(entry))], Dependencies::default());
         self.touch(at);
         self.set_ctime(entry, at.caller);
     }
 
     /// The changes that the removal of a directory depends on: entries that were moved out must not be lost with it.
-    fn before_removal(&mut self, dir: DirNo) -> io::Result<Vec<u64>> {
+    fn before_removal(&mut self, dir: DirNo) -> io::Result<Dependencies> {
         if !self.dirs[&dir].cached.is_empty() {
             return Err(error::not_empty());
         }
         self.has_garbage = true;
-        Ok(self.dirs[&dir].pending.values().copied().collect())
+        let mut others = self.reached(vec![ROOT], |dir| below(&dir.cached).collect());
+        others.remove(&dir);
+        // The changes that only concern removed directories end with them, since nobody can sync those any more.
+        let reaches_others = |&id: &u64| {
+            let changes = self.changes.closure_of(vec![id]).into_iter().filter_map(|id| self.changes.get(id));
+            changes.flat_map(|change| &change.sets).any(|set| others.contains(&set.dir))
+        };
+        let (anchors, after): (Vec<u64>, _) = self.dirs[&dir].pending.values().copied().partition(reaches_others);
+        Ok(Dependencies { after: after.into_iter().collect(), anchors })
     }
 
     /// The changes without which an entry that moves into a directory could be orphaned, or be part of a cycle.
