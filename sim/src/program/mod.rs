@@ -66,7 +66,8 @@
 //! A file that is mapped with `MAP_SHARED` shows the page cache: reads, writes and the mappings of all programs of the
 //! node see the same bytes, and share futexes there. A store makes its page dirty, as a write does. So a kill keeps it,
 //! and a loss of power may keep it or not, until `fsync` or `msync` with `MS_SYNC` has made it durable. An access
-//! beyond the end of the file is `program:NAME:SIGBUS`, as is a store for which the disk has no room.
+//! beyond the end of the file is `program:NAME:SIGBUS`, as is a store for which the disk has no room. On ext4 and XFS
+//! that may also be a store to a written page, since Linux reserves room for the holes around it.
 //!
 //! Of the stores that a thread makes between two system calls or preemptions, a crash sees each page only as they left
 //! it. Loads and stores take no time, and meet no errors of the device: an unreadable sector has zeros. A private

@@ -300,10 +300,7 @@ impl File {
     /// bytes of the page cache.
     pub(crate) async fn store(&self, page: &mut [u8], offset: u64) -> io::Result<()> {
         let len = self.inode.content.borrow().readable(page.len(), offset);
-        let write = |content: &mut Content, stamp| match content.write(&page[..len], offset, stamp)? {
-            written if written < len => Err(error::no_space()),
-            _ => Ok(()),
-        };
+        let write = |content: &mut Content, stamp| content.store(&page[..len], offset, stamp);
         let stored = self.change("store", offset..offset + len as u64, write).await;
         self.inode.content.borrow().bytes.read(offset as usize, page);
         stored

@@ -80,11 +80,11 @@ pub fn crash_image(node: NodeId, loss: Loss) -> CrashImage {
 /// Each state in which a power loss now may leave the node's disk, if no block of 4 KiB is torn and unwritten blocks
 /// read as zeros. The call changes nothing.
 ///
-/// `None` if there are more than `limit`, or if they cannot all be listed: 64 changes of names or more than 20 of one
-/// file's length were unsynced, or the first 100 times `limit` outcomes were not all.
+/// `None` if there are more than `limit`, or if they cannot all be listed: 64 changes of names, more than 20 of one
+/// file's length or more than 9 of one sector were unsynced, or the first 100 times `limit` outcomes were not all.
 ///
-/// Of a block that was overwritten several times since its sync, a run remembers the newest version and one drawn older
-/// one. States that differ only in directories give equal images.
+/// A block may have any of the versions that it had since its sync. States that differ only in directories give equal
+/// images.
 ///
 /// ```
 /// use std::time::Duration;
@@ -103,7 +103,7 @@ pub fn crash_images(node: NodeId, limit: usize) -> Option<Vec<CrashImage>> {
     world::with(|world| {
         let (disk, mut seen) = (&*world.disk_of(node), BTreeSet::new());
         // Exponentially many outcomes may be equal, such as those of the files in a directory that is lost.
-        let mut all = disk.states_with_versions();
+        let mut all = disk.states();
         let distinct = all.by_ref().take(limit.saturating_mul(100)).filter(|state| seen.insert(state.hash));
         let states: Vec<_> = distinct.take(limit.saturating_add(1)).collect();
         let is_all = states.len() <= limit && all.next().is_none() && !disk.has_forgotten_states();

@@ -25,6 +25,9 @@ use crate::base::seed::Draw;
 /// The maximum file size. A hole takes a little memory too.
 pub(super) const MAX_FILE_SIZE: u64 = 16 << 30;
 
+/// The size of the largest folio, a run of pages that the page cache handles as one, on x86-64.
+const MAX_FOLIO: u64 = 2 << 20;
+
 /// The damage of a durable sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
@@ -139,6 +142,9 @@ impl Content {
         }
         let data = &data[..(end - offset) as usize];
         if offset > old {
+            if offset >= old.next_multiple_of(PAGE as u64) {
+                self.lengths.gap.get_or_insert(old);
+            }
             // Up to the first written sector.
             self.regrow(old, sector::start(offset / SECTOR as u64), stamp);
         }
@@ -157,6 +163,28 @@ impl Content {
             self.lengths.append(stamp.seq, self.durable_len, old);
         }
         Ok(data.len())
+    }
+
+    /// Writes a page of a shared mapping, as a whole or with an error.
+    pub(crate) fn store(&mut self, page: &[u8], offset: u64, stamp: WriteStamp) -> io::Result<()> {
+        let may_need_folio = self.extents.space.model.does(Behaviour::FullFailsStoreNearHole, stamp.draw);
+        if may_need_folio && !page.is_empty() && self.cannot_fill_folio(offset) {
+            return Err(error::no_space());
+        }
+        if self.write(page, offset, stamp)? < page.len() { Err(error::no_space()) } else { Ok(()) }
+    }
+
+    /// Whether there is no space for the holes around a clean page. The first store to a folio of the page cache
+    /// reserves blocks for all of its pages. Read-ahead decides how large a folio is, so this assumes the largest.
+    fn cannot_fill_folio(&self, offset: u64) -> bool {
+        let (free, start) = (self.extents.space.free(), offset / MAX_FOLIO * MAX_FOLIO);
+        let sectors_at = |offset: u64| sector::of_pages(offset..offset + 1);
+        if free >= sector::count(MAX_FOLIO) || self.shadows.range(sectors_at(offset)).any(|(_, shadow)| shadow.dirty) {
+            return false;
+        }
+        let pages = (start..self.len().min(start + MAX_FOLIO)).step_by(PAGE);
+        let holes = pages.filter(|&page| sectors_at(page).all(|sector| self.extents.get(sector) == Extent::Hole));
+        holes.count() as u64 * sector::PER_PAGE > free
     }
 
     /// Where a write ends because of bad sectors: a partial write of a sector must read it first.
@@ -287,7 +315,7 @@ impl Content {
             && shadow.durable.is_none()
         {
             let block = sector::copy(&self.bytes, sector);
-            shadow.pending = Some(Version { block, seq: sync.since, tainted: false });
+            shadow.pending = Some(Version { block, seq: sync.since, until: stamp.seq, tainted: false });
         }
         vacant.insert(shadow);
     }

@@ -2,9 +2,11 @@
 //!
 //! The page cache may have been written back in any order and at any time since the last sync. So each dirty sector
 //! ends as any of its versions: the cached, an overwritten, the syncing or the durable version. See [`super::tear`] for
-//! smaller and larger units. The length ends as it was at some moment since the last sync. Truncated bytes do not
-//! reappear behind a truncation that survives, and `set_len` adds zeros. Where a truncation is undone, later writes are
-//! lost with it, except in the page of the cut: there its zeros, or appended bytes, may stand in front of the old tail.
+//! smaller and larger units. The length ends as it was at some moment since the last sync. `set_len` adds zeros,
+//! and truncated bytes do not reappear behind a truncation that survives, except on XFS in the page of the cut, if a
+//! write in a later page has extended the file. Where a truncation is undone, later writes are lost with it, except in
+//! the page of the cut: there its zeros, or appended bytes, may stand in front of the old tail.
+//!
 //! Only appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or
 //! stale bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
 //!
@@ -15,6 +17,7 @@ use super::draws::{CrashDraws, Mode, Subject};
 use super::lengths::{At, LengthAt};
 use super::pages::{PAGE, Pages};
 use super::sector::{self, Block, SECTOR};
+use super::shadow::Shadow;
 use super::space::Extent;
 use super::tear::{FileAtCrash, Survivor};
 use crate::base::seed::Draw;
@@ -74,6 +77,11 @@ impl Content {
         self.shadows.values().filter(|shadow| shadow.dirty).map(|shadow| shadow.seq).chain(self.lengths.changed())
     }
 
+    /// Whether the file had more lengths, or one of its sectors more versions, than it remembers.
+    pub(super) fn has_forgotten(&self) -> bool {
+        self.lengths.has_forgotten() || self.shadows.values().any(Shadow::has_forgotten)
+    }
+
     /// Draws the surviving state. `stale` gives the bytes of some other sector of the disk.
     pub(super) fn survival(&self, inode: u64, draws: &CrashDraws, stale: &dyn Fn(Draw) -> Option<Block>) -> Survival {
         let moment = self.surviving_len(inode, draws);
@@ -114,7 +122,7 @@ impl Content {
     }
 
     /// The minimum of the current length and all lengths that a crash may leave.
-    fn least_len(&self) -> u64 {
+    pub(super) fn least_len(&self) -> u64 {
         self.durable_len.min(self.len()).min(self.lengths.least())
     }
 
@@ -125,7 +133,7 @@ impl Content {
             let start = sector::start(sector);
             let (a, b) = (from.max(start), to.min(start + SECTOR as u64));
             let shown = self.bytes.get(a as usize..b as usize);
-            let older = [&shadow.middle, &shadow.pending].into_iter().flatten().map(|version| &version.block);
+            let older = shadow.older.iter().chain(&shadow.pending).map(|version| &version.block);
             older.chain([durable]).all(|block| block[(a - start) as usize..(b - start) as usize] == *shown)
         })
     }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::draws::split;
+use super::model::{Behaviour, FileSystem};
 use super::pages::PAGE;
 use super::sector::{self, SECTOR};
 use crate::base::seed::Draw;
@@ -49,6 +50,8 @@ pub(super) struct Lengths {
     forgotten_cut: Option<Change>,
     /// Lengths within appends at which an fallocate(2) has ended. ext4 may record those before the appends.
     stops: Vec<u64>,
+    /// The length from which a write first skipped to a later page, since the last `set_len`.
+    pub gap: Option<u64>,
 }
 
 impl Lengths {
@@ -68,6 +71,7 @@ impl Lengths {
 
     /// Records a `set_len`.
     pub(super) fn set(&mut self, seq: u64, from: u64, to: u64) {
+        self.gap = None;
         self.push(Change { first: seq, last: seq, from, to, is_append: false });
     }
 
@@ -98,6 +102,7 @@ impl Lengths {
         self.changes.retain(|change| change.last > since);
         self.forgotten.take_if(|last| *last <= since);
         self.forgotten_cut.take_if(|cut| cut.last <= since);
+        self.gap.take_if(|gap| *gap < len || self.changes.is_empty());
         match self.changes.first_mut() {
             Some(change) => (change.first, change.from) = (change.first.max(since + 1), len),
             None => self.stops.clear(),
@@ -177,9 +182,27 @@ impl Lengths {
     }
 
     /// How many bytes of a sector the truncations between the write `seq` and the moment leave.
-    pub(super) fn left_of(&self, sector: u64, seq: u64, moment: LengthAt) -> usize {
+    pub(super) fn left_of(&self, sector: u64, seq: u64, moment: LengthAt, model: FileSystem) -> usize {
         let truncations = self.truncations().filter(|cut| seq < cut.last && cut.last <= moment.seq);
-        truncations.map(|cut| cut.to.saturating_sub(sector::start(sector))).fold(SECTOR as u64, u64::min) as usize
+        let end = |cut: &Change| match model.allows(Behaviour::CutBytesReturn) && self.is_overtaken(cut, moment) {
+            true => cut.to.next_multiple_of(PAGE as u64),
+            false => cut.to,
+        };
+        truncations.map(|cut| end(cut).saturating_sub(sector::start(sector))).fold(SECTOR as u64, u64::min) as usize
+    }
+
+    /// Whether, by this moment, a write has extended the file past the page of a truncation. The zeros in that page are
+    /// then ordinary unsynced data on XFS, unless a `set_len` has extended the file first, which writes them back.
+    fn is_overtaken(&self, cut: &Change, moment: LengthAt) -> bool {
+        let end = cut.to.next_multiple_of(PAGE as u64);
+        let mut growth = self.changes.iter().filter(|change| change.last > cut.last && change.to > change.from);
+        let next = growth.find(|change| !change.is_append || change.to > end);
+        next.is_some_and(|change| change.is_append && (moment.len > end || change.last < moment.seq))
+    }
+
+    /// Whether a truncation ends within a page.
+    pub(super) fn cuts_within_page(&self) -> bool {
+        self.truncations().any(|cut| !cut.to.is_multiple_of(PAGE as u64))
     }
 
     fn truncations(&self) -> impl Iterator<Item = &Change> {

@@ -66,8 +66,16 @@ pub(super) enum Behaviour {
     FullFailsMkdir,
     /// On a full disk the creation of an empty file fails.
     FullFailsCreate,
+    /// On a full disk a store to a mapped page fails if there are holes nearby, although the page has its block.
+    FullFailsStoreNearHole,
+    /// A write in a later block makes a truncation durable without the zeros in the block of the cut.
+    CutBytesReturn,
+    /// A sync of a range does not save a change of the length that the range does not need.
+    RangeSyncSkipsLength,
     /// The sync of a directory does not save the changes elsewhere that keep its moved entries reachable.
     SyncOrphansEntries,
+    /// A sync of a range does not extend the file within its last durable block, if a write has skipped the rest of it.
+    RangeSyncMissesGap,
 }
 
 impl FileSystem {
@@ -89,13 +97,16 @@ impl FileSystem {
         use Behaviour::*;
         use FileSystem::*;
         let named: &[FileSystem] = match behaviour {
-            Garbage | SyncedFileLosesName | DroppedSectorsStayLost | DirectorySyncFails | SyncOrphansEntries => &[],
+            Garbage | SyncedFileLosesName | DroppedSectorsStayLost | DirectorySyncFails => &[],
+            RangeSyncSkipsLength | SyncOrphansEntries => &[],
             NamesOutOfOrder | BothNames | ReadOnlyFailsWithEio | FullFailsOverwrite => &[Btrfs],
-            TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir => &[Ext4, Xfs],
+            TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir | FullFailsStoreNearHole => {
+                &[Ext4, Xfs]
+            }
             AbortToReadOnly | ReadOnlySyncSucceeds => &[Ext4, Btrfs],
-            DroppedBlockUnreadable => &[Ext4],
+            DroppedBlockUnreadable | RangeSyncMissesGap => &[Ext4],
             SyncSkipsFormerNames => &[Btrfs],
-            AbortToShutdown | FullFailsCreate => &[Xfs],
+            AbortToShutdown | FullFailsCreate | CutBytesReturn => &[Xfs],
         };
         self == Posix || named.contains(&self)
     }

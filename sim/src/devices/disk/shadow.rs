@@ -1,9 +1,14 @@
 //! A sector whose cached and durable bytes differ.
 
+use std::ops::Range;
+
 use super::draws::split;
 use super::pages::Pages;
-use super::sector::{self, Block, SECTOR};
+use super::sector::{self, Block};
 use crate::base::seed::Draw;
+
+/// The number of overwritten versions that a sector remembers.
+const MAX_VERSIONS: usize = 8;
 
 /// The sequence number of a write on its disk, and its draw.
 #[derive(Clone, Copy, Debug)]
@@ -16,8 +21,9 @@ pub(crate) struct WriteStamp {
 #[derive(Clone, Debug)]
 pub(super) struct Version {
     pub block: Block,
-    /// The sequence number of the write.
+    /// The sequence numbers of the write, and of the write or truncation that replaced it.
     pub seq: u64,
+    pub until: u64,
     /// Whether the version derives from damaged bytes.
     pub tainted: bool,
 }
@@ -32,10 +38,12 @@ pub(super) struct Shadow {
     /// The sequence number of the cached bytes, and whether they derive from damaged bytes.
     pub seq: u64,
     pub tainted: bool,
-    /// The number of versions overwritten since the last sync, and a sample. Any of these versions may have been
-    /// written back.
+    /// The number of versions overwritten since the last sync, and a sample of them in a drawn order. Any of these
+    /// versions may have been written back.
     overwritten: u64,
-    pub middle: Option<Version>,
+    pub older: Vec<Version>,
+    /// The sequence numbers that span the versions for which the sample had no room.
+    forgotten: Option<Range<u64>>,
     /// The version that the running sync writes, if the cache has a newer version.
     pub pending: Option<Version>,
     /// Whether the sector lies beyond the end of the file.
@@ -45,7 +53,8 @@ pub(super) struct Shadow {
 impl Shadow {
     /// The shadow of a durable sector that is about to be written.
     pub(super) fn dirty(durable: Option<Block>, tainted: bool, seq: u64) -> Shadow {
-        Shadow { durable, dirty: true, seq, tainted, overwritten: 0, middle: None, pending: None, is_truncated: false }
+        let (overwritten, older, forgotten, pending) = Default::default();
+        Shadow { durable, dirty: true, seq, tainted, overwritten, older, forgotten, pending, is_truncated: false }
     }
 
     /// The shadow of a sector that was just truncated.
@@ -65,7 +74,18 @@ impl Shadow {
 
     /// Whether the shadow holds no version, and can be dropped.
     pub(super) fn is_empty(&self) -> bool {
-        self.is_truncated && self.durable.is_none() && self.middle.is_none() && self.pending.is_none()
+        self.is_truncated && self.durable.is_none() && self.older.is_empty() && self.pending.is_none()
+    }
+
+    /// Whether the sector had more versions than it remembers.
+    pub(super) fn has_forgotten(&self) -> bool {
+        self.forgotten.is_some()
+    }
+
+    /// Whether the bytes that the sector had at this sequence number are known.
+    pub(super) fn remembers(&self, moment: u64) -> bool {
+        self.forgotten.as_ref().is_none_or(|span| !span.contains(&moment))
+            || self.older.iter().chain(&self.pending).any(|version| (version.seq..version.until).contains(&moment))
     }
 
     /// Prepares a write over the old `bytes`. `since` is the beginning of the running sync.
@@ -86,15 +106,29 @@ impl Shadow {
         if !self.dirty {
             return;
         }
-        let version = || Some(Version { block: sector::copy(bytes, sector), seq: self.seq, tainted: self.tainted });
-        if self.pending.is_none() && since.is_some_and(|since| self.seq <= since) {
-            self.pending = version();
+        let (seq, until, tainted) = (self.seq, stamp.seq, self.tainted);
+        let version = || Version { block: sector::copy(bytes, sector), seq, until, tainted };
+        if self.pending.is_none() && since.is_some_and(|since| seq <= since) {
+            self.pending = Some(version());
         }
         self.overwritten += 1;
-        // Reservoir sampling: each version is kept with the same probability, and the sectors of a page agree.
-        if split(stamp.draw, sector / sector::PER_PAGE).below(self.overwritten) == 0 {
-            self.middle = version();
+        // Reservoir sampling with a shuffle: each version is equally likely in each place, and the sectors of a page
+        // agree if they are overwritten together.
+        let place = split(stamp.draw, sector / sector::PER_PAGE).below(self.overwritten) as usize;
+        let last = self.older.len();
+        if last < MAX_VERSIONS {
+            self.older.push(version());
+            return self.older.swap(place.min(last), last);
         }
+        let lost = match self.older.get_mut(place) {
+            Some(kept) => {
+                let replaced = std::mem::replace(kept, version());
+                replaced.seq..replaced.until
+            }
+            None => seq..until,
+        };
+        let span = self.forgotten.get_or_insert(lost.clone());
+        *span = span.start.min(lost.start)..span.end.max(lost.end);
     }
 
     /// Prepares the truncation of the sector.
@@ -110,39 +144,50 @@ impl Shadow {
         if let Some(durable) = &mut self.durable {
             durable[keeps(0)..].fill(0);
         }
-        if self.middle.as_ref().is_some_and(|middle| keeps(middle.seq) < SECTOR) {
-            self.forget_versions();
-        }
+        self.retain_versions(|version| {
+            version.block[keeps(version.seq)..].fill(0);
+            keeps(version.seq) > 0
+        });
     }
 
     /// Brings a truncated sector back into the file, as zeros.
     pub(super) fn regrow(&mut self, stamp: WriteStamp) {
+        // In the page of the cut, the truncation has written these zeros already.
+        if !self.dirty {
+            self.seq = stamp.seq;
+        }
         self.dirty = true;
         self.is_truncated = false;
         self.tainted = false;
-        self.seq = stamp.seq;
     }
 
     pub(super) fn forget_versions(&mut self) {
-        self.overwritten = 0;
-        self.middle = None;
+        self.retain_versions(|_| false);
+        self.forgotten = None;
+    }
+
+    fn retain_versions(&mut self, keeps: impl FnMut(&mut Version) -> bool) {
+        let before = self.older.len();
+        self.older.retain_mut(keeps);
+        if self.older.len() < before {
+            self.overwritten = self.older.len() as u64;
+        }
     }
 
     /// Completes a sync: `version` is durable, and older versions can no longer appear.
     pub(super) fn became_durable(&mut self, version: Version, since: u64) {
         self.durable = Some(version.block);
-        if self.middle.as_ref().is_some_and(|middle| middle.seq <= since) {
-            self.forget_versions();
-        }
+        self.retain_versions(|older| older.seq > since);
+        self.forgotten.take_if(|span| span.end <= version.until);
     }
 
     /// The future of the sync in progress was dropped: each of its sectors may or may not have been written.
     pub(super) fn abandon(&mut self) {
         if let Some(version) = self.pending.take()
             && self.dirty
-            && self.middle.is_none()
+            && self.older.is_empty()
         {
-            self.middle = Some(version);
+            self.older.push(version);
         }
     }
 }

@@ -18,8 +18,6 @@ pub(super) struct Choices {
     asked: usize,
     /// Gives the first answer to each choice, in place of 0.
     draw: Option<Draw>,
-    /// Whether a block may also have a version between the durable and the cached one.
-    pub has_versions: bool,
 }
 
 impl Choices {
@@ -51,21 +49,17 @@ pub(crate) struct CrashState {
 }
 
 impl Disk {
-    /// Each subset of the unsynced blocks, lengths and changes of names that the model allows. Equal states may come
-    /// more than once.
+    /// Each combination of the blocks' versions, the lengths and the changes of names that the model allows. Equal
+    /// states may come more than once.
     pub(crate) fn states(&self) -> impl Iterator<Item = CrashState> {
         self.states_from(Choices::default())
     }
 
-    /// Whether the [`Disk::states`] lack some, since too many changes of names or of a length were unsynced.
+    /// Whether the [`Disk::states`] lack some, since too many changes of names, of a length or of a sector were
+    /// unsynced.
     pub(crate) fn has_forgotten_states(&self) -> bool {
         self.namespace.has_merged()
-            || self.namespace.inodes().values().any(|inode| inode.content.borrow().lengths.has_forgotten())
-    }
-
-    /// As [`Disk::states`], with each remembered version of each block.
-    pub(crate) fn states_with_versions(&self) -> impl Iterator<Item = CrashState> {
-        self.states_from(Choices { has_versions: true, ..Choices::default() })
+            || self.namespace.inodes().values().any(|inode| inode.content.borrow().has_forgotten())
     }
 
     /// One of the [`Disk::states`], for a disk that has too many.

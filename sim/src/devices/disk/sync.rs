@@ -2,10 +2,10 @@
 //!
 //! A sync covers the writes before its beginning. Later writes stay dirty, and the covered bytes are copied on write.
 //!
-//! A failed sync writes a drawn part of its data, and drops at least one sector or the length. Dropped pages count as
-//! clean, as on Linux: later syncs skip them and succeed (Rebello et al., "Can Applications Recover from fsync
-//! Failures?", ATC 2020, section 3). Reads show the new bytes until the cache evicts them, and the old bytes from then
-//! on: so do ext4, XFS and Btrfs of Linux 7.3.
+//! A failed sync drops all of its data, some of its pages or some of its atomic units, and it may drop the length. It
+//! drops at least one of these. Dropped pages count as clean, as on Linux: later syncs skip them and succeed (Rebello
+//! et al., "Can Applications Recover from fsync Failures?", ATC 2020, section 3). Reads show the new bytes until the
+//! cache evicts them, and the old bytes from then on: so do ext4, XFS and Btrfs of Linux 7.3.
 
 use std::ops::Range;
 
@@ -43,17 +43,35 @@ impl Content {
     /// Starts a sync of the file, or of a range of its bytes. Returns the number of bytes to write.
     pub(crate) fn begin_sync(&mut self, since: u64, range: Option<Range<u64>>) -> u64 {
         let (sectors, len) = match range.filter(|_| self.extents.space.model.allows(Behaviour::RangeSync)) {
-            Some(range) => {
-                let sectors = sector::of_pages(range);
-                let end = sector::start(sectors.end).min(self.len());
-                (sectors, self.lengths.covering(end, self.durable_len))
-            }
+            Some(range) => (sector::of_pages(range.clone()), self.len_saved_with(sector::of_pages(range))),
             None => (0..u64::MAX, self.lengths.changed().map(|_| LengthAt { len: self.len(), seq: since })),
         };
         let (len_changed, len) = (len.is_some(), len.unwrap_or(LengthAt { len: self.durable_len, seq: 0 }));
         self.syncing = Some(RunningSync { since, sectors: (sectors.start, sectors.end), len, len_changed });
         let dirty = self.shadows.iter().filter(|(sector, shadow)| shadow.dirty && sectors.contains(sector)).count();
         (dirty * SECTOR) as u64
+    }
+
+    /// The length that a sync of only these pages makes durable, if any.
+    fn len_saved_with(&self, sectors: Range<u64>) -> Option<LengthAt> {
+        let model = self.extents.space.model;
+        // XFS saves such a truncation, but not its zeros. To let the cut bytes return later, all of it stays unsynced.
+        let keeps_cut = model.allows(Behaviour::CutBytesReturn) && self.lengths.cuts_within_page();
+        if (keeps_cut || model.allows(Behaviour::RangeSyncSkipsLength))
+            && sector::start(sectors.end) <= self.least_len()
+        {
+            return None;
+        }
+        // The length follows the pages that are written back.
+        let last = self.shadows.range(sectors).rfind(|(_, shadow)| shadow.dirty);
+        let page = last.map_or(0..0, |(&sector, _)| sector::of_pages(sector::start(sector)..sector::start(sector + 1)));
+        let page = sector::start(page.start)..sector::start(page.end).min(self.len());
+        // ext4 records a length when it allocates a block, and when a write extends the file within a block that it
+        // has. Neither happens for a write into the rest of the last block once another write has extended the file
+        // past it.
+        let misses_gap = model.allows(Behaviour::RangeSyncMissesGap) && page.start < self.durable_len;
+        let gap = self.lengths.gap.filter(|gap| misses_gap && page.start < *gap && *gap < page.end);
+        self.lengths.covering(gap.unwrap_or(page.end), self.durable_len)
     }
 
     /// The sync's future was dropped.
@@ -103,7 +121,7 @@ impl Content {
             if shadow.durable.is_none() && start < moment.len && self.lengths.is_extension(start, moment) {
                 shadow.durable = Some(sector::zeros());
             }
-            shadow.settle_truncations(|seq| self.lengths.left_of(sector, seq, moment));
+            shadow.settle_truncations(|seq| self.lengths.left_of(sector, seq, moment, self.extents.space.model));
             !shadow.is_empty()
         });
     }
@@ -136,8 +154,13 @@ impl Content {
     pub(crate) fn fail_sync(&mut self, atomic: usize, draw: Draw) -> u64 {
         let Some(sync) = self.syncing else { return 0 };
         let sectors = self.in_flight(sync);
-        // All sectors of an atomic unit have the same outcome.
-        let together = (atomic / SECTOR).max(1) as u64;
+        // The number of adjacent sectors that have the same outcome. The kernel fails whole requests, which hold whole
+        // pages, but a device may have written some atomic units of such a request.
+        let together = match split(draw, u64::MAX).below(4) {
+            0 => u64::MAX,
+            1 => sector::PER_PAGE,
+            _ => (atomic / SECTOR).max(1) as u64,
+        };
         let first = |i: u64| match sectors.get(i as usize) {
             Some(&sector) => sectors.partition_point(|&other| other / together < sector / together) as u64,
             None => i,
@@ -221,10 +244,9 @@ impl Content {
     /// The version of a sector that the running sync writes.
     fn take_in_flight(&mut self, sector: u64) -> Version {
         let shadow = self.shadows.get_mut(&sector).expect("what is in flight has a shadow");
-        match shadow.pending.take() {
-            Some(version) => version,
-            None => Version { block: sector::copy(&self.bytes, sector), seq: shadow.seq, tainted: shadow.tainted },
-        }
+        let (seq, tainted) = (shadow.seq, shadow.tainted);
+        let cached = || Version { block: sector::copy(&self.bytes, sector), seq, until: u64::MAX, tainted };
+        shadow.pending.take().unwrap_or_else(cached)
     }
 
     /// Marks a sector clean although it was not written, unless the cache has a newer version. Returns whether it did.

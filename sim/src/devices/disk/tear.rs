@@ -2,7 +2,7 @@
 //!
 //! The atomic write unit is a sector of 512 bytes, or by configuration a page of 4096 bytes, a word of 8 bytes or a
 //! byte. With a smaller unit, a sector may mix new and old units. With a larger one, all sectors of a page are from the
-//! same point in time.
+//! same point in time. With any unit, a page may have been written back as a whole between two of its writes.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +19,13 @@ use crate::base::seed::{Draw, Probability};
 /// The probability that a sector with several versions is torn, if the atomic unit is smaller than a sector.
 const TORN: f64 = 0.25;
 
+/// The probability that a page was written back between two of its writes, if the crash draws each part's outcome.
+const EARLIER: f64 = 0.25;
+
+/// The sequence numbers for a page that was never written back, and for one that was after its last write.
+const NEVER: u64 = 0;
+const NOW: u64 = u64::MAX;
+
 /// A sector after a crash.
 pub(super) struct Survivor {
     pub block: Block,
@@ -32,10 +39,31 @@ pub(super) struct Survivor {
 /// One of a sector's versions.
 #[derive(Clone, Copy)]
 enum Which<'a> {
-    Newest,
+    /// The cached version, with its sequence number.
+    Newest(u64),
     Older(&'a Version),
     /// The durable version, or unwritten bytes if there is none.
     Durable,
+}
+
+impl<'a> Which<'a> {
+    fn seq(self) -> u64 {
+        self.span().0
+    }
+
+    /// The sequence numbers at which the sector got and lost this version.
+    fn span(self) -> (u64, u64) {
+        match self {
+            Which::Newest(seq) => (seq, NOW),
+            Which::Older(version) => (version.seq, version.until),
+            Which::Durable => (NEVER, NEVER),
+        }
+    }
+
+    /// The last of these versions up to a sequence number.
+    fn latest(versions: impl Iterator<Item = Which<'a>>, last: u64) -> Which<'a> {
+        versions.filter(|which| which.seq() <= last).max_by_key(|which| which.span()).unwrap_or(Which::Durable)
+    }
 }
 
 /// A file at a crash.
@@ -63,12 +91,18 @@ impl FileAtCrash<'_> {
         let (sectors, mut survivors) = (sectors.collect::<Vec<_>>(), Vec::new());
         for page in sectors.chunk_by(|a, b| a.sector / sector::PER_PAGE == b.sector / sector::PER_PAGE) {
             let written_back = match self.draws.mode {
+                _ if self.is_atomic() && !page[0].may_survive(NOW) => Some(NEVER),
                 Mode::Chosen => Some(self.chosen(page)),
-                _ => (self.draws.model.atomic > SECTOR).then(|| self.drawn(page)),
+                _ => self.drawn(page),
             };
             survivors.extend(page.iter().map(|at| (at.sector, at.shadow, at.survivor(written_back))));
         }
         survivors
+    }
+
+    /// Whether a crash keeps the sectors of a page together.
+    fn is_atomic(&self) -> bool {
+        self.draws.model.atomic > SECTOR
     }
 
     /// The beginning of the sync in progress, if that writes this page.
@@ -76,37 +110,52 @@ impl FileAtCrash<'_> {
         self.content.syncing.and_then(|sync| sync.since_at(page[0].sector))
     }
 
-    /// Draws the sequence number at which an atomic page was written back: now, when the sync in progress began, or
-    /// never.
-    fn drawn(&self, page: &[SectorAtCrash]) -> u64 {
-        let newest = page.iter().filter(|at| at.shadow.dirty).map(|at| at.shadow.seq).max().unwrap_or(0);
+    /// The sequence numbers at which a page had a version between its durable and its cached one, in order.
+    fn earlier_moments(&self, page: &[SectorAtCrash]) -> Vec<u64> {
+        let mut moments: Vec<u64> = page.iter().flat_map(|at| at.versions().map(Which::seq)).collect();
+        moments.sort_unstable();
+        moments.dedup();
+        let cached = page.iter().filter(|at| at.shadow.dirty).map(|at| at.shadow.seq).max();
+        let is_truncated = page.iter().any(|at| !at.shadow.is_cached());
+        moments.pop_if(|last| Some(*last) == cached && !is_truncated);
+        moments.retain(|&moment| page.iter().all(|at| at.shadow.remembers(moment)));
+        moments
+    }
+
+    /// Draws the sequence number at which a page was written back as a whole. `None` leaves each sector to its own
+    /// draw.
+    fn drawn(&self, page: &[SectorAtCrash]) -> Option<u64> {
         let draw = self.draws.draw(Subject::Page, self.inode, page[0].sector / sector::PER_PAGE);
-        match (self.draws.mode, self.syncing_since(page)) {
-            _ if !page[0].may_survive(u64::MAX) => 0,
-            _ if self.draws.keeps_data(newest, draw) => u64::MAX,
-            (Mode::Until(last), Some(since)) if since <= last => since,
-            (Mode::Each(_), Some(since)) if draw.again().below(2) == 0 => since,
-            _ => 0,
+        // The draws of eight sectors would hardly ever agree on one earlier version.
+        if matches!(self.draws.mode, Mode::Each(_)) && split(draw, 1).chance(Probability::new(EARLIER)) {
+            let moments = self.earlier_moments(page);
+            if let Some(&moment) = moments.get(split(draw, 2).below(moments.len() as u64) as usize) {
+                return Some(moment);
+            }
         }
+        let newest = page.iter().filter(|at| at.shadow.dirty).map(|at| at.shadow.seq).max().unwrap_or(NEVER);
+        self.is_atomic().then(|| match (self.draws.mode, self.syncing_since(page)) {
+            _ if self.draws.keeps_data(newest, draw) => NOW,
+            (Mode::Until(last), _) => {
+                self.earlier_moments(page).into_iter().rfind(|&moment| moment <= last).unwrap_or(NEVER)
+            }
+            (Mode::Each(_), Some(since)) if draw.again().below(2) == 0 => since,
+            _ => NEVER,
+        })
     }
 
     /// Chooses the sequence number at which a page was written back, among those that leave different bytes.
     fn chosen(&self, page: &[SectorAtCrash]) -> u64 {
-        let is_atomic = self.draws.model.atomic > SECTOR;
-        if is_atomic && !page[0].may_survive(u64::MAX) {
-            return 0;
-        }
-        let mut moments = vec![0, u64::MAX];
-        if self.draws.choices.borrow().has_versions {
-            moments.extend(self.syncing_since(page));
-            moments.extend(page.iter().filter(|_| !is_atomic).flat_map(|at| at.versions().map(|(seq, _)| seq)));
-        }
         let mut seen = BTreeSet::new();
-        moments.retain(|&last| {
+        let mut is_new = |&last: &u64| {
             let within = page.iter().filter(|at| sector::start(at.sector) < self.moment.len);
             seen.insert(within.map(|at| at.version(at.until(last)).0).collect::<Vec<_>>())
-        });
-        self.draws.choose(moments)
+        };
+        let mut groups: Vec<Vec<u64>> = [NEVER, NOW].into_iter().filter(&mut is_new).map(|end| vec![end]).collect();
+        // The earlier versions are one alternative, so that they do not crowd the other two out of a sample of states.
+        groups.push(self.earlier_moments(page).into_iter().filter(is_new).collect());
+        groups.retain(|group| !group.is_empty());
+        self.draws.choose(self.draws.choose(groups))
     }
 }
 
@@ -116,7 +165,7 @@ impl<'a> SectorAtCrash<'a> {
         let draws = self.file.draws;
         let draw = draws.draw(Subject::Sector, self.file.inode, self.sector);
         let which = written_back.map_or_else(|| self.drawn(draw), |last| self.until(last));
-        let is_newest = matches!(which, Which::Newest);
+        let is_newest = matches!(which, Which::Newest(_));
         let (block, origin) = self.version(which);
         let survivor = Survivor { block, origin, is_newest, is_torn: false };
         let can_tear = draws.model.atomic < SECTOR && matches!(draws.mode, Mode::Each(_));
@@ -129,28 +178,34 @@ impl<'a> SectorAtCrash<'a> {
         }
     }
 
-    /// The unsynced versions that may survive, each with its sequence number.
-    fn versions(&self) -> impl Iterator<Item = (u64, Which<'a>)> + Clone {
-        let shadow = self.shadow;
-        let older = [&shadow.middle, &shadow.pending].into_iter().flatten();
-        let versions = older.map(|version| (version.seq, Which::Older(version)));
-        versions.chain(shadow.dirty.then_some((shadow.seq, Which::Newest))).filter(|(seq, _)| self.may_survive(*seq))
+    /// The unsynced versions that may survive.
+    fn versions(&self) -> impl Iterator<Item = Which<'a>> + Clone {
+        self.versions_among(&self.shadow.older)
+    }
+
+    /// As [`Self::versions`], with only these of the overwritten ones.
+    fn versions_among(&self, older: &'a [Version]) -> impl Iterator<Item = Which<'a>> + Clone {
+        let older = older.iter().chain(&self.shadow.pending).map(Which::Older);
+        let newest = self.shadow.dirty.then_some(Which::Newest(self.shadow.seq));
+        older.chain(newest).filter(|which| self.may_survive(which.seq()))
     }
 
     /// The last version up to a sequence number.
     fn until(&self, last: u64) -> Which<'a> {
-        let version = self.versions().filter(|(seq, _)| *seq <= last).max_by_key(|(seq, _)| *seq);
-        version.map_or(Which::Durable, |(_, which)| which)
+        Which::latest(self.versions(), last)
     }
 
-    /// Draws one of the versions.
+    /// Draws one of the versions. The first of the overwritten ones stands for all, since their order is drawn.
     fn drawn(&self, draw: Draw) -> Which<'a> {
         let (shadow, draws) = (self.shadow, self.file.draws);
+        let versions = self.versions_among(shadow.older.get(..1).unwrap_or_default());
         match draws.mode {
-            _ if shadow.dirty && draws.keeps_data(shadow.seq, draw) && self.may_survive(shadow.seq) => Which::Newest,
-            Mode::Until(last) => self.until(last),
+            _ if shadow.dirty && draws.keeps_data(shadow.seq, draw) && self.may_survive(shadow.seq) => {
+                Which::Newest(shadow.seq)
+            }
+            Mode::Until(last) => Which::latest(versions, last),
             Mode::Each(_) => {
-                let older = self.versions().map(|(_, which)| which).filter(|which| !matches!(which, Which::Newest));
+                let older = versions.filter(|which| !matches!(which, Which::Newest(_)));
                 let n = draw.again().below(1 + older.clone().count() as u64);
                 [Which::Durable].into_iter().chain(older).nth(n as usize).expect("the draw is below their number")
             }
@@ -171,9 +226,9 @@ impl<'a> SectorAtCrash<'a> {
     fn version(&self, which: Which) -> (Block, Origin) {
         let (content, shadow, sector) = (self.file.content, self.shadow, self.sector);
         let (block, seq, origin) = match which {
-            Which::Newest => {
+            Which::Newest(seq) => {
                 let origin = Origin::Written { tainted: shadow.tainted };
-                (sector::copy(&content.bytes, sector), shadow.seq, origin)
+                (sector::copy(&content.bytes, sector), seq, origin)
             }
             Which::Older(version) => (version.block.clone(), version.seq, Origin::Written { tainted: version.tainted }),
             Which::Durable => match &shadow.durable {
@@ -186,7 +241,8 @@ impl<'a> SectorAtCrash<'a> {
 
     /// Zeroes the bytes that a later, surviving truncation took from this version.
     fn zero_truncated(&self, mut block: Block, seq: u64, origin: Origin) -> (Block, Origin) {
-        let keeps = self.file.content.lengths.left_of(self.sector, seq, self.file.moment);
+        let FileAtCrash { content, moment, draws, .. } = *self.file;
+        let keeps = content.lengths.left_of(self.sector, seq, moment, draws.model.file_system);
         block[keeps..].fill(0);
         (block, if keeps == 0 { Origin::Written { tainted: false } } else { origin })
     }
@@ -213,7 +269,7 @@ impl<'a> SectorAtCrash<'a> {
 
     /// Tears the sector: some units are new and the others old.
     fn torn(&self, survivor: Survivor, draw: Draw) -> Survivor {
-        let (newest, tainted) = match self.version(Which::Newest) {
+        let (newest, tainted) = match self.version(Which::Newest(self.shadow.seq)) {
             (block, Origin::Written { tainted }) => (block, tainted),
             (block, _) => (block, false),
         };

@@ -5,19 +5,25 @@ use std::path::Path;
 use anyhow::Result;
 use fastrand::Rng;
 
-use crate::calls::Caller;
+use crate::calls::{Caller, PAGE};
 use crate::tree;
 
 /// A sequence draws from one or two of these, so that its few calls meet. A verb that comes twice is twice as likely.
-const THEMES: [&str; 6] = [
+const THEMES: [&str; 10] = [
     "write write append append truncate open_trunc write_dsync write_back fsync fdatasync close",
     "cut cut append append truncate write_back fdatasync",
     "create create rename rename rename unlink fsync fdatasync sync_dir close",
     "mkdir mkdir rmdir move_dir move_dir create rename unlink fsync sync_dir",
     "link link exchange exchange rename unlink create fsync sync_dir",
     "allocate reserve punch zero write append write_back fdatasync",
+    "store store store msync msync write append truncate write_back commit",
+    "write_direct write_direct write_direct write_direct_dsync write append truncate commit",
+    "punch punch zero write store write_direct write_back commit",
+    "cut cut write_dsync write_direct write_direct_dsync truncate allocate store msync commit",
 ];
-const SYNCS: [&str; 5] = ["fsync", "fsync", "fdatasync", "sync_dir", "sync_dir"];
+/// The file whose sync commits the journal of ext4 and XFS, without writing back the data of other files.
+const BYSTANDER: &str = "y";
+const SYNCS: [&str; 6] = ["fsync", "fsync", "fdatasync", "sync_dir", "sync_dir", "commit"];
 const OFFSETS: [u64; 6] = [0, 0, 1000, 4096, 6000, 8192];
 const LENGTHS: [u64; 5] = [100, 500, 4096, 4096, 5000];
 
@@ -43,7 +49,7 @@ fn pick<T: Copy>(rng: &mut Rng, among: &[T]) -> T {
 fn with_arguments(rng: &mut Rng, verb: &str, top: &Path, earlier: &[String]) -> Result<String> {
     let paths = tree::paths(top)?;
     let (mut dirs, mut files): (Vec<&str>, Vec<&str>) =
-        paths.iter().map(|path| &**path).partition(|path| path.ends_with('/'));
+        paths.iter().map(|path| &**path).filter(|path| *path != BYSTANDER).partition(|path| path.ends_with('/'));
     dirs.push("");
     if files.is_empty() {
         files.push("a");
@@ -59,12 +65,16 @@ fn with_arguments(rng: &mut Rng, verb: &str, top: &Path, earlier: &[String]) -> 
     // Each write has a letter of its own.
     let letter = char::from(b'D' + earlier.len() as u8);
     Ok(match verb {
-        "write" | "write_dsync" => format!("{verb} {file} {offset} {length} {letter}"),
+        "write" | "write_dsync" | "store" => format!("{verb} {file} {offset} {length} {letter}"),
+        "write_direct" | "write_direct_dsync" => {
+            format!("{verb} {file} {} {} {letter}", offset / PAGE * PAGE, length.next_multiple_of(PAGE))
+        }
+        "commit" => format!("write_dsync {BYSTANDER} {} 1 {letter}", earlier.len()),
         "append" => format!("write {file} {end} {length} {letter}"),
         "create" => format!("write {new_file} 0 {length} {letter}"),
         "cut" => format!("truncate {file} {}", end * rng.u64(1..8) / 8),
         "truncate" => format!("truncate {file} {}", pick(rng, &[offset, end + length])),
-        "allocate" | "reserve" | "punch" | "zero" => format!("{verb} {file} {offset} {length}"),
+        "allocate" | "reserve" | "punch" | "zero" | "msync" => format!("{verb} {file} {offset} {length}"),
         "rename" | "link" => format!("{verb} {file} {new_file}"),
         "exchange" => format!("exchange {file} {}", pick(rng, &files)),
         "mkdir" => format!("mkdir {new_dir}"),

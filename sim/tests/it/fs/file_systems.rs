@@ -97,6 +97,15 @@ fn errno<T>(result: io::Result<T>) -> &'static str {
     }
 }
 
+/// Writes a sector of Cs to the file `f`, with `O_DSYNC`.
+async fn write_dsync(offset: usize) {
+    task::blocking(move || {
+        let file = std::fs::File::options().write(true).custom_flags(libc::O_DSYNC).open("f").unwrap();
+        file.write_all_at(&[b'C'; SECTOR], offset as u64).unwrap();
+    })
+    .await;
+}
+
 async fn await_fault() {
     time::sleep(ms(120)).await;
 }
@@ -126,11 +135,7 @@ fn an_undone_truncation_leaves_its_traces_in_one_page() {
 fn a_write_with_o_dsync_syncs_its_own_pages_and_the_length_that_they_need() {
     async fn write(plain: usize, synced: usize) {
         durable("f", &[b'A'; PAGE]).await.write_all_at(&[b'B'; SECTOR], plain as u64).await.unwrap();
-        task::blocking(move || {
-            let file = std::fs::File::options().write(true).custom_flags(libc::O_DSYNC).open("f").unwrap();
-            file.write_all_at(&[b'C'; SECTOR], synced as u64).unwrap();
-        })
-        .await;
+        write_dsync(synced).await;
     }
     assert_eq!(leave("f=AAAAAAAAC", async || write(0, PAGE).await), [Posix, Ext4, Xfs]);
     assert_eq!(leave("f=CAAAAAAA", async || write(PAGE, 0).await), [Posix, Ext4, Xfs]);
@@ -139,6 +144,39 @@ fn a_write_with_o_dsync_syncs_its_own_pages_and_the_length_that_they_need() {
         states()
     };
     assert_eq!(Vec::from_iter(seen(Posix, 1, None, same_page)), ["f=AAAAAAAABC"]);
+}
+
+#[test]
+fn cut_bytes_return_on_xfs_if_a_write_in_a_later_page_extends_the_file() {
+    async fn cut() -> File {
+        let file = durable("f", &[b'A'; PAGE]).await;
+        file.set_len(2 * SECTOR as u64).await.unwrap();
+        file
+    }
+    let back = "f=AAAAAAAAC";
+    assert_eq!(leave(back, async || (cut().await, write_dsync(PAGE).await).1), [Posix, Xfs]);
+    let unsynced = async || cut().await.write_all_at(&[b'C'; SECTOR], PAGE as u64).await.unwrap();
+    assert_eq!(models(back, (1, None), async move || (unsynced().await, states()).1), [Posix, Xfs]);
+    assert_eq!(leave(back, async || (cut().await.sync_data().await.unwrap(), write_dsync(PAGE).await).1), []);
+    assert_eq!(leave(back, async || (cut().await.set_len(2000).await.unwrap(), write_dsync(PAGE).await).1), []);
+}
+
+#[test]
+fn ext4_loses_a_write_with_o_dsync_in_a_gap_behind_the_durable_end() {
+    let calls = async || {
+        durable("f", &[b'A'; SECTOR]).await.write_all_at(&[b'B'; SECTOR], PAGE as u64).await.unwrap();
+        write_dsync(SECTOR).await;
+    };
+    assert_eq!(leave("f=A", calls), [Posix, Ext4]);
+}
+
+#[test]
+fn only_posix_undoes_a_truncation_that_a_write_with_o_dsync_does_not_need() {
+    let calls = async || {
+        durable("f", &[b'A'; PAGE + SECTOR]).await.set_len(PAGE as u64).await.unwrap();
+        write_dsync(0).await;
+    };
+    assert_eq!(leave("f=CAAAAAAAA", calls), [Posix]);
 }
 
 #[test]

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use sim::fs::{self, DiskConfig, DiskPatch, File};
-use sim::time;
+use sim::{node, time};
 
-use super::crash::{Found, after_crash, after_crash_on, durable, exactly, look, patched, text};
+use super::crash::{Found, after_crash, after_crash_on, durable, exactly, look, patched, sectors, text};
 
 const SECTOR: usize = 512;
 
@@ -97,12 +97,66 @@ fn a_page_is_not_torn_where_the_unit_is_a_page() {
             file.write_all_at(&[b'B'; 4 * SECTOR], half * SECTOR as u64).await.unwrap();
         }
     };
-    let (old, new) = ("A".repeat(8), "B".repeat(8));
-    let all = [[&*old, &*old], [&*old, &*new], [&*new, &*old], [&*new, &*new]].map(|pages| pages.concat());
+    let versions = ["AAAAAAAA", "BBBBAAAA", "BBBBBBBB"];
+    let all: Vec<String> = versions.iter().flat_map(|first| versions.map(|second| [first, second].concat())).collect();
     let found = on(DiskConfig { atomic: 4096, ..DiskConfig::default() }, overwritten);
-    exactly(&found, &all.each_ref().map(|pages| &**pages));
+    exactly(&found, &all.iter().map(String::as_str).collect::<Vec<_>>());
     let found = on(DiskConfig::default(), overwritten);
     assert!(found.keys().any(|outcome| !all.contains(outcome)), "sectors are torn: {found:?}");
+}
+
+#[test]
+fn a_whole_page_may_keep_any_version_that_it_had() {
+    let overwritten = async || {
+        let file = durable("f", &[b'A'; 8 * SECTOR]).await;
+        for (byte, sectors) in [(b'B', 1), (b'C', 8), (b'D', 8), (b'E', 8)] {
+            file.write_all_at(&vec![byte; sectors * SECTOR], 0).await.unwrap();
+        }
+        let states = fs::crash_images(node::this(), 5).unwrap();
+        assert_eq!(BTreeSet::from_iter(states.iter().map(|state| sectors(state.read("f").unwrap()))).len(), 5);
+    };
+    let versions = ["AAAAAAAA", "BAAAAAAA", "CCCCCCCC", "DDDDDDDD", "EEEEEEEE"];
+    for atomic in [512, 4096] {
+        let found = on(DiskConfig { atomic, ..DiskConfig::default() }, overwritten);
+        assert!(versions.iter().all(|version| found[*version] >= 20), "{atomic}: {found:?}");
+        assert_eq!(found.len() == versions.len(), atomic == 4096, "{atomic}: {found:?}");
+    }
+}
+
+#[test]
+fn a_page_is_not_torn_although_its_sectors_forget_different_versions() {
+    // Each write raises the letter of one half, so the first half is never more than one letter ahead.
+    let overwritten = async || {
+        let file = durable("f", &[b'A'; 8 * SECTOR]).await;
+        for byte in b'B'..=b'P' {
+            for half in [0, 4] {
+                file.write_all_at(&[byte; 4 * SECTOR], half * SECTOR as u64).await.unwrap();
+            }
+        }
+        assert_eq!(fs::crash_images(node::this(), 1000), None, "the list of states would be incomplete");
+    };
+    let found = on(DiskConfig { atomic: 4096, ..DiskConfig::default() }, overwritten);
+    let was_cached = |page: &[u8]| [page[4], page[4] + 1].contains(&page[0]);
+    assert!(found.len() > 20 && found.keys().all(|page| was_cached(page.as_bytes())), "{found:?}");
+}
+
+#[test]
+fn a_failed_sync_often_drops_whole_pages_or_everything() {
+    let first = async || {
+        let file = durable("f", &[b'A'; 64 * SECTOR]).await;
+        time::sleep(Duration::from_millis(30)).await;
+        file.write_all_at(&[b'B'; 64 * SECTOR], 0).await.unwrap();
+        assert!(file.sync_all().await.is_err());
+    };
+    let kind = async || {
+        let bytes = fs::read("f").await.unwrap();
+        let is_whole = |size| bytes.chunks(size).all(|part| part.iter().all(|byte| *byte == part[0]));
+        let units = [(64 * SECTOR, "everything"), (8 * SECTOR, "pages"), (SECTOR, "sectors")];
+        units.into_iter().find(|(size, _)| is_whole(*size)).unwrap().1.to_owned()
+    };
+    let fails = patched(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
+    let found = after_crash_on(DiskConfig::default(), first, kind, fails);
+    assert!(found.len() == 3 && found.values().all(|&seeds| seeds >= 200), "{found:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use sim::NodeId;
 use sim::fault::Fault;
-use sim::fs::{self, Loss};
+use sim::fs::{self, FileSystem, Loss};
 
 use super::*;
 
@@ -80,6 +80,24 @@ fn the_end_of_a_program_keeps_its_last_store_and_says_why_it_came() {
         assert_eq!((&failures[0].signature, value), (&format!("program:subject:{how}"), stored), "{then}");
         assert!(failures[0].explanation.contains(text), "{}", failures[0].explanation);
     }
+}
+
+#[test]
+fn on_a_full_disk_a_store_to_a_written_page_may_fail() {
+    let models_that_fail = |then: &str| {
+        let program = subject(&format!("stores {then}"));
+        let fails = |model, seed| {
+            let disks = fs::DiskConfig { model, capacity: sim::Capacity::from_bytes(32 << 10), ..Default::default() };
+            let run = Simulation::builder().seed(seed).disks(disks).build().unwrap().run(|sim| {
+                serve(sim, program.clone());
+                sim.run_for(SECOND);
+            });
+            run.unwrap().failures.iter().any(|failure| failure.signature == "program:subject:SIGBUS")
+        };
+        Vec::from_iter(FileSystem::ALL.into_iter().filter(|&model| (0..8).any(|seed| fails(model, seed))))
+    };
+    assert_eq!(models_that_fail("full"), [FileSystem::Posix, FileSystem::Btrfs]);
+    assert_eq!(models_that_fail("full-near-hole"), FileSystem::ALL);
 }
 
 /// Which of two programs gets which line. With `&` the answer comes later, at an empty line.

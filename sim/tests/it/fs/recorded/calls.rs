@@ -1,4 +1,5 @@
-//! Calls and files as text. The recorder compiles this file too, so the same code runs on Linux and in the simulator.
+//! Calls and files as text. The recorder and the program `subject` both compile this file, so the same code runs on
+//! Linux and in the simulator.
 
 #![allow(unsafe_code)]
 
@@ -11,6 +12,9 @@ use std::path::{Path, PathBuf};
 
 /// What precedes each sequence.
 const START: &str = "mkdir d; mkdir e; write a 0 8192 A; write d/b 0 5000 B; write e/c 0 100 C; close; syncfs .";
+
+/// The size of a page, and the alignment of direct writes.
+pub(crate) const PAGE: u64 = 4096;
 
 /// Makes calls in a directory. Each opens its file anew, and files stay open until `close`, which can start write-back.
 pub(crate) struct Caller {
@@ -42,7 +46,7 @@ impl Caller {
             self.open.push((words[1].to_owned(), file.try_clone()?));
             Ok(file)
         };
-        let write = |file: File| file.write_all_at(words[4].repeat(number(3) as usize).as_bytes(), number(2));
+        let write = |file: File| write_aligned(&file, words[4].as_bytes()[0], number(2), number(3));
         // SAFETY: the call takes no pointer.
         let allocate = |file: File, mode| unsafe {
             checked(libc::fallocate(file.as_raw_fd(), mode, number(2) as i64, number(3) as i64))
@@ -50,6 +54,16 @@ impl Caller {
         match words[0] {
             "write" => write(open(libc::O_CREAT)?),
             "write_dsync" => write(open(libc::O_CREAT | libc::O_DSYNC)?),
+            "write_direct" => write(open(libc::O_CREAT | libc::O_DIRECT)?),
+            "write_direct_dsync" => write(open(libc::O_CREAT | libc::O_DIRECT | libc::O_DSYNC)?),
+            "store" => with_mapping(&open(0)?, number(2), number(3), |pages| {
+                pages[(number(2) % PAGE) as usize..].fill(words[4].as_bytes()[0]);
+                Ok(())
+            }),
+            "msync" => with_mapping(&open(0)?, number(2), number(3), |pages| {
+                // SAFETY: the pages are mapped.
+                checked(unsafe { libc::msync(pages.as_mut_ptr().cast(), pages.len(), libc::MS_SYNC) })
+            }),
             "open" => open(0).map(drop),
             "open_trunc" => open(libc::O_TRUNC).map(drop),
             "truncate" => open(0)?.set_len(number(2)),
@@ -95,6 +109,32 @@ impl Caller {
 
 fn checked(result: i32) -> io::Result<()> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+/// Writes from memory that begins at a page, as `O_DIRECT` requires.
+fn write_aligned(file: &File, byte: u8, offset: u64, len: u64) -> io::Result<()> {
+    let bytes = vec![byte; (len + PAGE) as usize];
+    file.write_all_at(&bytes[bytes.as_ptr().align_offset(PAGE as usize)..][..len as usize], offset)
+}
+
+/// Gives `work` a shared mapping from the start of the range's first page to the end of the range. A range beyond the
+/// end of the file is an error, since a store to it would end the process.
+fn with_mapping(file: &File, offset: u64, len: u64, work: impl FnOnce(&mut [u8]) -> io::Result<()>) -> io::Result<()> {
+    if offset + len > file.metadata()?.len() {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    let (start, len) = (offset / PAGE * PAGE, (offset % PAGE + len) as usize);
+    let protection = libc::PROT_READ | libc::PROT_WRITE;
+    // SAFETY: the mapping is new and lies within the file, and nothing else uses the file until it is unmapped.
+    unsafe {
+        let address =
+            libc::mmap(std::ptr::null_mut(), len, protection, libc::MAP_SHARED, file.as_raw_fd(), start as i64);
+        if address == libc::MAP_FAILED {
+            return Err(io::Error::last_os_error());
+        }
+        let result = work(std::slice::from_raw_parts_mut(address.cast(), len));
+        result.and(checked(libc::munmap(address, len)))
+    }
 }
 
 /// Does now what the kernel may do at any time.

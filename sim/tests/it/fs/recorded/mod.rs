@@ -3,6 +3,7 @@
 //! `sim/tests/filesystems` has the recorder, and a sample that explains its format. `.ci/run filesystems` makes a
 //! fresh and larger record, and has it judged here.
 
+#[allow(dead_code, reason = "the program `subject` makes the calls")]
 mod calls;
 mod replay;
 
@@ -14,7 +15,7 @@ use replay::replay;
 
 const SAMPLE: &str = include_str!("../../../filesystems/sample.txt");
 const NAMED: [(&str, FileSystem); 3] = [("ext4", Ext4), ("xfs", Xfs), ("btrfs", Btrfs)];
-/// A run draws what a fault does, and which older version of a block it remembers. So one seed does not show all.
+/// A run draws what a fault does, so one seed does not show all.
 const SEEDS: u64 = 100;
 
 /// What a real file system did. Calls count from 1.
@@ -73,8 +74,8 @@ fn judge<'a>(model: FileSystem, Sequence { calls, facts, .. }: &'a Sequence, see
         let points = replay(model, seed, calls);
         // Within a write with `O_DSYNC` there is a moment at which it is an ordinary write.
         let before_its_sync = |call: usize, files: &str| {
-            calls[call - 1].strip_prefix("write_dsync").is_some_and(|arguments| {
-                let calls = [&calls[..call - 1], &[format!("write{arguments}")]].concat();
+            calls[call - 1].split_once("_dsync").is_some_and(|(write, arguments)| {
+                let calls = [&calls[..call - 1], &[format!("{write}{arguments}")]].concat();
                 replay(model, seed, &calls)[call].states.contains(files)
             })
         };
@@ -146,13 +147,15 @@ fn the_models_allow_all_of_a_fresh_record() {
 
 #[test]
 fn a_model_rejects_what_only_other_file_systems_do() {
-    // No block of these sequences has two older versions, so further seeds would show the same.
+    // These sequences have no fault, so further seeds would show the same.
     let sample = parse(SAMPLE);
     for (calls, real, model) in [
         ("rename d/b e/b; fsync e", Btrfs, Ext4),
         ("rename d/b e/b; fsync e", Btrfs, Xfs),
         ("truncate a 1000; write a 1000 500 D; fsync a", Ext4, Btrfs),
         ("unlink d/b; write d/b 0 500 D; rename d/b e/a; fsync e/a", Btrfs, Ext4),
+        ("truncate a 1000; write_dsync a 65536 4096 D", Xfs, Ext4),
+        ("truncate a 1000; write_dsync a 65536 4096 D", Xfs, Btrfs),
     ] {
         let sequence = sample.iter().find(|it| it.file_system == real && it.calls.join("; ") == calls).expect(calls);
         assert!(!judge(model, sequence, 3).outside.is_empty(), "{model:?} allows what {real:?} did in: {calls}");

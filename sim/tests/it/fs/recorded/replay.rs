@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use sim::fault::Fault;
 use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, FileSystem, Loss};
-use sim::task::{block_on, blocking};
+use sim::program::Program;
 use sim::{Capacity, NodeId, Simulation, time};
 
-use super::calls::{Caller, runs};
+use super::calls::runs;
+use crate::programs::subject;
 
 /// Each call has this long, and the disk is examined between them.
 const TURN: Duration = Duration::from_millis(200);
@@ -28,14 +29,12 @@ pub(super) struct Point {
 }
 
 pub(super) fn replay(model: FileSystem, seed: u64, calls: &[String]) -> Vec<Point> {
+    let program = subject("calls");
     let disks = DiskConfig { model, capacity: Capacity::from_bytes(256 << 10), ..DiskConfig::default() };
     let run = Simulation::builder().seed(seed).disks(disks).build().unwrap().run(|sim| {
         let answer = Rc::new(RefCell::new(None));
         let (script, said) = (calls.to_vec(), answer.clone());
-        let node = sim.node("a", move || {
-            let (script, said) = (script.clone(), said.clone());
-            blocking(move || make_calls(&script, &said))
-        });
+        let node = sim.node("a", move || make_calls(program.clone(), script.clone(), said.clone()));
         let (mut failing_data, mut failing_journal) = (Vec::new(), Vec::new());
         let turn = |call: &str| {
             let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
@@ -56,22 +55,27 @@ pub(super) fn replay(model: FileSystem, seed: u64, calls: &[String]) -> Vec<Poin
     run.value
 }
 
-fn make_calls(calls: &[String], answer: &RefCell<Option<String>>) {
-    let start = time::now() + TURN / 10;
-    let mut caller = Caller::start("/top".as_ref()).unwrap();
-    answer.replace(Some("ok".to_owned()));
-    for (turn, call) in (1..).zip(calls) {
-        block_on(time::sleep_until(start + TURN * turn));
-        let is_fault = ["fail_data", "fail_journal", "mend"].contains(&call.as_str());
-        let said = if is_fault { "ok".to_owned() } else { caller.answer(call) };
-        answer.replace(Some(said));
+/// A program makes the calls, since only programs can map files.
+async fn make_calls(program: Program, calls: Vec<String>, answer: Rc<RefCell<Option<String>>>) {
+    let (start, mut child) = (time::now() + TURN / 10, program.spawn());
+    answer.replace(child.next_line().await);
+    for (turn, call) in (1..).zip(&calls) {
+        time::sleep_until(start + TURN * turn).await;
+        if ["fail_data", "fail_journal", "mend"].contains(&call.as_str()) {
+            answer.replace(Some("ok".to_owned()));
+        } else {
+            child.write_line(call);
+            answer.replace(child.next_line().await);
+        }
     }
+    // The end of the program would close its files before the disk is examined.
+    std::future::pending().await
 }
 
 fn examine(node: NodeId, call: &str, answer: String) -> Point {
     let images = fs::crash_images(node, 100_000).expect("few calls leave few states");
     let cached = fs::crash_image(node, Loss::Nothing);
-    let synced = call.split_once(' ').filter(|(verb, _)| verb.ends_with("sync") && answer == "ok");
+    let synced = call.split_once(' ').filter(|(verb, _)| verb.ends_with("sync") && *verb != "msync" && answer == "ok");
     let synced = synced.and_then(|(_, path)| cached.read(&format!("top/{path}")));
     let lacks = |synced| images.iter().any(|image| image.files().all(|(_, bytes)| bytes != synced));
     let mut drawn = (0..3).map(|draw| fs::crash_image(node, Loss::Drawn(draw + images.len() as u64)));

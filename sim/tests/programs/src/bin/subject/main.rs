@@ -1,6 +1,8 @@
 //! `subject NAME ARGS..` does one thing that a test looks at.
 
 mod assertions;
+#[path = "../../../../it/fs/recorded/calls.rs"]
+mod calls;
 mod failures;
 mod files;
 mod maelstrom;
@@ -40,6 +42,7 @@ fn main() {
         "resets" => sockets::resets(),
         "files" => files::files(),
         "mounted" => files::mounted(&args[1]),
+        "calls" => make_calls(),
         "boots" => files::boots(),
         "mappings" => mappings::mappings(),
         "stores" => mappings::stores(&args[1]),
@@ -67,6 +70,13 @@ fn result(value: impl TryInto<i64>) -> i64 {
         -1 => -i64::from(io::Error::last_os_error().raw_os_error().unwrap()),
         value => value,
     }
+}
+
+/// Makes each call of its input in the directory `/top`, and prints the answer.
+fn make_calls() {
+    let mut caller = calls::Caller::start("/top".as_ref()).unwrap();
+    println!("ok");
+    io::stdin().lines().for_each(|call| println!("{}", caller.answer(&call.unwrap())));
 }
 
 fn machine() {

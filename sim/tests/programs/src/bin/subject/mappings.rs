@@ -196,6 +196,12 @@ pub fn stores(then: &str) {
             let map = Map::of(&file, 1000 * PAGE);
             (0..1000).for_each(|page| map.set(page * PAGE, 1));
         }
+        "full" | "full-near-hole" => {
+            file.set_len(if then == "full" { 2 } else { 20 } * PAGE as u64).and_then(|()| file.sync_all()).unwrap();
+            let filler = create("filler", 0);
+            while filler.write_all_at(&[0; 512], filler.metadata().unwrap().len()).is_ok() {}
+            map.set(PAGE, 2);
+        }
         _ => unreachable!(),
     }
     rest();
