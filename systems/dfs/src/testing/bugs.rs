@@ -68,7 +68,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("dfs.readded-member-stays-excluded").breaks(["liveness"]).found_by("new-chunks-swarm", 250);
     m.planted("dfs.appends-without-its-replica")
         .breaks(["records-stay", "regular-reads", "on-all-members"])
-        .found_by("swarm", 1_500);
+        .found_by("moves-swarm", 450);
     m.planted("dfs.placement-never-repaired").breaks(["placement"]).found_by("zones", 30).found_by("swarm", 300);
     m.planted("dfs.surplus-ignores-zones")
         .breaks(["always:dfs.only-surplus-is-dropped"])
