@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use sim::event::EVENTS;
 use sim::system::{PlantedInfo, Search};
 use sim::testing::Test;
-use sim::{DynSystem, Outcome, RunOptions, Scenario};
+use sim::{DynSystem, Outcome, RunOptions, Scenario, is_mostly_vacuous};
 use storage::snapshot::Snapshots;
 
 use crate::any::any;
@@ -105,11 +105,16 @@ impl Suite {
     }
 }
 
-/// `dst` cannot name a corner, so each run that does not pass is left behind as a frozen file.
+/// `dst` cannot name a corner, so each run that fails is left behind as a frozen file.
 fn corners_pass(of: Scenarios, name: &str) {
     let (corners, system) = (of.load(name).corners(), of.0().description().name);
-    let mut failures = String::new();
-    for seed in (0..CORNERS).filter(|seed| of.run(&corners, *seed).outcome != Outcome::Pass) {
+    let (mut failures, mut vacuous) = (String::new(), 0);
+    for seed in 0..CORNERS {
+        let report = of.run(&corners, seed);
+        vacuous += u64::from(report.is_only_vacuous());
+        if report.outcome == Outcome::Pass || report.is_only_vacuous() {
+            continue;
+        }
         let report = of.run_with(&corners, seed, RunOptions { freeze: true, ..RunOptions::default() });
         let file = format!("target/tmp/corners/{system}-{name}-{seed}.toml");
         let path = root().join(&file);
@@ -120,6 +125,7 @@ fn corners_pass(of: Scenarios, name: &str) {
         failures += &format!("\n{signature}: cargo dst replay {file}");
     }
     assert!(failures.is_empty(), "corners of {system}/{name} do not pass:{failures}");
+    assert!(!is_mostly_vacuous(vacuous, CORNERS), "{vacuous} corners of {system}/{name} have tested nothing");
 }
 
 /// The seeds that `dst corpus run --record` found the bugs with, by scenario file and bug.
