@@ -23,6 +23,10 @@ impl Node {
     /// Probes one node in each protocol period.
     pub(super) async fn gossip(self) {
         let (mut round, mut suspects): (Vec<NodeId>, Map<NodeId, (Member, Instant)>) = Default::default();
+        // The saved table may say that this node is dead. If all others have the same table, no merge refutes that.
+        if self.refute() {
+            reachable!("ring: a node starts with a table in which it is not alive");
+        }
         loop {
             let pause = Duration::from_millis(self.params.probe_ms);
             // A node that has just started needs the membership soon.
@@ -102,6 +106,17 @@ impl Node {
         true
     }
 
+    /// Supersedes this node's own entry if that calls it suspect or dead, and says whether it has done so.
+    fn refute(&self) -> bool {
+        let Some(own) = self.view.members().get(self.me) else { return false };
+        let refutes = own.health != Health::Alive && !planted!("ring.suspicion-never-refuted");
+        if refutes {
+            observe!(Refuted { incarnation: own.incarnation + 1 });
+            self.view.change(|all| all.update(self.me, own.superseded(own.status)));
+        }
+        refutes
+    }
+
     /// Merges another node's membership table, and refutes a suspicion of this node. None if the disk fails.
     pub(super) async fn merge_members(&self, theirs: &Members) -> Option<()> {
         let mut merged = Members::clone(&self.view.members());
@@ -115,10 +130,7 @@ impl Node {
         let (before, was_member) = (self.view.members(), self.status() < Status::Draining);
         self.view.change(|all| all.merge(theirs));
         let now = self.view.members().get(self.me)?;
-        if now.health != Health::Alive && !planted!("ring.suspicion-never-refuted") {
-            observe!(Refuted { incarnation: now.incarnation + 1 });
-            self.view.change(|all| all.update(self.me, now.superseded(now.status)));
-        }
+        self.refute();
         monitor::gossip::merged(self, &before, theirs);
         if now.status == Status::Left && was_member {
             reachable!("ring: a node hears that it was removed");
