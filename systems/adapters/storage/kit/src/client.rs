@@ -67,7 +67,7 @@ pub fn listen() -> rpc::Server<Calls> {
     let calls = rpc::Server::bind(PORT).expect("the port is free");
     if node::incarnation() > 1 {
         let socket = UdpSocket::bind(RESET_PORT).expect("the port is free");
-        node::of_role("client").into_iter().for_each(|client| _ = socket.send_to([], client.port(RESET_PORT)));
+        node::of_role("client").into_iter().for_each(|client| socket.send_to([], client.port(RESET_PORT)));
     }
     calls
 }
