@@ -39,6 +39,8 @@ impl Invariant for FastBackup {
 pub struct TransferTargetUpToDate {
     /// The last entry that is on each server's disk.
     durable: Map<NodeId, u64>,
+    /// The last entry of the snapshot that each has installed. The write of an older entry may end after that.
+    installed: Map<NodeId, u64>,
 }
 
 impl Invariant for TransferTargetUpToDate {
@@ -49,14 +51,15 @@ impl Invariant for TransferTargetUpToDate {
             this.durable.insert(moment.node, event.index);
         });
         on.fold::<Installed>(|this, moment, event| {
-            let durable = this.durable.entry(moment.node).or_default();
-            *durable = event.index.max(*durable);
+            this.installed.insert(moment.node, event.index);
         });
         on.fold::<Restored>(|this, moment, event| {
             this.durable.insert(moment.node, event.last);
+            this.installed.remove(&moment.node);
         });
         on.event::<TimeoutNowSent>(|this, _, event| {
-            let has = this.durable.get(&NodeId::new(event.to as u16)).copied().unwrap_or(0);
+            let target = NodeId::new(event.to as u16);
+            let has = this.durable.get(&target).max(this.installed.get(&target)).copied().unwrap_or(0);
             if has >= event.last {
                 return Ok(());
             }
