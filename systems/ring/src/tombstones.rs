@@ -6,11 +6,12 @@
 
 use std::time::Duration;
 
-use sim::{buggify, observe, planted, reachable, time};
+use sim::{buggify, event, observe, planted, reachable, time};
 
 use crate::events::{PurgeProposed, TombstonesPurged};
 use crate::members::{Members, Status};
 use crate::messages::{Reply, Request};
+use crate::notes::Agreed;
 use crate::server::Node;
 use crate::store::Entries;
 
@@ -44,6 +45,8 @@ impl Node {
             }
             reachable!("ring: the grace period of a tombstone ends");
             observe!(PurgeProposed { keys: old.len() as u64 });
+            // To propose is to agree, even if a write replaces this copy before the others have answered.
+            event::note(Agreed(old.clone()));
             if !planted!("ring.tombstones-purged-early") {
                 let proposal = Request::MayPurge(old.clone(), Members::clone(&self.view.members()));
                 for (_, reply) in self.ask_all(&others, &proposal).await {
