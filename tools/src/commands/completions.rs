@@ -7,6 +7,7 @@ use clap::{Args, Command};
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
 use crate::runner::registry::Registry;
+use crate::runner::worker::process;
 
 /// `dst completions`
 #[derive(Debug, Args)]
@@ -42,9 +43,9 @@ pub(crate) fn run(args: &CompletionsArgs, cli: &Command, registry: &Registry<'_>
     Ok(Exit::Passed)
 }
 
-/// The command without its hidden subcommands.
+/// The command without its internal subcommand.
 fn visible(command: &Command) -> Command {
-    let shown = command.get_subcommands().filter(|command| !command.is_hide_set());
+    let shown = command.get_subcommands().filter(|command| command.get_name() != process::COMMAND);
     Command::new(command.get_name().to_owned())
         .about(command.get_about().cloned().unwrap_or_default())
         .version(env!("CARGO_PKG_VERSION"))

@@ -1,7 +1,7 @@
 //! The command line. Each command is one module, with its flags and its help.
 //!
 //! The commands share `flags` and `reports`; `origin` and `preflight`, which find and try the run that the arguments
-//! name; and the terminal: `console`, `wrap`, `progress`, `error`.
+//! name; and the terminal: `console`, `wrap`, `progress`, `error`. `removed` lists the names of earlier versions.
 
 mod bugs;
 mod check;
@@ -10,12 +10,10 @@ mod compare;
 mod completions;
 pub(crate) mod console;
 mod corpus;
-mod diff;
 mod error;
 mod explain;
 mod export;
 mod flags;
-mod likelihood;
 mod list;
 mod maelstrom;
 mod mutate;
@@ -23,6 +21,7 @@ mod new;
 mod origin;
 mod preflight;
 mod progress;
+mod removed;
 mod replay;
 mod report;
 mod reports;
@@ -48,7 +47,7 @@ use crate::runner::worker::serve::{self, Writers};
 use crate::runner::worker::{Workers, process};
 use console::Console;
 
-/// Deterministic simulation testing: one seed is one execution.
+/// Deterministic simulation testing for distributed systems. Every run can be reproduced from its seed.
 #[derive(Debug, Parser)]
 // clap's own wrapping is off, because it would break the example commands.
 #[command(name = "dst", bin_name = "cargo dst", version, term_width = 0, after_help = EXAMPLES)]
@@ -65,33 +64,29 @@ enum Command {
     List(list::ListArgs),
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
-    /// Run the ordinary tests of a Cargo workspace with many seeds
+    /// Run the existing tests of a Cargo workspace with many seeds
     Test(Box<test::TestArgs>),
-    /// Test a node that was written for Jepsen's Maelstrom, with Maelstrom's flags
+    /// Test a node written for Jepsen's Maelstrom, using Maelstrom's flags
     Maelstrom(Box<maelstrom::MaelstromArgs>),
-    /// Repeat the run of one seed, with its faults and its trace
+    /// Reproduce the run of one seed, and print its faults or its trace
     Replay(replay::ReplayArgs),
-    /// Find the smallest scenario that still fails as a seed does
+    /// Reduce a failing run to a minimal scenario
     Shrink(shrink::ShrinkArgs),
-    /// Show the first difference between two runs
-    Diff(diff::DiffArgs),
-    /// Show from which moment on a failure was inevitable
-    Likelihood(likelihood::LikelihoodArgs),
-    /// Show what happened in a run, as a page for a browser or as a story
+    /// Show what happened in a run, or how it differs from another run
     Explain(explain::ExplainArgs),
-    /// Write a run in the formats of other tools: Wireshark, Perfetto, Jepsen
+    /// Export a run for Wireshark, Perfetto or Jepsen's checkers
     Export(export::ExportArgs),
     /// Measure how soon the planted bugs are found
     Bugs(bugs::BugsArgs),
     /// Mutate the environment, and see whether a scenario notices
     Mutate(mutate::MutateArgs),
-    /// Run a scenario with two systems, and show what their clients saw
+    /// Compare the availability and consistency of two systems during a partition
     Compare(compare::CompareArgs),
     /// Validate scenarios without running them
     Check(check::CheckArgs),
     /// Check a Jepsen history for linearizability or isolation
     CheckHistory(check_history::CheckHistoryArgs),
-    /// Write a scenario or a system to start from
+    /// Create a scenario or a system from a template
     New(new::NewArgs),
     /// Merge the shards of a sweep
     Merge(sweep::merge::MergeArgs),
@@ -103,9 +98,10 @@ enum Command {
     #[command(subcommand)]
     Corpus(corpus::Command),
     /// Print the scenario format as a JSON schema, for editors
-    #[command(after_help = schema::EXAMPLES)]
+    #[command(hide = true, after_help = schema::EXAMPLES)]
     Schema,
-    /// Print a shell script that completes commands, flags and their values
+    /// Print a completion script for a shell
+    #[command(hide = true)]
     Completions(completions::CompletionsArgs),
     /// Make runs on behalf of a sweep (internal)
     #[command(hide = true, name = process::COMMAND)]
@@ -115,13 +111,13 @@ enum Command {
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 4] = [
     ("Find bugs", &["sweep", "test", "merge", "resume", "report", "compare", "maelstrom", "check-history"]),
-    ("Understand a failure", &["replay", "shrink", "explain", "diff", "likelihood", "export"]),
-    ("Write scenarios and systems", &["list", "new", "check", "schema", "completions"]),
+    ("Understand a failure", &["replay", "shrink", "explain", "export"]),
+    ("Write scenarios and systems", &["list", "new", "check"]),
     ("Keep the tests effective", &["corpus", "bugs", "mutate"]),
 ];
 
 /// Parses the arguments. clap has no groups of commands, so the help gets them from a template.
-fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
+fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
     let cli = Cli::command();
     let (header, literal) = (cli.get_styles().get_header(), cli.get_styles().get_literal());
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
@@ -137,22 +133,23 @@ fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
 }
 
 const EXAMPLES: &str = "\
+For editors and shells, `schema` prints the JSON schema of scenarios, and `completions` a completion script.
+
 Examples:
   cargo dst sweep                                run all scenarios for a minute
-  cargo dst replay scenarios/kv/crash.toml 17    repeat the run of seed 17
-  cargo dst new scenario kv slow-leader          write a scenario to start from
+  cargo dst replay scenarios/kv/crash.toml 17    reproduce the run of seed 17
+  cargo dst new scenario kv slow-leader          create a scenario from a template
   cargo dst sweep --help                         show the flags and examples of a command
 
 Exit codes:
-  0  no bug found
-  1  a bug was found, runs had no verdict, or an expectation is not met
-  2  bad input or usage
-  3  the harness itself failed: nondeterminism, I/O, an incomplete sweep
+  0  no bug was found
+  1  a bug was found, a run had no verdict, or an expectation was not met
+  2  the input or the command line is invalid
+  3  the harness failed: nondeterminism, an I/O error, or an incomplete sweep
 
-In CI, every exit code but 0 fails the step. These two lines are enough:
+In CI, validate the scenarios and then sweep them:
   cargo dst check --deny-warnings
-  cargo dst sweep --seeds 200 --verify --junit dst.xml
-A script can tell a bug from bad input by the exit code: `case $? in 1) ...`.";
+  cargo dst sweep --seeds 200 --verify --junit dst.xml";
 
 /// Runs the command of this process, on its terminal.
 pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
@@ -169,9 +166,11 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
 
 /// Parses the arguments, runs the command, and prints its error.
 pub(crate) fn run(args: Vec<OsString>, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Exit {
-    let done = match parse(args) {
+    let done = match parse(&args) {
         // clap reports help and version as errors and knows their output stream.
-        Err(error) if error.use_stderr() => Err(error::Usage(error).into()),
+        Err(error) if error.use_stderr() => {
+            Err(removed::error(&error, &args).unwrap_or_else(|| error::Usage(error).into()))
+        }
         Err(help) => console
             .print_verbatim(&text::with_dst(&wrap::wrap(&help.render().ansi().to_string(), console.width())))
             .map(|()| Exit::Passed),
@@ -194,8 +193,6 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Explain(args) => explain::run(&args, &registry, console, workers),
         Command::Export(args) => export::run(&args, &registry, console, workers),
         Command::Shrink(args) => shrink::run(&args, &registry, console, workers),
-        Command::Diff(args) => diff::run(&args, &registry, console, workers),
-        Command::Likelihood(args) => likelihood::run(&args, &registry, console, workers),
         Command::Bugs(args) => bugs::run(&args, &registry, console, workers),
         Command::Mutate(args) => mutate::run(&args, &registry, console, workers),
         Command::Compare(args) => compare::run(&args, &registry, console),

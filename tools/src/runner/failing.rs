@@ -10,7 +10,7 @@ use crate::runner::target::Target;
 use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 
-/// A failing run: the starting point of `shrink`, `diff --nearest` and `likelihood`.
+/// A failing run: the starting point of `shrink`, `explain --diff nearest` and `explain --likelihood`.
 pub(crate) struct FailingRun {
     /// Its report.
     pub report: Report,

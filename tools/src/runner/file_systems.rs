@@ -244,7 +244,7 @@ impl Inquiry<'_> {
     fn replay_line(&self, Trial { run, reseed }: Trial, model: FileSystem) -> String {
         let reseed = reseed.map(|it| format!(" --reseed-at {}:{} --only disk", Stamp(it.at_ns), it.number));
         let line = self.tasks[run.scenario].replay_line(run.seed);
-        format!("{line} --model {}{}", model.name(), reseed.unwrap_or_default())
+        format!("{line} --file-system {}{}", model.name(), reseed.unwrap_or_default())
     }
 }
 

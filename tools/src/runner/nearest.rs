@@ -82,7 +82,8 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
         _ => ControlFlow::Continue(()),
     })?;
     let Some(nth) = found else {
-        let help = format!("from when on it always fails: {}", replay.replacen("replay", "likelihood", 1));
+        let explain = replay.replacen("replay", "explain", 1);
+        let help = format!("see when the failure became inevitable: {explain} --likelihood --text");
         return Err(BadInput::error(format!("none of {} runs like this one passes", runs.len()), help));
     };
     // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.

@@ -34,7 +34,9 @@ const WITHOUT_ARGUMENTS: [&str; 7] = ["bugs", "check", "corpus prune", "corpus r
 
 /// The help of the program and of each command, by the words that name the command.
 static HELP: LazyLock<BTreeMap<Vec<String>, String>> = LazyLock::new(|| {
-    let (mut all, mut open) = (BTreeMap::new(), vec![Vec::new()]);
+    let mut all = BTreeMap::new();
+    // The help does not list the last two as commands.
+    let mut open = vec![Vec::new(), vec!["schema".to_owned()], vec!["completions".to_owned()]];
     while let Some(words) = open.pop() {
         let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(&words).arg("--help").output().unwrap();
         assert!(output.status.success(), "{words:?}");
@@ -57,7 +59,7 @@ static HELP: LazyLock<BTreeMap<Vec<String>, String>> = LazyLock::new(|| {
 #[test]
 fn of_help_texts() {
     let texts: Vec<&str> = HELP.values().filter_map(|help| Some(help.split_once("\nExamples:")?.1)).collect();
-    assert!(texts.len() >= 20, "{}", texts.len());
+    assert!(texts.len() >= 16, "{}", texts.len());
     let commands: usize = texts.iter().map(|text| run_all(text, text.lines().filter_map(command_line))).sum();
     assert!(commands > 40, "{commands}");
 }
@@ -277,7 +279,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
             &[]
         }
         ["shrink", ..] => &["--shrink-runs", "2"],
-        ["likelihood", ..] => &["--moments", "2", "--tries", "1"],
+        ["explain", ..] if has("--likelihood") => &["--moments", "2", "--tries", "1"],
         ["corpus", "run", rest @ ..] if names_nothing(rest) && has("--record") => &[BUG],
         ["corpus", "run", rest @ ..] if names_nothing(rest) => &[ENTRY],
         _ => &[],

@@ -78,8 +78,8 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "STREAM", value_parser = stream(), requires = "reseed_at")]
     pub only: Option<Stream>,
     /// Use this file system, in place of the scenario's `[disk] model`
-    #[arg(long, value_name = "NAME", value_parser = model())]
-    pub model: Option<FileSystem>,
+    #[arg(long, value_name = "NAME", value_parser = file_system())]
+    pub file_system: Option<FileSystem>,
     /// Write the run as a frozen file, for `replay FILE`
     #[arg(long, value_name = "FILE")]
     pub freeze: Option<PathBuf>,
@@ -135,9 +135,9 @@ fn reseed(text: &str) -> Result<Reseed, String> {
     Ok(Reseed { at_ns: at.parse::<Time>()?.nanos(), number, only: None })
 }
 
-fn model() -> impl TypedValueParser<Value = FileSystem> {
-    let models = PossibleValuesParser::new(FileSystem::ALL.map(FileSystem::name));
-    models.map(|name| FileSystem::ALL.into_iter().find(|it| it.name() == name).expect("one of the possible values"))
+fn file_system() -> impl TypedValueParser<Value = FileSystem> {
+    let names = PossibleValuesParser::new(FileSystem::ALL.map(FileSystem::name));
+    names.map(|name| FileSystem::ALL.into_iter().find(|it| it.name() == name).expect("one of the possible values"))
 }
 
 fn kind() -> impl TypedValueParser<Value = Kind> {
@@ -191,7 +191,7 @@ fn replay(
     let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
     let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);
     let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
-    let model = args.model;
+    let model = args.file_system;
     let task =
         Task { reseed: reseed.map(|reseed| (seed, reseed)), model, ..Task::new(scenario, system, planted.clone()) };
     let header = run::header(&loaded, seed, planted, &plan.draws);
@@ -230,7 +230,7 @@ fn report_end(
         console.print(&format!("{after_trace}{}", run::ending(report)))?;
     }
     // A variant of a run, or one in a debugger, is not varied further.
-    let is_plain = args.reseed_at.is_none() && args.model.is_none() && args.break_at.is_none();
+    let is_plain = args.reseed_at.is_none() && args.file_system.is_none() && args.break_at.is_none();
     let batch = Batch::new(workers, args.limits.get(), Arc::new(OnlyProgress(Arc::new(console.clone()))));
     let file_systems = if is_plain { file_systems::of(report, task, &batch)? } else { None };
     if !args.json {
@@ -244,7 +244,7 @@ fn report_end(
         }
     }
     let drift =
-        loaded.frozen.as_ref().filter(|_| args.model.is_none()).and_then(|frozen| frozen::drift(frozen, report));
+        loaded.frozen.as_ref().filter(|_| args.file_system.is_none()).and_then(|frozen| frozen::drift(frozen, report));
     if args.json {
         let mut line = run::object(report, &task.planted);
         if let Some(file_systems) = &file_systems {

@@ -1,4 +1,4 @@
-//! The chart of `dst likelihood`: a bar for each moment, and between them the faults that struck meanwhile.
+//! The chart of `dst explain --likelihood`: a bar for each moment, and between the bars the faults that occurred.
 
 pub(crate) mod svg;
 

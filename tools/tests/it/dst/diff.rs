@@ -1,4 +1,4 @@
-//! `dst diff` and `dst likelihood`
+//! `dst explain --diff` and `dst explain --likelihood`
 
 use std::fs;
 
@@ -14,23 +14,23 @@ fn failing() -> u64 {
 
 #[test]
 fn two_seeds_diverge_where_their_first_draws_differ() {
-    let ended = dst("diff tests/scenarios/crash.toml 1 2").expect(Exit::Passed);
+    let ended = dst("explain tests/scenarios/crash.toml 1 --diff 2").expect(Exit::Passed);
     assert!(ended.out.contains("the traces diverge after "), "{}", ended.out);
-    let found = dst("diff tests/scenarios/crash.toml 1 2 --json").expect(Exit::Passed).last();
+    let found = dst("explain tests/scenarios/crash.toml 1 --diff 2 --json").expect(Exit::Passed).last();
     assert!(found["parting"]["place"].as_str().unwrap().contains("in the task spawned at"), "{found}");
-    let same = dst("diff tests/scenarios/crash.toml 1 1").expect(Exit::Passed);
+    let same = dst("explain tests/scenarios/crash.toml 1 --diff 1").expect(Exit::Passed);
     assert!(same.out.contains("both have the same events"), "{}", same.out);
 }
 
 #[test]
 fn the_nearest_run_that_passes_lacks_a_fault_or_is_reseeded() {
-    let line = format!("diff tests/scenarios/crash.toml {} --nearest", failing());
+    let line = format!("explain tests/scenarios/crash.toml {} --diff nearest", failing());
     let found = dst(&format!("{line} --json")).expect(Exit::Passed).last();
     let second = found["runs"][1].as_str().unwrap();
     assert!(second.contains("without the fault") || second.contains("--reseed-at"), "{found}");
     assert!(found["parting"]["same"].as_u64().unwrap() > 10, "{found}");
     assert_eq!(dst(&line).out, dst(&format!("{line} --jobs 1")).out);
-    dst("diff tests/scenarios/calm.toml 7 --nearest").expect(Exit::BadInput);
+    dst("explain tests/scenarios/calm.toml 7 --diff nearest").expect(Exit::BadInput);
 }
 
 #[test]
@@ -48,32 +48,32 @@ fn files_are_compared_too() {
     }
     for end in ["toml", "txt"] {
         let (a, b) = (file(&format!("a.{end}")), file(&format!("b.{end}")));
-        assert!(dst(&format!("diff {a} {a}")).expect(Exit::Passed).out.contains("both have the same events"));
-        assert!(dst(&format!("diff {a} {b}")).expect(Exit::Passed).out.contains("the traces diverge"));
+        assert!(dst(&format!("explain {a} --diff {a}")).expect(Exit::Passed).out.contains("both have the same events"));
+        assert!(dst(&format!("explain {a} --diff {b}")).expect(Exit::Passed).out.contains("the traces diverge"));
     }
     let whole = fs::read_to_string(file("a.txt")).unwrap();
     for (text, why) in
         [(&whole[..whole.len() - 3], "is cut off in line"), (&format!("{whole}noise\n"), "is not an event")]
     {
         fs::write(file("b.txt"), text).unwrap();
-        let ended = dst(&format!("diff {} {}", file("a.txt"), file("b.txt"))).expect(Exit::BadInput);
+        let ended = dst(&format!("explain {} --diff {}", file("a.txt"), file("b.txt"))).expect(Exit::BadInput);
         assert!(ended.err.contains(why), "{}", ended.err);
     }
-    let mixed = dst(&format!("diff {} {}", file("a.toml"), file("a.txt"))).expect(Exit::BadInput);
+    let mixed = dst(&format!("explain {} --diff {}", file("a.toml"), file("a.txt"))).expect(Exit::BadInput);
     assert!(mixed.err.contains("a trace can only be compared with another trace"), "{}", mixed.err);
 }
 
 #[test]
 fn likelihood_counts_failures_and_names_a_passing_run() {
     let seed = failing();
-    let line = format!("likelihood tests/scenarios/crash.toml {seed}");
+    let line = format!("explain tests/scenarios/crash.toml {seed} --likelihood");
     let found = dst(&format!("{line} --json")).expect(Exit::Passed).last();
     let moments = found["moments"].as_array().unwrap();
     let failed = moments.iter().map(|moment| moment["failed"].as_u64().unwrap());
     assert!(moments.len() >= 12 && failed.clone().any(|failed| failed > 0), "{found}");
     assert!(failed.zip(moments).all(|(failed, moment)| (failed < 8) == moment["spared"].is_u64()), "{found}");
-    let text = dst(&line).expect(Exit::Passed).out;
-    assert_eq!(text, dst(&format!("{line} --jobs 1")).out);
+    let text = dst(&format!("{line} --text")).expect(Exit::Passed).out;
+    assert_eq!(text, dst(&format!("{line} --text --jobs 1")).out);
     assert!(text.contains("forget: crash server-0"), "{text}");
     // The run that it names does not fail so.
     if let Some(spared) = text.lines().find_map(|line| line.trim().strip_prefix("cargo dst ")) {

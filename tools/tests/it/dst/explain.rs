@@ -215,7 +215,7 @@ fn the_story_of_a_frozen_run_ends_with_a_valid_command() {
 fn the_chart_of_the_page_has_the_samples_of_likelihood() {
     let folder = tempfile::tempdir().unwrap();
     let text = fs::read_to_string(page(folder.path(), &format!("{} --likelihood", crash()))).unwrap();
-    let measured = dst(&format!("likelihood {} --json", crash())).expect(Exit::Passed).last();
+    let measured = dst(&format!("explain {} --likelihood --json", crash())).expect(Exit::Passed).last();
     let samples = measured["moments"].as_array().unwrap();
     assert_eq!(text.matches("<circle data-at=").count(), samples.len());
     for sample in samples {

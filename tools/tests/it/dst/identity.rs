@@ -205,7 +205,9 @@ fn shrinking_keeps_the_planted_bug_that_caused_the_failure() {
     // With a seed the file is an ordinary scenario, without its planted bugs.
     folder.dst(&format!("replay @/small.toml {}", shrunk["seed"]), Exit::Passed);
     assert!(folder.dst("sweep @/small.toml --seeds 1", Exit::Passed).err.contains("add --planted twins.early"));
-    for command in ["explain @/small.toml --text", "likelihood @/small.toml --moments 1", "shrink @/small.toml"] {
+    for command in
+        ["explain @/small.toml --text", "explain @/small.toml --likelihood --text --moments 1", "shrink @/small.toml"]
+    {
         assert!(folder.dst(command, Exit::Passed).out.contains("linearizable"), "{command}");
     }
 }
@@ -251,7 +253,7 @@ fn no_text_breaks_a_file() {
     folder.shrink(&bug["seed"].to_string());
     folder.dst(&format!("replay {run} --freeze @/frozen.toml"), Exit::BugFound);
     assert_eq!(folder.dst("replay @/frozen.toml --json", Exit::BugFound).last()["signature"], bug["signature"]);
-    folder.dst(&format!("diff {run} --nearest"), Exit::Passed);
+    folder.dst(&format!("explain {run} --diff nearest"), Exit::Passed);
     folder.dst(&format!("corpus add {run} --into @ --name entry"), Exit::Passed);
     folder.dst("replay @/entry.toml", Exit::Passed);
 }
@@ -259,7 +261,7 @@ fn no_text_breaks_a_file() {
 #[test]
 fn every_command_that_judges_runs_takes_known() {
     let folder = Folder::new("fails = \"always\"");
-    let passes = folder.dst("diff @/s.toml 0 --nearest --known always", Exit::BadInput);
+    let passes = folder.dst("explain @/s.toml 0 --diff nearest --known always", Exit::BadInput);
     assert!(passes.err.contains("the run of seed 0 passes"), "{}", passes.err);
     folder.dst("mutate @/s.toml --seeds 1", Exit::BugFound);
     folder.dst("mutate @/s.toml --seeds 1 --known always", Exit::Passed);
@@ -273,7 +275,7 @@ fn every_command_that_judges_runs_takes_known() {
 #[test]
 fn the_nearest_run_does_not_fail_as_declared() {
     let folder = Folder::new("fails = \"always\"\n[expect]\nfails = [\"always\"]");
-    assert!(folder.dst("diff @/s.toml 0 --nearest", Exit::BadInput).err.contains("runs like this one passes"));
+    assert!(folder.dst("explain @/s.toml 0 --diff nearest", Exit::BadInput).err.contains("runs like this one passes"));
 }
 
 #[test]

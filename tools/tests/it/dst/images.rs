@@ -118,7 +118,8 @@ fn a_sweep_claims_nothing_that_its_own_seeds_refute() {
     let mut refuted = 0;
     for first in (0..60).step_by(10) {
         let sweep = case.dst(&format!("sweep @ --seeds {first}..{}", first + 10));
-        let fails = |seed: u64| case.dst(&format!("replay @/store.toml {seed} --model ext4")).exit == Exit::BugFound;
+        let fails =
+            |seed: u64| case.dst(&format!("replay @/store.toml {seed} --file-system ext4")).exit == Exit::BugFound;
         if (first..first + 10).any(fails) {
             refuted += 1;
             assert!(sweep.after("file systems: ").starts_with("also on ext4"), "{}", sweep.out);

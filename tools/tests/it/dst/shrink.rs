@@ -135,9 +135,14 @@ fn bad_input_gives_one_error() {
     let (before, _) = text.split_once("world = \"").unwrap();
     let (_, after) = text.split_once("world = \"").unwrap().1.split_once('"').unwrap();
     fs::write(&frozen, format!("{before}world = \"{}\"{after}", "0".repeat(32))).unwrap();
-    for line in
-        ["shrink @", "explain @ --text", "export @ --events @/e.jsonl", "likelihood @", "diff @ @", "diff @ --nearest"]
-    {
+    for line in [
+        "shrink @",
+        "explain @ --text",
+        "export @ --events @/e.jsonl",
+        "explain @ --likelihood --text",
+        "explain @ --diff @",
+        "explain @ --diff nearest",
+    ] {
         let ended = dst(&line.replace('@', folder.path().to_str().unwrap())).expect(Exit::BadInput);
         assert!(ended.err.contains("is not the run that was kept"), "{line}: {}", ended.err);
     }

@@ -62,6 +62,10 @@ fn what_is_no_command_is_bad_input() {
         ("replay tests/scenarios/calm.toml 1 --kind fautl", "'fault'"),
         ("replay tests/scenarios/calm.toml 1 --force", "--freeze"),
         ("new scenario plain", "<NAME>"),
+        ("explain tests/scenarios/calm.toml 1 --json", "--likelihood"),
+        ("explain tests/scenarios/calm.toml 1 --tries 2", "--likelihood"),
+        ("explain tests/scenarios/calm.toml 1 --diff 2 --likelihood", "cannot be used with"),
+        ("diff tests/scenarios/calm.toml 1 2", "explain SCENARIO SEED --diff"),
     ] {
         let ended = dst(line).expect(Exit::BadInput);
         assert!(ended.err.contains(says), "{line}: {}", ended.err);

@@ -119,9 +119,10 @@ fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
     let project = Project::new();
     project.write("program/src/main.rs", "fn main() { missing() }");
     project.write("entry.toml", "scenario = \"calm.toml\"\nseed = 1\nexpect = \"pass\"\n");
-    let of_a_run =
-        ["replay", "shrink", "explain", "likelihood", "corpus add"].map(|name| format!("{name} calm.toml 1"));
-    let others = ["sweep calm.toml", "diff calm.toml 1 2", "corpus run entry.toml", "corpus prune entry.toml"];
+    let of_a_run = ["replay", "shrink", "explain", "explain --likelihood --text", "corpus add"]
+        .map(|name| format!("{name} calm.toml 1"));
+    let others =
+        ["sweep calm.toml", "explain calm.toml 1 --diff 2", "corpus run entry.toml", "corpus prune entry.toml"];
     for line in of_a_run.iter().map(String::as_str).chain(others) {
         let ended = project.dst(line).expect(2).says("cannot find function `missing`");
         assert_eq!(ended.times_said("cannot build `ticker`"), 1, "{line}");

@@ -1,0 +1,98 @@
+//! `dst explain --likelihood`: estimates when a failure became inevitable.
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::json;
+use sim::{Failure, Stream};
+
+use super::ExplainArgs;
+use crate::commands::console::Console;
+use crate::commands::flags::stream;
+use crate::commands::origin;
+use crate::report::likelihood::{Chart, svg};
+use crate::runner::batch::Batch;
+use crate::runner::failing;
+use crate::runner::likelihood::{MOMENTS, Sample, Search, TRIES};
+use crate::runner::recording::Recording;
+use crate::runner::registry::Registry;
+use crate::runner::target::Target;
+
+/// `--likelihood` and its settings.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Likelihood")]
+pub(super) struct LikelihoodArgs {
+    /// Estimate when the failure became inevitable, by reseeding the run at several times, and add a chart to the page
+    #[arg(id = "likelihood", long = "likelihood")]
+    pub is_wanted: bool,
+    /// Reseed only this random stream
+    #[arg(long, value_name = "STREAM", requires = "likelihood", value_parser = stream())]
+    only: Option<Stream>,
+    /// The number of times at which the run is reseeded
+    #[arg(long, value_name = "N", requires = "likelihood", default_value_t = MOMENTS)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    moments: u16,
+    /// The number of reseeded runs for each of these times
+    #[arg(long, value_name = "N", requires = "likelihood", default_value_t = TRIES)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    tries: u16,
+}
+
+impl LikelihoodArgs {
+    fn measure(&self, target: &Target<'_>, seed: u64, failure: &Failure, batch: &Batch) -> Result<Vec<Sample>> {
+        let search = Search { target, seed, failure, only: self.only, tries: self.tries.into() };
+        search.measure(batch, self.moments.into())
+    }
+}
+
+/// Measures, and prints the chart as text or as JSON.
+///
+/// # Errors
+///
+/// If the input names no run that fails, or a run cannot be made.
+pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: &Batch) -> Result<()> {
+    let settings = &args.likelihood;
+    let (target, seed) = origin::of(&args.run, registry, console)?;
+    let failing = origin::failing(&target, seed, &args.run, batch)?;
+    let chart = Chart {
+        samples: &settings.measure(&target, seed, &failing.failure, batch)?,
+        tries: settings.tries.into(),
+        failure: &failing.failure,
+        faults: &failing.report.faults,
+        only: settings.only,
+        replay: &target.replay_line(seed),
+    };
+    if args.json { console.json(&object(&chart)) } else { console.print(&chart.text()) }
+}
+
+/// Measures, and draws the chart for the page.
+///
+/// # Errors
+///
+/// If the run does not fail, or a run cannot be made.
+pub(super) fn html(settings: &LikelihoodArgs, target: &Target<'_>, run: &Recording, batch: &Batch) -> Result<String> {
+    let seed = run.report.seed;
+    let failure = failing::failure(&target.task(), seed, &run.report)?;
+    Ok(svg::html(&Chart {
+        samples: &settings.measure(target, seed, &failure, batch)?,
+        tries: settings.tries.into(),
+        failure: &failure,
+        faults: &run.report.faults,
+        only: settings.only,
+        replay: &target.replay_line(seed),
+    }))
+}
+
+fn object(chart: &Chart<'_>) -> serde_json::Value {
+    let moment =
+        |sample: &Sample| json!({ "at_ns": sample.at_ns, "failed": sample.failed, "spared": sample.first_pass });
+    json!({
+        "type": "likelihood",
+        "signature": chart.failure.signature,
+        "identity": chart.failure.identity,
+        "at_ns": chart.failure.at_ns,
+        "only": chart.only.map(Stream::name),
+        "tries": chart.tries,
+        "moments": chart.samples.iter().map(moment).collect::<Vec<_>>(),
+        "replay": chart.replay,
+    })
+}

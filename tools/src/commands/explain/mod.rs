@@ -1,0 +1,119 @@
+//! `dst explain`: shows what happened in a run, when its failure became inevitable, or how it differs from another.
+
+mod diff;
+mod likelihood;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::Result;
+use clap::{ArgGroup, Args};
+
+use crate::base::exit::Exit;
+use crate::base::{files, text};
+use crate::commands::console::Console;
+use crate::commands::flags::{Parallel, RunArgs};
+use crate::commands::origin;
+use crate::report::explain::{page, story};
+use crate::report::file_systems::paragraph;
+use crate::runner::batch::Batch;
+use crate::runner::file_systems;
+use crate::runner::observer::OnlyProgress;
+use crate::runner::recording::RecordOptions;
+use crate::runner::registry::Registry;
+use crate::runner::worker::Workers;
+
+/// `dst explain`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, group = ArgGroup::new("analysis").args(["diff", "likelihood"]))]
+pub(crate) struct ExplainArgs {
+    #[command(flatten)]
+    run: RunArgs,
+    /// Write the page to this file [default: run.html]
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = WITHOUT_PAGE)]
+    output: Option<PathBuf>,
+    /// Replace an existing file, even if it is not such a page
+    #[arg(long, conflicts_with_all = WITHOUT_PAGE)]
+    force: bool,
+    /// Print a summary of at most 60 lines instead of writing a page; with --likelihood, print the chart
+    #[arg(long)]
+    text: bool,
+    /// Print the result of --diff or --likelihood as one JSON object
+    #[arg(long, requires = "analysis", conflicts_with = "text")]
+    json: bool,
+    /// Print the first difference from another run: `nearest` for the most similar run that passes, another seed, or
+    /// a frozen run, bundle or trace
+    #[arg(long, value_name = "nearest|SEED|FILE", value_parser = diff::Other::parse)]
+    diff: Option<diff::Other>,
+    #[command(flatten)]
+    parallel: Parallel,
+    #[command(flatten)]
+    likelihood: likelihood::LikelihoodArgs,
+}
+
+/// The flags with which no page is written.
+const WITHOUT_PAGE: [&str; 3] = ["text", "json", "diff"];
+
+const EXAMPLES: &str = "\
+Examples:
+  # an HTML page with every event, its causes, and the point of failure
+  cargo dst explain scenarios/kv/crash.toml 17 -o run.html
+  # the few events that explain a failure, as text
+  cargo dst explain scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --text
+  # how does the failing run differ from the most similar run that passes?
+  cargo dst explain scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --diff nearest
+  # the first event at which two seeds diverge
+  cargo dst explain scenarios/kv/crash.toml 28 --diff 29
+  # when did the failure become inevitable?
+  cargo dst explain scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --likelihood --text
+
+The page is a self-contained file. In the summary, `x` marks something that was lost. The exit code is 0 whether the \
+run passes or fails.
+
+The nearest run shares the longest possible prefix with the failing run. It either lacks one fault, or is reseeded \
+shortly before the failure. In the chart of --likelihood, a rise in the failure rate marks an event that the failure \
+depends on; `replay --reseed-at` repeats any one of these runs.";
+
+/// Runs the command. The exit code is 0 whatever the run's verdict is.
+///
+/// # Errors
+///
+/// If the scenario is wrong, a run cannot be made, or the page cannot be written.
+pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let batch = args.parallel.batch(workers, console);
+    if let Some(other) = &args.diff {
+        diff::print(args, other, registry, console, &batch.interruptible()?)?;
+    } else if args.likelihood.is_wanted && (args.text || args.json) {
+        likelihood::print(args, registry, console, &batch.interruptible()?)?;
+    } else {
+        show_run(args, registry, console, batch)?;
+    }
+    Ok(Exit::Passed)
+}
+
+/// Writes the page, or prints the summary.
+fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: Batch) -> Result<()> {
+    let (target, seed) = origin::of(&args.run, registry, console)?;
+    let file = args.output.clone().unwrap_or_else(|| "run.html".into());
+    // A generated page can be generated again, so replacing it loses nothing.
+    let force = args.force || page::is_page(&file);
+    if !args.text {
+        files::check_free(&file, force)?;
+    }
+    let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
+    let run = origin::record(&target, seed, &args.run, (batch.workers, batch.limits), options)?;
+    if args.text {
+        console.print(&story::Story::of(&run).text())?;
+    } else {
+        let chart = if args.likelihood.is_wanted {
+            Some(likelihood::html(&args.likelihood, &target, &run, &batch)?)
+        } else {
+            None
+        };
+        files::create(&file, page::html(&run, chart)?, force, "the page")?;
+        console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
+    }
+    let observer = Arc::new(OnlyProgress(batch.observer.clone()));
+    let found = file_systems::of(&run.report, &target.task(), &Batch { observer, ..batch })?;
+    console.print(&paragraph(found.as_ref()))
+}
