@@ -44,7 +44,7 @@ pub(crate) struct CurrentBuild {
 /// `--planted`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Planted {
-    /// Enable a planted bug or a mutation; `cargo dst list` shows both
+    /// Enable a planted bug or a mutation; `cargo dst list SYSTEM` shows the bugs, and `cargo dst list` the mutations
     #[arg(id = "planted", long = "planted", value_name = "NAME")]
     pub names: Vec<String>,
 }

@@ -102,7 +102,7 @@ pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
             return Err(BadInput::error(format!("there is no folder `{FOLDER}` here"), help));
         } else {
             let title = format!("no such scenario or folder: `{}`", path.display());
-            return Err(BadInput::error(title, "`cargo dst list` shows the scenarios that there are"));
+            return Err(BadInput::error(title, "`cargo dst list scenarios` lists all scenarios"));
         }
     }
     if found.is_empty() {

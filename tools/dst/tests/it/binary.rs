@@ -15,6 +15,14 @@ fn it_lists_the_systems_of_this_workspace() {
 }
 
 #[test]
+fn the_overview_of_all_systems_fits_one_screen() {
+    let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(crate::root()).arg("list").output().unwrap();
+    assert_eq!(output.status.code(), Some(0));
+    let overview = String::from_utf8(output.stdout).unwrap();
+    assert!(overview.contains("primary_backup") && overview.lines().count() <= 32, "{overview}");
+}
+
+#[test]
 fn folders_without_files_are_no_reason_to_fail_or_to_wait() {
     let folder = tempfile::tempdir().unwrap();
     let in_folder = |args: &[&str]| {

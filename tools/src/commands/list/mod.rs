@@ -1,60 +1,59 @@
-//! `dst list`: systems with their settings, scenarios and faults.
+//! `dst list`: an overview of systems and faults, the description of one system, or the scenarios of a directory.
 
 mod settings;
+mod system;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
 use owo_colors::OwoColorize;
 use serde::Serialize;
-use serde_json::Value;
 use sim::Scenario;
-use sim::scenario::What;
-use sim::system::{Description, EventInfo, PlantedInfo};
+use sim::scenario::{ScenarioError, What, suggest};
 
-use crate::base::exit::{BadScenarios, Exit};
+use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::error;
-use crate::runner::registry::Registry;
+use crate::runner::registry::{Entry, Registry};
 use crate::runner::scenarios::{self, Scope};
-use settings::{Setting, Settings};
+use system::System;
 
 /// `dst list`
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ListArgs {
-    /// Scenario files, or folders to look for them in [default: scenarios]
-    #[arg(value_name = "SCENARIO|FOLDER")]
-    pub scenarios: Vec<PathBuf>,
-    /// Print one JSON object
+    /// A system to describe, or a scenario file or directory to list [default: an overview]
+    #[arg(value_name = "SYSTEM|PATH")]
+    pub names: Vec<String>,
+    /// Print one JSON object, with the full description of each system
     #[arg(long)]
     pub json: bool,
 }
 
 const EXAMPLES: &str = "\
 Examples:
+  # all systems, kinds of fault and mutations
   cargo dst list
+  # the roles, events, planted bugs, parameters and workloads of a system
+  cargo dst list kv
+  # the scenarios in a directory
   cargo dst list scenarios/kv
-  # a system's parameters, with types and defaults
-  cargo dst list --json | jq '.systems[0].parameters'
-  cargo dst list --json | jq -r '.systems[].planted[].name'";
+  # the parameters of a system, with their types, defaults and bounds
+  cargo dst list kv --json | jq '.systems[0].parameters'
+  # all planted bugs
+  cargo dst list --json | jq -r '.systems[].planted[].name'
 
+To list a directory that has the name of a system, write it as ./NAME.";
+
+/// What the command prints. JSON has all of it, and text has the part that the arguments ask for.
 #[derive(Serialize)]
 struct Listing<'a> {
     systems: Vec<System<'a>>,
     scenarios: Vec<ScenarioLine>,
     faults: Vec<&'static str>,
     mutations: Vec<&'static str>,
-}
-
-#[derive(Serialize)]
-struct System<'a> {
-    #[serde(flatten)]
-    description: &'a Description,
-    #[serde(flatten)]
-    settings: Settings,
 }
 
 #[derive(Serialize)]
@@ -68,14 +67,64 @@ struct ScenarioLine {
 ///
 /// # Errors
 ///
-/// If a scenario or folder that was named is not there, or the output cannot be written.
+/// If an argument is neither a system nor an existing path, or the output cannot be written.
 pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    // A project without scenarios has systems to list all the same.
-    let nothing_here = args.scenarios.is_empty() && !scenarios::are_here()?;
-    let paths = if nothing_here { Vec::new() } else { scenarios::find(&args.scenarios, Scope::All)? };
-    let mut errors = Vec::new();
+    let all: Vec<&Entry<'_>> = registry.entries().iter().chain(registry.built_in()).collect();
+    let mut named = Vec::new();
+    let mut paths = Vec::new();
+    for name in &args.names {
+        match all.iter().find(|entry| entry.description.name == *name) {
+            Some(entry) => named.push(*entry),
+            None => paths.push(as_path(name, &all)?),
+        }
+    }
+    let (mut scenarios, errors) = load(&paths)?;
+    if paths.is_empty() && !named.is_empty() {
+        scenarios.retain(|line| args.names.contains(&line.system));
+    }
+    let systems = if named.is_empty() { &all } else { &named };
+    let listing = Listing {
+        systems: systems.iter().map(|entry| System::of(entry)).collect(),
+        scenarios,
+        faults: What::names().collect(),
+        mutations: sim::Mutation::ALL.iter().map(|mutation| mutation.name()).collect(),
+    };
+    let width = console.width();
+    if args.json {
+        console.json(&listing)?;
+    } else if args.names.is_empty() {
+        console.print(&listing.overview(width))?;
+    } else {
+        let mut sections = Vec::new();
+        if !named.is_empty() {
+            sections.extend(listing.systems.iter().map(|system| system.text(width)));
+        }
+        if !paths.is_empty() {
+            sections.push(listing.scenario_table());
+        }
+        console.print(&sections.join("\n"))?;
+    }
+    Ok(if errors.is_empty() { Exit::Passed } else { error::print(&BadScenarios(errors).into(), console) })
+}
+
+/// Takes an argument that names no system as a path. A single word that does not exist was probably meant as a system.
+fn as_path(name: &str, systems: &[&Entry<'_>]) -> Result<PathBuf> {
+    if name.contains(['/', '.']) || Path::new(name).exists() {
+        return Ok(name.into());
+    }
+    let known = systems.iter().map(|entry| entry.description.name.as_str());
+    Err(BadInput::error(format!("unknown system `{name}`"), suggest(name, "systems", known)))
+}
+
+/// Loads the scenarios at these paths, or those of the default directory. Returns the invalid ones separately.
+fn load(paths: &[PathBuf]) -> Result<(Vec<ScenarioLine>, Vec<ScenarioError>)> {
     let mut lines = Vec::new();
-    for path in paths {
+    let mut errors = Vec::new();
+    // A project without scenarios still has systems to list.
+    if paths.is_empty() && !scenarios::are_here()? {
+        return Ok((lines, errors));
+    }
+    for path in scenarios::find(paths, Scope::All)? {
         match Scenario::load(&path) {
             Ok(scenario) => lines.push(ScenarioLine {
                 path: scenario.path().to_owned(),
@@ -85,118 +134,37 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
             Err(error) => errors.push(error),
         }
     }
-    let systems = registry.entries().iter().chain(registry.built_in());
-    let systems = systems.map(|entry| System { description: &entry.description, settings: Settings::of(entry.system) });
-    let systems = systems.collect();
-    let mutations = sim::Mutation::ALL.iter().map(|mutation| mutation.name()).collect();
-    let listing = Listing { systems, scenarios: lines, faults: What::names().collect(), mutations };
-    if args.json {
-        console.json(&listing)?;
-    } else {
-        console.print(&human(&listing, console.width()))?;
-    }
-    Ok(if errors.is_empty() { Exit::Passed } else { error::print(&BadScenarios(errors).into(), console) })
+    Ok((lines, errors))
 }
 
-/// Where the values of a listed thing begin.
-const COLUMN: usize = 14;
-
-/// A longer default or type shifts only the rest of its own row.
-const MAX_DEFAULT_WIDTH: usize = 14;
-const MAX_TYPE_WIDTH: usize = 18;
-
-fn human(listing: &Listing<'_>, width: usize) -> String {
-    let mut text = format!("{}\n", "systems".bold());
-    for System { description: system, settings } in &listing.systems {
-        text += &format!("\n{}  {}\n", system.name.cyan().bold(), system.doc);
-        let mut row = |title: &str, words: Vec<String>| {
-            if !words.is_empty() {
-                text += &text::list(width, title, COLUMN, words, ", ");
-            }
-        };
-        row("roles", system.roles.clone());
-        row("executables", system.executables.iter().map(|executable| executable.name().to_owned()).collect());
-        row("selectors", system.selectors.clone());
-        row("operations", system.ops.clone());
-        row("checks", system.checks.clone());
-        row("events", system.events.iter().map(event).collect());
-        if !system.planted.is_empty() {
-            // The description of a bug may be longer than a line.
-            let planted = system.planted.iter().map(planted).collect::<Vec<_>>().join(", ");
-            text += &text::list(width, "planted", COLUMN, planted.split(' ').map(str::to_owned), " ");
+impl Listing<'_> {
+    /// One line for each system, and the names of the faults and mutations.
+    fn overview(&self, width: usize) -> String {
+        let names = self.systems.iter().map(|system| system.description.name.as_str());
+        let column = widest(names.chain(["system"]));
+        let mut text = format!("{}\n", format!("{:<column$}  scenarios  planted bugs", "system").bold());
+        for System { description, .. } in &self.systems {
+            let scenarios = self.scenarios.iter().filter(|line| line.system == description.name).count();
+            let planted = description.planted.len();
+            let row = format!("{:<column$}  {scenarios:>9}  {planted:>12}  {}", description.name, description.doc);
+            text += &format!("{}\n", text::one_line(width, &row));
         }
-        text += &table("parameters", &settings.parameters, width);
-        let (workloads, actions) = (&settings.workload_args, &settings.action_args);
-        for (what, all) in [("workload", workloads), ("action", actions)] {
-            text.extend(all.iter().map(|(name, args)| table(&format!("{what} {name}"), args, width)));
+        for (title, names) in [("faults", &self.faults), ("mutations", &self.mutations)] {
+            text += &format!("\n{}\n", title.bold());
+            text += &text::list(width, "", 2, names.iter().map(|&name| name.to_owned()), ", ");
         }
+        text + "\n`cargo dst list SYSTEM` describes a system, and `cargo dst list PATH` lists the scenarios in a directory.\n"
     }
-    text += &format!("\n{}\n", "scenarios".bold());
-    if listing.scenarios.is_empty() {
-        text += &format!("\n  none: there is no folder `{}` here\n", scenarios::FOLDER);
-    }
-    for name in listing.systems.iter().map(|system| Some(&system.description.name)).chain([None]) {
-        // Scenarios of unknown systems come last.
-        let is_here = |line: &&ScenarioLine| match name {
-            Some(name) => line.system == *name,
-            None => listing.systems.iter().all(|system| system.description.name != line.system),
-        };
-        let lines: Vec<&ScenarioLine> = listing.scenarios.iter().filter(is_here).collect();
-        let width = lines.iter().map(|line| line.path.chars().count()).max().unwrap_or(0);
-        if !lines.is_empty() {
-            let title = name.map_or("of an unknown system", String::as_str);
-            text += &format!("\n{}\n", title.cyan());
-        }
-        for line in lines {
-            text += format!("  {:<width$}  {}", line.path, line.description).trim_end();
-            text += "\n";
-        }
-    }
-    for (title, names) in [("faults", &listing.faults), ("mutations", &listing.mutations)] {
-        text += &format!("\n{}\n\n", title.bold());
-        text += &text::list(width, "", 2, names.iter().map(|&name| name.to_owned()), ", ");
-    }
-    text
-}
 
-/// A line for each key: name, default, type, and as much of the documentation as fits.
-fn table(title: &str, settings: &[Setting], width: usize) -> String {
-    if settings.is_empty() {
-        return format!("  {title}\n");
-    }
-    let default = |setting: &Setting| match &setting.default {
-        Value::Null => String::new(),
-        value => format!("= {value}"),
-    };
-    let column = |of: &dyn Fn(&Setting) -> usize| settings.iter().map(of).max().unwrap_or(0);
-    let names = column(&|setting| setting.name.chars().count());
-    let defaults = column(&|setting| default(setting).chars().count()).min(MAX_DEFAULT_WIDTH);
-    let kinds = column(&|setting| setting.kind.chars().count()).min(MAX_TYPE_WIDTH);
-    let mut text = format!("  {title}\n");
-    for setting in settings {
-        let line = format!(
-            "    {:<names$} {:<defaults$}  {:<kinds$}  {}",
-            setting.name,
-            default(setting),
-            setting.kind,
-            setting.doc
-        );
-        text += text::one_line(width, &line).trim_end();
-        text += "\n";
-    }
-    text
-}
-
-fn event(event: &EventInfo) -> String {
-    if event.fields.is_empty() {
-        event.name.clone()
-    } else {
-        format!("{} {{ {} }}", event.name, event.fields.join(", "))
+    /// One line for each scenario: its path and its description.
+    fn scenario_table(&self) -> String {
+        let column = widest(self.scenarios.iter().map(|line| &line.path));
+        let row = |line: &ScenarioLine| format!("{:<column$}  {}", line.path, line.description);
+        self.scenarios.iter().map(|line| row(line).trim_end().to_owned() + "\n").collect()
     }
 }
 
-fn planted(planted: &PlantedInfo) -> String {
-    let found_by: Vec<&str> = planted.found_by.iter().map(|search| search.scenario.as_str()).collect();
-    let found_by = if found_by.is_empty() { String::new() } else { format!("; found by {}", found_by.join(", ")) };
-    format!("{} (breaks {}{found_by})", planted.name, planted.breaks.join(", "))
+/// The width of a column with these cells.
+fn widest(cells: impl Iterator<Item: AsRef<str>>) -> usize {
+    cells.map(|cell| cell.as_ref().chars().count()).max().unwrap_or(0)
 }

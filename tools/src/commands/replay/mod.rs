@@ -154,7 +154,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     preflight::set_up_copy()?;
     if args.scenario.is_dir() {
         let title = format!("`{}` is a folder", args.scenario.display());
-        return Err(BadInput::error(title, "name one scenario; `cargo dst list` shows all there are"));
+        return Err(BadInput::error(title, "name one scenario; `cargo dst list PATH` lists those in a directory"));
     }
     if entry::is_entry(&args.scenario) {
         expectation::run(args, registry, console, workers)

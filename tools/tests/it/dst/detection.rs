@@ -57,7 +57,7 @@ fn a_scenario_that_fails_by_itself_is_not_mutated() {
 
 #[test]
 fn mutations_are_listed_and_completed() {
-    for line in ["list tests/scenarios", "list tests/scenarios --json", "completions bash"] {
+    for line in ["list", "list --json", "completions bash"] {
         assert!(dst(line).expect(Exit::Passed).out.contains("world.duplicates"), "{line}");
     }
 }

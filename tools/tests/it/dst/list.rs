@@ -5,9 +5,23 @@ use tools::Exit;
 use super::dst;
 
 #[test]
-fn it_lists_systems_scenarios_and_faults() {
-    let ended = dst("list tests/scenarios").expect(Exit::Passed);
-    insta::assert_snapshot!(ended.out);
+fn the_overview_has_a_line_for_each_system() {
+    insta::assert_snapshot!(dst("list").expect(Exit::Passed).out);
+}
+
+#[test]
+fn a_name_describes_that_system() {
+    insta::assert_snapshot!(dst("list forgetful").expect(Exit::Passed).out);
+    let listing = dst("list plain --json").expect(Exit::Passed).last();
+    assert_eq!(listing["systems"].as_array().unwrap().len(), 1);
+    assert_eq!(listing["systems"][0]["name"], "plain");
+    let ended = dst("list forgetfull").expect(Exit::BadInput);
+    assert!(ended.err.contains("did you mean `forgetful`?"), "{}", ended.err);
+}
+
+#[test]
+fn a_path_lists_its_scenarios() {
+    insta::assert_snapshot!(dst("list tests/scenarios").expect(Exit::Passed).out);
 }
 
 #[test]

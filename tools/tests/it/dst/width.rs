@@ -18,6 +18,8 @@ fn text_fits_and_commands_stay_whole() {
         "--help",
         "sweep --help",
         "corpus add --help",
+        "list",
+        "list forgetful",
         "list tests/scenarios",
         "sweep tests/scenarios --seeds 3 --planted forgetful.stale",
         "replay tests/scenarios/crash.toml 1",

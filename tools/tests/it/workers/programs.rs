@@ -128,7 +128,7 @@ fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
         assert_eq!(ended.times_said("cannot build `ticker`"), 1, "{line}");
     }
     project.dst("check calm.toml").expect(0);
-    project.dst("list calm.toml").expect(0).prints("executables ticker");
+    project.dst("list ticking").expect(0).prints("executables ticker");
 }
 
 #[test]
