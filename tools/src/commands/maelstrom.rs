@@ -31,9 +31,9 @@ pub(crate) struct MaelstromArgs {
     /// The seeds: A to B-1, or 0 to N-1
     #[arg(long, alias = "test-count", value_name = "A..B|N", default_value = "10", help_heading = "The sweep")]
     seeds: String,
-    /// Write the scenario to FILE [default: store/WORKLOAD-HASH.toml]
-    #[arg(long, value_name = "FILE", help_heading = "The sweep")]
-    scenario: Option<PathBuf>,
+    /// Write the scenario to this file [default: store/WORKLOAD-HASH.toml]
+    #[arg(short, long, value_name = "FILE", help_heading = "The sweep")]
+    output: Option<PathBuf>,
     #[command(flatten, next_help_heading = "The sweep")]
     parallel: Parallel,
     #[command(flatten)]
@@ -273,15 +273,15 @@ impl Test {
 ///
 /// If a flag does not apply, the executable cannot be loaded, or a file cannot be written.
 pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let MaelstromArgs { test, seeds, scenario, parallel, reports, bundles } = args;
+    let MaelstromArgs { test, seeds, output, parallel, reports, bundles } = args;
     test.check()?;
     let text = test.scenario()?;
     // Other flags give another file, so that the replay lines of earlier commands stay true.
     let hash = XxHash3_64::oneshot(text.as_bytes()) >> 40;
-    let file = scenario.unwrap_or_else(|| format!("store/{}-{hash:06x}.toml", test.workload).into());
+    let file = output.unwrap_or_else(|| format!("store/{}-{hash:06x}.toml", test.workload).into());
     if file.exists() && !files::begins_with(&file, HEADER) {
         let mistake = format!("`{}` exists, and `dst maelstrom` has not written it", file.display());
-        return Err(BadInput::error(mistake, "sweep that file, or name another with --scenario"));
+        return Err(BadInput::error(mistake, "sweep that file, or name another with --output"));
     }
     let sweep = SweepArgs::augment_args(clap::Command::new("sweep")).try_get_matches_from(["sweep", "--seeds", &seeds]);
     let mut sweep = sweep.and_then(|flags| SweepArgs::from_arg_matches(&flags)).map_err(super::error::Usage)?;

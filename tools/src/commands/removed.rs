@@ -13,7 +13,11 @@ const COMMANDS: &[(&str, &str)] = &[
 ];
 
 /// Each removed flag: the commands that had it, its name, and what to do instead.
-const FLAGS: &[(&[&str], &str, &str)] = &[(&["replay"], "--model", "use `--file-system`")];
+const FLAGS: &[(&[&str], &str, &str)] = &[
+    (&["maelstrom"], "--scenario", "use `--output`"),
+    (&["replay"], "--model", "use `--file-system`"),
+    (&["test"], "--time-limit", "use `--virtual-timeout`"),
+];
 
 /// Returns a more helpful error than `error` if clap rejected `args` because of a removed command or flag.
 pub(super) fn error(error: &clap::Error, args: &[OsString]) -> Option<anyhow::Error> {

@@ -35,7 +35,7 @@ pub(crate) struct TestArgs {
     seeds: Option<Range<u64>>,
     /// Fail a test that takes longer than this in virtual time
     #[arg(long, value_name = "DURATION", value_parser = flags::duration, default_value = "1h")]
-    time_limit: Duration,
+    virtual_timeout: Duration,
     /// Neither delay nor split what a test sends on loopback
     #[arg(long)]
     plain_loopback: bool,
@@ -158,7 +158,7 @@ impl TestArgs {
             flags: self.cargo.0.iter().cloned().chain((!self.names_targets()).then(|| "--tests".to_owned())).collect(),
             env: ["PATH", "HOME", "USER"].into_iter().filter_map(inherited).collect(),
             secret_env: given.collect::<Result<_>>()?,
-            time_limit: self.time_limit,
+            time_limit: self.virtual_timeout,
             varies_loopback: !self.plain_loopback,
         })
     }

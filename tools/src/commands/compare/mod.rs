@@ -12,6 +12,7 @@ mod reads;
 mod table;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use anyhow::Result;
@@ -23,7 +24,7 @@ use sim::{Outcome, RunOptions};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::commands::console::Console;
-use crate::commands::flags::Known;
+use crate::commands::flags::{self, Known};
 use crate::runner::executables;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
@@ -40,14 +41,21 @@ pub(crate) struct CompareArgs {
     /// The system that the scenario is also run with
     #[arg(long, value_name = "SYSTEM")]
     pub with: String,
-    /// The number of runs of each system, with the seeds from 0 on
-    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    pub seeds: u64,
+    /// The seeds of each system: A to B-1, or 0 to N-1
+    #[arg(long, value_name = "A..B|N", default_value = "10", value_parser = flags::seeds)]
+    pub seeds: Range<u64>,
     #[command(flatten)]
     pub known: Known,
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
+}
+
+impl CompareArgs {
+    /// The number of runs of each system.
+    fn runs(&self) -> u64 {
+        self.seeds.end - self.seeds.start
+    }
 }
 
 const EXAMPLES: &str = "\
@@ -114,7 +122,7 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
     if args.json {
         console.json(&table::json(&sides, args))?;
     } else {
-        console.print(&table::text(&sides, args.seeds, console.width()))?;
+        console.print(&table::text(&sides, args.runs(), console.width()))?;
     }
     Ok(if sides.iter().any(|side| side.failed > 0) { Exit::BugFound } else { Exit::Passed })
 }
@@ -124,7 +132,7 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
     let mut task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
     task.scenario.add_known(&args.known.signatures);
     let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };
-    for seed in 0..args.seeds {
+    for seed in args.seeds.clone() {
         let (partitions, recorder) = Partitions::recorder();
         let options = RunOptions { recorder: Some(recorder), history: true, ..RunOptions::default() };
         let report = task::run(&task, seed, options).into_report()?;

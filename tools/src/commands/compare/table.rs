@@ -67,7 +67,7 @@ pub(crate) fn json(sides: &[Side], args: &CompareArgs) -> Value {
     json!({
         "type": "comparison",
         "scenario": args.scenario.display().to_string(),
-        "seeds": args.seeds,
+        "seeds": args.runs(),
         "systems": sides.iter().map(side).collect::<Vec<_>>(),
     })
 }

@@ -101,7 +101,7 @@ pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) ->
 fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let entry = registry.get(&args.system);
     if entry.is_none() && args.system == "maelstrom" {
-        let help = "`cargo dst maelstrom --scenario FILE` writes one from Maelstrom's flags";
+        let help = "`cargo dst maelstrom --output FILE` writes one from Maelstrom's flags";
         return Err(BadInput::error("the system `maelstrom` has no scenario to start from", help));
     } else if entry.is_none() && args.system != programs::SYSTEM {
         let help = suggest(&args.system, "systems", registry.names().chain([programs::SYSTEM]));

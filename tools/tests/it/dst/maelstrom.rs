@@ -29,7 +29,7 @@ impl Test {
     fn maelstrom(&self, flags: &str) -> Ended {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/tests/programs");
         let subject = Executable::cargo(workspace, "subject").prepare().unwrap();
-        let mut line = "maelstrom test --scenario FILE".to_owned();
+        let mut line = "maelstrom test --output FILE".to_owned();
         let bin = subject.to_str().unwrap();
         for (flag, value) in [("bin", bin), ("node-count", "3"), ("time-limit", "1"), ("rate", "60"), ("seeds", "1")] {
             if !flags.contains(&format!("--{flag} ")) {
