@@ -7,20 +7,30 @@ use std::fmt::Write;
 
 /// Escapes control characters and workflow commands. Colours, tabs and line ends stay.
 pub(crate) fn for_terminal(text: &str) -> String {
-    escape(text, true)
+    escape(text, Colors::Keep)
 }
 
 /// The same without colours and carriage returns, and with a space for a tab.
 pub(crate) fn for_file(text: &str) -> String {
-    escape(&text.replace("\r\n", "\n").replace('\t', " "), false)
+    escape(&text.replace("\r\n", "\n").replace('\t', " "), Colors::Remove)
 }
 
-fn escape(text: &str, keeps_colors: bool) -> String {
+/// What happens to the escape sequences that set colours.
+#[derive(Clone, Copy, PartialEq)]
+enum Colors {
+    Keep,
+    Remove,
+}
+
+fn escape(text: &str, colors: Colors) -> String {
     let mut escaped = String::with_capacity(text.len());
-    let (mut rest, mut is_indent) = (text, true);
+    let mut rest = text;
+    let mut is_indent = true;
     while let Some(c) = rest.chars().next() {
         if let Some(length) = color_len(rest) {
-            escaped += if keeps_colors { &rest[..length] } else { "" };
+            if colors == Colors::Keep {
+                escaped += &rest[..length];
+            }
             rest = &rest[length..];
             continue;
         }

@@ -39,13 +39,17 @@ const SUPERVISED: &str = "DST_SUPERVISED";
 ///
 /// If the machine denies a call that supervision needs, or the command cannot be started.
 pub(crate) fn intercept() -> Result<()> {
+    if !cfg!(target_os = "linux") {
+        return Ok(());
+    }
     let args: Vec<OsString> = env::args_os().collect();
     let status = match &args[..] {
-        _ if !cfg!(target_os = "linux") => return Ok(()),
         [_, command, parent, program, args @ ..] if command == COMMAND => {
             let parent = parent.to_str().and_then(|id| id.parse().ok()).context("expected the id of a process")?;
             let mut command = Command::new(program);
-            env::var_os(SUPERVISED).inspect(|name| _ = command.arg0(name));
+            if let Some(name) = env::var_os(SUPERVISED) {
+                command.arg0(name);
+            }
             supervise(Pid::from_raw(parent), command.args(args))?
         }
         [name, command, ..] if command == "test" && env::var_os(SUPERVISED).is_none() => {
@@ -155,7 +159,9 @@ fn kill_descendants() {
         if killed.is_empty() {
             return;
         }
-        killed.into_iter().for_each(|child| _ = waitpid(child, None));
+        for child in killed {
+            let _ = waitpid(child, None);
+        }
     }
 }
 
@@ -163,6 +169,7 @@ fn kill_descendants() {
 fn children() -> impl Iterator<Item = Pid> {
     let parent_of = |id: i32| {
         let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
+        // The line is `PID (NAME) STATE PPID ...`, and NAME may contain any character.
         String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok().map(Pid::from_raw)
     };
     let ids =

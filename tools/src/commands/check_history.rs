@@ -112,7 +112,8 @@ pub(crate) fn run(args: &CheckHistoryArgs, registry: &Registry<'_>, console: &Co
     let system = |export: &Export| match registry.get(&export.run.system) {
         Some(entry) => entry.system.check_export(export, args.budget),
         None => {
-            let (name, known) = (&export.run.system, registry.names().collect::<Vec<_>>().join(", "));
+            let name = &export.run.system;
+            let known = registry.names().collect::<Vec<_>>().join(", ");
             let message = format!("expected a system of this program ({known}) in `:run`, found `{name}`");
             Err(export.operations[0].invocation.error(message))
         }
@@ -121,9 +122,10 @@ pub(crate) fn run(args: &CheckHistoryArgs, registry: &Registry<'_>, console: &Co
         Error::Event(error) => malformed(error),
         Error::Options { mistake, help } => BadInput::error(mistake, format!("{help}; see `dst check-history --help`")),
     })?;
-    match args.json {
-        true => console.json(&judgement)?,
-        false => console.print(&format!("{judgement}\n"))?,
+    if args.json {
+        console.json(&judgement)?;
+    } else {
+        console.print(&format!("{judgement}\n"))?;
     }
     if let Some((file, force)) = output.filter(|_| judgement.verdict == Verdict::Fail) {
         let place = |at| if judgement.has_times { Stamp(at).to_string() } else { history.place(at) };
@@ -144,8 +146,8 @@ fn read_stdin() -> io::Result<Vec<u8>> {
 fn utf8(bytes: Vec<u8>) -> Result<String, ParseError> {
     String::from_utf8(bytes).map_err(|error| {
         let valid = String::from_utf8_lossy(&error.as_bytes()[..error.utf8_error().valid_up_to()]);
-        let (line, column) =
-            (valid.matches('\n').count() + 1, valid.chars().rev().take_while(|c| *c != '\n').count() + 1);
+        let line = valid.matches('\n').count() + 1;
+        let column = valid.chars().rev().take_while(|c| *c != '\n').count() + 1;
         ParseError { line, column, message: "expected text in UTF-8".to_owned() }
     })
 }

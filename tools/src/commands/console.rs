@@ -48,12 +48,15 @@ impl Console {
     ///
     /// If the process has no file descriptor left.
     pub(crate) fn terminal() -> Result<Console> {
-        let (out, err) = (io::stdout(), io::stderr());
-        let (out_color, err_color) = (AutoStream::choice(&out), AutoStream::choice(&err));
+        let out = io::stdout();
+        let err = io::stderr();
+        let out_color = AutoStream::choice(&out);
+        let err_color = AutoStream::choice(&err);
         let live = err.is_terminal();
         let own = File::from(out.as_fd().try_clone_to_owned().context("cannot redirect stdout")?);
         nix::unistd::dup2_stdout(&err).context("cannot redirect stdout")?;
-        let (out_columns, err_columns) = (columns_of(&own), columns_of(&err));
+        let out_columns = columns_of(&own);
+        let err_columns = columns_of(&err);
         Ok(Console {
             live,
             out_columns,

@@ -62,7 +62,7 @@ struct Test {
     node_count: u32,
     /// The number of clients; `2n` is two for each node
     #[arg(long, value_name = "N", default_value = "1n", value_parser = concurrency)]
-    concurrency: (u32, bool),
+    concurrency: Concurrency,
     /// The virtual time in which requests are made and faults happen
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     time_limit: Duration,
@@ -114,6 +114,13 @@ struct Test {
 const WORKLOADS: [&str; 7] =
     ["echo", "unique-ids", "broadcast", "g-counter", "lin-kv", "txn-list-append", "txn-rw-register"];
 
+/// The number of clients.
+#[derive(Clone, Copy, Debug)]
+enum Concurrency {
+    Total(u32),
+    PerNode(u32),
+}
+
 /// A kind of fault. The scenario format says what each does.
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Nemesis {
@@ -157,10 +164,13 @@ fn share(text: &str) -> Result<f64, String> {
     number.filter(|share| (0.0..=1.0).contains(share)).ok_or("expected `total`, or a number from 0 to 1".to_owned())
 }
 
-/// The number, and whether it counts for each node.
-fn concurrency(text: &str) -> Result<(u32, bool), String> {
-    let number = text.strip_suffix('n').unwrap_or(text).parse().ok().filter(|number| *number > 0);
-    number.map(|number| (number, text.ends_with('n'))).ok_or("expected a number such as 10, or 2n".to_owned())
+fn concurrency(text: &str) -> Result<Concurrency, String> {
+    let number = |digits: &str| digits.parse().ok().filter(|number| *number > 0);
+    let parsed = match text.strip_suffix('n') {
+        Some(digits) => number(digits).map(Concurrency::PerNode),
+        None => number(text).map(Concurrency::Total),
+    };
+    parsed.ok_or("expected a number such as 10, or 2n".to_owned())
 }
 
 /// The name of the level that implies all others of a list.
@@ -202,8 +212,12 @@ impl Test {
                 .map_err(|error| BadInput::error(format!("cannot mount `{}`: {error}", path.display()), "name another"))
         };
         let list = |items: Vec<String>| (!items.is_empty()).then(|| items.into());
+        // Maelstrom takes a bare name as a file in the working directory, while a scenario searches PATH.
         let is_here = !self.bin.contains('/') && Path::new(&self.bin).is_file();
-        let (clients, is_for_each) = self.concurrency;
+        let clients = match self.concurrency {
+            Concurrency::Total(clients) => clients,
+            Concurrency::PerNode(clients) => clients.saturating_mul(self.node_count),
+        };
         // As in Maelstrom, whose other workloads always wait for 5 seconds.
         let timeout = self.latency.filter(|ms| self.workload == "lin-kv" && *ms > 100);
         let keys: [(&str, Option<Value>); _] = [
@@ -212,7 +226,7 @@ impl Test {
             ("args", list(self.args.clone())),
             ("mounts", list(self.mount.iter().map(mount).collect::<Result<_>>()?)),
             ("nodes", Some(self.node_count.into())),
-            ("clients", Some(clients.saturating_mul(if is_for_each { self.node_count } else { 1 }).into())),
+            ("clients", Some(clients.into())),
             ("timeout", timeout.map(|ms| format!("{ms}0ms").into())),
             ("availability", self.availability.map(Value::from)),
             ("topology", self.topology.clone().map(Value::from)),
@@ -226,7 +240,8 @@ impl Test {
     }
 
     fn scenario(&self) -> Result<String> {
-        let (main, rate) = (Time::new(self.time_limit), self.rate);
+        let main = Time::new(self.time_limit);
+        let rate = self.rate;
         let mut text = format!("{HEADER}{}", self.system()?);
         write!(text, "\n[run]\nmain = \"{main}\"\nquiet = \"60s\"\nmax_down = \"all\"\n")?;
         write!(text, "\n[[workload]]\nname = \"requests\"\nargs = {{ rate = {rate:?} }}\n")?;
@@ -289,6 +304,9 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
     fs::create_dir_all(folder).with_context(|| format!("cannot create `{}`", folder.display()))?;
     files::create(&file, text, true, "the scenario")?;
     console.say(&format!("the scenario is {}\n", file.display()));
-    (sweep.scenarios, sweep.parallel, sweep.reports, sweep.bundles) = (vec![file], parallel, reports, bundles);
+    sweep.scenarios = vec![file];
+    sweep.parallel = parallel;
+    sweep.reports = reports;
+    sweep.bundles = bundles;
     sweep::run(&sweep, registry, console, workers)
 }

@@ -119,7 +119,8 @@ const GROUPS: [(&str, &[&str]); 4] = [
 /// Parses the arguments. clap has no groups of commands, so the help gets them from a template.
 fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
     let cli = Cli::command();
-    let (header, literal) = (cli.get_styles().get_header(), cli.get_styles().get_literal());
+    let header = cli.get_styles().get_header();
+    let literal = cli.get_styles().get_literal();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (title, names) in GROUPS {
         template += &format!("\n{header}{title}:{header:#}\n");

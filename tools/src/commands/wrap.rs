@@ -27,13 +27,17 @@ fn is_excerpt(line: &str) -> bool {
 fn wrap_line(line: &str, width: usize) -> String {
     let words = words(line);
     let Some(&(indent, first)) = words.first() else { return String::new() };
+    // A gap of two or more spaces separates columns. This is the index of the first word of the last column.
     let last_column = words.iter().rposition(|(gap, _)| *gap > 1).unwrap_or(0);
-    let mut margin = match first {
-        "#" => " ".repeat(indent) + "# ",
-        _ if last_column > 0 => " ".repeat(indent + 4),
-        _ => " ".repeat(indent),
+    let mut margin = if first == "#" {
+        " ".repeat(indent) + "# "
+    } else if last_column > 0 {
+        " ".repeat(indent + 4)
+    } else {
+        " ".repeat(indent)
     };
-    let (mut text, mut column) = (" ".repeat(indent) + first, indent + columns(first));
+    let mut text = " ".repeat(indent) + first;
+    let mut column = indent + columns(first);
     for (index, &(gap, word)) in words.iter().enumerate().skip(1) {
         let mut breaks = column + gap + columns(word) > width;
         if index == last_column && column + gap <= width / 2 {
@@ -43,6 +47,7 @@ fn wrap_line(line: &str, width: usize) -> String {
             breaks = !strip_str(word).to_string().starts_with('^');
         }
         if breaks {
+            // A word that does not fit even after the margin gets the smallest one.
             let margin = if margin.len() + columns(word) > width && first != "#" { "  " } else { &margin };
             text += &format!("\n{margin}{word}");
             column = margin.len() + columns(word);
@@ -61,8 +66,9 @@ fn words(line: &str) -> Vec<(usize, &str)> {
     while !rest.is_empty() {
         let text = rest.trim_start_matches(' ');
         let word_end = |from: usize| text[from..].find(' ').map_or(text.len(), |space| from + space);
-        let end = match text.find(ALIAS).or(text.starts_with("dst ").then_some(0)).filter(|start| *start < word_end(0))
-        {
+        // A command that begins within this word extends the word to its own end.
+        let command = text.find(ALIAS).or(text.starts_with("dst ").then_some(0));
+        let end = match command.filter(|start| *start < word_end(0)) {
             Some(start) => word_end(start + command_len(&text[start..])),
             None => word_end(0),
         };

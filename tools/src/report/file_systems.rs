@@ -15,11 +15,14 @@ pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> V
         parts.push(format!("also on {}", list(&seen)));
     }
     if !unseen.is_empty() {
-        let (each, name) = (if unseen.len() > 1 { " each" } else { "" }, own.model.name());
-        let worth = match own.failed {
-            _ if unseen.iter().all(|it| it.complete == *runs) => ", with all crash states".to_owned(),
-            failed @ ENOUGH.. => format!("; {failed} on {name}"),
-            failed => format!(", which says little: only {failed} on {name}"),
+        let each = if unseen.len() > 1 { " each" } else { "" };
+        let name = own.model.name();
+        let worth = if unseen.iter().all(|it| it.complete == *runs) {
+            ", with all crash states".to_owned()
+        } else if own.failed >= ENOUGH {
+            format!("; {} on {name}", own.failed)
+        } else {
+            format!(", which says little: only {} on {name}", own.failed)
         };
         // The scope is a part of the claim: a crash at another moment may well show the bug there.
         let scope = if *seeds == 1 { "this one seed".to_owned() } else { count(*seeds, "seed") };

@@ -28,7 +28,8 @@ pub(crate) struct Output<'a> {
 impl Output<'_> {
     /// The scenario file, with its replay line.
     pub(crate) fn scenario(&self, file: Option<&Path>) -> String {
-        let (case, from) = (&self.shrunk.case, self.target.loaded.scenario.path());
+        let case = &self.shrunk.case;
+        let from = self.target.loaded.scenario.path();
         let signature = text::signature(&self.original.failure.signature);
         let mut head = format!("`{signature}`, shrunk from seed {} of {from}\n", self.original.case.seed);
         head += &format!("Replay it: {}\n", self.replay(file));
@@ -56,11 +57,12 @@ impl Output<'_> {
     /// How the result differs from the original, other than by being smaller.
     fn notes(&self) -> Vec<String> {
         let Shrunk { case, innocent, .. } = self.shrunk;
-        let note = |bug: &String| match innocent.contains(bug) {
-            false => {
+        let note = |bug: &String| {
+            if innocent.contains(bug) {
+                format!("the failure does not need {bug}, which is off now")
+            } else {
                 format!("this may be another bug than the original: {bug}, which is off now, may have caused that")
             }
-            true => format!("the failure does not need {bug}, which is off now"),
         };
         let off = self.original.case.planted.iter().filter(|bug| !case.planted.contains(bug));
         let (before, after) = self.sizes();

@@ -17,6 +17,33 @@ pub(crate) struct Results {
     pub filtered_out: usize,
 }
 
+/// The number of tests with each status.
+#[derive(Default)]
+pub(crate) struct Counts {
+    pub passed: usize,
+    pub failed: usize,
+    pub ignored: usize,
+    pub skipped: usize,
+    pub unknown: usize,
+}
+
+impl Counts {
+    /// Counts these tests.
+    pub(crate) fn of<'a>(tests: impl IntoIterator<Item = &'a Tried>) -> Counts {
+        let mut counts = Counts::default();
+        for test in tests {
+            match test.verdict {
+                Verdict::Passed => counts.passed += 1,
+                Verdict::Failed(_) => counts.failed += 1,
+                Verdict::Ignored => counts.ignored += 1,
+                Verdict::Skipped(_) => counts.skipped += 1,
+                Verdict::Unknown(_) => counts.unknown += 1,
+            }
+        }
+        counts
+    }
+}
+
 /// The line of a test, after its output.
 pub(crate) fn line(test: &Tried) -> String {
     let verdict = match &test.verdict {
@@ -35,12 +62,14 @@ fn share(test: &Tried, failed: &Failed) -> String {
 }
 
 fn describe(test: &Tried, failed: &Failed) -> String {
-    let (Failed { report, replay, .. }, mut notes) = (failed, String::new());
+    let Failed { report, replay, .. } = failed;
+    let mut notes = String::new();
     if failed.needs_link {
         notes +=
             "note: it fails only where TCP on loopback is delayed and split, which --plain-loopback switches off\n";
     }
-    if let lacked @ [_, ..] = &lacks(report)[..] {
+    let lacked = lacks(report);
+    if !lacked.is_empty() {
         notes += &format!("note: it has asked for what is not simulated: {}\n", lacked.join(", "));
     }
     if !failed.variables.is_empty() {
@@ -63,28 +92,14 @@ impl Results {
         })
     }
 
-    /// The numbers of the tests that have passed, have failed, were ignored, were skipped and have no verdict.
-    pub(crate) fn counts(&self) -> [usize; 5] {
-        let mut counts = [0; 5];
-        for test in &self.tests {
-            counts[match test.verdict {
-                Verdict::Passed => 0,
-                Verdict::Failed(_) => 1,
-                Verdict::Ignored => 2,
-                Verdict::Skipped(_) => 3,
-                Verdict::Unknown(_) => 4,
-            }] += 1;
-        }
-        counts
-    }
-
     fn took(&self) -> Duration {
         self.tests.iter().map(|test| test.took).sum()
     }
 
     /// The failures, and the line `test result`.
     pub(crate) fn summary(&self) -> String {
-        let ([passed, failed, ignored, skipped, unknown], mut text) = (self.counts(), String::new());
+        let Counts { passed, failed, ignored, skipped, unknown } = Counts::of(&self.tests);
+        let mut text = String::new();
         if failed > 0 {
             text += "\nfailures:\n";
             text.extend(

@@ -6,6 +6,7 @@
 //! shows the failure. The model of the failing runs gets the trials too, and shows how much an absence means.
 
 use std::collections::BTreeSet;
+use std::iter;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -95,9 +96,8 @@ impl FileSystems {
         }
         self.runs += other.runs;
         self.seeds += other.seeds;
-        for (sum, more) in
-            [&mut self.own].into_iter().chain(&mut self.others).zip([other.own].into_iter().chain(other.others))
-        {
+        let sums = iter::once(&mut self.own).chain(&mut self.others);
+        for (sum, more) in sums.zip(iter::once(other.own).chain(other.others)) {
             sum.failed += more.failed;
             sum.failed_otherwise += more.failed_otherwise;
             sum.complete += more.complete;
@@ -140,7 +140,8 @@ impl Inquiry<'_> {
     ///
     /// If a run cannot be made.
     pub(crate) fn file_systems(&self, batch: &Batch) -> Result<Option<FileSystems>> {
-        let (trials, first) = (self.trials(), self.suspects[0]);
+        let trials = self.trials();
+        let first = self.suspects[0];
         let own = self.tasks[first.scenario].scenario.plan(first.seed).map_err(BadScenarios::from)?.disk.model;
         let named = FileSystem::ALL.into_iter().filter(|model| ![FileSystem::Posix, own].contains(model));
         let mut found =
@@ -148,7 +149,8 @@ impl Inquiry<'_> {
         if !self.needs_loss(trials[0], batch)? {
             return Ok(None);
         }
-        let (began, cpu_before) = (Instant::now(), cpu::used());
+        let began = Instant::now();
+        let cpu_before = cpu::used();
         let mut progress = batch.observer.search(trials.len() as u64);
         progress.now("on each of the other file systems".to_owned());
         // The trials are made in stages that double, because workers report their CPU time only when they end.
@@ -160,6 +162,7 @@ impl Inquiry<'_> {
             found = more;
             // Other threads of a test program add to the CPU time, and other programs to the wall-clock time.
             let spent = cpu::used().saturating_sub(cpu_before).min(began.elapsed() * batch.jobs.min(2) as u32);
+            // The number of trials that the budget allows, at the cost per trial so far.
             let affordable = (self.budget.div_duration_f64(spent) * stage.end as f64) as usize;
             stage = stage.end..(2 * stage.end).min(affordable).min(trials.len());
         }

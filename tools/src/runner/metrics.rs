@@ -88,7 +88,9 @@ impl From<&Metrics> for Figures {
         let ns = |histogram: &Histogram| Percentiles::of(histogram, |ns| ns);
         let ratio = |histogram: &Histogram| Percentiles::of(histogram, |value| value as f64 / SCALE);
         let mut all = Recovery::default();
-        metrics.recovery.values().for_each(|recovery| all.add(recovery));
+        for recovery in metrics.recovery.values() {
+            all.add(recovery);
+        }
         Figures {
             consistency: metrics
                 .consistency

@@ -69,9 +69,10 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
         }
     }
     candidates.sort_by_key(|(at_ns, _)| Reverse(*at_ns));
-    let (tasks, others): (Vec<Task<'_>>, Vec<(String, u64)>) =
-        candidates.into_iter().map(|(_, side)| (side.task, (side.name, side.seed))).unzip();
-    let runs: Vec<Run> = others.iter().enumerate().map(|(scenario, (_, seed))| Run { scenario, seed: *seed }).collect();
+    let mut candidates: Vec<Side<'a>> = candidates.into_iter().map(|(_, side)| side).collect();
+    let tasks: Vec<Task<'_>> = candidates.iter().map(|side| side.task.clone()).collect();
+    let runs: Vec<Run> =
+        candidates.iter().enumerate().map(|(scenario, side)| Run { scenario, seed: side.seed }).collect();
     let mut found = None;
     batch.run(&tasks, &runs, |nth, report| match report {
         // A run that fails as its scenario declares has passed, but is no contrast.
@@ -88,9 +89,7 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
     };
     // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.
     let original = Task::new(frozen, target.loaded.entry.system, Vec::new());
-    let task = if tasks[nth].reseed.is_some() { target.task() } else { original };
-    let first = Side { name: replay, task, seed };
-    let task = tasks.into_iter().nth(nth).context("it was just run")?;
-    let (name, seed) = others.into_iter().nth(nth).context("it was just run")?;
-    Ok((first, Side { name, task, seed }))
+    let nearest = candidates.swap_remove(nth);
+    let task = if nearest.task.reseed.is_some() { target.task() } else { original };
+    Ok((Side { name: replay, task, seed }, nearest))
 }

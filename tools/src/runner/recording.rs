@@ -70,10 +70,13 @@ impl Recording {
         let report = *task::run(task, seed, options).into_report()?;
         let (records, dropped) = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));
         let mut records = Vec::from(records);
+        // A cause is an index into the records, so it shifts when the first records are dropped.
         if dropped > 0 {
             for record in &mut records {
                 record.causes.retain(|cause| *cause >= dropped as u64);
-                record.causes.iter_mut().for_each(|cause| *cause -= dropped as u64);
+                for cause in &mut record.causes {
+                    *cause -= dropped as u64;
+                }
             }
         }
         Ok(Recording { nodes, records, dropped, report, replay: task.replay_line(seed) })
@@ -112,7 +115,9 @@ impl Recording {
         // Causes precede their effects, so one backward pass is enough.
         for i in (0..=event).rev() {
             if inside[i] {
-                self.records[i].causes.iter().for_each(|&cause| inside[cause as usize] = true);
+                for &cause in &self.records[i].causes {
+                    inside[cause as usize] = true;
+                }
             }
         }
         inside

@@ -117,7 +117,8 @@ pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
 ///
 /// If the folder is unreadable.
 pub(crate) fn are_here() -> Result<bool> {
-    let (folder, mut found) = (Path::new(FOLDER), BTreeSet::new());
+    let folder = Path::new(FOLDER);
+    let mut found = BTreeSet::new();
     if folder.is_dir() {
         walk(folder, Scope::All, &mut found)?;
     }

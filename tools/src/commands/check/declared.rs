@@ -56,7 +56,8 @@ fn scenarios_of(bug: &PlantedInfo, system: &str) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
     for search in &bug.found_by {
         let path = scenarios::of(system, &search.scenario);
-        let (shown, bug) = (path.display(), &bug.name);
+        let shown = path.display();
+        let bug = &bug.name;
         if !path.is_file() {
             let there = names_beside(&path);
             let help = suggest(&search.scenario, "scenarios there", there.iter().map(String::as_str));

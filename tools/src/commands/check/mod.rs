@@ -64,7 +64,7 @@ too: the oracles and scenarios that they name must exist.";
 /// If a named scenario or folder does not exist, or the output cannot be written.
 pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     if args.plan {
-        return plan::run(&args.scenarios, args.seed.unwrap_or(0), args.json, registry, console);
+        return plan::run(args, registry, console);
     }
     let paths = scenarios::find(&args.scenarios, Scope::All)?;
     let mut totals = Totals { scenarios: paths.len(), ..Totals::default() };
@@ -103,7 +103,8 @@ struct Totals {
 
 impl Totals {
     fn add(&mut self, findings: &ScenarioError) {
-        let (errors, warnings) = (findings.count(Level::Error), findings.count(Level::Warning));
+        let errors = findings.count(Level::Error);
+        let warnings = findings.count(Level::Warning);
         self.errors += errors;
         self.warnings += warnings;
         self.with_errors += usize::from(errors > 0);

@@ -10,6 +10,7 @@ use sim::scenario::Plan;
 use sim::scenario::WorkloadTable;
 use sim::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
 
+use super::CheckArgs;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::commands::console::Console;
 use crate::report::run;
@@ -21,14 +22,9 @@ use crate::runner::scenarios::{self, Loaded, Scope};
 /// # Errors
 ///
 /// If the arguments do not name exactly one valid scenario, or the output cannot be written.
-pub(crate) fn run(
-    paths: &[std::path::PathBuf],
-    seed: u64,
-    json: bool,
-    registry: &Registry<'_>,
-    console: &Console,
-) -> Result<Exit> {
-    let [path] = &scenarios::find(paths, Scope::All)?[..] else {
+pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+    let seed = args.seed.unwrap_or(0);
+    let [path] = &scenarios::find(&args.scenarios, Scope::All)?[..] else {
         let help = "name one scenario: cargo dst check --plan scenarios/kv/crash.toml --seed 17";
         return Err(BadInput::error("--plan is about one scenario", help));
     };
@@ -42,10 +38,11 @@ pub(crate) fn run(
         error => anyhow::Error::new(error),
     })?;
     let planned = timeline(&plan, seed, begins.unwrap_or(0));
-    if json {
-        console.json(&line(&loaded, &plan, (seed, begins), &planned))?;
+    let preview = Preview { loaded: &loaded, plan: &plan, seed, begins, planned: &planned };
+    if args.json {
+        console.json(&line(&preview))?;
     } else {
-        console.print(&human(&loaded, &plan, (seed, begins), &planned))?;
+        console.print(&human(&preview))?;
     }
     if begins.is_none() {
         console.say(
@@ -55,13 +52,20 @@ pub(crate) fn run(
     Ok(Exit::Passed)
 }
 
+/// What is known about a run before its main phase.
+#[derive(Clone, Copy)]
+struct Preview<'a> {
+    loaded: &'a Loaded<'a>,
+    plan: &'a Plan,
+    seed: u64,
+    /// The time at which the main phase begins; `None` if the setup phase fails.
+    begins: Option<u64>,
+    planned: &'a [Planned],
+}
+
 /// The machine contract: fields are added, never renamed.
-fn line(
-    loaded: &Loaded<'_>,
-    plan: &Plan,
-    (seed, begins): (u64, Option<u64>),
-    planned: &[Planned],
-) -> serde_json::Value {
+fn line(preview: &Preview<'_>) -> serde_json::Value {
+    let Preview { loaded, plan, seed, begins, planned } = *preview;
     let each = |planned: &Planned| {
         json!({
             "rule": planned.rule,
@@ -92,24 +96,22 @@ fn line(
     })
 }
 
-fn human(loaded: &Loaded<'_>, plan: &Plan, (seed, begins): (u64, Option<u64>), planned: &[Planned]) -> String {
-    let mut text = run::header(loaded, seed, &[], &plan.draws);
-    let mut phase = |name: &str, lasts: Time, when: Option<Phase>| {
-        let names: Vec<String> = plan.workloads.iter().filter(|of| Some(of.phase) == when).map(workload).collect();
-        let how_long = match begins {
-            Some(begins) if name == "main" && begins > 0 => format!("from {} for {lasts}", Stamp(begins)),
-            _ if name == "main" => format!("for {lasts}"),
-            _ => format!("at most {lasts}"),
-        };
-        text += format!("{}  {how_long}  {}", format!("{name:<8}").bold(), names.join(", ")).trim_end();
-        text += "\n";
-        if name == "main" {
-            text += &rules(planned);
-        }
+fn human(preview: &Preview<'_>) -> String {
+    let Preview { loaded, plan, seed, begins, planned } = *preview;
+    let row = |title: &str, length: String, phase: Phase| {
+        let workloads: Vec<String> = plan.workloads.iter().filter(|table| table.phase == phase).map(workload).collect();
+        let row = format!("{}  {length}  {}", format!("{title:<8}").bold(), workloads.join(", "));
+        row.trim_end().to_owned() + "\n"
     };
-    phase("setup", plan.run.setup, Some(Phase::Setup));
-    phase("main", plan.run.main, Some(Phase::Main));
-    phase("quiet", plan.run.quiet, Some(Phase::Final));
+    let main_length = match begins {
+        Some(begins @ 1..) => format!("from {} for {}", Stamp(begins), plan.run.main),
+        _ => format!("for {}", plan.run.main),
+    };
+    let mut text = run::header(loaded, seed, &[], &plan.draws);
+    text += &row("setup", format!("at most {}", plan.run.setup), Phase::Setup);
+    text += &row("main", main_length, Phase::Main);
+    text += &rules(planned);
+    text += &row("quiet", format!("at most {}", plan.run.quiet), Phase::Final);
     text
 }
 

@@ -57,7 +57,9 @@ impl Partitions {
         match text.strip_prefix("undo ") {
             Some(text) => {
                 let open = self.0.iter_mut().find(|cut| cut.text == text && cut.to == u64::MAX);
-                open.into_iter().for_each(|cut| cut.to = now);
+                for cut in open {
+                    cut.to = now;
+                }
             }
             None if text.starts_with("partition {") => {
                 self.0.push(Cut { text: text.to_owned(), from: now, to: u64::MAX })

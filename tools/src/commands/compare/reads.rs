@@ -56,7 +56,9 @@ pub(crate) fn wrong(history: &[Line]) -> Anomalies {
         }
     }
     let mut wrong = Anomalies::default();
-    keys.values().for_each(|key| key.judge(&mut wrong));
+    for key in keys.values() {
+        key.judge(&mut wrong);
+    }
     wrong
 }
 

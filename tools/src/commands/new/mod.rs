@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use sim::scenario::suggest;
 
+use self::scenario::Faults;
 use self::system::Harness;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files::{self, Written};
@@ -117,7 +118,10 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     }
     let file = scenarios::of(&args.system, name);
     let path = file.display().to_string();
-    let text = entry.map_or_else(|| programs::text(&args.server), |entry| scenario::text(entry, name, args.swarm))?;
+    let text = match entry {
+        Some(entry) => scenario::text(entry, name, if args.swarm { Faults::Swarm } else { Faults::Crashes })?,
+        None => programs::text(&args.server)?,
+    };
     let cannot = || format!("cannot write `{path}`");
     fs::create_dir_all(files::folder(&file)).with_context(cannot)?;
     if files::write(&file, &text, false).with_context(cannot)? == Written::Taken {

@@ -14,17 +14,28 @@ use crate::base::exit::BadInput;
 use crate::base::text::{WIDTH, list, toml_comment};
 use crate::runner::registry::Entry;
 
+/// The faults of a new scenario.
+#[derive(Clone, Copy)]
+pub(crate) enum Faults {
+    /// A periodic crash, with further ideas in comments.
+    Crashes,
+    /// Periodic faults of many kinds.
+    Swarm,
+}
+
 /// The text of a scenario for a system.
 ///
 /// # Errors
 ///
 /// If the system needs parameters without defaults that are not numbers.
-pub(crate) fn text(entry: &Entry<'_>, name: &str, is_swarm: bool) -> Result<String> {
+pub(crate) fn text(entry: &Entry<'_>, name: &str, kind: Faults) -> Result<String> {
     let (instance, needed) = instance(entry)?;
     let description = &entry.description;
-    let (about, faults) = match is_swarm {
-        true => ("Crashes, partitions, delays and disk errors, in random amounts", swarm(instance.as_ref())),
-        false => ("A server crashes now and then", faults(description, instance.as_ref(), &target(instance.as_ref()))),
+    let (about, faults) = match kind {
+        Faults::Swarm => ("Crashes, partitions, delays and disk errors, in random amounts", swarm(instance.as_ref())),
+        Faults::Crashes => {
+            ("A server crashes now and then", faults(description, instance.as_ref(), &main_role(instance.as_ref())))
+        }
     };
     let mut text = format!(
         "# {name}: describe here the faults, and the properties that must hold in spite of them.\n\
@@ -142,7 +153,8 @@ fn faults(description: &Description, instance: &dyn Instance, target: &str) -> S
         ),
         None => String::new(),
     };
-    let (isolated, all) = (quoted(&format!("random({target})")), quoted("all"));
+    let isolated = quoted(&format!("random({target})"));
+    let all = quoted("all");
     let _ = write!(
         text,
         "#[[fault]]\n#name = \"cut\"\n#{trigger}\n#for = \"1s\"\n#do = {{ isolate = {isolated} }}\n\n{aimed}\
@@ -168,7 +180,7 @@ fn own_event(events: &[EventInfo]) -> Option<&EventInfo> {
 }
 
 /// The role that faults should hit: the role with the most nodes, except the clients' role.
-fn target(instance: &dyn Instance) -> String {
+fn main_role(instance: &dyn Instance) -> String {
     let clients = instance.client_role();
     let nodes = instance.nodes();
     let count = |role: &String| nodes.iter().filter(|node| node.role == *role).count();
@@ -228,7 +240,7 @@ mod tests {
     fn parameters_without_defaults_are_given_a_value() {
         let systems: Vec<Box<dyn DynSystem>> = vec![Box::new(Bare)];
         let registry = Registry::new(&systems);
-        let text = text(&registry.entries()[0], "x", false).unwrap();
+        let text = text(&registry.entries()[0], "x", Faults::Crashes).unwrap();
         assert!(text.contains("\nclients = 3\n") && text.contains("\nnodes = 3\n"), "{text}");
         assert!(text.contains("crash = \"random(node)\""), "{text}");
         let draft = Draft::new(Source::new("x.toml", &text));

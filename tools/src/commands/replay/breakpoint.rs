@@ -103,7 +103,7 @@ impl Breakpoint {
         self.is_hit = true;
         let stack = program::running_thread().map_or_else(|| Stack::Task(Backtrace::new_unresolved()), Stack::Program);
         let is_program = matches!(stack, Stack::Program(_));
-        if self.to_printer.send((self.title(record, is_program), stack)).is_ok() {
+        if self.to_printer.send((self.title(record, &stack), stack)).is_ok() {
             let _ = self.printed.recv();
         }
         if !is_program {
@@ -133,15 +133,17 @@ impl Breakpoint {
         }
     }
 
-    fn title(&self, record: &Record, is_program: bool) -> String {
-        let task = match self.poll.as_ref().and_then(|poll| poll.task.as_ref()) {
-            _ if is_program => String::new(),
-            Some(task) => {
+    fn title(&self, record: &Record, stack: &Stack) -> String {
+        let polled = self.poll.as_ref().and_then(|poll| poll.task.as_ref());
+        let task = match (stack, polled) {
+            (Stack::Program(_), _) => String::new(),
+            (Stack::Task(_), Some(task)) => {
                 format!("task {} of incarnation {}, spawned at {}\n", task.number, task.incarnation, task.spawned_at)
             }
-            None => "no task: the simulator reports this event\n".to_owned(),
+            (Stack::Task(_), None) => "no task: the simulator reports this event\n".to_owned(),
         };
-        let (at, node) = (Stamp(record.at_ns), record.node.as_deref().unwrap_or("-"));
+        let at = Stamp(record.at_ns);
+        let node = record.node.as_deref().unwrap_or("-");
         format!("{} at {at} on {node}: {} {}\n{task}", "breakpoint".bold(), record.kind.name(), record.text)
     }
 

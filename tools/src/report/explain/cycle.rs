@@ -21,14 +21,12 @@ const TIMES: usize = 24;
 /// Renders the picture. The same transactions give the same bytes.
 pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
     let mut html = format!("<p><b>{}.</b>", escaped(&cycle.title));
-    let is_cycle = cycle.transactions.iter().any(|one| one.why.is_some());
-    html += match is_cycle {
-        true => {
-            " Each transaction must come before the one that its arrow points to, so the dependencies form a cycle, and no serial order exists.</p>\n"
-        }
-        false => "</p>\n",
-    };
-    html += &drawing(&cycle.transactions, is_cycle, clock);
+    if is_cycle(&cycle.transactions) {
+        html += " Each transaction must come before the one that its arrow points to, so the dependencies form a \
+                 cycle, and no serial order exists.";
+    }
+    html += "</p>\n";
+    html += &drawing(&cycle.transactions, clock);
     html += "<table>\n<tr><th></th><th>client</th><th>transaction</th><th>why it comes before the next</th></tr>\n";
     for (n, Involved { client, accesses, why, .. }) in (1..).zip(&cycle.transactions) {
         let why = escaped(why.as_deref().unwrap_or_default());
@@ -43,14 +41,20 @@ pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
     html + "</table>\n"
 }
 
-fn drawing(transactions: &[Involved], is_cycle: bool, clock: Clock<'_>) -> String {
+/// Whether the anomaly is a cycle of dependencies. Other anomalies have no arrows.
+fn is_cycle(transactions: &[Involved]) -> bool {
+    transactions.iter().any(|one| one.why.is_some())
+}
+
+fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
     let mut moments: Vec<u64> =
         transactions.iter().flat_map(|one| [Some(one.invoked_ns), one.ended_ns]).flatten().collect();
     moments.sort_unstable();
     moments.dedup();
     let x = |moment: u64| NAMES + moments.partition_point(|other| *other < moment) * COLUMN;
     let end = NAMES + moments.len() * COLUMN;
-    let (width, height) = (end + ARROWS, TIMES + transactions.len() * LANE);
+    let width = end + ARROWS;
+    let height = TIMES + transactions.len() * LANE;
     let mut svg = format!("<div class=\"scroll\">\n<svg width=\"{width}\" height=\"{height}\">\n");
     for moment in &moments {
         let x = x(*moment);
@@ -59,9 +63,12 @@ fn drawing(transactions: &[Involved], is_cycle: bool, clock: Clock<'_>) -> Strin
     }
     let middle = |lane: usize| TIMES + lane * LANE + LANE / 2;
     for (lane, one) in transactions.iter().enumerate() {
-        let (from, to, y) = (x(one.invoked_ns), one.ended_ns.map_or(end, x), middle(lane));
+        let from = x(one.invoked_ns);
+        let to = one.ended_ns.map_or(end, x);
+        let y = middle(lane);
         let class = if one.ended_ns.is_some() { "placed" } else { "open" };
-        let (client, accesses) = (escaped(&one.client), escaped(&one.accesses));
+        let client = escaped(&one.client);
+        let accesses = escaped(&one.accesses);
         writeln!(
             svg,
             "<text class=\"lane\" x=\"4\" y=\"{}\">T{} {client}</text>\n<g><title>{accesses}</title><rect class=\"{class}\" \
@@ -73,9 +80,10 @@ fn drawing(transactions: &[Involved], is_cycle: bool, clock: Clock<'_>) -> Strin
         )
         .ok();
     }
-    for lane in 0..if is_cycle { transactions.len() } else { 0 } {
+    for lane in 0..if is_cycle(transactions) { transactions.len() } else { 0 } {
         let next = (lane + 1) % transactions.len();
-        let (from, to) = (middle(lane), middle(next));
+        let from = middle(lane);
+        let to = middle(next);
         // The further apart the lanes, the wider the bend: no arrow hides another one.
         let bend = end + 20 + ((ARROWS - 40) * lane.abs_diff(next) / transactions.len()).max(20);
         // Incoming and outgoing arrows meet a bar at different heights.

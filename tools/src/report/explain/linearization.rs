@@ -130,7 +130,8 @@ fn table(explanation: &Explanation, clock: Clock<'_>) -> String {
             None => escaped(&kept_out(step)),
         };
         let words = escaped(&words(step));
-        let (client, when) = (escaped(&step.client), when(step, clock));
+        let client = escaped(&step.client);
+        let when = when(step, clock);
         writeln!(
             rows,
             "<tr class=\"{class}\"><td>{place}</td><td>{client}</td><td>{words}</td><td>{when}</td><td>{state}</td></tr>"

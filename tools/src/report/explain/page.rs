@@ -108,7 +108,8 @@ fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
     let mut said = String::new();
     for failure in report.violations() {
         let at = Stamp(failure.at_ns);
-        let (signature, explanation) = (escaped(&failure.signature), escaped(&failure.explanation));
+        let signature = escaped(&failure.signature);
+        let explanation = escaped(&failure.explanation);
         write!(said, "<pre><b>{signature}</b> at {at}\n{explanation}</pre>").ok();
         if !failure.subscriptions.is_empty() {
             let heard = failure.subscriptions.join(",");
@@ -143,7 +144,8 @@ fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
     parts.extend(Some(("Output", output::html(run))).filter(|(_, lines)| !lines.is_empty()));
     parts.push(("Faults and draws", about(run)));
 
-    let (mut tabs, mut panes) = (String::new(), String::new());
+    let mut tabs = String::new();
+    let mut panes = String::new();
     for (place, (title, content)) in parts.iter().enumerate() {
         let (selected, hidden) = if place == 0 { ("true", "") } else { ("false", " hidden") };
         write!(

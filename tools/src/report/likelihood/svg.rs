@@ -26,13 +26,17 @@ pub(crate) fn html(chart: &Chart<'_>) -> String {
         svg += &format!(r#"<text x="{}" y="{BOTTOM}" dy="26">{}</text>"#, x(at_ns), short(at_ns));
     }
     for fault in chart.faults.iter().filter(|fault| fault_time(fault) <= end) {
-        let (at_ns, title) = (fault_time(fault), escaped(fault));
+        let at_ns = fault_time(fault);
+        let title = escaped(fault);
         let shape = format!("M{} {BOTTOM}m0 4l5 9h-10z", x(at_ns));
         svg += &format!(r#"<path class="fault" data-at="{at_ns}" d="{shape}"><title>{title}</title></path>"#);
     }
-    let (mut points, mut dots) = (String::new(), String::new());
+    let mut points = String::new();
+    let mut dots = String::new();
     for sample in chart.samples {
-        let (at_ns, x, y) = (sample.at_ns, x(sample.at_ns), y(sample.failed, chart.tries));
+        let at_ns = sample.at_ns;
+        let x = x(sample.at_ns);
+        let y = y(sample.failed, chart.tries);
         let title = format!("reseeded at {}: {} of {} runs fail", Stamp(at_ns), sample.failed, chart.tries);
         points += &format!("{x},{y} ");
         dots += &format!(r#"<circle data-at="{at_ns}" cx="{x}" cy="{y}" r="3.5"><title>{title}</title></circle>"#);

@@ -75,7 +75,9 @@ pub(crate) fn in_order<R: Send, W: Pipeline<R>>(
     std::thread::scope(|scope| {
         let (sender, results) = mpsc::channel();
         for _ in 0..threads {
-            let (sender, gate, runner) = (sender.clone(), &gate, &runner);
+            let sender = sender.clone();
+            let gate = &gate;
+            let runner = &runner;
             scope.spawn(move || {
                 let mut runner = runner();
                 while let Some(done) = gate.work(&mut runner) {
@@ -86,6 +88,7 @@ pub(crate) fn in_order<R: Send, W: Pipeline<R>>(
             });
         }
         drop(sender);
+        // Results arrive in any order, and wait here until all earlier ones have been taken.
         let mut early = BTreeMap::new();
         let mut next = 0;
         loop {
@@ -146,7 +149,7 @@ impl<'a> Gate<'a> {
     /// Gives the runner as many jobs as it takes, and waits for its next result. None at the end.
     fn work<R>(&self, runner: &mut impl Pipeline<R>) -> Option<Done<R>> {
         while runner.has_capacity() {
-            let Some(job) = self.next_job(runner.is_idle()) else { break };
+            let Some(job) = self.next_job(runner) else { break };
             runner.begin(job);
         }
         let done = runner.finish()?;
@@ -156,13 +159,13 @@ impl<'a> Gate<'a> {
 
     /// The next job, unless it is too far ahead of the slowest job. Only an idle thread may wait, because a busy thread
     /// may hold the slowest job.
-    fn next_job(&self, may_wait: bool) -> Option<Job> {
+    fn next_job<R>(&self, runner: &impl Pipeline<R>) -> Option<Job> {
         let is_over = || self.stop.is_over() || self.stop.is_interrupted();
         let is_ahead =
             |state: &State<'_>| state.out.last_key_value().is_some_and(|(last, _)| last + 1 >= state.next + WINDOW);
         let mut state = self.lock();
         while is_ahead(&state) && !is_over() {
-            if !may_wait {
+            if !runner.is_idle() {
                 return None;
             }
             // An interruption does not wake this thread, so the wait needs a timeout.

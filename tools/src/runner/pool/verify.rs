@@ -107,7 +107,8 @@ fn without_comparison(one: Box<Report>, other: Box<Report>) -> Box<Report> {
         return other;
     }
     if cut.outcome == Outcome::Fail {
-        (cut.outcome, cut.failure) = (Outcome::Unknown, Some(death::unconfirmed_hang()));
+        cut.outcome = Outcome::Unknown;
+        cut.failure = Some(death::unconfirmed_hang());
     }
     cut
 }
@@ -115,10 +116,11 @@ fn without_comparison(one: Box<Report>, other: Box<Report>) -> Box<Report> {
 /// How two reports of the same run differ, with the first event that does.
 pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: &Report, other: &Report) -> String {
     let how = difference(one, other);
-    match death::is_death(one) || death::is_death(other) {
-        true => how,
-        false => format!("{how}\n{}", first_event(first, second, run).unwrap_or_else(|why| why)),
+    // A run that ends its process cannot be recorded.
+    if death::is_death(one) || death::is_death(other) {
+        return how;
     }
+    format!("{how}\n{}", first_event(first, second, run).unwrap_or_else(|why| why))
 }
 
 /// The report of a crashed worker has no digest, so such reports are compared by signature.
@@ -135,14 +137,13 @@ fn difference(one: &Report, other: &Report) -> String {
     if death::is_death(one) || death::is_death(other) {
         return format!("the outcome differs: {}, then {}", signature(one), signature(other));
     }
-    let what = if one.world != other.world {
-        ("the execution", &one.world, &other.world)
+    if one.world != other.world {
+        format!("the execution differs: digest {}, then {}", one.world, other.world)
     } else if one.digest != other.digest {
-        ("the plan", &one.digest, &other.digest)
+        format!("the plan differs: digest {}, then {}", one.digest, other.digest)
     } else {
-        return "the execution is the same, but the verdict or the counters differ".to_owned();
-    };
-    format!("{} differs: digest {}, then {}", what.0, what.1, what.2)
+        "the execution is the same, but the verdict or the counters differ".to_owned()
+    }
 }
 
 /// Makes the run once more on both sides and shows where they diverge.

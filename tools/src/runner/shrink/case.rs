@@ -211,7 +211,8 @@ fn table_of(suggested: &Suggested) -> Table {
 fn ordinary(mut fault: Table, observations: &Observations) -> Table {
     let number = |exact: &Value, key: &str| exact.get(key).and_then(Value::as_integer).unwrap_or(0) as u64;
     if let Some(exact) = fault.remove("exact") {
-        let (ns, observation) = (number(&exact, "ns"), number(&exact, "observation"));
+        let ns = number(&exact, "ns");
+        let observation = number(&exact, "observation");
         match observations.observed(ns, observation) {
             Some(when) => fault.insert("when".to_owned(), Value::Table(when)),
             None => fault.insert("at".to_owned(), time(ns.saturating_sub(observations.main_ns))),

@@ -47,6 +47,16 @@ pub(crate) struct Judge<'a> {
     pub rejected: BTreeSet<u128>,
 }
 
+/// A case that is ready to be run.
+struct Candidate<'a> {
+    /// Its position among the proposed cases.
+    index: usize,
+    /// The hash of its run, as in [`Judge::rejected`].
+    hash: u128,
+    case: &'a Case,
+    scenario: Scenario,
+}
+
 /// The reason why a search ends early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cutoff {
@@ -101,51 +111,59 @@ impl Judge<'_> {
         candidates: &[Case],
         world: Option<&str>,
     ) -> Result<Option<(usize, Report)>> {
-        let mut open = Vec::new();
-        for (index, case) in candidates.iter().enumerate() {
-            let (text, hash) = self.text_and_hash(case);
-            if !self.rejected.contains(&hash)
-                && open.iter().all(|(_, other, _, _)| *other != hash)
-                && let Ok(scenario) = Scenario::parse(PATH, &text)
-            {
-                open.push((index, hash, case, scenario));
-            }
-            let is_last = index + 1 == candidates.len();
-            if open.len() < BATCH && !is_last || open.is_empty() {
-                continue;
-            }
-            open.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
-            let batch = std::mem::take(&mut open);
-            if self.cutoff().is_some() {
+        let mut remaining = candidates.iter().enumerate();
+        loop {
+            let mut batch = self.next_batch(&mut remaining);
+            if batch.is_empty() || self.cutoff().is_some() {
                 return Ok(None);
             }
-            let tasks: Vec<Task<'_>> = batch.iter().map(|(_, _, case, scenario)| self.task(case, scenario)).collect();
-            let run = |(scenario, (_, _, case, _)): (usize, &(_, _, &Case, _))| Run { scenario, seed: case.seed };
-            let runs: Vec<Run> = batch.iter().enumerate().map(run).collect();
-            let mut found = None;
-            let mut judged = 0;
-            self.batch.run(&tasks, &runs, |nth, report| {
-                judged = nth + 1;
-                let report = report.filter(|report| self.reproduces(report) && self.fits(batch[nth].2, report));
-                match report.filter(|report| world.is_none_or(|world| report.world == world)) {
-                    None => ControlFlow::Continue(()),
-                    Some(report) => {
-                        found = Some((nth, report));
-                        ControlFlow::Break(())
-                    }
-                }
-            })?;
-            self.left -= judged as u64;
-            self.progress.made(judged as u64);
-            let rejected = found.as_ref().map_or(judged, |(nth, _)| *nth);
-            if world.is_none() {
-                self.rejected.extend(batch[..rejected].iter().map(|(_, hash, _, _)| *hash));
-            }
-            if let Some((nth, report)) = found {
-                return Ok(Some((batch[nth].0, *report)));
+            batch.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
+            if let Some(found) = self.judge_batch(&batch, world)? {
+                return Ok(Some(found));
             }
         }
-        Ok(None)
+    }
+
+    /// Takes up to [`BATCH`] cases that are valid, distinct, and not known to pass.
+    fn next_batch<'c>(&self, cases: &mut impl Iterator<Item = (usize, &'c Case)>) -> Vec<Candidate<'c>> {
+        let mut batch: Vec<Candidate<'c>> = Vec::new();
+        while batch.len() < BATCH
+            && let Some((index, case)) = cases.next()
+        {
+            let (text, hash) = self.text_and_hash(case);
+            let is_new = !self.rejected.contains(&hash) && batch.iter().all(|other| other.hash != hash);
+            if is_new && let Ok(scenario) = Scenario::parse(PATH, &text) {
+                batch.push(Candidate { index, hash, case, scenario });
+            }
+        }
+        batch
+    }
+
+    /// Runs candidates until one is accepted, and returns its index and its report.
+    fn judge_batch(&mut self, batch: &[Candidate<'_>], world: Option<&str>) -> Result<Option<(usize, Report)>> {
+        let tasks: Vec<Task<'_>> = batch.iter().map(|it| self.task(it.case, &it.scenario)).collect();
+        let runs: Vec<Run> =
+            batch.iter().enumerate().map(|(scenario, it)| Run { scenario, seed: it.case.seed }).collect();
+        let mut found = None;
+        let mut judged = 0;
+        self.batch.run(&tasks, &runs, |nth, report| {
+            judged = nth + 1;
+            let accepted = report.filter(|report| {
+                self.reproduces(report)
+                    && self.fits(batch[nth].case, report)
+                    && world.is_none_or(|world| report.world == world)
+            });
+            found = accepted.map(|report| (batch[nth].index, *report));
+            if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        self.left -= judged as u64;
+        self.progress.made(judged as u64);
+        // A candidate that was refused only for its digest may still be accepted later.
+        if world.is_none() {
+            let rejected = judged - usize::from(found.is_some());
+            self.rejected.extend(batch[..rejected].iter().map(|candidate| candidate.hash));
+        }
+        Ok(found)
     }
 
     /// For each case, how many of the next `seeds` seeds reproduce the failure. These runs do not count against the
@@ -166,7 +184,8 @@ impl Judge<'_> {
     /// If the runs cannot be made.
     pub(crate) fn reproductions(&self, cases: &[Case], offsets: Range<u64>) -> Result<Vec<Vec<Report>>> {
         let mut found = vec![Vec::new(); cases.len()];
-        let (mut tasks, mut runs) = (Vec::new(), Vec::new());
+        let mut tasks = Vec::new();
+        let mut runs = Vec::new();
         for (index, case) in cases.iter().enumerate() {
             let scenario = Scenario::parse(PATH, &self.text_and_hash(case).0).map_err(|error| anyhow!("{error}"))?;
             tasks.push(self.task(case, &scenario));

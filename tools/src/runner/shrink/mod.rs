@@ -93,7 +93,8 @@ impl Original {
     /// Makes a case of the run.
     fn of(failing: FailingRun, task: Task<'_>, entry: &Entry<'_>, batch: &Batch) -> Result<Original> {
         let FailingRun { report, failure, frozen } = failing;
-        let (run, ops) = (Run { scenario: 0, seed: report.seed }, &entry.description.ops);
+        let run = Run { scenario: 0, seed: report.seed };
+        let ops = &entry.description.ops;
         let observations = batch.with_runner(&[task], |runner| Observations::of(run, runner, ops))?;
         let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.signature, entry)?;
         Ok(Original { failure, report, case })

@@ -32,7 +32,8 @@ pub(crate) struct Needed<'a> {
 ///
 /// If the runs cannot be made.
 pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch) -> Result<Needed<'a>> {
-    let (scenario, original) = (without_planted(target, failing)?, &failing.failure);
+    let scenario = without_planted(target, failing)?;
+    let original = &failing.failure;
     let task = |planted| Task::new(scenario.clone(), target.loaded.entry.system, planted);
     // The failures with the original identity, each with the index of its set of bugs.
     let failures = |sets: Vec<Vec<String>>, seeds: u64| -> Result<Vec<(usize, Failure)>> {
@@ -43,19 +44,22 @@ pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batc
         let mut found = Vec::new();
         batch.run(&tasks, &runs, |index, report| {
             let failure = report.and_then(|report| report.violations().next().cloned());
-            found.extend(
-                failure.filter(|failure| failure.identity == original.identity).map(|it| (runs[index].scenario, it)),
-            );
+            if let Some(failure) = failure.filter(|failure| failure.identity == original.identity) {
+                found.push((runs[index].scenario, failure));
+            }
             ControlFlow::Continue(())
         })?;
         Ok(found)
     };
     // Some failures always come at the end of the run, so the same time does not prove the same failure.
     let distance = |failure: &Failure, bugs: usize| (failure != original, bugs, failure.at_ns.abs_diff(original.at_ns));
-    let (mut planted, mut innocent, mut last) = (target.planted.clone(), Vec::new(), original.clone());
+    let mut planted = target.planted.clone();
+    let mut innocent = Vec::new();
+    let mut last = original.clone();
     planted.sort_unstable();
     planted.dedup();
     while !planted.is_empty() {
+        // Each round tries every bug alone, and all bugs but one. With two bugs, these are the same sets.
         let without = |index| [&planted[..index], &planted[index + 1..]].concat();
         let alone = planted.iter().filter(|_| planted.len() > 2).map(|bug| vec![bug.clone()]);
         let fewer: Vec<Vec<String>> = alone.chain((0..planted.len()).map(without)).collect();
@@ -63,6 +67,7 @@ pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batc
             failures(fewer.clone(), 1)?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));
         let Some((index, nearest)) = nearest else { break };
         for bug in planted.extract_if(.., |bug| !fewer[index].contains(bug)) {
+            // A removed bug is innocent if the failure has not changed, or if the bug cannot cause it alone.
             if nearest == last || failures(vec![vec![bug.clone()]], SEEDS)?.is_empty() {
                 innocent.push(bug);
             }

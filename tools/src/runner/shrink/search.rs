@@ -52,7 +52,8 @@ const OTHER_SEEDS: u64 = 8;
 ///
 /// If the runs cannot be made.
 pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
-    let (limit, size) = (judge.left, Size::of(&original.case, &original.report, judge.entry));
+    let limit = judge.left;
+    let size = Size::of(&original.case, &original.report, judge.entry);
     judge.progress.now(original.case.size());
     let (case, report) = first_case(start, &mut judge)?;
     let fallback = (case.clone(), report.clone());
@@ -87,7 +88,8 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
 
 /// The case that the search starts from. Its faults have lost their exact moments, so it may need another seed.
 fn first_case(original: &Original, judge: &mut Judge<'_>) -> Result<(Case, Report)> {
-    let (own, limit) = (&original.case, judge.left);
+    let own = &original.case;
+    let limit = judge.left;
     for offset in 0..=OTHER_SEEDS {
         let case = Case { seed: own.seed.wrapping_add(offset), ..own.clone() };
         if let Some((_, report)) = judge.first_failing(std::slice::from_ref(&case), None)? {
@@ -168,12 +170,15 @@ impl Search<'_> {
 
     fn take(&mut self, case: Case, report: Report) {
         self.judge.progress.now(case.size());
-        (self.case, self.report) = (case, report);
+        self.case = case;
+        self.report = report;
         if self.fits() {
             self.fallback = (self.case.clone(), self.report.clone());
             self.judge.left += std::mem::take(&mut self.withheld);
         } else if self.judge.bound.is_none() && self.judge.left > self.patience {
-            self.withheld = std::mem::replace(&mut self.judge.left, self.patience) - self.patience;
+            // The case is larger than the original, so it gets only a part of the budget to become smaller again.
+            self.withheld = self.judge.left - self.patience;
+            self.judge.left = self.patience;
         }
     }
 

@@ -96,7 +96,8 @@ pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut
         // The first candidate wins a tie.
         let best = rates.iter().enumerate().max_by_key(|(index, rate)| (**rate, Reverse(*index)));
         if let Some((best, _)) = best.filter(|(_, rate)| **rate >= rates[0] + MIN_GAIN) {
-            (*case, *report) = (failing.swap_remove(best), reports.swap_remove(best));
+            *case = failing.swap_remove(best);
+            *report = reports.swap_remove(best);
             has_changed = true;
         }
     }

@@ -45,6 +45,13 @@ pub(crate) struct Settings {
     pub varies_loopback: bool,
 }
 
+/// A test, as its executable lists it.
+pub(crate) struct ListedTest {
+    pub name: String,
+    /// Whether it has `#[ignore]`.
+    pub is_ignored: bool,
+}
+
 /// The tests of one target.
 pub(crate) struct Suite<'a> {
     pub target: TestTarget,
@@ -89,12 +96,12 @@ impl Suite<'_> {
         Ok(command)
     }
 
-    /// The name of each test, and whether it has `#[ignore]`.
+    /// Lists the tests.
     ///
     /// # Errors
     ///
     /// If the executable does not list them.
-    pub(crate) fn list(&self) -> Result<Vec<(String, bool)>> {
+    pub(crate) fn list(&self) -> Result<Vec<ListedTest>> {
         let names = |flags: &[&str]| -> Result<Vec<String>> {
             let listed = self.command()?.args(["--list", "--format=terse"]).args(flags).output()?;
             if !listed.status.success() {
@@ -105,7 +112,7 @@ impl Suite<'_> {
             Ok(String::from_utf8_lossy(&listed.stdout).lines().filter_map(name).collect())
         };
         let ignored = names(&["--ignored"])?;
-        Ok(names(&[])?.into_iter().map(|name| (name.clone(), ignored.contains(&name))).collect())
+        Ok(names(&[])?.into_iter().map(|name| ListedTest { is_ignored: ignored.contains(&name), name }).collect())
     }
 
     /// Whether a test passes on the real machine; `None` if it does not end within this much real time.
@@ -114,7 +121,8 @@ impl Suite<'_> {
     ///
     /// If it cannot be started.
     pub(crate) fn passes_on_machine(&self, test: &str, limit: Duration) -> Result<Option<bool>> {
-        let (mut command, began) = (self.command()?, Instant::now());
+        let mut command = self.command()?;
+        let began = Instant::now();
         command.args(["--exact", "--include-ignored", "--", test]).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn().with_context(|| format!("cannot start `{}`", self.target.path.display()))?;
         while child.try_wait()?.is_none() && began.elapsed() < limit {
@@ -131,7 +139,8 @@ impl Suite<'_> {
     ///
     /// If the time limit is none that a scenario can have.
     pub(crate) fn scenario(&self, test: &str) -> Result<Scenario> {
-        let (TestTarget { name, workspace, target_directory, .. }, settings) = (&self.target, self.settings);
+        let TestTarget { name, workspace, target_directory, .. } = &self.target;
+        let settings = self.settings;
         let Settings { folder, flags, time_limit, varies_loopback, .. } = settings;
         let own = [workspace, target_directory].map(|folder| folder.display().to_string());
         let overlays: BTreeSet<&str> = SYSTEM_FOLDERS.into_iter().chain([&*own[0], &own[1], self.package()]).collect();

@@ -74,8 +74,15 @@ pub(crate) struct Tried {
 impl Tried {
     /// A test without runs.
     pub(crate) fn new(name: &str, verdict: Verdict) -> Tried {
-        let (runs, virtual_ns, took, is_cut, output) = Default::default();
-        Tried { name: name.to_owned(), verdict, runs, virtual_ns, took, is_cut, output }
+        Tried {
+            name: name.to_owned(),
+            verdict,
+            runs: 0,
+            virtual_ns: 0,
+            took: Duration::ZERO,
+            is_cut: false,
+            output: String::new(),
+        }
     }
 }
 
@@ -88,6 +95,51 @@ pub(crate) struct Trial<'a> {
     pub wants_output: bool,
 }
 
+/// What the seeds of one test have shown.
+#[derive(Default)]
+struct Findings {
+    runs: usize,
+    virtual_ns: u64,
+    /// Whether seeds were left out because the test is slow.
+    is_cut: bool,
+    /// The reports of the seeds that failed.
+    failed: Vec<Report>,
+    /// The call that the simulator refused, if there was one.
+    refused: Option<String>,
+    /// Why a seed has no verdict, if there is such a seed.
+    unknown: Option<String>,
+}
+
+impl Findings {
+    /// Adds a run. Breaks if further seeds would be futile.
+    fn add(&mut self, report: Report) -> ControlFlow<()> {
+        self.runs += 1;
+        self.virtual_ns += report.virtual_ns;
+        let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
+        if let Some(failure) = &report.failure {
+            if failure.matches(REFUSED) {
+                self.refused = failure.signature.split(':').nth(1).map(str::to_owned);
+            } else if report.outcome == Outcome::Unknown {
+                let reason = failure.explanation.lines().next().unwrap_or_default();
+                self.unknown = Some(format!("seed {}: {reason}", report.seed));
+            } else {
+                self.failed.push(report);
+            }
+        }
+        if is_endless || self.refused.is_some() || self.unknown.is_some() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    }
+
+    /// Whether no seed has passed, and each failure has followed a call that the simulator declined.
+    fn all_were_declined(&self) -> bool {
+        self.failed.len() + usize::from(self.unknown.is_some()) == self.runs
+            && self.failed.iter().all(|report| !lacks(report).is_empty())
+    }
+}
+
 impl Trial<'_> {
     /// Runs a test with all seeds. The scenario of one that fails is written to its file.
     ///
@@ -95,67 +147,65 @@ impl Trial<'_> {
     ///
     /// If a run cannot be made, or a failure does not repeat.
     pub(crate) fn run(&self, suite: &Suite<'_>, test: &str) -> Result<Tried> {
-        let (began, scenario) = (Instant::now(), suite.scenario(test)?);
+        let began = Instant::now();
+        let scenario = suite.scenario(test)?;
         let system = self.registry.of(scenario.draft()).context("the system `test` is built in")?.system;
         sim::validate(system, &scenario).map_err(BadScenarios::from)?;
         let task = Task::new(scenario, system, Vec::new());
-        let (mut tried, mut failed, mut refused) = (Tried::new(test, Verdict::Passed), Vec::new(), None);
-        let mut unknown = None;
         let seeds = self.seeds.clone().unwrap_or(0..SEEDS);
-        let runs: Vec<Run> = seeds.clone().map(|seed| Run { scenario: 0, seed }).collect();
-        self.batch.run(slice::from_ref(&task), &runs, |_, report| {
-            let report = report.expect("the scenario is valid");
-            (tried.runs, tried.virtual_ns) = (tried.runs + 1, tried.virtual_ns + report.virtual_ns);
-            tried.is_cut = self.seeds.is_none() && began.elapsed() > PATIENCE && tried.runs < runs.len();
-            let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
-            match &report.failure {
-                Some(it) if it.matches(REFUSED) => refused = it.signature.split(':').nth(1).map(str::to_owned),
-                Some(it) if report.outcome == Outcome::Unknown => {
-                    unknown =
-                        Some(format!("seed {}: {}", report.seed, it.explanation.lines().next().unwrap_or_default()))
-                }
-                Some(_) => failed.push(*report),
-                None => {}
-            }
-            if tried.is_cut || is_endless || refused.is_some() || unknown.is_some() {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
+        let findings = self.run_seeds(&task, seeds.clone(), began)?;
+        let Findings { runs, virtual_ns, is_cut, .. } = findings;
+        let verdict = self.decide(suite, test, &task, findings)?;
+        let shows_output = self.wants_output && matches!(verdict, Verdict::Passed);
+        let output = if shows_output { output(&task, test, seeds.start)? } else { String::new() };
+        Ok(Tried { name: test.to_owned(), verdict, runs, virtual_ns, took: began.elapsed(), is_cut, output })
+    }
+
+    /// Runs the seeds in order, until further ones would be futile or too slow.
+    fn run_seeds(&self, task: &Task<'_>, seeds: Range<u64>, began: Instant) -> Result<Findings> {
+        let runs: Vec<Run> = seeds.map(|seed| Run { scenario: 0, seed }).collect();
+        let mut findings = Findings::default();
+        self.batch.run(slice::from_ref(task), &runs, |_, report| {
+            let flow = findings.add(*report.expect("the scenario is valid"));
+            findings.is_cut = self.seeds.is_none() && began.elapsed() > PATIENCE && findings.runs < runs.len();
+            if findings.is_cut { ControlFlow::Break(()) } else { flow }
         })?;
-        let is_declined = failed.len() + usize::from(unknown.is_some()) == tried.runs
-            && failed.iter().all(|report| !lacks(report).is_empty());
-        tried.verdict = match (failed.first(), refused) {
-            (None, None) => unknown.map_or(Verdict::Passed, Verdict::Unknown),
-            (None, Some(call)) => Verdict::Skipped(call),
-            // Only the machine can tell whether the test has failed for what was declined.
-            (Some(first), _) if is_declined => {
-                let (lacked, limit) = (lacks(first).join(", "), self.batch.limits.run_time());
-                match suite.passes_on_machine(test, limit)? {
-                    Some(true) => {
-                        Verdict::Skipped(format!("{lacked}; it was run once on the real machine, and passed"))
-                    }
-                    Some(false) => self.confirm(suite, &task, failed)?,
-                    None => Verdict::Unknown(format!(
-                        "it needs {lacked}; it was run once on the real machine, and did not end within {}; raise \
-                         --timeout if it is only slow",
-                        humantime::format_duration(limit)
-                    )),
-                }
-            }
-            _ => self.confirm(suite, &task, failed)?,
+        Ok(findings)
+    }
+
+    /// Decides what the findings mean for the test.
+    fn decide(&self, suite: &Suite<'_>, test: &str, task: &Task<'_>, findings: Findings) -> Result<Verdict> {
+        let Some(first) = findings.failed.first() else {
+            return Ok(match (findings.refused, findings.unknown) {
+                (Some(call), _) => Verdict::Skipped(call),
+                (None, Some(reason)) => Verdict::Unknown(reason),
+                (None, None) => Verdict::Passed,
+            });
         };
-        if self.wants_output && matches!(tried.verdict, Verdict::Passed) {
-            tried.output = output(&task, test, seeds.start)?;
+        if !findings.all_were_declined() {
+            return self.confirm(suite, task, findings.failed);
         }
-        Ok(Tried { took: began.elapsed(), ..tried })
+        // Only a run on the host can tell whether the declined calls are the reason for the failure.
+        let lacked = lacks(first).join(", ");
+        let limit = self.batch.limits.run_time();
+        match suite.passes_on_machine(test, limit)? {
+            Some(true) => Ok(Verdict::Skipped(format!("{lacked}; it was run once on the real machine, and passed"))),
+            Some(false) => self.confirm(suite, task, findings.failed),
+            None => Ok(Verdict::Unknown(format!(
+                "it needs {lacked}; it was run once on the real machine, and did not end within {}; raise --timeout \
+                 if it is only slow",
+                humantime::format_duration(limit)
+            ))),
+        }
     }
 
     /// Chooses one of the failures, repeats it in another process, and writes its scenario.
     fn confirm(&self, suite: &Suite<'_>, task: &Task<'_>, failed: Vec<Report>) -> Result<Verdict> {
         let count = failed.len();
+        // A failure on plain loopback is the more convincing one.
         let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
-        let (failure, replay) = (failure_of(&report), task.replay_line(report.seed));
+        let failure = failure_of(&report);
+        let replay = task.replay_line(report.seed);
         if failure.signature.ends_with(":cannot-load") {
             return Err(BadInput::error(&failure.explanation, "sim/guide/programs.md says what runs"));
         }

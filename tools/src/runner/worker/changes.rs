@@ -27,7 +27,8 @@ impl Version {
     /// `None` if the file is gone.
     fn of(path: &Path) -> Option<Version> {
         let file = fs::metadata(path).ok()?;
-        let (modified, changed) = ((file.mtime(), file.mtime_nsec()), (file.ctime(), file.ctime_nsec()));
+        let modified = (file.mtime(), file.mtime_nsec());
+        let changed = (file.ctime(), file.ctime_nsec());
         Some(Version { inode: file.ino(), len: file.len(), modified, changed })
     }
 }
@@ -56,7 +57,9 @@ impl Watched {
     pub(super) fn new(executables: &Executables) -> Watched {
         let watched = Watched { root: executables.root.clone() };
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-        executables.paths.values().for_each(|path| _ = seen(&mut all, &watched.real(path)));
+        for path in executables.paths.values() {
+            seen(&mut all, &watched.real(path));
+        }
         watched
     }
 

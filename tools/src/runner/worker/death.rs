@@ -120,7 +120,8 @@ pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
     // The run's own explanation of an exit or a hang is the most precise.
     if let Some((signature, explanation)) = output.iter().rev().find_map(|line| parse_exit_message(line)) {
         if matches!(death, Death::Ended(_)) && !says(OVERFLOW) && !says(NO_MEMORY) {
-            (how, text) = (format!("{PREFIX}{signature}"), String::new());
+            how = format!("{PREFIX}{signature}");
+            text = String::new();
             place = blamed_place(explanation);
         }
         text = format!("{text}{}{explanation}", if text.is_empty() { "" } else { "\n" });

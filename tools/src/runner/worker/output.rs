@@ -53,7 +53,8 @@ impl Output {
     /// Starts a thread that reads the pipe to its end.
     pub(crate) fn read(mut pipe: PipeReader, shown: Arc<Shown>) -> Output {
         let tail: Arc<Mutex<VecDeque<String>>> = Arc::default();
-        let (lines, (end, ended)) = (tail.clone(), mpsc::channel());
+        let lines = tail.clone();
+        let (end, ended) = mpsc::channel();
         thread::spawn(move || {
             let _end = end;
             let mut splitter = Splitter::default();

@@ -100,7 +100,8 @@ impl Launch {
             known: task.scenario.added_known().to_vec(),
         };
         let setup = |is_second| {
-            let (executables, tasks) = (Executables::provided(), tasks.iter().map(text).collect());
+            let executables = Executables::provided();
+            let tasks = tasks.iter().map(text).collect();
             let setup = Setup { memory, timeout, is_second, executables, variables: builtin::variables(), tasks };
             frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
         };
@@ -156,7 +157,8 @@ impl Process {
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
         let mut process = spawn(launch, side).map_err(failed)?;
         // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
-        let (setup, mut stream) = (launch.setups[side as usize].clone(), process.stream.try_clone().map_err(failed)?);
+        let setup = launch.setups[side as usize].clone();
+        let mut stream = process.stream.try_clone().map_err(failed)?;
         thread::spawn(move || io::Write::write_all(&mut stream, &setup));
         let why = match process.receive(START_TIMEOUT, stop) {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),

@@ -133,11 +133,8 @@ impl<'a> Remote<'a> {
         if let Some((signal, cause)) = death::signal_from_outside(status) {
             let why = format!("two worker processes in a row were ended by {signal}; {cause}");
             let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
-            return self.is_retry.then_some(if ends_each_run {
-                RunResult::NoWorker(why)
-            } else {
-                RunResult::Broken(why)
-            });
+            let result = if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) };
+            return self.is_retry.then_some(result);
         }
         let failure = death::failure(Death::Ended(status), output);
         if failure.signature == death::OUT_OF_MEMORY {

@@ -64,7 +64,8 @@ impl Account {
         self.used += time;
         let is_stuck = matches!(activity, Activity::Stuck | Activity::Locked);
         self.without_progress = if is_stuck { self.without_progress + time } else { Duration::ZERO };
-        let (is_over, hangs) = (self.used >= self.limit, self.without_progress >= hang_after(self.limit));
+        let is_over = self.used >= self.limit;
+        let hangs = self.without_progress >= hang_after(self.limit);
         match activity {
             Activity::Advancing => is_over.then_some(Overrun::Slow),
             Activity::Checking => is_over.then_some(Overrun::SlowCheck),
@@ -89,7 +90,8 @@ impl Watchdog {
     pub(crate) fn start(timeout: Duration, report: impl Fn(Option<Overrun>) + Send + 'static) -> Result<Watchdog> {
         cpu_of_other_threads().context("cannot read the CPU time with clock_gettime")?;
         let watchdog = Watchdog::default();
-        let (own, interval) = (watchdog.clone(), (timeout / 4).clamp(MIN_INTERVAL, MAX_INTERVAL));
+        let own = watchdog.clone();
+        let interval = (timeout / 4).clamp(MIN_INTERVAL, MAX_INTERVAL);
         thread::Builder::new().spawn(move || own.watch(interval, &report)).context("cannot start a thread")?;
         Ok(watchdog)
     }
@@ -109,12 +111,14 @@ impl Watchdog {
     }
 
     fn watch(&self, interval: Duration, report: &dyn Fn(Option<Overrun>)) {
-        let (mut cpu, mut unreported) = (Duration::ZERO, Duration::ZERO);
+        let mut cpu = Duration::ZERO;
+        let mut unreported = Duration::ZERO;
         loop {
             thread::sleep(interval);
             let mut guard = self.account();
             let Some(account) = guard.as_mut() else { continue };
-            let (activity, before) = (boundary::activity(), cpu);
+            let activity = boundary::activity();
+            let before = cpu;
             cpu = cpu_of_other_threads().expect("the clocks were read before").max(before);
             // A deadlock uses no CPU time. The nominal interval leaves out any time for which the process was stopped.
             let time = if activity == Activity::Locked { interval } else { cpu - before };

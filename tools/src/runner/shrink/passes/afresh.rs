@@ -63,7 +63,9 @@ fn variants(faults: Vec<Table>) -> Vec<Vec<Table>> {
     let lasting = |index: usize| {
         let mut faults = faults.clone();
         for fault in &mut faults {
-            fault.extend(at(fault).map(|at| ("at".to_owned(), time(at - ahead))));
+            if let Some(at) = at(fault) {
+                fault.insert("at".to_owned(), time(at - ahead));
+            }
         }
         faults[index].remove("for");
         faults

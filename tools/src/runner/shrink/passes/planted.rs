@@ -8,11 +8,14 @@ pub(crate) struct Planted;
 
 impl Pass for Planted {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        if case.planted.len() < 2 {
+            return Vec::new();
+        }
         let without = |index| {
             let mut case = case.clone();
             case.planted.remove(index);
             case
         };
-        (0..if case.planted.len() > 1 { case.planted.len() } else { 0 }).map(without).collect()
+        (0..case.planted.len()).map(without).collect()
     }
 }

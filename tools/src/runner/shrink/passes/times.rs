@@ -72,8 +72,9 @@ impl Pass for Durations {
 /// Sets or removes a time. A delay of zero is omitted.
 fn set(fault: &mut Table, key: &str, value: Option<Value>) {
     fault.remove(key);
-    let value = value.filter(|value| key != "delay" || nanos(value) != Some(0));
-    fault.extend(value.map(|value| (key.to_owned(), value)));
+    if let Some(value) = value.filter(|value| key != "delay" || nanos(value) != Some(0)) {
+        fault.insert(key.to_owned(), value);
+    }
 }
 
 /// The time rounded to a multiple of the unit, if that has fewer digits.

@@ -10,6 +10,10 @@ pub(crate) struct Workloads;
 
 impl Pass for Workloads {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
+        // The last workload stays: a run without operations is vacuous.
+        if case.workloads.len() < 2 {
+            return Vec::new();
+        }
         let suggested = &context.entry.description.suggested;
         let length = |case: &Case| case.workloads_to_write(suggested).len();
         let without = |index| {
@@ -17,9 +21,8 @@ impl Pass for Workloads {
             case.workloads.remove(index);
             case
         };
-        // The last workload stays: a run without operations is vacuous.
-        let count = if case.workloads.len() > 1 { case.workloads.len() } else { 0 };
-        (0..count).rev().map(without).filter(|simpler| length(simpler) < length(case) || length(simpler) == 0).collect()
+        let is_simpler = |other: &Case| length(other) < length(case) || length(other) == 0;
+        (0..case.workloads.len()).rev().map(without).filter(is_simpler).collect()
     }
 }
 
@@ -73,12 +76,10 @@ impl Pass for Time {
             same.section_mut("run").insert("main".to_owned(), time(ns));
             let mut earlier = same.clone();
             for fault in &mut earlier.faults {
-                let at = fault
-                    .get("at")
-                    .and_then(nanos)
-                    .map(|at| (u128::from(at) * u128::from(ns) / u128::from(now)) as u64);
+                let Some(at) = fault.get("at").and_then(nanos) else { continue };
+                let scaled = (u128::from(at) * u128::from(ns) / u128::from(now)) as u64;
                 // Whole milliseconds are precise enough for a guess.
-                fault.extend(at.map(|at| ("at".to_owned(), time(at / 1_000_000 * 1_000_000))));
+                fault.insert("at".to_owned(), time(scaled / 1_000_000 * 1_000_000));
             }
             if earlier == same { vec![same] } else { vec![same, earlier] }
         };

@@ -1,11 +1,13 @@
 //! `dst test`: the ordinary tests of a Cargo workspace, each under many seeds.
 
+mod cargo;
+
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
+use clap::{Args, Parser};
 use owo_colors::OwoColorize;
 
 use crate::base::exit::{BadInput, Exit};
@@ -14,11 +16,12 @@ use crate::base::text::count;
 use crate::commands::console::Console;
 use crate::commands::error::Usage;
 use crate::commands::flags::{self, Parallel};
-use crate::report::test::{self as report, Results};
+use crate::report::test::{self as report, Counts, Results};
 use crate::runner::registry::Registry;
-use crate::runner::test::suite::{Settings, Suite};
+use crate::runner::test::suite::{ListedTest, Settings, Suite};
 use crate::runner::test::trial::{Trial, Tried, Verdict};
 use crate::runner::worker::Workers;
+use cargo::CargoFlags;
 
 /// The flags of `dst test`.
 #[derive(Debug, Args)]
@@ -90,62 +93,16 @@ struct Libtest {
 }
 
 impl Libtest {
-    fn selects(&self, name: &str, is_ignored: bool) -> bool {
+    fn selects(&self, test: &ListedTest) -> bool {
+        let ListedTest { name, is_ignored } = test;
         let matches = |filter: &String| if self.exact { name == filter } else { name.contains(filter) };
         (self.filters.is_empty() || self.filters.iter().any(matches))
             && !self.skip.iter().any(matches)
-            && (is_ignored || !self.ignored)
-    }
-}
-
-/// Cargo's flags that choose targets, and the others that are passed on to it. A `=` stands for a value.
-const TARGETS: &str = "lib bins bin= tests test= examples example= benches bench= all-targets";
-const OTHERS: &str = "package= workspace exclude= features= all-features no-default-features release profile= \
-                      manifest-path= config= locked offline frozen";
-
-/// The flags for `cargo test`, each as one word.
-#[derive(Debug)]
-struct CargoFlags(Vec<String>);
-
-fn cargo_flags() -> impl Iterator<Item = (&'static str, bool)> {
-    OTHERS.split(' ').chain(TARGETS.split(' ')).map(|flag| (flag.trim_end_matches('='), flag.ends_with('=')))
-}
-
-impl Args for CargoFlags {
-    fn augment_args(command: Command) -> Command {
-        command.next_help_heading("Options of `cargo test`").args(cargo_flags().map(|(name, has_value)| {
-            let short = [("package", 'p'), ("features", 'F'), ("release", 'r')].into_iter().find(|it| it.0 == name);
-            let flag =
-                Arg::new(name).long(name).short(short.map(|it| it.1)).aliases((name == "workspace").then_some("all"));
-            if has_value { flag.action(ArgAction::Append).value_name("VALUE") } else { flag.action(ArgAction::SetTrue) }
-        }))
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        CargoFlags::augment_args(command)
-    }
-}
-
-impl FromArgMatches for CargoFlags {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<CargoFlags, clap::Error> {
-        let words = |(name, has_value)| match has_value {
-            true => matches.get_many::<String>(name).into_iter().flatten().map(|it| format!("--{name}={it}")).collect(),
-            false => Vec::from_iter(matches.get_flag(name).then(|| format!("--{name}"))),
-        };
-        Ok(CargoFlags(cargo_flags().flat_map(words).collect()))
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        CargoFlags::from_arg_matches(matches).map(|flags| *self = flags)
+            && (*is_ignored || !self.ignored)
     }
 }
 
 impl TestArgs {
-    fn names_targets(&self) -> bool {
-        let is_target = |word: &String| TARGETS.split(' ').any(|flag| word[2..].starts_with(flag));
-        self.cargo.0.iter().any(is_target)
-    }
-
     fn settings(&self) -> Result<Settings> {
         let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
         let given = self.env.iter().map(|it| match it.split_once('=') {
@@ -154,8 +111,7 @@ impl TestArgs {
         });
         Ok(Settings {
             folder: std::env::current_dir()?,
-            // These are the targets of a plain `cargo test`, without its doctests.
-            flags: self.cargo.0.iter().cloned().chain((!self.names_targets()).then(|| "--tests".to_owned())).collect(),
+            flags: self.cargo.words(),
             env: ["PATH", "HOME", "USER"].into_iter().filter_map(inherited).collect(),
             secret_env: given.collect::<Result<_>>()?,
             time_limit: self.virtual_timeout,
@@ -190,28 +146,29 @@ fn run_suites(
     for suite in &suites {
         console.say(&format!("{:>12} {}\n", "Running".green().bold(), suite.target.name));
         let results = run_suite(suite, libtest, trial, console)?;
-        let [_, failed, ..] = results.counts();
+        let failed = Counts::of(&results.tests).failed;
         all.push(results);
         if failed > 0 && !args.no_fail_fast {
-            if let left @ 1.. = suites.len() - all.len() {
+            let left = suites.len() - all.len();
+            if left > 0 {
                 console.say(&format!("note: {} did not run; --no-fail-fast goes on\n", count(left as u64, "target")));
             }
             break;
         }
     }
-    if !args.names_targets() && suites.iter().any(|suite| suite.target.name.contains("/lib/")) {
+    if !args.cargo.names_targets() && suites.iter().any(|suite| suite.target.name.contains("/lib/")) {
         console.say("note: doctests are left out; `cargo test --doc` runs them\n");
     }
-    let [passed, failed, ignored, skipped, unknown] =
-        [0, 1, 2, 3, 4].map(|it| all.iter().map(|results| results.counts()[it]).sum::<usize>());
-    match (passed, failed + unknown) {
-        (_, 1..) => Ok(Exit::BugFound),
-        (0, 0) if !libtest.list => Err(BadInput::error(
-            format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped"),
-            "`cargo dst test -- --list` shows the tests",
-        )),
-        _ => Ok(Exit::Passed),
+    let Counts { passed, failed, ignored, skipped, unknown } =
+        Counts::of(all.iter().flat_map(|results| &results.tests));
+    if failed + unknown > 0 {
+        return Ok(Exit::BugFound);
     }
+    if passed == 0 && !libtest.list {
+        let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
+        return Err(BadInput::error(title, "`cargo dst test -- --list` shows the tests"));
+    }
+    Ok(Exit::Passed)
 }
 
 fn run_suite(suite: &Suite<'_>, libtest: &Libtest, trial: &Trial<'_>, console: &Console) -> Result<Results> {
@@ -222,14 +179,14 @@ fn run_suite(suite: &Suite<'_>, libtest: &Libtest, trial: &Trial<'_>, console: &
         return Ok(results);
     }
     let mut tests = suite.list()?;
-    results.filtered_out = tests.extract_if(.., |(name, is_ignored)| !libtest.selects(name, *is_ignored)).count();
+    results.filtered_out = tests.extract_if(.., |test| !libtest.selects(test)).count();
     let number = count(tests.len() as u64, "test");
     if libtest.list {
-        let lines: String = tests.iter().map(|(name, _)| format!("{name}: test\n")).collect();
+        let lines: String = tests.iter().map(|test| format!("{}: test\n", test.name)).collect();
         return console.print_verbatim(&format!("{lines}\n{number}\n")).map(|()| results);
     }
     console.print_verbatim(&format!("\nrunning {number}\n"))?;
-    for (name, is_ignored) in tests {
+    for ListedTest { name, is_ignored } in tests {
         let is_run = !is_ignored || libtest.ignored || libtest.include_ignored;
         let tried = if is_run { trial.run(suite, &name)? } else { Tried::new(&name, Verdict::Ignored) };
         console.print_verbatim(&report::line(&tried))?;
