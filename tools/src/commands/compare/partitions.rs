@@ -57,7 +57,7 @@ impl Partitions {
         match text.strip_prefix("undo ") {
             Some(text) => {
                 let open = self.0.iter_mut().find(|cut| cut.text == text && cut.to == u64::MAX);
-                for cut in open {
+                if let Some(cut) = open {
                     cut.to = now;
                 }
             }

@@ -80,7 +80,8 @@ fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
         )
         .ok();
     }
-    for lane in 0..if is_cycle(transactions) { transactions.len() } else { 0 } {
+    let arrows = if is_cycle(transactions) { transactions.len() } else { 0 };
+    for lane in 0..arrows {
         let next = (lane + 1) % transactions.len();
         let from = middle(lane);
         let to = middle(next);
