@@ -436,6 +436,8 @@ pub struct Replay {
     /// The planted bugs that are on.
     #[serde(default)]
     pub planted: Vec<String>,
+    /// The digest of the run. With it, a sweep makes only this run, and fails if the digest has changed.
+    pub digest: Option<String>,
 }
 
 /// `[expect]`: bounds on the counters of runs, and expected failures.

@@ -14,8 +14,8 @@ use crate::base::failure::is_of;
 /// # }
 /// ```
 ///
-/// The bug's site is the [`planted!`](crate::planted!) of the same name. Tests and `dst corpus run` need only this
-/// declaration to search for the bug.
+/// The bug's site is the [`planted!`](crate::planted!) of the same name. Tests need only this declaration to
+/// search for the bug.
 #[derive(Debug)]
 pub struct Planted<'a>(&'a mut PlantedInfo);
 

@@ -10,7 +10,6 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use sim::{Stream, Time};
 
-use crate::base::exit::BadInput;
 use crate::commands::console::Console;
 use crate::runner::batch::Batch;
 use crate::runner::worker::Workers;
@@ -19,10 +18,10 @@ use crate::runner::worker::limits::{Limits, Memory};
 /// The run that a command is about.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RunArgs {
-    /// A scenario file, a frozen run, an entry of the seed corpus, or a folder that `sweep --out` wrote
+    /// A scenario file, a frozen run, or a folder that `sweep --out` wrote
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// The seed; shrunk scenarios, frozen runs and corpus entries have their own
+    /// The seed; shrunk scenarios, frozen runs and kept runs have their own
     #[arg(value_name = "SEED")]
     pub seed: Option<u64>,
     #[command(flatten)]
@@ -136,12 +135,6 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
 pub(crate) fn stream() -> impl TypedValueParser<Value = Stream> {
     let streams = PossibleValuesParser::new(Stream::ALL.map(Stream::name));
     streams.map(|name| name.parse().expect("one of the possible values"))
-}
-
-/// The error for `--expect-found` with several planted bugs in one scenario. A failure does not say which one caused it.
-pub(crate) fn several_expected(planted: &[String]) -> anyhow::Error {
-    let mistake = format!("--expect-found needs one planted bug for each system, found {}", planted.join(" and "));
-    BadInput::error(mistake, "search for each bug in a sweep of its own, as `dst bugs` does")
 }
 
 #[cfg(test)]

@@ -3,13 +3,11 @@
 //! The commands share `flags` and `reports`; `origin` and `preflight`, which find and try the run that the arguments
 //! name; and the terminal: `console`, `wrap`, `progress`, `error`. `removed` lists the names of earlier versions.
 
-mod bugs;
 mod check;
 mod check_history;
 mod compare;
 mod completions;
 pub(crate) mod console;
-mod corpus;
 mod error;
 mod explain;
 mod export;
@@ -76,8 +74,6 @@ enum Command {
     Explain(explain::ExplainArgs),
     /// Export a run for Wireshark, Perfetto or Jepsen's checkers
     Export(export::ExportArgs),
-    /// Measure how soon the planted bugs are found
-    Bugs(bugs::BugsArgs),
     /// Mutate the environment, and see whether a scenario notices
     Mutate(mutate::MutateArgs),
     /// Compare the availability and consistency of two systems during a partition
@@ -94,9 +90,6 @@ enum Command {
     Resume(sweep::resume::ResumeArgs),
     /// Show bugs, coverage and metrics across commits, as a page for a browser
     Report(report::ReportArgs),
-    /// Keep runs as regression tests, and run them again
-    #[command(subcommand)]
-    Corpus(corpus::Command),
     /// Print the scenario format as a JSON schema, for editors
     #[command(hide = true, after_help = schema::EXAMPLES)]
     Schema,
@@ -113,7 +106,7 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ("Find bugs", &["sweep", "test", "merge", "resume", "report", "compare", "maelstrom", "check-history"]),
     ("Understand a failure", &["replay", "shrink", "explain", "export"]),
     ("Write scenarios and systems", &["list", "new", "check"]),
-    ("Keep the tests effective", &["corpus", "bugs", "mutate"]),
+    ("Keep the tests effective", &["mutate"]),
 ];
 
 /// Parses the arguments. clap has no groups of commands, so the help gets them from a template.
@@ -194,7 +187,6 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Explain(args) => explain::run(&args, &registry, console, workers),
         Command::Export(args) => export::run(&args, &registry, console, workers),
         Command::Shrink(args) => shrink::run(&args, &registry, console, workers),
-        Command::Bugs(args) => bugs::run(&args, &registry, console, workers),
         Command::Mutate(args) => mutate::run(&args, &registry, console, workers),
         Command::Compare(args) => compare::run(&args, &registry, console),
         Command::Check(args) => check::run(&args, &registry, console),
@@ -203,7 +195,6 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Merge(args) => sweep::merge::run(&args, &registry, console, workers),
         Command::Resume(args) => sweep::resume::run(&args, &registry, console, workers),
         Command::Report(args) => report::run(&args, console),
-        Command::Corpus(command) => corpus::run(&command, &registry, console, workers),
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),
         Command::Worker => serve::run(&registry, &Writers { bundle: bundle::write, partial: partial::write }),

@@ -1,5 +1,4 @@
-//! Resolves the run that a command names: a scenario and a seed, a frozen run, a corpus entry, or a bundle of `sweep
-//! --out`.
+//! Resolves the run that a command names: a scenario and a seed, a frozen run, or a bundle of `sweep --out`.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +11,6 @@ use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::commands::preflight;
 use crate::runner::batch::Batch;
-use crate::runner::corpus::entry::{self, Unready};
 use crate::runner::failing::{FailingRun, unfinished};
 use crate::runner::kept;
 use crate::runner::recording::{RecordOptions, Recording};
@@ -42,12 +40,6 @@ fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u
     registry.check_planted(&args.planted.names)?;
     let path = file(&args.scenario)?;
     let shown = text::quoted(&path.display().to_string());
-    if entry::is_entry(&path) {
-        let entry = entry::Entry::load(&path).map_err(BadScenarios::from)?;
-        reject_seed_and_planted(args, &format!("`{shown}` is an entry of the corpus"))?;
-        let target = entry.ready(registry).map_err(Unready::into_error).map_err(BadScenarios::from)?;
-        return Ok((target, entry.seed));
-    }
     let loaded = scenarios::load_one(&path, registry).map_err(BadScenarios::from)?;
     if let Some(frozen) = &loaded.frozen {
         reject_seed_and_planted(args, &format!("`{shown}` is one frozen run"))?;

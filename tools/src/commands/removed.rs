@@ -8,6 +8,8 @@ use crate::base::exit::BadInput;
 
 /// Each removed command, and what to do instead.
 const COMMANDS: &[(&str, &str)] = &[
+    ("bugs", "use `cargo dst sweep SCENARIO --canary NAME`, which reports after how many seeds it finds the bug"),
+    ("corpus", "use `cargo dst sweep seeds`; `replay --keep FILE` adds a run, and `sweep --refresh` updates digests"),
     ("diff", "use `cargo dst explain SCENARIO SEED --diff OTHER`, where OTHER is `nearest`, a seed or a file"),
     ("likelihood", "use `cargo dst explain SCENARIO SEED --likelihood --text`"),
 ];
@@ -16,6 +18,7 @@ const COMMANDS: &[(&str, &str)] = &[
 const FLAGS: &[(&[&str], &str, &str)] = &[
     (&["maelstrom"], "--scenario", "use `--output`"),
     (&["replay"], "--model", "use `--file-system`"),
+    (&["sweep", "merge"], "--expect-found", "use `sweep --canary NAME` in place of `--planted NAME`"),
     (&["test"], "--time-limit", "use `--virtual-timeout`"),
 ];
 

@@ -1,5 +1,4 @@
-//! Measures how well scenarios detect bugs: the planted bugs of a system (`dst bugs`), and mutations of the environment
-//! (`dst mutate`).
+//! Measures how well a scenario detects mutations of the environment.
 
 use std::ops::{ControlFlow, Range};
 
@@ -13,7 +12,7 @@ use crate::runner::scenarios::Loaded;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{self, Run};
 
-/// The most seeds of one search for a bug or a mutation.
+/// The most seeds of one search for a mutation.
 pub(crate) const MAX_SEEDS: u64 = 1_000_000;
 
 /// Runs the seeds of a task in order, until `visit` returns a value.

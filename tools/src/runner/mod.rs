@@ -16,11 +16,11 @@
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
 //! | `file_systems` | the file systems on which a failure still occurs |
-//! | `corpus`, `detection` | regression runs, and searches for planted bugs |
+//! | `kept_run` | the files of runs that are kept as regression tests |
+//! | `detection` | whether a scenario notices mutations of the environment |
 
 pub(crate) mod batch;
 pub(crate) mod cluster;
-pub(crate) mod corpus;
 pub(crate) mod crash_states;
 pub(crate) mod detection;
 pub(crate) mod divergence;
@@ -29,6 +29,7 @@ pub(crate) mod failing;
 pub(crate) mod file_systems;
 pub(crate) mod history;
 pub(crate) mod kept;
+pub(crate) mod kept_run;
 pub(crate) mod likelihood;
 pub(crate) mod metrics;
 pub(crate) mod nearest;

@@ -67,6 +67,21 @@ impl Loaded<'_> {
         }
     }
 
+    /// The `[replay]` table, if the file is a [kept run](crate::runner::kept_run).
+    pub(crate) fn kept_run(&self) -> Option<&Replay> {
+        self.replay.as_ref().filter(|replay| replay.digest.is_some() && self.frozen.is_none())
+    }
+
+    /// The digest that a kept run must have. That of programs changes with each build and library, and is not compared.
+    pub(crate) fn expected_digest(&self) -> Option<&str> {
+        self.kept_run()?.digest.as_deref().filter(|_| self.entry.description.executables.is_empty())
+    }
+
+    /// The seed of the only run that a sweep makes of a frozen or kept run.
+    pub(crate) fn only_seed(&self) -> Option<u64> {
+        self.frozen.as_ref().map(|frozen| frozen.seed).or(self.kept_run().map(|kept| kept.seed))
+    }
+
     /// Identifies the version of the scenario: XXH3-128 of its text, in hexadecimal.
     pub(crate) fn hash(&self) -> String {
         format!(

@@ -13,6 +13,7 @@
 
 mod any;
 pub mod experiments;
+mod found;
 pub mod invariants;
 pub mod latency;
 mod scenarios;

@@ -1,6 +1,6 @@
 //! The tests that every system has.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::num::NonZeroU64;
 use std::process::ExitCode;
@@ -16,6 +16,7 @@ use sim::{DynSystem, Outcome, RunOptions, Scenario, is_mostly_vacuous};
 use storage::snapshot::Snapshots;
 
 use crate::any::any;
+use crate::found;
 use crate::scenarios::{Scenarios, root};
 
 /// The seeds of each scenario. Sweeps have more.
@@ -76,10 +77,10 @@ impl Suite {
             let trial = self.trial(format!("corners::{name}"), move |of| corners_pass(of, &name));
             self.trials.push(trial.with_ignored_flag(true));
         }
-        let mut recorded = recorded_seeds();
+        let mut recorded = found::load();
         for bug in description.planted {
             for search in bug.found_by.clone() {
-                let file = format!("scenarios/{}/{}.toml", description.name, search.scenario);
+                let file = found::scenario_file(&description.name, &search.scenario);
                 let (bug, seed) = (bug.clone(), recorded.get_mut(&file).and_then(|bugs| bugs.remove(&bug.name)));
                 self.add(format!("planted::{}::{}", bug.name, search.scenario), move |of| {
                     is_found(of, &bug, &search, seed);
@@ -128,20 +129,15 @@ fn corners_pass(of: Scenarios, name: &str) {
     assert!(!is_mostly_vacuous(vacuous, CORNERS), "{vacuous} corners of {system}/{name} have tested nothing");
 }
 
-/// The seeds that `dst corpus run --record` found the bugs with, by scenario file and bug.
-fn recorded_seeds() -> BTreeMap<String, BTreeMap<String, u64>> {
-    let text = std::fs::read_to_string(root().join("seeds/found.lock")).unwrap_or_default();
-    sim::scenario::read("seeds/found.lock", &text).unwrap_or_else(|error| panic!("{error}"))
-}
-
 /// The recorded seed comes first: it finds the bug as long as the code is the same.
 fn is_found(of: Scenarios, bug: &PlantedInfo, Search { scenario: name, within }: &Search, recorded: Option<u64>) {
     let scenario = of.load(name);
-    let is_found = recorded.filter(|seed| seed < within).into_iter().chain(0..*within).any(|seed| {
+    let seed = recorded.filter(|seed| seed < within).into_iter().chain(0..*within).find(|&seed| {
         let options = RunOptions { planted: vec![bug.name.clone()], ..RunOptions::default() };
         of.run_with(&scenario, seed, options).violations().any(|failure| bug.is_broken_by(&failure.signature))
     });
-    assert!(is_found, "{} was not found by {name} within {within} seeds", bug.name);
+    let seed = seed.unwrap_or_else(|| panic!("{} was not found by {name} within {within} seeds", bug.name));
+    found::record(&of.0().description(), name, &bug.name, seed);
 }
 
 fn declarations_are_complete(of: Scenarios) {

@@ -33,7 +33,7 @@ fn folders_without_files_are_no_reason_to_fail_or_to_wait() {
     // Nobody ever writes into the pipe.
     std::fs::create_dir(folder.path().join("seeds")).unwrap();
     assert!(Command::new("mkfifo").arg(folder.path().join("seeds/a.toml")).status().unwrap().success());
-    assert_eq!(in_folder(&["corpus", "run", "seeds"]).status.code(), Some(2));
+    assert_eq!(in_folder(&["sweep", "seeds"]).status.code(), Some(2));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `dst bugs` and `dst mutate`.
+//! `dst mutate`.
 
 use std::process::Command;
 
@@ -16,23 +16,6 @@ fn dst(line: &str) -> (i32, String) {
 
 fn rows(line: &str) -> Vec<Value> {
     dst(line).1.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
-}
-
-#[test]
-fn a_bug_of_a_library_is_searched_under_another_system() {
-    let rows = rows("bugs wal.no-dir-sync --scenario scenarios/kv/power-loss.toml --starts 1 --seeds 30 --json");
-    assert_eq!(rows.last().unwrap()["signature"], "committed-on-disks");
-}
-
-#[test]
-fn without_invariants_a_bug_shows_as_its_symptom() {
-    let found = |flags: &str| {
-        let row =
-            rows(&format!("bugs rsm.installed-state-ignored --starts 1 --seeds 50 --json {flags}")).pop().unwrap();
-        json!([row["signature"], row["names_cause"]])
-    };
-    assert_eq!(found(""), json!(["session-rules:snapshot", true]));
-    assert_eq!(found("--checks linearizable"), json!(["linearizable", false]));
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Every command line that help texts, READMEs and docs show is one that works: it is run, over copies of this
-//! repository's scenarios and corpus, with a seed or a few in place of thousands.
+//! repository's scenarios and kept runs, with a seed or a few in place of thousands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,8 +10,7 @@ use std::sync::LazyLock;
 use crate::{files, guide, root, scratch};
 
 /// What stands for something of the reader's, and an example of that.
-const PLACEHOLDERS: [(&str, &str); 8] = [
-    ("seeds/NAME.toml", ENTRY),
+const PLACEHOLDERS: [(&str, &str); 7] = [
     ("SCENARIO", "scenarios/kv/crash.toml"),
     ("SEED", "17"),
     ("FILE", "scenarios/kv/crash.toml"),
@@ -21,16 +20,11 @@ const PLACEHOLDERS: [(&str, &str); 8] = [
     ("N", "2"),
 ];
 
-const ENTRY: &str = "seeds/primary-backup-new-backup-776.toml";
-
-/// A planted bug that is soon found.
-const BUG: &str = "rsm.executes-again";
-
 /// The shortest sweep that is one.
 const SCENARIO: &str = "scenarios/kv/crash.toml";
 
 /// The commands that take no required argument.
-const WITHOUT_ARGUMENTS: [&str; 7] = ["bugs", "check", "corpus prune", "corpus run", "list", "schema", "sweep"];
+const WITHOUT_ARGUMENTS: [&str; 4] = ["check", "list", "schema", "sweep"];
 
 /// The help of the program and of each command, by the words that name the command.
 static HELP: LazyLock<BTreeMap<Vec<String>, String>> = LazyLock::new(|| {
@@ -59,14 +53,14 @@ static HELP: LazyLock<BTreeMap<Vec<String>, String>> = LazyLock::new(|| {
 #[test]
 fn of_help_texts() {
     let texts: Vec<&str> = HELP.values().filter_map(|help| Some(help.split_once("\nExamples:")?.1)).collect();
-    assert!(texts.len() >= 16, "{}", texts.len());
+    assert!(texts.len() >= 10, "{}", texts.len());
     let commands: usize = texts.iter().map(|text| run_all(text, text.lines().filter_map(command_line))).sum();
     assert!(commands > 40, "{commands}");
 }
 
 #[test]
 fn of_readmes() {
-    for (readme, least) in [("seeds/README.md", 7), ("scenarios/README.md", 6), (".github/CONTRIBUTING.md", 3)] {
+    for (readme, least) in [("seeds/README.md", 4), ("scenarios/README.md", 6), (".github/CONTRIBUTING.md", 2)] {
         let text = fs::read_to_string(root().join(readme)).unwrap();
         let commands = run_all(&text, text.lines().flat_map(in_markdown));
         assert!(commands >= least, "{readme}: {commands}");
@@ -95,9 +89,11 @@ fn of_small_scenarios() {
     let mut bugs = 0;
     for (scenario, command) in commands {
         fs::write(folder.path().join("FILE"), scenario).unwrap();
-        let args: Vec<String> = command.split(' ').map(str::to_owned).chain(["--expect-found".to_owned()]).collect();
+        let args: Vec<String> = command.split(' ').map(str::to_owned).chain(["--json".to_owned()]).collect();
         let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(folder.path()).args(args).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{command}\n{}", String::from_utf8_lossy(&output.stdout));
+        let last = String::from_utf8(output.stdout).unwrap().lines().last().expect(command).to_owned();
+        let summary: serde_json::Value = serde_json::from_str(&last).unwrap();
+        assert_eq!(summary["planted"][0]["found"], true, "{command}");
         bugs += 1;
     }
     assert!(bugs >= 5, "{bugs}");
@@ -244,7 +240,6 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
     let shown = args.clone();
     let has = |flag: &str| shown.iter().any(|arg| arg == flag);
     let words: Vec<&str> = shown.iter().map(String::as_str).collect();
-    let names_nothing = |rest: &[&str]| rest.first().is_none_or(|first| first.starts_with("--"));
     let mut remove = |flag: &str| {
         if let Some(at) = args.iter().position(|arg| arg == flag) {
             args.drain(at..at + 2);
@@ -252,6 +247,10 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
     };
     let more: &[&str] = match &words[..] {
         _ if has("--help") => &[],
+        ["sweep", "seeds", ..] => {
+            args[1] = "seeds/primary-backup-new-backup-776.toml".to_owned();
+            &[]
+        }
         ["sweep", rest @ ..] => {
             remove("--seeds");
             remove("--for");
@@ -268,8 +267,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
                 &["--seeds", "1"]
             }
         }
-        ["bugs", rest @ ..] if names_nothing(rest) => &["--seeds", "1", BUG],
-        ["mutate" | "bugs", ..] => {
+        ["mutate", ..] => {
             remove("--seeds");
             &["--seeds", "1"]
         }
@@ -280,8 +278,6 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
         }
         ["shrink", ..] => &["--shrink-runs", "2"],
         ["explain", ..] if has("--likelihood") => &["--moments", "2", "--tries", "1"],
-        ["corpus", "run", rest @ ..] if names_nothing(rest) && has("--record") => &[BUG],
-        ["corpus", "run", rest @ ..] if names_nothing(rest) => &[ENTRY],
         _ => &[],
     };
     args.extend(more.iter().map(|word| (*word).to_owned()));
@@ -297,7 +293,7 @@ fn run(folder: &Path, args: &[String], shown: &str) -> Vec<u8> {
         false => (dst.to_owned(), folder.to_owned()),
     };
     let output = Command::new(program).current_dir(folder).args(args).output().unwrap();
-    let may_fail = ["sweep", "replay", "merge", "resume", "bugs"].contains(&args.first().map_or("", String::as_str));
+    let may_fail = ["sweep", "replay", "merge", "resume"].contains(&args.first().map_or("", String::as_str));
     let code = output.status.code();
     let has = |flag: &str| args.iter().any(|arg| arg == flag);
     // A seed that is shown with a planted bug has it.

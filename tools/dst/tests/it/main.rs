@@ -2,7 +2,7 @@
 //!
 //! | module | what |
 //! |---|---|
-//! | [`binary`], [`compare`], [`corpus`], [`detection`], [`new`] | the commands |
+//! | [`binary`], [`compare`], [`detection`], [`new`], [`seeds`] | the commands |
 //! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
@@ -17,7 +17,6 @@
 mod binary;
 mod clusters;
 mod compare;
-mod corpus;
 mod detection;
 mod examples;
 mod exports;
@@ -26,6 +25,7 @@ mod guide;
 mod minimal;
 mod new;
 mod schema;
+mod seeds;
 #[allow(dead_code, reason = "it has a `main`")]
 #[path = "../../../template/main.rs"]
 mod template;
@@ -55,7 +55,7 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
     found
 }
 
-/// A folder with copies of the scenarios and the corpus, for commands that write.
+/// A folder with copies of the scenarios and the kept runs, for commands that write.
 fn scratch() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     for (name, extension) in [("scenarios", "toml"), ("seeds", "toml"), ("seeds", "lock")] {

@@ -1,12 +1,11 @@
 //! `dst replay`: repeats and explains the run of one seed.
 //!
 //! The output has the plan, the trace (with `--trace`), the faults, the verdict and the digests. A note tells if a
-//! frozen run no longer has its world digest. For a corpus entry, the exit code tells whether the expectation holds.
+//! frozen or kept run no longer has its digest.
 
 mod breakpoint;
 mod debugger;
-mod expectation;
-mod frozen;
+mod drift;
 mod trace;
 
 use std::path::PathBuf;
@@ -30,24 +29,22 @@ use crate::commands::flags::{CurrentBuild, Known, LimitFlags, Planted, duration,
 use crate::commands::preflight;
 use crate::report::{self, run};
 use crate::runner::batch::Batch;
-use crate::runner::corpus::entry;
 use crate::runner::observer::OnlyProgress;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::worker::Workers;
 use crate::runner::worker::task::Task;
-use crate::runner::{file_systems, kept, recording};
+use crate::runner::{file_systems, kept, kept_run, recording};
 use breakpoint::BreakAt;
-use expectation::Expectation;
 
 /// `dst replay`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ReplayArgs {
-    /// A scenario file, a frozen run, or an entry of the seed corpus
+    /// A scenario file, or a frozen run
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// The seed; shrunk scenarios, frozen runs and corpus entries have their own
+    /// The seed; shrunk scenarios, frozen runs and kept runs have their own
     #[arg(value_name = "SEED")]
     pub seed: Option<u64>,
     #[command(flatten)]
@@ -81,12 +78,15 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "NAME", value_parser = file_system())]
     pub file_system: Option<FileSystem>,
     /// Write the run as a frozen file, for `replay FILE`
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", group = "written")]
     pub freeze: Option<PathBuf>,
+    /// Write the scenario with this seed and its digest, as a regression test for `sweep FILE`
+    #[arg(long, value_name = "FILE", group = "written", conflicts_with_all = ["reseed_at", "file_system"])]
+    pub keep: Option<PathBuf>,
     #[command(flatten)]
     pub limits: LimitFlags,
-    /// Let --freeze replace an existing file
-    #[arg(long, requires = "freeze")]
+    /// Let --freeze or --keep replace an existing file
+    #[arg(long, requires = "written")]
     pub force: bool,
     /// Print JSON, one object per line; the last is the run
     #[arg(long)]
@@ -115,8 +115,8 @@ Examples:
   # freeze the run to a file, and replay the file
   cargo dst replay scenarios/kv/crash.toml 17 --freeze bug.toml
   cargo dst replay bug.toml
-  # an entry of the corpus: exit code 0 if its expectation holds, even an expected failure
-  cargo dst replay seeds/primary-backup-deposed-primary-11-pb-stale-read.toml";
+  # keep the run as a regression test
+  cargo dst replay scenarios/kv/crash.toml 17 --keep seeds/lost-write.toml";
 
 /// Parses `TIME`, `EVENT` or `EVENT:N`.
 fn break_at(text: &str) -> Result<BreakAt, String> {
@@ -156,20 +156,6 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         let title = format!("`{}` is a folder", args.scenario.display());
         return Err(BadInput::error(title, "name one scenario; `cargo dst list PATH` lists those in a directory"));
     }
-    if entry::is_entry(&args.scenario) {
-        expectation::run(args, registry, console, workers)
-    } else {
-        replay(args, None, registry, (console, workers))
-    }
-}
-
-/// Replays one run. For a corpus entry, `expectation` has the expectation.
-fn replay(
-    args: &ReplayArgs,
-    expectation: Option<&Expectation<'_>>,
-    registry: &Registry<'_>,
-    (console, workers): (&Console, Workers),
-) -> Result<Exit> {
     registry.check_planted(&args.planted.names)?;
     let mut loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
     loaded.scenario.add_known(&args.known.signatures);
@@ -177,7 +163,11 @@ fn replay(
     let args = &ReplayArgs { seed: named, planted: Planted { names }, ..args.clone() };
     let seed = seed(args, &loaded)?;
     check_planted(args, &loaded)?;
-    if let Some(file) = &args.freeze {
+    if args.keep.is_some() && loaded.frozen.is_some() {
+        let title = format!("--keep needs a scenario and a seed, but `{}` is a frozen run", args.scenario.display());
+        return Err(BadInput::error(title, "copy the file: a sweep makes only that run of it"));
+    }
+    if let Some(file) = args.freeze.as_ref().or(args.keep.as_ref()) {
         files::check_free(file, args.force)?;
     }
     let plan = loaded.scenario.plan(seed).map_err(BadScenarios::from)?;
@@ -200,7 +190,7 @@ fn replay(
         && let Some(report) =
             preflight::death(task.clone(), reseed.map_or(seed, |reseed| reseed.number), (workers, args.limits.get()))?
     {
-        return report_death(args, &report, expectation, (&header, planted), console);
+        return report_death(args, &report, (&header, planted), console);
     }
     if !args.json {
         console.print(&header)?;
@@ -214,14 +204,13 @@ fn replay(
         error => anyhow::Error::new(error),
     })?;
     tracer.finish()?;
-    report_end(args, &report, expectation, (&loaded, &task), (console, workers))
+    report_end(args, &report, (&loaded, &task), (console, workers))
 }
 
-/// Reports a run that has finished, and writes the frozen file.
+/// Reports a run that has finished, and writes the file of `--freeze` or `--keep`.
 fn report_end(
     args: &ReplayArgs,
     report: &Report,
-    expectation: Option<&Expectation<'_>>,
     (loaded, task): (&Loaded<'_>, &Task<'_>),
     (console, workers): (&Console, Workers),
 ) -> Result<Exit> {
@@ -236,15 +225,19 @@ fn report_end(
     if !args.json {
         console.print(&report::file_systems::paragraph(file_systems.as_ref()))?;
     }
-    let judgement = expectation.map(|expectation| expectation.judge(report));
     if let (Some(file), Some(text)) = (&args.freeze, &report.frozen) {
         files::create(file, text, args.force, "the frozen run")?;
         if !args.json {
             console.print(&format!("frozen: cargo dst replay {}\n", text::quoted(&file.display().to_string())))?;
         }
     }
-    let drift =
-        loaded.frozen.as_ref().filter(|_| args.file_system.is_none()).and_then(|frozen| frozen::drift(frozen, report));
+    if let Some(file) = &args.keep {
+        files::create(file, kept_run::text(&loaded.scenario, &task.planted, report), args.force, "the kept run")?;
+        if !args.json {
+            console.print(&format!("kept: cargo dst sweep {}\n", text::quoted(&file.display().to_string())))?;
+        }
+    }
+    let drift = drift::note(args, loaded, report);
     if args.json {
         let mut line = run::object(report, &task.planted);
         if let Some(file_systems) = &file_systems {
@@ -252,18 +245,10 @@ fn report_end(
         }
         line["frozen"] = json!(args.freeze.as_ref().map(|file| file.display().to_string()));
         line["drift"] = json!(drift);
-        if let Some(judgement) = &judgement {
-            judgement.add_to(&mut line);
-        }
         console.json(&line)?;
-    } else if let Some(judgement) = &judgement {
-        console.print(&judgement.text())?;
     }
     if let Some(drift) = drift {
         console.say(&format!("{} {drift}\n", "note:".bold()));
-    }
-    if let Some(judgement) = judgement {
-        return Ok(judgement.exit());
     }
     Ok(if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound })
 }
@@ -272,31 +257,26 @@ fn report_end(
 fn report_death(
     args: &ReplayArgs,
     report: &Report,
-    expectation: Option<&Expectation<'_>>,
     (header, planted): (&str, &[String]),
     console: &Console,
 ) -> Result<Exit> {
     if args.freeze.is_some() {
         console.say("the run ends its process, so there is nothing to freeze\n");
     }
+    if args.keep.is_some() {
+        console.say("the run ends its process, so it has no digest and is not kept\n");
+    }
     if args.wants_trace() {
         preflight::show_trace(args.limits.get(), console)?;
     } else if !args.json {
         console.print(header)?;
     }
-    let judgement = expectation.map(|expectation| expectation.judge(report));
     if args.json {
-        let mut line = run::object(report, planted);
-        if let Some(judgement) = &judgement {
-            judgement.add_to(&mut line);
-        }
-        console.json(&line)?;
+        console.json(&run::object(report, planted))?;
     } else {
         console.print(&run::death(report))?;
-        judgement.as_ref().map_or(Ok(()), |judgement| console.print(&judgement.text()))?;
     }
-    let by_verdict = if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound };
-    Ok(judgement.map_or(by_verdict, |judgement| judgement.exit()))
+    Ok(if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound })
 }
 
 /// An ordinary scenario needs a seed, a frozen run must have none.

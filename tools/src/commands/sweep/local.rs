@@ -157,8 +157,7 @@ impl Local<'_> {
         confirm::confirm(&mut tally, &runners, &stop.renewed());
         // What follows only adds to the verdict, and is no part of the cost of the sweep.
         meter.stop();
-        // Whoever expects a planted bug knows its cause.
-        let is_wanted = !self.demands.expect_found && !stop.is_interrupted() && is_saved;
+        let is_wanted = !stop.is_interrupted() && is_saved;
         let tried = if is_wanted { self.after_verdict(shard, &mut tally.totals, &tasks, &plan) } else { Ok(()) };
         if let (Some(error), Some(run)) = (tally.bad_scenario, &tally.totals.bad_scenario) {
             error::print(&BadScenarios::from(*error).into(), console);

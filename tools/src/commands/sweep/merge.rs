@@ -10,7 +10,6 @@ use super::out::{Bundles, Out};
 use super::targets;
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
-use crate::commands::flags::several_expected;
 use crate::commands::reports::Reports;
 use crate::runner::batch::Batch;
 use crate::runner::registry::Registry;
@@ -31,14 +30,11 @@ pub(crate) struct MergeArgs {
     /// Choose the sweep with this label
     #[arg(long, value_name = "LABEL")]
     fresh: Option<String>,
-    /// Exit with 0 if every planted bug of the sweep was found, and with 1 if one was not
-    #[arg(long)]
-    expect_found: bool,
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
-    #[arg(long, conflicts_with = "expect_found")]
+    #[arg(long)]
     strict: bool,
     /// Do not fail for the bugs that FILE lists; see `cargo dst sweep --help`
-    #[arg(long, value_name = "FILE", conflicts_with = "expect_found")]
+    #[arg(long, value_name = "FILE")]
     tolerate: Option<PathBuf>,
     #[command(flatten)]
     reports: Reports,
@@ -70,21 +66,13 @@ command that finishes the shard. Its exit code is then 1 or 3.
 pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     args.reports.of(registry, console, |_| {
         let folder = find::one(&args.folder, args.fresh.as_deref())?;
-        let Definition { request, scenarios, .. } = &folder.definition;
-        let expect_found = args.expect_found || matches!(request.stop_after, StopAfter::Found);
-        if expect_found && request.planted.is_empty() {
-            let help = "give each shard `--planted NAME`, or leave out --expect-found";
-            return Err(BadInput::error("these shards searched for no planted bug", help));
-        }
-        if let Some(swept) = scenarios.iter().find(|swept| expect_found && swept.planted.len() > 1) {
-            return Err(several_expected(&swept.planted));
-        }
+        let Definition { request, .. } = &folder.definition;
         if args.tolerate.is_some() && !matches!(request.stop_after, StopAfter::Never) {
             let title = "--tolerate needs shards that go on after a bug, found shards that stop";
-            return Err(BadInput::error(title, "sweep without --fail-fast, --max-failures and --expect-found"));
+            return Err(BadInput::error(title, "sweep without --fail-fast and --max-failures"));
         }
         let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
-        let demands = Demands { expect_found, strict: args.strict, tolerated: tolerated.unwrap_or_default() };
+        let demands = Demands { strict: args.strict, tolerated: tolerated.unwrap_or_default() };
         let out = args.bundles.check()?;
         let targets = out.as_ref().map(|_| targets::of(&folder, registry, console)).transpose()?;
         let batch = Batch::new(workers, request.limits, Arc::new(console.clone()));

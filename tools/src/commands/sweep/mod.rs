@@ -76,15 +76,14 @@ pub(crate) struct SweepArgs {
     /// Also search for this planted bug, in runs that are not counted, and fail unless it is found
     #[arg(long = "canary", value_name = "NAME", conflicts_with = "planted")]
     pub canaries: Vec<String>,
-    /// Stop as soon as every bug of --planted, at most one of each system, is found; the exit code is 0 if each is, 1
-    /// if one is not
-    #[arg(long, requires = "planted", conflicts_with_all = ["fail_fast", "max_failures", "shard"])]
-    pub expect_found: bool,
+    /// Record the new digests of kept runs that have drifted
+    #[arg(long, conflicts_with_all = ["results", "shard"])]
+    pub refresh: bool,
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
-    #[arg(long, conflicts_with_all = ["expect_found", "shard"])]
+    #[arg(long, conflicts_with = "shard")]
     pub strict: bool,
     /// Do not fail for the bugs that FILE lists, each with its system, signature and reason
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["expect_found", "fail_fast", "max_failures"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["fail_fast", "max_failures"])]
     pub tolerate: Option<PathBuf>,
     /// Run every seed twice, the second time in another process and environment, to detect nondeterminism
     #[arg(long)]
@@ -113,8 +112,8 @@ Examples:
   cargo dst sweep scenarios/kv/crash.toml --for 10m
   # how many seeds does it take to find this planted bug?
   cargo dst sweep scenarios/kv --planted rsm.executes-again --fail-fast
-  # in CI: fail unless it is found within 200 seeds
-  cargo dst sweep scenarios/kv --planted rsm.executes-again --seeds 200 --expect-found
+  # the runs that are kept as regression tests
+  cargo dst sweep seeds
   # with every scenario, counter, percentile and probe
   cargo dst sweep scenarios/kv --seeds 200 --verbose
   # tolerate a failure that masks others
@@ -184,7 +183,6 @@ impl SweepArgs {
             *seeds = first_seed_of(label) + seeds.start..first_seed_of(label) + seeds.end;
         }
         let stop_after = match self.max_failures {
-            _ if self.expect_found => StopAfter::Found,
             _ if self.fail_fast => StopAfter::Failures(1),
             most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
         };
@@ -206,6 +204,10 @@ impl SweepArgs {
     fn define<'a>(&self, registry: &'a Registry<'_>, console: &Console) -> Result<(Definition, Vec<Target<'a>>)> {
         let request = self.request()?;
         let targets = targets::named(&self.scenarios, &request, registry, console)?;
+        if self.refresh && targets.iter().all(|target| target.loaded.kept_run().is_none()) {
+            let help = "name files that `cargo dst replay --keep` wrote, or their directory";
+            return Err(BadInput::error("--refresh expected a kept run among the scenarios, found none", help));
+        }
         let executables = targets::executables(&targets, console)?;
         let definition = Definition { executables, ..Definition::new(request, &targets) };
         self.cluster.check(&definition)?;
@@ -226,8 +228,7 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
     args.reports.of(registry, console, |files| {
         let (definition, targets) = args.define(registry, console)?;
         let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
-        let demands =
-            Demands { expect_found: args.expect_found, strict: args.strict, tolerated: tolerated.unwrap_or_default() };
+        let demands = Demands { strict: args.strict, tolerated: tolerated.unwrap_or_default() };
         let out = args.bundles.check()?;
         let create = |results: &PathBuf| SweepFolder::create(results, definition.clone());
         let folder = args.results.as_ref().map(create).transpose()?;
@@ -248,6 +249,10 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
             json: args.reports.json,
             out: out.as_ref(),
         };
-        local.run(args.shard)
+        let mut summary = local.run(args.shard)?;
+        if args.refresh {
+            summary.refresh_digests();
+        }
+        Ok(summary)
     })
 }

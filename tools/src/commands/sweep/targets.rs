@@ -9,13 +9,12 @@ use crate::base::build::Build;
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::commands::console::Console;
-use crate::commands::flags::several_expected;
 use crate::runner::executables::{self, Built};
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::scenarios::{self, Loaded, Scope};
 use crate::runner::sweep::canary;
-use crate::runner::sweep::definition::{Definition, Request, StopAfter};
+use crate::runner::sweep::definition::{Definition, Request};
 use crate::runner::target::Target;
 
 /// The scenarios that a command line names.
@@ -33,15 +32,12 @@ pub(super) fn named<'a>(
     registry.check_planted(planted)?;
     registry.check_planted(canaries)?;
     let mut targets = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
-    for Loaded { scenario, replay, .. } in targets.iter().map(|target| &target.loaded) {
+    let ordinary = targets.iter().map(|target| &target.loaded).filter(|loaded| loaded.kept_run().is_none());
+    for Loaded { scenario, replay, .. } in ordinary {
         if let Some(replay) = replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
             let (path, flags) = (scenario.path(), text::planted_flags(&replay.planted));
             console.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
         }
-    }
-    let expects_found = matches!(request.stop_after, StopAfter::Found);
-    if let Some(target) = targets.iter().find(|target| expects_found && target.planted.len() > 1) {
-        return Err(several_expected(&target.planted));
     }
     let all = targets.len();
     targets.retain(|target| planted.is_empty() || target.planted.iter().any(|name| planted.contains(name)));
@@ -113,11 +109,15 @@ pub(super) fn executables(targets: &[Target<'_>], console: &Console) -> Result<B
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Target<'a>>> {
     let target = |mut loaded: Loaded<'a>| {
         loaded.scenario.add_known(&request.known);
-        let planted = match &loaded.frozen {
-            None => loaded.entry.planted(&request.planted),
-            Some(frozen) => frozen.planted.clone(),
+        let planted = if let Some(frozen) = &loaded.frozen {
+            frozen.planted.clone()
+        } else if let Some(kept) = loaded.kept_run() {
+            loaded.entry.check_planted(&kept.planted)?;
+            kept.planted.clone()
+        } else {
+            loaded.entry.planted(&request.planted)
         };
-        Target { loaded, planted }
+        Ok(Target { loaded, planted })
     };
-    Ok(scenarios::load(paths, registry)?.into_iter().map(target).collect())
+    scenarios::load(paths, registry)?.into_iter().map(target).collect()
 }

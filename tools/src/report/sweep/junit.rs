@@ -42,7 +42,7 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
         summary.scenarios.iter().map(|row| (row.system.as_str(), scenario(row, summary))).collect();
     cases.sort_by_key(|(system, _)| *system);
     let verdict = summary.verdict();
-    if matches!(verdict, Verdict::Pass | Verdict::Found | Verdict::NotFound) {
+    if matches!(verdict, Verdict::Pass | Verdict::NotFound | Verdict::Drifted) {
         cases.extend(summary.sought().iter().map(|search| (OWN_SUITE, planted(search))));
     }
     let is_red = cases.iter().any(|(_, case)| matches!(case.status, TestCaseStatus::NonSuccess { .. }));
@@ -125,17 +125,17 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     } else if row.harness_failures > 0 {
         let what = count(row.harness_failures, "run");
         failed(NonSuccessKind::Error, "harness", &format!("the harness failed in {what}"), &texts)
-    } else if let Some(first) = signatures.first().filter(|_| !summary.demands.expect_found) {
+    } else if let Some(first) = signatures.first() {
         let message = match signatures.len() {
             1 => first.clone(),
             _ => format!("{}: {}", findings(failures.iter().copied(), unmet.len()), signatures.join(", ")),
         };
         failed(NonSuccessKind::Failure, first, &message, &texts)
-    } else if let Some(vacuous) =
-        row.vacuous.as_ref().filter(|_| row.is_mostly_vacuous && !summary.demands.expect_found)
-    {
+    } else if let Some(vacuous) = row.vacuous.as_ref().filter(|_| row.is_mostly_vacuous) {
         let text = format!("seed {}: {}\n  {}\n", vacuous.seed, vacuous.explanation, vacuous.replay);
         failed(NonSuccessKind::Failure, &vacuous.signature, &vacuous.share_of(row.counts.runs), &text)
+    } else if let Some(drift) = summary.drifted.iter().find(|drift| drift.scenario == row.path) {
+        failed(NonSuccessKind::Failure, "drifted", &drift.explanation(), &drift.refresh_line())
     } else if row.counts.runs == 0 {
         let mut status = TestCaseStatus::skipped();
         status.set_message("this scenario had no run");
@@ -153,9 +153,6 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
             .take(MAX_FAILURES)
             .map(|it| format!("\ntolerated ({}): {}", it.reason, bug(&it.failure, row, summary))),
     );
-    if summary.demands.expect_found && !texts.is_empty() {
-        out += &format!("\n{texts}");
-    }
     let files = shown.iter().flat_map(|failure| attachments(failure));
     let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
     let mut case = TestCase::new(clean(&row.path), status);

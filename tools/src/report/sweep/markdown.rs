@@ -9,6 +9,7 @@ use crate::report::history::words;
 use crate::report::markup::{Page, block, code};
 use crate::report::metrics::COLUMNS;
 use crate::runner::history::Context;
+use crate::runner::sweep::drift::Drift;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary, Unmet};
@@ -39,6 +40,8 @@ pub(super) fn page(summary: &Summary) -> String {
     let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
     let head = ["scenario", "expectation", "sweep"];
     page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
+    let drift = |drift: &Drift| [code(&drift.scenario), code(&drift.explanation()), code(&drift.refresh_line())];
+    page.table("Kept runs that have drifted", ["run", "digest", "refresh"], summary.drifted.iter().map(drift));
     page.vacuous(summary);
     page.tolerated(summary);
     summary.history.iter().for_each(|history| page.history(history));

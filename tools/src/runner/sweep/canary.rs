@@ -26,7 +26,7 @@ const TIME_PARTS: u32 = 10;
 /// The scenarios that can show a planted bug, with that bug on.
 pub(crate) fn targets<'a>(name: &str, swept: &[Target<'a>]) -> Vec<Target<'a>> {
     let all = swept.iter().map(|target| &target.loaded);
-    let with_it = all.filter(|loaded| loaded.frozen.is_none() && loaded.entry.planted_info(name).is_some());
+    let with_it = all.filter(|loaded| loaded.only_seed().is_none() && loaded.entry.planted_info(name).is_some());
     with_it.map(|loaded| Target { loaded: loaded.clone(), planted: vec![name.to_owned()] }).collect()
 }
 

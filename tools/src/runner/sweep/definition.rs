@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sim::scenario::Bounds;
+use sim::scenario::{Bounds, DECLARED};
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Build;
@@ -67,7 +67,7 @@ pub(crate) enum StopAfter {
     Never,
     /// After this many runs that did not pass.
     Failures(u64),
-    /// When every planted bug is found.
+    /// When the planted bug is found. Only the search for a canary stops in this way.
     Found,
 }
 
@@ -82,14 +82,41 @@ pub(crate) struct Swept {
     pub system: String,
     /// The planted bugs that are on.
     pub planted: Vec<String>,
-    /// The seed of the only run of a frozen scenario.
+    /// The seed of the only run of a frozen or kept run.
     pub frozen_seed: Option<u64>,
+    /// The digest that a kept run must have.
+    pub digest: Option<String>,
     /// The bounds on counters over a whole sweep.
     pub expect: BTreeMap<String, Bounds>,
     /// The number of runs that its minimums need, if the scenario states it.
     pub sweep_seeds: Option<u64>,
     /// Failures that the scenario is there to show: a run that fails so has passed.
     pub fails: Vec<String>,
+}
+
+impl Swept {
+    fn new(Target { loaded, planted }: &Target<'_>) -> Swept {
+        let mut swept = Swept {
+            path: loaded.scenario.path().to_owned(),
+            hash: loaded.hash(),
+            system: loaded.scenario.system().to_owned(),
+            planted: planted.clone(),
+            frozen_seed: loaded.only_seed(),
+            digest: loaded.expected_digest().map(str::to_owned),
+            expect: loaded.expect.sweep.clone(),
+            sweep_seeds: loaded.expect.sweep_seeds,
+            fails: loaded.expect.fails.clone(),
+        };
+        if loaded.kept_run().is_some() {
+            // The bounds are meant for many runs. But a run that is kept for its failure must still have it.
+            swept.expect.clear();
+            if !swept.fails.is_empty() {
+                swept.expect.insert(DECLARED.to_owned(), Bounds::at_least(1));
+            }
+            swept.sweep_seeds = Some(1);
+        }
+        swept
+    }
 }
 
 /// The first seed of a label. It is above all seeds that a sweep without a label reaches.
@@ -108,21 +135,11 @@ impl Request {
 impl Definition {
     /// The sweep of these targets by this program, without its executables.
     pub(crate) fn new(request: Request, targets: &[Target<'_>]) -> Definition {
-        let swept = |Target { loaded, planted }: &Target<'_>| Swept {
-            path: loaded.scenario.path().to_owned(),
-            hash: loaded.hash(),
-            system: loaded.scenario.system().to_owned(),
-            planted: planted.clone(),
-            frozen_seed: loaded.frozen.as_ref().map(|frozen| frozen.seed),
-            expect: loaded.expect.sweep.clone(),
-            sweep_seeds: loaded.expect.sweep_seeds,
-            fails: loaded.expect.fails.clone(),
-        };
         Definition {
             build: Build::this(),
             executables: BTreeMap::new(),
             request,
-            scenarios: targets.iter().map(swept).collect(),
+            scenarios: targets.iter().map(Swept::new).collect(),
         }
     }
 

@@ -34,7 +34,6 @@ impl Summary {
         let too_short = runs < needed;
         let excuse = match is_exceeded {
             _ if too_short => Some(format!("it takes {}", text::count(needed, "run"))),
-            _ if self.demands.expect_found => Some("the sweep searched for planted bugs".to_owned()),
             // Any other maximum is exceeded in the end, and sooner on a faster machine.
             true if self.seeds.is_none() && expected.most != Some(0) => Some("it takes --seeds".to_owned()),
             true => None,

@@ -13,6 +13,7 @@ use sim::scenario::{DECLARED, KNOWN};
 
 use super::coverage::{Saturation, WINDOW};
 use super::definition::{Definition, Swept};
+use super::drift::Drift;
 use super::failure::{Failure, failure};
 use super::planted::Search;
 use super::tolerated::{Entry, Tolerated};
@@ -106,6 +107,10 @@ pub(crate) struct Summary {
     pub unmet: Vec<Unmet>,
     /// Those that are not met so far, and that this sweep cannot judge.
     pub not_yet: Vec<Unmet>,
+    /// The kept runs that pass with another digest. They fail the sweep.
+    pub drifted: Vec<Drift>,
+    /// The kept runs whose new digests `--refresh` has recorded.
+    pub refreshed: Vec<Drift>,
     /// One row for each scenario.
     pub scenarios: Vec<ScenarioRow>,
     /// The metrics of each system, by name.
@@ -129,8 +134,6 @@ pub(crate) struct Summary {
 /// The flags that change the verdict.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Demands {
-    /// The sweep passes if it finds all planted bugs, and only then.
-    pub expect_found: bool,
     /// The sweep judges all minimums, however short it is.
     pub strict: bool,
     /// The bugs that do not fail the sweep.
@@ -259,6 +262,11 @@ impl Summary {
             let failure = failure(system, identity, bug, swept);
             Failure { repeats, file_systems: failure.file_systems.filter(|_| repeats), ..failure }
         });
+        let drifted = totals.drifted.into_iter().map(|(scenario, found)| Drift {
+            scenario: swept[scenario].path.clone(),
+            expected: swept[scenario].digest.clone().unwrap_or_default(),
+            found,
+        });
         let virtual_ns = nanos(totals.rows.iter().map(|row| row.virtual_ns).sum());
         let harness = |kind| move |error| Harness { kind, error };
         let differing = totals.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
@@ -296,6 +304,8 @@ impl Summary {
             warnings: totals.warnings,
             unmet: Vec::new(),
             not_yet: Vec::new(),
+            drifted: drifted.collect(),
+            refreshed: Vec::new(),
             scenarios,
             systems,
             planted: totals.searches,

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use sim::scenario::ScenarioError;
-use sim::{Failure, Report};
+use sim::{Failure, Outcome, Report};
 
 use super::definition::{Definition, StopAfter};
 use super::totals::{RunError, Totals, Warning};
@@ -109,6 +109,11 @@ impl<'a> Tally<'a> {
         row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));
         if position < self.definition.measured_seeds() {
             row.metrics.add(&report.metrics);
+        }
+        let expected_digest = self.definition.scenarios[run.scenario].digest.as_ref();
+        let has_passed = report.outcome == Outcome::Pass && !death::is_death(report);
+        if has_passed && expected_digest.is_some_and(|digest| *digest != report.digest) {
+            totals.drifted.insert(run.scenario, report.digest.clone());
         }
         totals.counters.add_run(run.scenario, &report.counters);
         totals.coverage.add_run(run.scenario, report.coverage.as_deref().unwrap_or_default());

@@ -40,6 +40,8 @@ pub(crate) struct Totals {
     pub searches: Vec<Search>,
     /// The planted bugs that are searched for in runs of their own.
     pub canaries: Vec<Search>,
+    /// The digests of the kept runs that have drifted, by scenario.
+    pub drifted: BTreeMap<usize, String>,
     /// Seeds that ran nondeterministically.
     pub differing: RunErrors,
     /// The nondeterministic runs by scenario and seed, so that none is counted twice.
@@ -51,7 +53,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 2;
+pub(crate) const FORMAT: u32 = 3;
 
 impl Totals {
     /// The totals of no run.
@@ -98,6 +100,7 @@ impl Totals {
             warnings,
             searches,
             canaries,
+            drifted,
             differing,
             unrepeated,
             broken,
@@ -114,6 +117,7 @@ impl Totals {
         self.warnings.extend(warnings);
         self.searches.iter_mut().zip(searches).for_each(|(search, other)| search.add(other));
         self.canaries.iter_mut().zip(canaries).for_each(|(search, other)| search.add(other));
+        self.drifted.extend(drifted);
         self.differing.add(differing);
         self.unrepeated.extend(unrepeated);
         self.broken.add(broken);

@@ -14,9 +14,7 @@ use crate::base::text::count;
 pub(crate) enum Verdict {
     /// All runs passed or showed tolerated bugs, and no expectation that was judged is unmet.
     Pass,
-    /// With `--expect-found`: every planted bug was found.
-    Found,
-    /// A planted bug of `--expect-found` or `--canary` was not found.
+    /// The planted bug of a `--canary` was not found.
     NotFound,
     /// A run showed a bug of the system.
     Bug,
@@ -26,6 +24,8 @@ pub(crate) enum Verdict {
     UnmetExpectation,
     /// No check objected, but most runs of a scenario tested nothing.
     Vacuous,
+    /// All runs passed, but a kept run has another digest.
+    Drifted,
     /// An argument, a scenario or a shard is invalid.
     BadInput,
     /// A run could not be made or repeated, or a result could not be written.
@@ -38,10 +38,13 @@ impl Verdict {
     /// The exit code.
     pub(crate) fn exit(self) -> Exit {
         match self {
-            Verdict::Pass | Verdict::Found => Exit::Passed,
-            Verdict::NotFound | Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation | Verdict::Vacuous => {
-                Exit::BugFound
-            }
+            Verdict::Pass => Exit::Passed,
+            Verdict::NotFound
+            | Verdict::Bug
+            | Verdict::Unknown
+            | Verdict::UnmetExpectation
+            | Verdict::Vacuous
+            | Verdict::Drifted => Exit::BugFound,
             Verdict::BadInput => Exit::BadInput,
             Verdict::HarnessFailed | Verdict::Incomplete => Exit::HarnessFailed,
         }
@@ -51,12 +54,12 @@ impl Verdict {
     pub(crate) fn title(self) -> &'static str {
         match self {
             Verdict::Pass => "Passed",
-            Verdict::Found => "Passed: every planted bug was found",
             Verdict::NotFound => "A planted bug was not found",
             Verdict::Bug => "A bug was found",
             Verdict::Unknown => "A check gave up, or a run reached a limit",
             Verdict::UnmetExpectation => "An expectation is not met",
             Verdict::Vacuous => "Most runs of a scenario tested nothing",
+            Verdict::Drifted => "A kept run has drifted",
             Verdict::BadInput => "The input is invalid",
             Verdict::HarnessFailed => "The harness failed",
             Verdict::Incomplete => "Incomplete: no verdict",
@@ -99,14 +102,14 @@ impl Summary {
             Verdict::HarnessFailed
         } else if self.bad_scenario.is_some() {
             Verdict::BadInput
-        } else if let Some(failed) = failed.filter(|_| !self.demands.expect_found) {
+        } else if let Some(failed) = failed {
             failed
         } else if self.is_cut() {
             Verdict::Incomplete
         } else if self.sought().iter().any(|search| !search.found) {
             Verdict::NotFound
-        } else if self.demands.expect_found {
-            Verdict::Found
+        } else if !self.drifted.is_empty() {
+            Verdict::Drifted
         } else {
             Verdict::Pass
         }
@@ -116,7 +119,6 @@ impl Summary {
     pub(crate) fn sought(&self) -> &[Search] {
         match self.shard {
             Some(_) => &[],
-            None if self.demands.expect_found => &self.planted,
             None => &self.canaries,
         }
     }
@@ -125,9 +127,11 @@ impl Summary {
     pub(crate) fn conclusion(&self) -> String {
         let missed = self.sought().iter().filter(|search| !search.found).count() as u64;
         let word = match self.verdict() {
+            Verdict::Pass if !self.refreshed.is_empty() => {
+                format!("PASS, {} refreshed", count(self.refreshed.len() as u64, "digest"))
+            }
             Verdict::Pass if self.tolerated.is_empty() => "PASS".to_owned(),
             Verdict::Pass => format!("PASS, {} tolerated", count(self.tolerated.len() as u64, "bug")),
-            Verdict::Found => format!("PASS, {} found", count(self.planted.len() as u64, "planted bug")),
             Verdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
             Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => {
                 format!("FAIL, {}", findings(&self.failures, self.unmet.len()))
@@ -135,6 +139,7 @@ impl Summary {
             Verdict::Vacuous => {
                 format!("FAIL, {} tested nothing in most runs", count(self.mostly_vacuous().count() as u64, "scenario"))
             }
+            Verdict::Drifted => format!("FAIL, {} drifted", count(self.drifted.len() as u64, "kept run")),
             Verdict::BadInput => "BAD SCENARIO".to_owned(),
             Verdict::HarnessFailed => "HARNESS FAILED".to_owned(),
             Verdict::Incomplete => "NO VERDICT".to_owned(),

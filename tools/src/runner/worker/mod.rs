@@ -1,4 +1,4 @@
-//! Worker processes make the runs of a sweep and of the corpus, so that a run that hangs, aborts, overflows its stack
+//! Worker processes make the runs of a sweep, so that a run that hangs, aborts, overflows its stack
 //! or exhausts its memory costs one run instead of the command.
 //!
 //! | module | contents |

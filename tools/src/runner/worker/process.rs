@@ -94,7 +94,6 @@ impl Launch {
             scenario: task.scenario.source().to_owned(),
             planted: task.planted.clone(),
             reseed: task.reseed,
-            checks: task.checks.clone(),
             model: task.model,
             lossless: task.lossless,
             known: task.scenario.added_known().to_vec(),

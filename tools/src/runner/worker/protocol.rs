@@ -46,8 +46,6 @@ pub(crate) struct TaskText {
     /// As in the task.
     pub reseed: Option<(u64, Reseed)>,
     /// As in the task.
-    pub checks: Vec<String>,
-    /// As in the task.
     pub model: Option<FileSystem>,
     /// As in the task.
     pub lossless: bool,

@@ -147,7 +147,6 @@ fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>>
             system: entry.system,
             planted: text.planted.clone(),
             reseed: text.reseed,
-            checks: text.checks.clone(),
             model: text.model,
             lossless: text.lossless,
         })

@@ -23,8 +23,6 @@ pub(crate) struct Task<'a> {
     /// Branches the runs from this base seed: the draws differ from a given moment on, and the seed of a run selects
     /// the branch.
     pub reseed: Option<(u64, Reseed)>,
-    /// The only oracles that are on; all of them if the list is empty.
-    pub checks: Vec<String>,
     /// The file system, in place of the scenario's.
     pub model: Option<FileSystem>,
     /// Whether a loss of power loses nothing.
@@ -32,9 +30,9 @@ pub(crate) struct Task<'a> {
 }
 
 impl<'a> Task<'a> {
-    /// A task with all oracles and without reseeding.
+    /// A task without reseeding.
     pub(crate) fn new(scenario: Scenario, system: &'a dyn DynSystem, planted: Vec<String>) -> Task<'a> {
-        Task { scenario, system, planted, reseed: None, checks: Vec::new(), model: None, lossless: false }
+        Task { scenario, system, planted, reseed: None, model: None, lossless: false }
     }
 
     /// The command that replays one of its runs. It leaves out the seed and the planted bugs if the file has them.
@@ -58,7 +56,6 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
     };
     let options = RunOptions {
         planted: task.planted.clone(),
-        checks: task.checks.clone(),
         reseed,
         model: task.model,
         lossless: task.lossless,

@@ -1,33 +1,12 @@
-//! `dst bugs` and `dst mutate`.
+//! `dst mutate`.
 
-use serde_json::json;
 use tools::Exit;
 
 use super::dst;
 
 #[test]
-fn a_bug_counts_only_if_its_own_oracle_finds_it() {
-    let rows =
-        dst("bugs forgetful --scenario tests/scenarios/calm.toml --seeds 4 --json").expect(Exit::BugFound).json();
-    let found: Vec<_> =
-        rows.iter().map(|row| json!([row["bug"], row["seeds"], row["signature"], row["reached"]])).collect();
-    assert_eq!(found[0], json!(["forgetful.stale", [1, 1, 1], "linearizable", true]));
-    assert_eq!(found[1], json!(["forgetful.panics", [null, null, null], null, true]));
-    assert_eq!(found[2], json!(["forgetful.harmless", [null, null, null], null, true]));
-    let out = dst("bugs forgetful.stale --scenario tests/scenarios/calm.toml").expect(Exit::Passed).out;
-    assert!(
-        out.contains("linearizable  symptom") && out.ends_with("1 of 1 found; seeds: median 1, worst 1\n"),
-        "{out}"
-    );
-}
-
-#[test]
 fn bad_input_is_one_error() {
     for (line, says) in [
-        ("bugs forgetful.stal", "did you mean `forgetful.stale`"),
-        ("bugs forgetful.stale", "no scenario is declared"),
-        ("bugs plain", "no planted bug"),
-        ("bugs --scenario tests/scenarios/calm.toml --checks linear", "has no check `linear`"),
         ("sweep tests/scenarios --planted duplicates", "did you mean `world.duplicates`"),
         ("replay tests/scenarios/calm.toml 0 --planted wrold.duplicates", "did you mean `world.duplicates`"),
         ("mutate tests/others/broken.toml", "broken.toml:"),

@@ -254,8 +254,8 @@ fn no_text_breaks_a_file() {
     folder.dst(&format!("replay {run} --freeze @/frozen.toml"), Exit::BugFound);
     assert_eq!(folder.dst("replay @/frozen.toml --json", Exit::BugFound).last()["signature"], bug["signature"]);
     folder.dst(&format!("explain {run} --diff nearest"), Exit::Passed);
-    folder.dst(&format!("corpus add {run} --into @ --name entry"), Exit::Passed);
-    folder.dst("replay @/entry.toml", Exit::Passed);
+    folder.dst(&format!("replay {run} --keep @/kept.toml"), Exit::BugFound);
+    folder.dst("sweep @/kept.toml", Exit::BugFound);
 }
 
 #[test]
@@ -265,11 +265,6 @@ fn every_command_that_judges_runs_takes_known() {
     assert!(passes.err.contains("the run of seed 0 passes"), "{}", passes.err);
     folder.dst("mutate @/s.toml --seeds 1", Exit::BugFound);
     folder.dst("mutate @/s.toml --seeds 1 --known always", Exit::Passed);
-    // The assertion ends the run before the planted bug shows.
-    let (folder, search) =
-        (Folder::new("fails = \"always\"\nafter = 1"), "bugs twins.late --scenario @/s.toml --seeds 1");
-    folder.dst(search, Exit::BugFound);
-    folder.dst(&format!("{search} --known always"), Exit::Passed);
 }
 
 #[test]

@@ -102,13 +102,10 @@ fn the_screen_of_the_sum_is_the_screen_of_one_sweep() {
 fn shards_together_find_a_planted_bug_or_not() {
     let merged = |bug: &str| {
         let results = Results::of(&format!("tests/scenarios/calm.toml --seeds 20 --planted {bug}"), 2);
-        results.dst("merge @ --expect-found").exit
+        results.dst("merge @ --json").last()["planted"][0]["found"].take()
     };
-    assert_eq!(merged("forgetful.stale"), Exit::Passed);
-    assert_eq!(merged("forgetful.harmless"), Exit::BugFound);
-    let results = Results::of("tests/scenarios/calm.toml --seeds 2", 2);
-    results.refuses("merge @ --expect-found", "these shards searched for no planted bug");
-    dst("sweep --seeds 2 --shard slice:1/2 --planted forgetful.stale --expect-found").expect(Exit::BadInput);
+    assert_eq!(merged("forgetful.stale"), true);
+    assert_eq!(merged("forgetful.harmless"), false);
 }
 
 #[test]

@@ -225,21 +225,6 @@ fn a_planted_bug_that_another_check_reports_is_not_found() {
 }
 
 #[test]
-fn a_sweep_expects_that_planted_bugs_are_found() {
-    let sweep = |flags: &str| dst(&format!("sweep tests/scenarios/calm.toml --seeds 20 --json {flags}"));
-    let found = sweep("--planted forgetful.stale --expect-found").expect(Exit::Passed).last();
-    assert_eq!((&found["planted"][0]["found"], &found["failed"]), (&true.into(), &1.into()));
-    let runs = |summary: &serde_json::Value| summary["runs"].as_u64().unwrap();
-    assert!(runs(&found) < 20, "it ends when the bug is found");
-    let harmless = sweep("--planted forgetful.harmless --expect-found").expect(Exit::BugFound).last();
-    assert_eq!((runs(&harmless), &harmless["failed"]), (20, &0.into()), "though no run failed");
-    sweep("--planted forgetful.panics --expect-found").expect(Exit::BugFound);
-    sweep("--expect-found").expect(Exit::BadInput);
-    // The failure of one bug would count for both.
-    sweep("--planted forgetful.stale --planted forgetful.harmless --expect-found").expect(Exit::BadInput);
-}
-
-#[test]
 fn planted_bugs_whose_declaration_is_wrong_are_refused() {
     let systems: [Box<dyn DynSystem>; 1] = [Box::new(Misdeclared)];
     let sweep = |bug: &str| dst_of(&systems, &format!("sweep tests/scenarios/calm.toml --seeds 2 --planted {bug}"));

@@ -19,10 +19,6 @@ fn help_teaches_by_example() {
         ("schema --help", "cargo dst schema > scenarios/schema.json"),
         ("completions --help", "cargo dst completions bash"),
         ("merge --help", "cargo dst merge results"),
-        ("corpus --help", "cargo dst corpus run"),
-        ("corpus add --help", "--planted rsm.executes-again"),
-        ("corpus run --help", "cargo dst corpus run rsm.executes-again"),
-        ("corpus prune --help", "cargo dst corpus prune --yes"),
     ] {
         let ended = dst(line).expect(Exit::Passed);
         assert!(ended.out.contains("Examples:"), "{}", ended.out);
@@ -57,7 +53,6 @@ fn what_is_no_command_is_bad_input() {
         ("sweep --seeds 4 --shard 1/2", "expected slice:I/N"),
         ("sweep --seeds 4 --shard slice:3/2", "there is no shard 3 of 2"),
         ("merge", "<FOLDER>"),
-        ("corpus", "Usage"),
         ("replay tests/scenarios/calm.toml minus", "invalid digit"),
         ("replay tests/scenarios/calm.toml 1 --kind fautl", "'fault'"),
         ("replay tests/scenarios/calm.toml 1 --force", "--freeze"),

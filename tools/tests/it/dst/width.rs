@@ -17,7 +17,6 @@ fn text_fits_and_commands_stay_whole() {
     for line in [
         "--help",
         "sweep --help",
-        "corpus add --help",
         "list",
         "list forgetful",
         "list tests/scenarios",

@@ -15,7 +15,6 @@ type Verdict = (&'static str, i32, &'static str, &'static str);
 
 const PASS: Verdict = ("pass", 0, "PASS: ", "# Passed\n");
 const TOLERATED: Verdict = ("pass", 0, "PASS, 1 bug tolerated: ", "# Passed\n");
-const FOUND: Verdict = ("found", 0, "PASS, 1 planted bug found: ", "# Passed: every planted bug");
 const NOT_FOUND: Verdict = ("not-found", 1, "FAIL, 1 planted bug not found: ", "# A planted bug was not found");
 const BUG: Verdict = ("bug", 1, "FAIL, 1 distinct bug: ", "# A bug was found");
 const UNKNOWN: Verdict = ("unknown", 1, "FAIL, 1 unknown result: ", "# A check gave up");
@@ -87,9 +86,9 @@ fn a_sweep_that_ends_by_itself() {
         ("unmet.toml --seeds 4", UNMET),
         ("unmet.toml --seeds 1 --strict", UNMET),
         ("unmet-run.toml --seeds 1", UNMET),
-        ("calm.toml --seeds 4 --planted misbehaving.forgets --expect-found", FOUND),
-        ("calm.toml --seeds 4 --planted misbehaving.harmless --expect-found", NOT_FOUND),
-        ("calm.toml --seeds 4 --planted misbehaving.panics --expect-found", NOT_FOUND),
+        ("calm.toml --seeds 4 --canary misbehaving.forgets", PASS),
+        ("calm.toml --seeds 4 --canary misbehaving.harmless", NOT_FOUND),
+        ("calm.toml --seeds 4 --canary misbehaving.panics", NOT_FOUND),
         ("differs.toml --seeds 2 --verify", BROKEN),
     ] {
         agree(&folder, line, verdict, |flags| dst(&folder, &format!("sweep {line} --jobs 1 {flags}")).end());
@@ -109,11 +108,9 @@ fn signalled(folder: &TempDir, line: &str, signal: Signal) -> Ended {
 #[test]
 fn a_sweep_that_is_interrupted() {
     let folder = folder();
-    for (line, signal, verdict) in [
-        ("hangs.toml", Signal::SIGTERM, INCOMPLETE),
-        ("panics-and-hangs.toml", Signal::SIGINT, BUG),
-        ("panics-and-hangs.toml --planted misbehaving.harmless --expect-found", Signal::SIGTERM, INCOMPLETE),
-    ] {
+    for (line, signal, verdict) in
+        [("hangs.toml", Signal::SIGTERM, INCOMPLETE), ("panics-and-hangs.toml", Signal::SIGINT, BUG)]
+    {
         agree(&folder, line, verdict, |flags| signalled(&folder, &format!("{line} {flags}"), signal));
         assert!(read(&folder, "r.xml").contains(r#"type="incomplete""#), "{line}");
     }
@@ -131,8 +128,6 @@ fn a_merge() {
         ("unmet.toml --seeds 3", "", PASS),
         ("unmet.toml --seeds 3", "--strict", UNMET),
         ("unmet.toml --seeds 4", "", UNMET),
-        ("calm.toml --seeds 4 --planted misbehaving.forgets", "--expect-found", FOUND),
-        ("calm.toml --seeds 4 --planted misbehaving.harmless", "--expect-found", NOT_FOUND),
         ("calm.toml --seeds 4 --canary misbehaving.forgets", "", PASS),
         ("calm.toml --seeds 4 --canary misbehaving.harmless", "", NOT_FOUND),
         ("calm.toml --seeds 1", "", PASS),
@@ -181,8 +176,8 @@ fn bundles(folder: &TempDir) -> Vec<PathBuf> {
 #[test]
 fn a_bundle_that_cannot_be_written_fails_all_reports() {
     let folder = folder();
-    let line = "sweep calm.toml --seeds 4 --planted misbehaving.forgets --expect-found --out bugs --no-shrink";
-    dst(&folder, line).end().expect(0);
+    let line = "sweep calm.toml --seeds 4 --planted misbehaving.forgets --out bugs --no-shrink";
+    dst(&folder, line).end().expect(1);
     fs::remove_file(bundles(&folder)[0].join(".dst-bundle")).unwrap();
     agree(&folder, line, BROKEN, |flags| dst(&folder, &format!("{line} {flags}")).end());
 }

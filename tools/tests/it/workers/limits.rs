@@ -34,15 +34,12 @@ fn a_run_that_is_still_making_progress_is_unknown() {
 #[test]
 fn no_command_takes_a_slow_run_for_a_bug() {
     let folder = scenarios(&[("s", SLOW)]);
-    let entry =
-        format!("scenario = \"s.toml\"\nseed = 1\nexpect = \"pass\"\ndigest = \"{0:032}\"\nworld = \"{0:032}\"\n", 0);
-    fs::write(folder.path().join("entry.toml"), entry).unwrap();
+    let kept = fs::read_to_string(folder.path().join("s.toml")).unwrap() + "[replay]\nseed = 1\ndigest = ''\n";
+    fs::write(folder.path().join("kept.toml"), kept).unwrap();
     for (line, code, text) in [
         ("replay s.toml 1", 1, "UNKNOWN unknown:timeout"),
         ("replay s.toml 1 --trace", 1, "UNKNOWN unknown:timeout"),
-        ("replay entry.toml", 1, "UNKNOWN entry.toml"),
-        ("corpus run entry.toml", 1, "0 broken, 1 unknown"),
-        ("corpus prune entry.toml", 0, "0 entries to prune"),
+        ("sweep kept.toml --refresh", 1, "FAIL, 1 unknown result"),
         ("shrink s.toml 1", 2, "--timeout"),
         ("explain s.toml 1 --text", 2, "raise --timeout"),
     ] {

@@ -5,12 +5,12 @@
 
 mod analysis;
 mod clusters;
-mod corpus;
 mod deaths;
 mod determinism;
 mod endings;
 mod history;
 mod interruption;
+mod kept;
 mod limits;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod machine;
@@ -69,7 +69,7 @@ fn sweep(folder: &TempDir, flags: &str) -> Sweep {
     sweep_with(folder, flags, "")
 }
 
-/// `dst(&folder, "corpus run .")`
+/// `dst(&folder, "sweep seeds")`
 fn dst(folder: &TempDir, line: &str) -> Sweep {
     start(folder, line, "")
 }

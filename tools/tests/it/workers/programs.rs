@@ -1,4 +1,4 @@
-//! A system whose nodes run a program (`examples/ticking.rs`): its build, its bundles, its corpus, and gdb.
+//! A system whose nodes run a program (`examples/ticking.rs`): its build, its bundles, its kept runs, and gdb.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -118,11 +118,9 @@ fn a_program_is_built_once_for_all_processes_and_may_reserve_more_than_the_memor
 fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
     let project = Project::new();
     project.write("program/src/main.rs", "fn main() { missing() }");
-    project.write("entry.toml", "scenario = \"calm.toml\"\nseed = 1\nexpect = \"pass\"\n");
-    let of_a_run = ["replay", "shrink", "explain", "explain --likelihood --text", "corpus add"]
-        .map(|name| format!("{name} calm.toml 1"));
-    let others =
-        ["sweep calm.toml", "explain calm.toml 1 --diff 2", "corpus run entry.toml", "corpus prune entry.toml"];
+    let of_a_run =
+        ["replay", "shrink", "explain", "explain --likelihood --text"].map(|name| format!("{name} calm.toml 1"));
+    let others = ["sweep calm.toml", "explain calm.toml 1 --diff 2"];
     for line in of_a_run.iter().map(String::as_str).chain(others) {
         let ended = project.dst(line).expect(2).says("cannot find function `missing`");
         assert_eq!(ended.times_said("cannot build `ticker`"), 1, "{line}");
@@ -182,18 +180,14 @@ fn bundles_share_their_copies_with_each_other_but_not_with_the_machine() {
 }
 
 #[test]
-fn an_entry_of_the_corpus_holds_a_verdict_and_no_digest() {
+fn a_kept_run_of_a_program_must_keep_its_verdict_but_not_its_digest() {
     let project = Project::new();
-    project.dst("corpus add stopped.toml 1 --name lock").expect(0);
-    let entry = project.read("seeds/lock.toml");
-    assert!(entry.ends_with("expect = \"program:ticker:exit-3\"\n"), "{entry}");
-    project.change_program();
-    project.dst("corpus run --strict").expect(0).prints("1 held");
-    project.dst("corpus prune").expect(0).prints("0 entries to prune");
+    project.dst("replay stopped.toml 1 --keep kept.toml").expect(1);
+    let kept = project.read("kept.toml").replace("digest = \"", "digest = \"0");
+    project.write("kept.toml", &format!("{kept}[expect]\nfails = ['program:ticker:exit-3']\n"));
+    project.dst("sweep kept.toml").expect(0).prints("PASS: 1 run");
     project.write("program/src/main.rs", &SOURCE.replace("create_new", "create"));
-    project.dst("corpus run").expect(1).prints("expected program:ticker:exit-3, found pass");
-    project.write("seeds/lock.toml", &format!("{entry}digest = \"{0:032}\"\nworld = \"{0:032}\"\n", 0));
-    project.dst("corpus run").expect(2).says("its entries have no digests");
+    project.dst("sweep kept.toml").expect(1).prints("expected a run that fails with program:ticker:exit-3");
 }
 
 #[test]

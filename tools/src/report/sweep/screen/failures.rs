@@ -6,6 +6,7 @@ use sim::Stamp;
 use crate::base::text::{self, count};
 use crate::report::file_systems;
 use crate::report::history::words;
+use crate::runner::sweep::drift::Drift;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{Harness, Summary, Unmet};
@@ -18,7 +19,7 @@ const FULL_BUGS: usize = 2;
 const MAX_BUGS: usize = 6;
 /// Without `--verbose`, this many fixed bugs are named, and this many that lack evidence.
 const MAX_ABSENT: usize = 2;
-/// Without `--verbose`, this many unmet expectations are shown, and this many scenarios that tested nothing.
+/// Without `--verbose`, this many unmet expectations, scenarios that tested nothing and drifted runs are shown.
 const MAX_UNMET: usize = 4;
 /// Without `--verbose`, this many failures of the harness are shown.
 const MAX_HARNESS_FAILURES: usize = 2;
@@ -31,6 +32,7 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
         absent(summary, limit(MAX_ABSENT)),
         unmet(&summary.unmet, width, limit(MAX_UNMET)),
         vacuous(summary, width, limit(MAX_UNMET)),
+        drifted(&summary.drifted, limit(MAX_UNMET)),
         planted("planted bugs", &summary.planted),
         planted("canaries", &summary.canaries),
         harness(summary, limit(MAX_HARNESS_FAILURES)),
@@ -140,6 +142,20 @@ fn vacuous(summary: &Summary, width: usize, most: usize) -> String {
         text += &format!("  and {} more; --verbose shows all\n", scenarios - most);
     }
     text
+}
+
+fn drifted(all: &[Drift], most: usize) -> String {
+    if all.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("{}\n", format!("{} drifted", count(all.len() as u64, "kept run")).red().bold());
+    for drift in all.iter().take(most) {
+        text += &format!("  {}\n    {}\n", drift.scenario, drift.explanation());
+    }
+    if all.len() > most {
+        text += &format!("  and {} more; --verbose shows all\n", all.len() - most);
+    }
+    text + "  if the change of behaviour is intended, repeat the sweep with --refresh\n"
 }
 
 fn planted(title: &str, searches: &[Search]) -> String {

@@ -1,0 +1,83 @@
+//! Kept runs: scenario files whose `[replay]` table has a digest.
+//!
+//! A sweep makes only that run of such a file. A seed gives the same run only with the same code, so the run has
+//! *drifted* when its digest differs from the recorded one.
+
+use std::fs;
+use std::ops::Range;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use sim::{Report, Scenario};
+use toml::de::DeTable;
+
+use crate::base::{files, text};
+
+/// The file that keeps a run: the text of its scenario, with a new `[replay]` table at the end.
+pub(crate) fn text(scenario: &Scenario, planted: &[String], report: &Report) -> String {
+    let origin = text::toml_comment(&format!("Kept from {}.", scenario.path()));
+    let tables = without_replay_table(scenario.source());
+    // The table is written by hand, because TOML serializers reject seeds that do not fit into 63 bits.
+    let mut text = format!("{origin}\n{}\n\n[replay]\nseed = {}\n", tables.trim(), report.seed);
+    if !planted.is_empty() {
+        text += &format!("planted = {}\n", toml::Value::from(planted.to_vec()));
+    }
+    text + &format!("digest = \"{}\"\n", report.digest)
+}
+
+/// Removes the lines that define the `[replay]` table, whether it has a header, dotted keys or braces.
+fn without_replay_table(source: &str) -> String {
+    let mut spans: Vec<Range<usize>> = Vec::new();
+    if let Ok(document) = DeTable::parse(source)
+        && let Some((key, replay)) = document.get_ref().get_key_value("replay")
+    {
+        spans.extend([key.span(), replay.span()]);
+        let entries = replay.get_ref().as_table().into_iter().flatten();
+        spans.extend(entries.map(|(key, value)| key.span().start..value.span().end));
+    }
+    let mut kept = String::new();
+    let mut start = 0;
+    for line in source.split_inclusive('\n') {
+        let end = start + line.len();
+        if spans.iter().all(|span| span.end <= start || end <= span.start) {
+            kept += line;
+        }
+        start = end;
+    }
+    kept
+}
+
+/// Replaces the digest in the file of a kept run, and leaves the rest of its text as it is.
+///
+/// # Errors
+///
+/// If the file cannot be read or written, or no longer has a digest.
+pub(crate) fn record_digest(file: &Path, digest: &str) -> Result<()> {
+    let mut source = fs::read_to_string(file).with_context(|| format!("cannot read `{}`", file.display()))?;
+    let span = digest_span(&source).with_context(|| format!("`{}` no longer has a digest", file.display()))?;
+    source.replace_range(span, &format!("\"{digest}\""));
+    files::create(file, source, true, "the digest")
+}
+
+fn digest_span(source: &str) -> Option<Range<usize>> {
+    let document = DeTable::parse(source).ok()?;
+    Some(document.get_ref().get("replay")?.get_ref().get("digest")?.span())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_replay_table_is_removed_in_any_form() {
+        let system = "[system]\nname = 'kv'\n";
+        for replay in [
+            "[replay]\nseed = 18446744073709551615\nplanted = [\n  'a',\n]\n",
+            "replay = { seed = 1 }\n",
+            "replay.seed = 1\nreplay.digest = ''\n",
+            "",
+        ] {
+            assert_eq!(without_replay_table(&format!("# why\n{replay}{system}")), format!("# why\n{system}"));
+        }
+    }
+}
