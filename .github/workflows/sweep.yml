@@ -10,7 +10,7 @@ on:
         type: string
         required: true
       merge:
-        description: Further flags of `dst merge`, such as `--tolerate tolerated.toml`; without quotes
+        description: Further flags of `dst merge`, such as `--strict`; without quotes
         type: string
         default: ""
       shards:

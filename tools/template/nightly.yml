@@ -17,5 +17,3 @@ jobs:
       # The sweep fails unless it finds the canary, a planted bug. Name one of your own when you replace the lock.
       sweep: --for 10m --canary first_lock.token-in-memory
       timeout-minutes: 20
-      # Old bugs that this committed file lists do not fail a night. `cargo dst sweep --help` shows its format.
-      # merge: --tolerate tolerated.toml

@@ -82,7 +82,7 @@ impl Prepared<'_> {
         let expect = &self.run.plan.expect;
         world::with(|world| {
             world.history = so_far.history;
-            if let Some(failure) = failure.filter(|it| expect.stop_at_known || !it.matches_any(&expect.known)) {
+            if let Some(failure) = failure.filter(|it| !it.matches_any(&expect.harmless_signatures())) {
                 world.fail(failure);
             }
         });

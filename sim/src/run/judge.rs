@@ -35,7 +35,8 @@ impl<'a> Ended<'a> {
         let (prepared, finished) = (&self.prepared, &self.finished);
         let mut failures = take_failures();
         let expect = &prepared.run.plan.expect;
-        let is_known = |failure: &Failure| failure.matches_any(&expect.known);
+        let (all_known, harmless) = (expect.known_signatures(), expect.harmless_signatures());
+        let is_known = |failure: &Failure| failure.matches_any(&all_known);
         let is_declared = |failure: &Failure| failure.matches_any(&expect.fails);
         let vacuous = self.vacuous(!failures.is_empty());
         let metrics =
@@ -56,7 +57,8 @@ impl<'a> Ended<'a> {
         }
         // The earliest violation gives the run its signature; `unknown` is no violation, so it comes last.
         failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
-        if expect.stop_at_known && failures.first().is_some_and(is_known) {
+        // Whatever follows a known failure may be its consequence.
+        if failures.first().is_some_and(|first| is_known(first) && !first.matches_any(&harmless)) {
             failures.truncate(1);
         }
         let mut known = world::with(|world| std::mem::take(&mut world.tolerated));

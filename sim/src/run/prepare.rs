@@ -77,7 +77,7 @@ impl<'a> Run<'a> {
             event_budget: table.event_budget,
             planted: self.planted.clone(),
             checks,
-            known: if self.plan.expect.stop_at_known { Vec::new() } else { self.plan.expect.known.clone() },
+            known: self.plan.expect.harmless_signatures(),
             recorder,
             ..Config::default()
         }

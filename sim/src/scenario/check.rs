@@ -66,7 +66,11 @@ pub(super) fn unknown_names(
     names.images(plan);
     names.max_down(&plan.run.max_down);
     plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
-    plan.expect.known.iter().chain(&plan.expect.fails).for_each(|signature| names.accepted_failure(signature));
+    plan.expect
+        .known_signatures()
+        .iter()
+        .chain(&plan.expect.fails)
+        .for_each(|signature| names.accepted_failure(signature));
     names.problems
 }
 

@@ -145,7 +145,6 @@ pub struct Scenario {
     fixed: Option<Arc<Plan>>,
     /// How a seed settles the draws.
     choices: fn(u64) -> Choices,
-    known: Vec<String>,
 }
 
 impl Scenario {
@@ -190,7 +189,6 @@ impl Scenario {
             fixed: plan.draws.is_empty().then(|| Arc::new(plan)),
             draft: draft.clone(),
             choices: Choices::Seed,
-            known: Vec::new(),
         }
     }
 
@@ -200,15 +198,13 @@ impl Scenario {
     ///
     /// If the drawn values contradict each other, such as the separately drawn ends of a range.
     pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
-        let mut plan = match &self.fixed {
-            Some(plan) => Plan::clone(plan),
+        match &self.fixed {
+            Some(plan) => Ok(Plan::clone(plan)),
             None => {
                 let Sample { plan, problems, .. } = self.draft.read((self.choices)(seed));
-                plan.filter(|_| problems.is_empty()).ok_or_else(|| self.error(problems))?
+                plan.filter(|_| problems.is_empty()).ok_or_else(|| self.error(problems))
             }
-        };
-        plan.expect.known.extend_from_slice(&self.known);
-        Ok(plan)
+        }
     }
 
     /// This scenario with its draws pinned to their extremes, which ordinary seeds rarely combine.
@@ -220,16 +216,6 @@ impl Scenario {
     #[must_use]
     pub fn corners(self) -> Scenario {
         Scenario { choices: Choices::Corner, fixed: None, ..self }
-    }
-
-    /// Adds signatures to `known` of `[expect]`.
-    pub fn add_known(&mut self, signatures: &[String]) {
-        self.known.extend_from_slice(signatures);
-    }
-
-    /// The signatures of [`Scenario::add_known`], which the file does not have.
-    pub fn added_known(&self) -> &[String] {
-        &self.known
     }
 
     /// The name of the system under test.

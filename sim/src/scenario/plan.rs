@@ -11,6 +11,7 @@ use toml::Spanned;
 
 use super::bounds::Bounds;
 use super::counters::IMAGES;
+use super::known::Known;
 use super::max_down::MaxDown;
 use super::schema;
 use super::target::Targets;
@@ -455,13 +456,9 @@ pub struct Expect {
     /// Signatures of expected failures: a run with such a failure passes, and a sweep without any fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fails: Vec<String>,
-    /// Signatures of failures that are counted and fail no run. The run goes on after a known violation of an invariant
-    /// or assertion.
+    /// Failures that are understood: they are counted, and fail no run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub known: Vec<String>,
-    /// Whether a known failure ends its run, so that its consequences are not reported as other failures.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub stop_at_known: bool,
+    pub known: Vec<Known>,
     /// The `sometimes!` and `reachable!` probes that this scenario cannot reach; `*` is any characters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<String>,
@@ -474,6 +471,17 @@ pub const KNOWN: &str = "known:";
 pub const DECLARED: &str = "declared_failures";
 
 impl Expect {
+    /// The signatures of all known failures.
+    pub fn known_signatures(&self) -> Vec<String> {
+        self.known.iter().map(|known| known.signature().to_owned()).collect()
+    }
+
+    /// The signatures of the known failures after which a run goes on.
+    pub(crate) fn harmless_signatures(&self) -> Vec<String> {
+        let harmless = self.known.iter().filter(|known| matches!(known, Known::Harmless { .. }));
+        harmless.map(|known| known.signature().to_owned()).collect()
+    }
+
     /// Whether the scenario declares that it cannot reach a probe.
     pub fn is_unreachable(&self, probe: &str) -> bool {
         self.unreachable.iter().any(|pattern| glob_matches(pattern, probe))

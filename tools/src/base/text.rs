@@ -52,11 +52,6 @@ pub(crate) fn planted_flags(planted: &[String]) -> String {
     planted.iter().map(|name| format!(" --planted {}", quoted(name))).collect()
 }
 
-/// The `--known` flags that a scenario was given, each with a space before it.
-pub(crate) fn known_flags(scenario: &sim::Scenario) -> String {
-    scenario.added_known().iter().map(|signature| format!(" --known {}", quoted(signature))).collect()
-}
-
 /// Quotes a word for the shell, if necessary.
 pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=:@%+,".contains(c);

@@ -12,6 +12,7 @@ use sim::{Stream, Time};
 
 use crate::commands::console::Console;
 use crate::runner::batch::Batch;
+use crate::runner::sweep::summary::Minimums;
 use crate::runner::worker::Workers;
 use crate::runner::worker::limits::{Limits, Memory};
 
@@ -26,8 +27,6 @@ pub(crate) struct RunArgs {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub planted: Planted,
-    #[command(flatten)]
-    pub known: Known,
     #[command(flatten)]
     pub build: CurrentBuild,
 }
@@ -46,14 +45,6 @@ pub(crate) struct Planted {
     /// Enable a planted bug or a mutation; `cargo dst list SYSTEM` shows the bugs, and `cargo dst list` the mutations
     #[arg(id = "planted", long = "planted", value_name = "NAME")]
     pub names: Vec<String>,
-}
-
-/// `--known`
-#[derive(Clone, Debug, Args)]
-pub(crate) struct Known {
-    /// Tolerate failures with this signature or identity, and count them: as `known` in `[expect]`
-    #[arg(id = "known", long = "known", value_name = "SIGNATURE")]
-    pub signatures: Vec<String>,
 }
 
 /// The flags of a command that makes many runs.
@@ -129,6 +120,11 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
         None => 0..number(text)?,
     };
     if range.is_empty() { Err("this range has no seed".to_owned()) } else { Ok(range) }
+}
+
+/// The minimums that a sweep judges, with or without `--strict`.
+pub(crate) fn minimums(strict: bool) -> Minimums {
+    if strict { Minimums::All } else { Minimums::WithEnoughRuns }
 }
 
 /// Parses the name of a random stream.

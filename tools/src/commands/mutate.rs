@@ -11,7 +11,7 @@ use sim::{Failure, Mutation, Report};
 use crate::base::exit::{BadScenarios, Exit};
 use crate::base::text;
 use crate::commands::console::Console;
-use crate::commands::flags::{Known, Parallel};
+use crate::commands::flags::Parallel;
 use crate::report::table;
 use crate::runner::batch::Batch;
 use crate::runner::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
@@ -30,8 +30,6 @@ pub(crate) struct MutateArgs {
     /// The most seeds for each mutation
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=MAX_SEEDS))]
     pub seeds: u64,
-    #[command(flatten)]
-    pub known: Known,
     #[command(flatten)]
     pub parallel: Parallel,
     /// Print one JSON object for each row
@@ -96,8 +94,7 @@ impl FailedRun {
 
 /// Tries all mutations, and prints the table.
 pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let mut loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
-    loaded.scenario.add_known(&args.known.signatures);
+    let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
     reject_frozen(&loaded)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
 

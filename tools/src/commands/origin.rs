@@ -29,8 +29,7 @@ const FROZEN: &str = "frozen.toml";
 ///
 /// If the input is missing, is invalid, or names no run, or the programs cannot be prepared.
 pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<(Target<'a>, u64)> {
-    let (mut target, seed) = load(args, registry)?;
-    target.loaded.scenario.add_known(&args.known.signatures);
+    let (target, seed) = load(args, registry)?;
     let loaded = &target.loaded;
     kept::choose(loaded.scenario.path().as_ref(), loaded.entry.system, args.build.is_current, console)?;
     Ok((target, seed))

@@ -19,6 +19,12 @@ const FLAGS: &[(&[&str], &str, &str)] = &[
     (&["maelstrom"], "--scenario", "use `--output`"),
     (&["replay"], "--model", "use `--file-system`"),
     (&["sweep", "merge"], "--expect-found", "use `sweep --canary NAME` in place of `--planted NAME`"),
+    (
+        &["sweep", "replay", "shrink", "explain", "export", "mutate", "compare"],
+        "--known",
+        "list the signature under `known` in the `[expect]` table of the scenario",
+    ),
+    (&["sweep", "merge"], "--tolerate", "list the signatures under `known` in the `[expect]` table of each scenario"),
     (&["test"], "--time-limit", "use `--virtual-timeout`"),
 ];
 

@@ -61,7 +61,7 @@ pub(crate) fn unfinished(why: &str, replay: &str) -> anyhow::Error {
 /// If the run passes, is vacuous or has no verdict.
 pub(crate) fn failure(task: &Task<'_>, seed: u64, report: &Report) -> Result<Failure> {
     let path = text::quoted(task.scenario.path());
-    let flags = text::planted_flags(&task.planted) + &text::known_flags(&task.scenario);
+    let flags = text::planted_flags(&task.planted);
     let Some(failure) = report.failure.as_ref().or(report.declared.as_ref()) else {
         let title = format!("the run of seed {seed} passes: it has no failure to look into");
         return Err(BadInput::error(title, format!("look for a seed that fails: cargo dst sweep {path}{flags}")));

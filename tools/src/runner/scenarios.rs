@@ -12,7 +12,6 @@ use sim::scenario::{Frozen, Replay};
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
-use crate::base::text;
 use crate::runner::kept;
 use crate::runner::registry::{Entry, Registry};
 
@@ -84,10 +83,7 @@ impl Loaded<'_> {
 
     /// Identifies the version of the scenario: XXH3-128 of its text, in hexadecimal.
     pub(crate) fn hash(&self) -> String {
-        format!(
-            "{:032x}",
-            XxHash3_128::oneshot((self.scenario.source().to_owned() + &text::known_flags(&self.scenario)).as_bytes())
-        )
+        format!("{:032x}", XxHash3_128::oneshot(self.scenario.source().as_bytes()))
     }
 }
 

@@ -240,10 +240,10 @@ fn a_run_that_fails_by_itself_has_not_opened_all_states() {
 fn a_known_failure_is_counted_and_hides_no_other() {
     let knowing = |known: &str| run(&format!("{IMAGES}[expect]\nknown = {known}"), &["log.asserts", "log.no-sync"]);
     assert_eq!(knowing("[]").failure.unwrap().signature, "always:log.fine");
-    assert_eq!(knowing("['always']").failure.unwrap().signature, "kept");
-    let stopped = knowing("['always']\nstop_at_known = true");
+    assert_eq!(knowing("[{ continue_after = 'always' }]").failure.unwrap().signature, "kept");
+    let stopped = knowing("['always']");
     assert_eq!((stopped.failure, stopped.known.len()), (None, 1));
-    let both = knowing("['always:log.*', 'kept']");
+    let both = knowing("[{ continue_after = 'always:log.*' }, 'kept']");
     assert_eq!((both.failure, both.known.len(), both.counters["known:kept"]), (None, 2, 1));
 }
 

@@ -68,7 +68,7 @@ fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
 
 #[test]
 fn known_failures_do_not_end_the_search() {
-    let report = run("file", "count = 0\nstates = 300\n[expect]\nknown = ['linearizable']");
+    let report = run("file", "count = 0\nstates = 300\n[expect]\nknown = [{ continue_after = 'linearizable' }]");
     assert_eq!((&report.failure, report.known.len(), enumerated(&report)[2]), (&None, 1, 1));
     assert_eq!(report.counters["known:linearizable"], 1);
 }

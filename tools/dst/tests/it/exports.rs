@@ -108,9 +108,12 @@ fn a_run_that_a_check_of_histories_rejects_is_read_back_as_a_failure() {
     for ((scenario, bug, check, first), system) in FAILING.into_iter().zip(systems(FAILING.map(|row| row.0))) {
         // An invariant would end the run before the bug shows in its history.
         let others = names(&system["checks"]).chain(["always"]).filter(|other| *other != check);
-        let known: String = others.map(|other| format!(" --known {other}")).collect();
+        let known: String = others.map(|other| format!("[[expect.known]]\ncontinue_after = '{other}'\n")).collect();
+        let file = tempfile::NamedTempFile::with_suffix(".toml").unwrap();
+        let text = std::fs::read_to_string(crate::root().join(format!("scenarios/{scenario}.toml"))).unwrap();
+        std::fs::write(&file, format!("{text}\n{known}")).unwrap();
         let rejected = |seed| {
-            let run = format!("scenarios/{scenario}.toml {seed} --planted {bug}{known}");
+            let run = format!("{} {seed} --planted {bug}", file.path().display());
             let signature = dst(&format!("replay {run} --json"), Stdio::null())["signature"].as_str()?.to_owned();
             signature.starts_with(check).then_some((run, signature))
         };

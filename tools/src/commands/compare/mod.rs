@@ -24,7 +24,7 @@ use sim::{Outcome, RunOptions};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::commands::console::Console;
-use crate::commands::flags::{self, Known};
+use crate::commands::flags;
 use crate::runner::executables;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
@@ -44,8 +44,6 @@ pub(crate) struct CompareArgs {
     /// The seeds of each system: A to B-1, or 0 to N-1
     #[arg(long, value_name = "A..B|N", default_value = "10", value_parser = flags::seeds)]
     pub seeds: Range<u64>,
-    #[command(flatten)]
-    pub known: Known,
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
@@ -129,8 +127,7 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
 
 /// Runs a system with all seeds.
 fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
-    let mut task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
-    task.scenario.add_known(&args.known.signatures);
+    let task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
     let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };
     for seed in args.seeds.clone() {
         let (partitions, recorder) = Partitions::recorder();

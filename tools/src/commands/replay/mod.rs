@@ -25,7 +25,7 @@ use sim::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::{files, text};
 use crate::commands::console::Console;
-use crate::commands::flags::{CurrentBuild, Known, LimitFlags, Planted, duration, stream};
+use crate::commands::flags::{CurrentBuild, LimitFlags, Planted, duration, stream};
 use crate::commands::preflight;
 use crate::report::{self, run};
 use crate::runner::batch::Batch;
@@ -49,8 +49,6 @@ pub(crate) struct ReplayArgs {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub planted: Planted,
-    #[command(flatten)]
-    pub known: Known,
     #[command(flatten)]
     pub build: CurrentBuild,
     /// Print all events but polls, timers and system calls, which --kind selects
@@ -157,8 +155,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         return Err(BadInput::error(title, "name one scenario; `cargo dst list PATH` lists those in a directory"));
     }
     registry.check_planted(&args.planted.names)?;
-    let mut loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
-    loaded.scenario.add_known(&args.known.signatures);
+    let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
     let (named, names) = loaded.named_run(args.seed, &args.planted.names);
     let args = &ReplayArgs { seed: named, planted: Planted { names }, ..args.clone() };
     let seed = seed(args, &loaded)?;

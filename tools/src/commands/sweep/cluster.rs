@@ -25,7 +25,7 @@ use crate::runner::sweep::summary::Summary;
 const DEFAULT_PATIENCE: Duration = Duration::from_secs(600);
 
 /// The flags that only the end of a sweep uses.
-const OF_THE_END: [&str; 8] = ["json", "verbose", "junit", "markdown", "out", "strict", "tolerate", "patience"];
+const OF_THE_END: [&str; 7] = ["json", "verbose", "junit", "markdown", "out", "strict", "patience"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum On {

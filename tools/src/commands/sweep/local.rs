@@ -31,7 +31,7 @@ use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::results::shards::State;
 use crate::runner::sweep::definition::Definition;
-use crate::runner::sweep::summary::{Demands, Summary};
+use crate::runner::sweep::summary::{Minimums, Summary};
 use crate::runner::sweep::tally::Tally;
 use crate::runner::sweep::totals::{Cost, Totals};
 use crate::runner::sweep::{canary, confirm, probes};
@@ -46,7 +46,7 @@ pub(super) struct Local<'a> {
     pub targets: &'a [Target<'a>],
     pub folder: Option<&'a SweepFolder>,
     pub batch: Batch,
-    pub demands: Demands,
+    pub minimums: Minimums,
     pub registry: &'a Registry<'a>,
     pub console: &'a Console,
     pub files: &'a Files,
@@ -80,7 +80,7 @@ impl Local<'_> {
         let mut summary = Summary::new(self.definition, shard, totals);
         summary.interrupted = is_interrupted;
         summary.errors.extend(errors.iter().map(|error| format!("{error:#}")));
-        summary.judge(&self.demands);
+        summary.judge(self.minimums);
         if let Some(out) = self.out {
             out.write(&mut summary, self.targets, &self.batch.renewed());
         }
@@ -130,7 +130,7 @@ impl Local<'_> {
         let so_far = |totals: &Totals| {
             let mut summary = Summary::new(definition, shard, current(totals));
             summary.unfinished.push(NOT_ENDED.to_owned());
-            summary.judge(&self.demands);
+            summary.judge(self.minimums);
             summary
         };
         let mut sweep = Sweep {
@@ -182,7 +182,7 @@ impl Local<'_> {
             (true, true) => "trying other file systems, then writing the bundles",
         };
         let mut summary = Summary::new(self.definition, shard, totals.clone());
-        summary.judge(&self.demands);
+        summary.judge(self.minimums);
         self.console.say(&format!("{}; now {next}\n", summary.conclusion()));
         let Totals { bugs, rows, .. } = totals;
         let runs_of = |scenario: usize, most: usize| {

@@ -8,15 +8,15 @@ use clap::Args;
 
 use super::out::{Bundles, Out};
 use super::targets;
-use crate::base::exit::{BadInput, Exit};
+use crate::base::exit::Exit;
 use crate::commands::console::Console;
+use crate::commands::flags;
 use crate::commands::reports::Reports;
 use crate::runner::batch::Batch;
 use crate::runner::registry::Registry;
 use crate::runner::results::{SweepFolder, find};
-use crate::runner::sweep::definition::{Definition, StopAfter};
-use crate::runner::sweep::summary::{Demands, Summary};
-use crate::runner::sweep::tolerated;
+use crate::runner::sweep::definition::Definition;
+use crate::runner::sweep::summary::{Minimums, Summary};
 use crate::runner::target::Target;
 use crate::runner::worker::Workers;
 
@@ -33,9 +33,6 @@ pub(crate) struct MergeArgs {
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
     #[arg(long)]
     strict: bool,
-    /// Do not fail for the bugs that FILE lists; see `cargo dst sweep --help`
-    #[arg(long, value_name = "FILE")]
-    tolerate: Option<PathBuf>,
     #[command(flatten)]
     reports: Reports,
     #[command(flatten)]
@@ -67,17 +64,12 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
     args.reports.of(registry, console, |_| {
         let folder = find::one(&args.folder, args.fresh.as_deref())?;
         let Definition { request, .. } = &folder.definition;
-        if args.tolerate.is_some() && !matches!(request.stop_after, StopAfter::Never) {
-            let title = "--tolerate needs shards that go on after a bug, found shards that stop";
-            return Err(BadInput::error(title, "sweep without --fail-fast and --max-failures"));
-        }
-        let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
-        let demands = Demands { strict: args.strict, tolerated: tolerated.unwrap_or_default() };
+        let minimums = flags::minimums(args.strict);
         let out = args.bundles.check()?;
         let targets = out.as_ref().map(|_| targets::of(&folder, registry, console)).transpose()?;
         let batch = Batch::new(workers, request.limits, Arc::new(console.clone()));
         console.say(&format!("merging {}\n", folder.quoted()));
-        Ok(conclude(&folder, folder.merge()?, &demands, out.zip(targets), &batch.interruptible()?))
+        Ok(conclude(&folder, folder.merge()?, minimums, out.zip(targets), &batch.interruptible()?))
     })
 }
 
@@ -85,11 +77,11 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
 pub(super) fn conclude(
     folder: &SweepFolder,
     mut summary: Summary,
-    demands: &Demands,
+    minimums: Minimums,
     out: Option<(Out, Vec<Target<'_>>)>,
     batch: &Batch,
 ) -> Summary {
-    summary.judge(demands);
+    summary.judge(minimums);
     if let Some((out, targets)) = out {
         out.write(&mut summary, &targets, batch);
     }

@@ -26,14 +26,12 @@ use clap::builder::NonEmptyStringValueParser;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
-use crate::commands::flags::{self, Known, Parallel, Planted, duration};
+use crate::commands::flags::{self, Parallel, Planted, duration};
 use crate::commands::reports::Reports;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::sweep::definition::{Definition, Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
-use crate::runner::sweep::summary::Demands;
-use crate::runner::sweep::tolerated;
 use crate::runner::target::Target;
 use crate::runner::worker::Workers;
 use cluster::Cluster;
@@ -71,8 +69,6 @@ pub(crate) struct SweepArgs {
     pub results: Option<PathBuf>,
     #[command(flatten)]
     pub planted: Planted,
-    #[command(flatten)]
-    pub known: Known,
     /// Also search for this planted bug, in runs that are not counted, and fail unless it is found
     #[arg(long = "canary", value_name = "NAME", conflicts_with = "planted")]
     pub canaries: Vec<String>,
@@ -82,9 +78,6 @@ pub(crate) struct SweepArgs {
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
     #[arg(long, conflicts_with = "shard")]
     pub strict: bool,
-    /// Do not fail for the bugs that FILE lists, each with its system, signature and reason
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["fail_fast", "max_failures"])]
-    pub tolerate: Option<PathBuf>,
     /// Run every seed twice, the second time in another process and environment, to detect nondeterminism
     #[arg(long)]
     pub verify: bool,
@@ -116,8 +109,6 @@ Examples:
   cargo dst sweep seeds
   # with every scenario, counter, percentile and probe
   cargo dst sweep scenarios/kv --seeds 200 --verbose
-  # tolerate a failure that masks others
-  cargo dst sweep scenarios/kv/crash.toml --seeds 100 --known liveness:final
   # a system with long runs that need much memory
   cargo dst sweep scenarios/kv --timeout 10m --memory 16GiB
   # for CI: each seed twice, with output for machines
@@ -141,12 +132,6 @@ least time so far is next. Each shard has every N-th seed of each scenario, and 
 With --on, the nodes and this machine share --results, and the summary comes from there alone. The engine repeats \
 a shard that was lost or cut, but not for a bug. Ctrl-C cancels the job. The same command submits only the shards \
 that have not ended.
-
-The file of --tolerate has a table for each bug. An entry that no longer occurs is reported.
-  [[tolerated]]
-  system = \"kv\"
-  signature = \"liveness:final\"
-  reason = \"a follower is slow to catch up; to be fixed with snapshots\"
 
 A canary is searched for first, in the scenarios of its system with the same seeds, for at most a tenth of the time.
 
@@ -193,7 +178,6 @@ impl SweepArgs {
             shards: self.shard.map(|shard| shard.of).or(self.cluster.shards).unwrap_or(1),
             planted: sorted(&self.planted.names),
             canaries: sorted(&self.canaries),
-            known: sorted(&self.known.signatures),
             verify: self.verify,
             stop_after,
             limits: self.parallel.limits.get(),
@@ -227,22 +211,21 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
     }
     args.reports.of(registry, console, |files| {
         let (definition, targets) = args.define(registry, console)?;
-        let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
-        let demands = Demands { strict: args.strict, tolerated: tolerated.unwrap_or_default() };
+        let minimums = flags::minimums(args.strict);
         let out = args.bundles.check()?;
         let create = |results: &PathBuf| SweepFolder::create(results, definition.clone());
         let folder = args.results.as_ref().map(create).transpose()?;
         let batch = args.parallel.batch(workers, console).interruptible()?;
         if let Some(folder) = folder.as_ref().filter(|_| args.cluster.on.is_some()) {
             let summary = args.cluster.run(folder, args.parallel.jobs, &batch.stop, console)?;
-            return Ok(merge::conclude(folder, summary, &demands, out.zip(Some(targets)), &batch.renewed()));
+            return Ok(merge::conclude(folder, summary, minimums, out.zip(Some(targets)), &batch.renewed()));
         }
         let local = Local {
             definition: &definition,
             targets: &targets,
             folder: folder.as_ref(),
             batch,
-            demands,
+            minimums,
             registry,
             console,
             files,

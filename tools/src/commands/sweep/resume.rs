@@ -17,7 +17,7 @@ use crate::runner::pool::shard::{MAX_SHARDS, Shard};
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::results::shards::State;
-use crate::runner::sweep::summary::Demands;
+use crate::runner::sweep::summary::Minimums;
 use crate::runner::worker::Workers;
 
 /// `dst resume`
@@ -110,7 +110,7 @@ fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Cons
             targets: &targets,
             folder: Some(&folder),
             batch,
-            demands: Demands::default(),
+            minimums: Minimums::WithEnoughRuns,
             registry,
             console,
             files,

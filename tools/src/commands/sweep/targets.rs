@@ -107,8 +107,7 @@ pub(super) fn executables(targets: &[Target<'_>], console: &Console) -> Result<B
 }
 
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Target<'a>>> {
-    let target = |mut loaded: Loaded<'a>| {
-        loaded.scenario.add_known(&request.known);
+    let target = |loaded: Loaded<'a>| {
         let planted = if let Some(frozen) = &loaded.frozen {
             frozen.planted.clone()
         } else if let Some(kept) = loaded.kept_run() {

@@ -19,8 +19,7 @@ pub(crate) fn page(history: &History) -> String {
 fn row(bug: &Bug) -> [String; 8] {
     let [first, last] = [&bug.first_commit, &bug.last_commit].map(|id| code(&words::commit(id)));
     let back = bug.back_commit.as_ref().map(|id| format!("back at {}", code(&words::commit(id))));
-    let tolerated = bug.tolerated.as_ref().map(|reason| format!("tolerated: {}", code(reason)));
-    let remarks: Vec<String> = [back, words::evidence(bug), tolerated].into_iter().flatten().collect();
+    let remarks: Vec<String> = [back, words::evidence(bug)].into_iter().flatten().collect();
     let (state, replay) = (words::state(bug.state).to_owned(), code(&words::replay(bug).pop().unwrap_or_default()));
     [state, code(&bug.signature), code(&bug.system), first, last, words::rate(bug), remarks.join("; "), replay]
 }

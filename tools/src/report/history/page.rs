@@ -84,7 +84,6 @@ fn bugs(history: &History) -> String {
 fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
     let (state, open) = (words::state(bug.state), if is_open { " open" } else { "" });
     let (signature, system) = (escaped(&text::signature(&bug.signature)), escaped(&bug.system));
-    let tolerated = if bug.tolerated.is_some() { r#" <span class="tag">tolerated</span>"# } else { "" };
     let status = words::evidence(bug).unwrap_or_else(|| format!("{}; {}", words::since(bug), words::rate(bug)));
     let strip = chart::strip(&bug.marks, commits);
     let absence = bug.absence.as_ref();
@@ -102,7 +101,6 @@ fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
         ("called fixed", fixed.map(|id| format!("{}, at {CONFIDENCE}% confidence", dated(id)))),
         ("rate", Some(words::rate(bug) + " of those that could show it")),
         ("in", Some(scenarios.join(", "))),
-        ("tolerated", bug.tolerated.as_deref().map(escaped)),
     ];
     let facts: String =
         facts.into_iter().filter_map(|(name, fact)| Some(format!("<dt>{name}</dt><dd>{}</dd>", fact?))).collect();
@@ -111,7 +109,7 @@ fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
     let replay: String = words::replay(bug).iter().map(line).collect();
     format!(
         "<details class=\"bug {state}\"{open}><summary><b class=\"state\">{state}</b><span class=\"name\">\
-         <code>{signature}</code> <span class=\"system\">{system}</span>{tolerated}<small>{status}</small></span>\
+         <code>{signature}</code> <span class=\"system\">{system}</span><small>{status}</small></span>\
          {strip}</summary><div class=\"facts\"><dl>{facts}</dl><div><div class=\"replay\">{replay}</div>\
          <pre>{}</pre></div></div></details>\n",
         escaped(bug.explanation.trim_end())

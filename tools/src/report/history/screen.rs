@@ -36,7 +36,6 @@ fn bug(bug: &Bug) -> String {
         State::Ongoing => state.yellow().bold().to_string(),
         State::Fixed => state.green().bold().to_string(),
     };
-    let tolerated = if bug.tolerated.is_some() { ", tolerated" } else { "" };
     let (name, system) = (signature(&bug.signature), signature(&bug.system));
     let back = bug.back_commit.as_ref().map_or(String::new(), |back| format!(", back at {}", words::commit(back)));
     let [first, last] = [&bug.first_commit, &bug.last_commit].map(words::commit);
@@ -45,7 +44,7 @@ fn bug(bug: &Bug) -> String {
     let replay = words::replay(bug).pop().filter(|_| bug.state != State::Fixed);
     lines.extend(replay.map(|line| line.cyan().to_string()));
     let lines: String = lines.iter().map(|line| format!("{:9}{line}\n", "")).collect();
-    format!("\n{state}  {}  {system}{tolerated}\n{lines}", name.bold())
+    format!("\n{state}  {}  {system}\n{lines}", name.bold())
 }
 
 /// The first few warnings, for stderr.

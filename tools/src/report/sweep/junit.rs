@@ -147,12 +147,6 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     out.extend(row.vacuous.iter().map(|it| format!("\n{}: {}", it.share_of(row.counts.runs), it.replay)));
     let not_yet = summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path);
     out.extend(not_yet.map(|unmet| format!("\n{}", unmet.explanation)));
-    let tolerated = summary.tolerated.iter().filter(|it| it.failure.scenarios.contains_key(&row.path));
-    out.extend(
-        tolerated
-            .take(MAX_FAILURES)
-            .map(|it| format!("\ntolerated ({}): {}", it.reason, bug(&it.failure, row, summary))),
-    );
     let files = shown.iter().flat_map(|failure| attachments(failure));
     let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
     let mut case = TestCase::new(clean(&row.path), status);

@@ -13,7 +13,6 @@ use crate::runner::sweep::drift::Drift;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary, Unmet};
-use crate::runner::sweep::tolerated::Tolerated;
 use crate::runner::sweep::totals::RunError;
 use crate::runner::sweep::verdict::{Verdict, findings};
 
@@ -43,7 +42,6 @@ pub(super) fn page(summary: &Summary) -> String {
     let drift = |drift: &Drift| [code(&drift.scenario), code(&drift.explanation()), code(&drift.refresh_line())];
     page.table("Kept runs that have drifted", ["run", "digest", "refresh"], summary.drifted.iter().map(drift));
     page.vacuous(summary);
-    page.tolerated(summary);
     summary.history.iter().for_each(|history| page.history(history));
     let later = |it: &Secondary| [code(&it.signature), code(&it.system), it.count.to_string()];
     page.table(
@@ -100,23 +98,6 @@ impl Page {
             });
             self.table(title, ["scenario", "runs", "the first of them", "replay"], rows);
         }
-    }
-
-    fn tolerated(&mut self, summary: &Summary) {
-        let rows = summary.tolerated.iter().map(|Tolerated { failure, reason }| {
-            let Failure { signature, system, count, .. } = failure;
-            [
-                code(signature) + &since(failure, summary),
-                code(system),
-                count.to_string(),
-                code(reason),
-                code(failure.how_to_repeat()),
-            ]
-        });
-        self.table("Tolerated bugs", ["bug", "system", "runs", "reason", "replay"], rows);
-        let rows =
-            summary.not_occurring.iter().map(|it| [&it.signature, &it.system, &it.reason].map(|cell| code(cell)));
-        self.table("Tolerated, but in no run", ["bug", "system", "reason"], rows);
     }
 
     fn planted(&mut self, title: &str, searches: &[Search]) {

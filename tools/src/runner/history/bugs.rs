@@ -46,7 +46,6 @@ pub(crate) struct Bug {
     /// As in the last [`Sighting`].
     pub replay: Option<String>,
     pub explanation: String,
-    pub tolerated: Option<String>,
     /// The evidence of a fix, unless the last commit shows the bug.
     pub absence: Option<Absence>,
     /// One for each commit.
@@ -148,7 +147,6 @@ fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usiz
         scenarios: episode.tracks.iter().map(|track| track.path.to_owned()).collect(),
         replay: sighting.replay.clone(),
         explanation: sighting.explanation.clone(),
-        tolerated: sighting.tolerated.clone(),
         absence,
         marks,
     }
@@ -159,19 +157,17 @@ struct Track<'a> {
     path: &'a str,
     is_frozen: bool,
     /// Sorted by their first seed.
-    swept: Vec<Swept<'a>>,
+    swept: Vec<Swept>,
 }
 
-struct Swept<'a> {
+struct Swept {
     /// The index of the commit.
     at: usize,
     sample: Sample,
     hash: u32,
-    /// The hash also depends on these.
-    known: &'a [String],
 }
 
-impl Swept<'_> {
+impl Swept {
     fn mark(&self) -> Mark {
         match &self.sample {
             Sample { failed: 1.., .. } => Mark::Seen,
@@ -189,27 +185,26 @@ impl<'a> Track<'a> {
             for (sweep, system) in commit.of(system) {
                 let Some(scenario) = system.scenarios.get(path) else { continue };
                 let failed = system.bugs.get(signature).and_then(|bug| bug.scenarios.get(path)).copied().unwrap_or(0);
-                let is_hidden = failure.matches_any(&sweep.known)
-                    || sweep.missed_canaries().next().is_some()
+                let is_hidden = sweep.missed_canaries().next().is_some()
                     || failure.matches_any(&scenario.accepted)
                     || system.only_later.iter().any(|later| later == signature);
                 let blind = if is_hidden && failed == 0 { scenario.runs } else { scenario.failed - failed };
                 let first = scenario.frozen_seed.unwrap_or(sweep.first_seed).min(u64::MAX - scenario.runs);
                 let sample = Sample { seeds: first..first + scenario.runs, failed, blind };
                 track.is_frozen &= scenario.frozen_seed.is_some();
-                track.swept.push(Swept { at, sample, hash: scenario.hash, known: &sweep.known });
+                track.swept.push(Swept { at, sample, hash: scenario.hash });
             }
         }
         track.swept.sort_by_key(|swept| swept.sample.seeds.start);
         track
     }
 
-    fn within(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept<'a>> {
+    fn within(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept> {
         self.swept.iter().filter(move |swept| commits.start <= swept.at && swept.at < commits.end)
     }
 
     /// Those with a run that could have shown the bug.
-    fn tested(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept<'a>> {
+    fn tested(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept> {
         self.within(commits).filter(|swept| swept.mark() != Mark::Untested)
     }
 
@@ -265,7 +260,7 @@ impl<'a> Episode<'a> {
         let is_edited = |track: &&&Track<'_>| {
             let seen = track.within(self.commits.clone()).filter(|swept| swept.mark() == Mark::Seen);
             let Some(seen) = seen.max_by_key(|swept| swept.at) else { return false };
-            track.tested(later..later + too_early + 1).any(|swept| swept.known == seen.known && swept.hash != seen.hash)
+            track.tested(later..later + too_early + 1).any(|swept| swept.hash != seen.hash)
         };
         let trials = self.trials(end);
         Absence {

@@ -39,8 +39,6 @@ pub(crate) struct Record {
     pub harness_failures: u64,
     /// The planted bugs that were on.
     pub planted: Vec<String>,
-    /// The patterns of `--known`.
-    pub known: Vec<String>,
     /// Whether each canary was found.
     pub canaries: BTreeMap<String, bool>,
     pub systems: BTreeMap<String, System>,
@@ -112,8 +110,6 @@ pub(crate) struct Sighting {
     pub replay: Option<String>,
     /// The start of the check's explanation.
     pub explanation: String,
-    /// Why it was tolerated.
-    pub tolerated: Option<String>,
 }
 
 /// The signature in a bounded size. Code under test may have made it of any length.

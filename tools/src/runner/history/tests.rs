@@ -25,7 +25,6 @@ fn sweep(commit: u64, seeds: Range<u64>, failed: u64) -> Record {
         stopped: false,
         harness_failures: 0,
         planted: Vec::new(),
-        known: Vec::new(),
         canaries: BTreeMap::new(),
         systems: [("kv".to_owned(), system)].into(),
         never: BTreeMap::new(),
@@ -99,8 +98,8 @@ fn runs_that_could_not_show_the_bug_are_no_evidence() {
         (missing_seeds, obstacle)
     };
     let hidden = (1900, Some(Obstacle::Hidden));
-    assert_eq!(of(|it| it.known.push("other".to_owned())), (0, None));
-    assert_eq!(of(|it| it.known.push("st*".to_owned())), hidden);
+    assert_eq!(of(|it| scenario(it).accepted.push("other".to_owned())), (0, None));
+    assert_eq!(of(|it| scenario(it).accepted.push("st*".to_owned())), hidden);
     assert_eq!(of(|it| scenario(it).accepted.push("stale".to_owned())), hidden);
     assert_eq!(of(|it| system(it).only_later.push("stale".to_owned())), hidden);
     assert_eq!(of(|it| it.canaries.extend([("planted".to_owned(), false)])), hidden);

@@ -62,7 +62,6 @@ impl SweepFolder {
             stopped: may_stop && !summary.complete || summary.bad_scenario.is_some(),
             harness_failures: summary.harness_failures + summary.nondeterministic,
             planted: request.planted.clone(),
-            known: request.known.clone(),
             canaries: summary.canaries.iter().map(|search| (search.name.clone(), search.found)).collect(),
             systems: systems(summary),
             never: summary.never.iter().map(|probe| (probe.name.clone(), probe.at.clone())).collect(),
@@ -82,18 +81,16 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
         let later = summary.only_later.iter().filter(|later| later.system == *name);
         system.only_later = later.map(|later| record::key(&later.signature)).collect();
     }
-    let tolerated = summary.tolerated.iter().map(|it| (&it.failure, Some(&it.reason)));
-    let mut failures: Vec<_> = summary.failures.iter().map(|failure| (failure, None)).chain(tolerated).collect();
+    let mut failures: Vec<_> = summary.failures.iter().collect();
     // The first failure of a signature stands for it.
-    failures.sort_by_key(|(failure, reason)| (reason.is_some(), !failure.repeats, failure.events));
-    for (index, (failure, reason)) in failures.into_iter().enumerate() {
+    failures.sort_by_key(|failure| (!failure.repeats, failure.events));
+    for (index, failure) in failures.into_iter().enumerate() {
         let bytes = if index < EXPLAINED { text::EXCERPT_BYTES } else { SHORT_BYTES };
         let bugs = &mut systems.entry(failure.system.clone()).or_default().bugs;
         let bug = bugs.entry(record::key(&failure.signature)).or_insert_with(|| Sighting {
             scenarios: BTreeMap::new(),
             replay: failure.repeats.then(|| failure.replay.clone()),
             explanation: text::clipped(bytes, &failure.explanation),
-            tolerated: reason.cloned(),
         });
         failure.scenarios.iter().for_each(|(path, runs)| *bug.scenarios.entry(path.clone()).or_default() += runs);
     }
@@ -103,7 +100,7 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
 fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
     // A run that tested nothing is no evidence that a bug is fixed.
-    let runs = row.counts.runs - row.vacuous_runs.without_failure();
+    let runs = row.counts.runs - row.vacuous_runs();
     Scenario {
         hash: short_hash(&row.hash),
         runs,
@@ -172,8 +169,6 @@ pub(crate) fn load(results: &Path) -> Result<History> {
             continue;
         }
         match SweepFolder::open(&path).and_then(|folder| Ok(folder.record(&folder.merge()?))) {
-            // A record of as many runs also knows which bugs were tolerated.
-            Ok(Some(record)) if recorded.is_some_and(|old| record.partial && old.runs() == record.runs()) => {}
             Ok(Some(record)) => add(&mut records, record),
             Ok(None) => warnings.push(format!("the sweep `{}` has no run yet", path.display())),
             Err(error) => {

@@ -32,8 +32,8 @@ pub(crate) struct Case {
     pub faults: Vec<Table>,
     /// The violated bound of `[expect.run]`, if the failure is such a violation.
     pub expect: Table,
-    /// The known failures, which would otherwise end the run first: `known` and `stop_at_known` of `[expect]`.
-    pub known: Table,
+    /// The known failures, which would otherwise end the run first: `known` of `[expect]`.
+    pub known: Option<Value>,
 }
 
 impl Case {
@@ -67,8 +67,7 @@ impl Case {
             let bounds = all.get("expect").and_then(|expect| expect.get("run")?.get(name));
             expect.extend(bounds.map(|bounds| (name.to_owned(), bounds.clone())));
         }
-        let of_expect = |key: &str| Some((key.to_owned(), all.get("expect")?.get(key)?.clone()));
-        let known = ["known", "stop_at_known"].into_iter().filter_map(of_expect).collect();
+        let known = all.get("expect").and_then(|expect| expect.get("known")).cloned();
         let planted = all.get("frozen").and_then(|frozen| frozen.get("planted")?.clone().try_into().ok());
         let mut case = Case { seed, planted: planted.unwrap_or_default(), sections, workloads, faults, expect, known };
         for (section, defaults) in case.sections.iter_mut().zip(defaults(entry)) {
@@ -159,8 +158,8 @@ impl Case {
             let keys = ["name", "at", "when", "after", "while", "delay", "for", "times", "do"];
             text += &(comment + &entry("fault", fault, &keys));
         }
-        if self.known.contains_key("known") {
-            text += &section("expect", &self.known);
+        if let Some(known) = &self.known {
+            text += &format!("[expect]\n{}\n", line("known", known));
         }
         if !self.expect.is_empty() {
             text += &section("expect.run", &self.expect);

@@ -51,8 +51,6 @@ pub(crate) struct Request {
     pub planted: Vec<String>,
     /// The planted bugs that are searched for in runs of their own, sorted.
     pub canaries: Vec<String>,
-    /// The signatures of `--known`, sorted.
-    pub known: Vec<String>,
     /// Whether each run is made twice.
     pub verify: bool,
     pub stop_after: StopAfter,
@@ -170,8 +168,7 @@ impl Definition {
     /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag, scenario and
     /// executable.
     pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
-        let Request { seeds, label, budget, shards, planted, canaries, known, verify, stop_after, limits } =
-            &self.request;
+        let Request { seeds, label, budget, shards, planted, canaries, verify, stop_after, limits } = &self.request;
         let flags = [
             ("--seeds", json!(seeds)),
             ("--fresh", json!(label)),
@@ -179,7 +176,6 @@ impl Definition {
             ("the number of shards", json!(shards)),
             ("--planted", json!(planted)),
             ("--canary", json!(canaries)),
-            ("--known", json!(known)),
             ("--verify", json!(verify)),
             ("when they stop", json!(stop_after)),
             ("--timeout", json!(limits.run_time())),

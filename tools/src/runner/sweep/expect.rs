@@ -30,7 +30,7 @@ impl Summary {
     /// Describes an expectation that is not met, and returns whether the sweep fails for it.
     fn unmet(&self, row: &ScenarioRow, name: &str, expected: Bounds, found: u64) -> (Unmet, bool) {
         let (runs, is_exceeded) = (row.counts.runs, expected.is_exceeded(found));
-        let needed = if self.demands.strict || is_exceeded { 0 } else { row.sweep_seeds.unwrap_or(SWEEP_SEEDS) };
+        let needed = if self.strict || is_exceeded { 0 } else { row.sweep_seeds.unwrap_or(SWEEP_SEEDS) };
         let too_short = runs < needed;
         let excuse = match is_exceeded {
             _ if too_short => Some(format!("it takes {}", text::count(needed, "run"))),
@@ -59,7 +59,7 @@ impl Summary {
             Some([_, end]) if is_exceeded => end,
             _ => first.saturating_add(runs.max(needed)),
         };
-        let flags = text::planted_flags(&row.planted) + if self.demands.strict { " --strict" } else { "" };
+        let flags = text::planted_flags(&row.planted) + if self.strict { " --strict" } else { "" };
         let replay = format!("{} sweep {} --seeds {first}..{end}{flags}", text::dst(), text::quoted(&row.path));
         let (scenario, name) = (row.path.clone(), name.to_owned());
         (Unmet { scenario, name, expected, found, runs, too_short, explanation, replay }, excuse.is_none())

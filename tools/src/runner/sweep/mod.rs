@@ -2,8 +2,8 @@
 //!
 //! A `definition` determines the runs. `tally` counts their results into `totals` (`bugs`, `counters`, `coverage`,
 //! `planted`, `probes`), `confirm` repeats the run of each bug, and `canary` searches for a planted one. The totals of
-//! shards add up to those of the whole sweep. `summary` presents totals (`failure`), `tolerated` sets old bugs
-//! aside, `vacuous` finds the runs that do not count, `expect` judges the expectations, `drift` the
+//! shards add up to those of the whole sweep. `summary` presents totals (`failure`), `vacuous` finds
+//! the runs that do not count, `expect` judges the expectations, `drift` the
 //! digests of kept runs, and `verdict` concludes.
 //! Results are counted in a fixed order, so the summary does not depend on the number of threads, except for the times;
 //! neither does the run at which a sweep stops.
@@ -21,7 +21,6 @@ pub(crate) mod planted;
 pub(crate) mod probes;
 pub(crate) mod summary;
 pub(crate) mod tally;
-pub(crate) mod tolerated;
 pub(crate) mod totals;
 pub(crate) mod vacuous;
 pub(crate) mod verdict;

@@ -16,9 +16,8 @@ use super::definition::{Definition, Swept};
 use super::drift::Drift;
 use super::failure::{Failure, failure};
 use super::planted::Search;
-use super::tolerated::{Entry, Tolerated};
 use super::totals::{Counts, Row, RunError, Totals, Warning};
-use super::vacuous::{Vacuous, VacuousRuns};
+use super::vacuous::Vacuous;
 use crate::base::build::Build;
 use crate::base::text;
 use crate::runner::crash_states::CrashStates;
@@ -77,15 +76,10 @@ pub(crate) struct Summary {
     pub unfinished: Vec<String>,
     /// The shards that have not ended. If there are any, the summary is partial.
     pub unfinished_shards: Vec<u64>,
-    /// What the sweep must show to pass.
-    #[serde(flatten)]
-    pub demands: Demands,
+    /// Whether the sweep judges all minimums, however short it is.
+    pub strict: bool,
     /// The distinct failures of runs, by the scenario and seed that show them best.
     pub failures: Vec<Failure>,
-    /// The failures that `--tolerate` covers. They are not among `failures`.
-    pub tolerated: Vec<Tolerated>,
-    /// The entries of `--tolerate` that cover no failure, although their system was swept.
-    pub not_occurring: Vec<Entry>,
     /// What earlier sweeps in the folder of results say about the bugs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history: Option<Context>,
@@ -131,14 +125,13 @@ pub(crate) struct Summary {
     pub errors: Vec<String>,
 }
 
-/// The flags that change the verdict.
-#[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Demands {
-    /// The sweep judges all minimums, however short it is.
-    pub strict: bool,
-    /// The bugs that do not fail the sweep.
-    #[serde(skip)]
-    pub tolerated: Vec<Entry>,
+/// The minimums of `[expect.sweep]` that a sweep judges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Minimums {
+    /// Those whose scenarios have had enough runs.
+    WithEnoughRuns,
+    /// All, however short the sweep is.
+    All,
 }
 
 /// How the harness failed.
@@ -224,15 +217,12 @@ pub(crate) struct ScenarioRow {
     pub saturation: Option<Saturation>,
     /// Whether the sweep left the scenario early, because too many runs hung.
     pub abandoned: bool,
-    /// The runs that tested nothing, if there are any. They are among the unknown ones, or show a tolerated bug.
+    /// The runs that tested nothing, if there are any. They are among the unknown ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vacuous: Option<Vacuous>,
     /// Whether these are so many that the sweep fails.
     #[serde(rename = "mostly_vacuous")]
     pub is_mostly_vacuous: bool,
-    /// What `vacuous` is computed from.
-    #[serde(skip)]
-    pub vacuous_runs: VacuousRuns,
 }
 
 /// The totals of all scenarios of a system.
@@ -291,10 +281,8 @@ impl Summary {
             complete,
             unfinished: Vec::new(),
             unfinished_shards: Vec::new(),
-            demands: Demands::default(),
+            strict: false,
             failures: failures.collect(),
-            tolerated: Vec::new(),
-            not_occurring: Vec::new(),
             history: None,
             only_later,
             counters: totals.counters.sums(),
@@ -318,10 +306,9 @@ impl Summary {
         }
     }
 
-    /// Judges the bugs and the expectations, once it is known whether the sweep was [cut](Summary::is_cut).
-    pub(crate) fn judge(&mut self, demands: &Demands) {
-        self.demands = demands.clone();
-        self.tolerate(&demands.tolerated);
+    /// Judges the vacuous runs and the expectations, once it is known whether the sweep was [cut](Summary::is_cut).
+    pub(crate) fn judge(&mut self, minimums: Minimums) {
+        self.strict = minimums == Minimums::All;
         self.judge_vacuous_runs();
         self.judge_expectations();
     }
@@ -358,6 +345,11 @@ impl ScenarioRow {
     /// The injected faults. A restart only ends a fault.
     pub(crate) fn faults(&self) -> u64 {
         Fault::<()>::NAMES.iter().filter(|name| **name != "restart").filter_map(|name| self.counters.get(*name)).sum()
+    }
+
+    /// The number of runs that tested nothing.
+    pub(crate) fn vacuous_runs(&self) -> u64 {
+        self.vacuous.as_ref().map_or(0, |vacuous| vacuous.runs)
     }
 
     /// The operations of clients.
@@ -413,9 +405,8 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             own_situations: 0,
             saturation: (counts.runs > WINDOW).then_some(saturation),
             abandoned: row.is_abandoned(),
-            vacuous: None,
+            vacuous: row.vacuous.clone(),
             is_mostly_vacuous: false,
-            vacuous_runs: row.vacuous.clone(),
         });
     }
     for system in systems.keys() {

@@ -8,6 +8,7 @@ use sim::{Failure, Outcome, Report};
 
 use super::definition::{Definition, StopAfter};
 use super::totals::{RunError, Totals, Warning};
+use super::vacuous::Vacuous;
 use crate::runner::pool::plan::Plan;
 use crate::runner::pool::schedule::Schedule;
 use crate::runner::target::Target;
@@ -103,7 +104,7 @@ impl<'a> Tally<'a> {
         let row = &mut totals.rows[run.scenario];
         totals.counts.add_run(report.outcome);
         row.counts.add_run(report.outcome);
-        row.vacuous.add_run(&self.targets[run.scenario], report);
+        row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(&self.targets[run.scenario], report));
         row.virtual_ns += u128::from(report.virtual_ns);
         let is_out_of_time = |failure: &Failure| failure.matches(death::HANG) || failure.matches(death::TIMEOUT);
         row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));

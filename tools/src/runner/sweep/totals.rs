@@ -14,7 +14,7 @@ use super::counters::CounterTable;
 use super::coverage::Coverage;
 use super::definition::Definition;
 use super::planted::Search;
-use super::vacuous::VacuousRuns;
+use super::vacuous::Vacuous;
 use crate::base::text;
 use crate::runner::worker::death;
 
@@ -204,7 +204,7 @@ pub(crate) struct Row {
     /// The number of runs that hung or ran out of time.
     pub hangs: u64,
     /// The runs that tested nothing.
-    pub vacuous: VacuousRuns,
+    pub vacuous: Option<Vacuous>,
 }
 
 /// A sweep abandons a scenario after so many hangs, since each costs a whole timeout.
@@ -218,7 +218,7 @@ impl Row {
         self.metrics.add(&other.metrics);
         self.broken += other.broken;
         self.differing += other.differing;
-        self.vacuous.add(&other.vacuous);
+        self.vacuous = Vacuous::sum(self.vacuous.take(), other.vacuous.clone());
         // Each shard abandons a scenario on its own.
         self.hangs = self.hangs.max(other.hangs);
     }

@@ -12,7 +12,7 @@ use crate::base::text::count;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Verdict {
-    /// All runs passed or showed tolerated bugs, and no expectation that was judged is unmet.
+    /// All runs passed, and no expectation that was judged is unmet.
     Pass,
     /// The planted bug of a `--canary` was not found.
     NotFound,
@@ -130,8 +130,7 @@ impl Summary {
             Verdict::Pass if !self.refreshed.is_empty() => {
                 format!("PASS, {} refreshed", count(self.refreshed.len() as u64, "digest"))
             }
-            Verdict::Pass if self.tolerated.is_empty() => "PASS".to_owned(),
-            Verdict::Pass => format!("PASS, {} tolerated", count(self.tolerated.len() as u64, "bug")),
+            Verdict::Pass => "PASS".to_owned(),
             Verdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
             Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => {
                 format!("FAIL, {}", findings(&self.failures, self.unmet.len()))

@@ -96,7 +96,6 @@ impl Launch {
             reseed: task.reseed,
             model: task.model,
             lossless: task.lossless,
-            known: task.scenario.added_known().to_vec(),
         };
         let setup = |is_second| {
             let executables = Executables::provided();

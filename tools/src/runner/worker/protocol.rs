@@ -49,8 +49,6 @@ pub(crate) struct TaskText {
     pub model: Option<FileSystem>,
     /// As in the task.
     pub lossless: bool,
-    /// The signatures of `--known`.
-    pub known: Vec<String>,
 }
 
 /// A request of the parent.

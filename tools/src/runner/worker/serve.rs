@@ -139,8 +139,7 @@ fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>>
     setup.executables.clone().provide();
     builtin::provide_variables(setup.variables.clone());
     let task = |text: &TaskText| {
-        let mut scenario = Scenario::parse(&text.path, &text.scenario)?;
-        scenario.add_known(&text.known);
+        let scenario = Scenario::parse(&text.path, &text.scenario)?;
         let entry = registry.of(scenario.draft()).context("the worker does not have the parent's systems")?;
         Ok(Task {
             scenario,

@@ -81,7 +81,8 @@ kill = 1
 fn a_failure_ends_the_run_unless_it_is_known() {
     let absurd = lines(&["is absurd"]);
     assert_has(&failure(&writing(&absurd, "")), &["always:is absurd: "]);
-    on(&writing(&absurd, "[expect]\nknown = ['always:is absurd']"), "replay FILE 1").expect(Exit::Passed);
+    on(&writing(&absurd, "[expect]\nknown = [{ continue_after = 'always:is absurd' }]"), "replay FILE 1")
+        .expect(Exit::Passed);
 }
 
 #[test]

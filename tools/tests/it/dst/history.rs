@@ -67,18 +67,13 @@ fn a_record_is_replaced_only_by_one_that_is_as_complete() {
 }
 
 #[test]
-fn all_reports_of_a_sweep_have_the_state_also_of_a_tolerated_bug() {
+fn all_reports_of_a_sweep_have_the_state_of_a_bug() {
     let results = Results::new();
-    fs::write(results.path("old.toml"), "[[tolerated]]\nsystem = 'forgetful'\nsignature = '*'\nreason = 'later'")
-        .unwrap();
-    for (flag, exit) in [("", Exit::BugFound), ("--tolerate @/old.toml", Exit::Passed)] {
-        let ended = results.dst(&format!("sweep {CRASH} --results @ --markdown @/s.md --junit @/s.xml {flag}"));
-        let [markdown, junit] = ["s.md", "s.xml"].map(|name| fs::read_to_string(results.path(name)).unwrap());
-        for text in [ended.expect(exit).out, markdown, junit] {
-            assert!(text.contains("new since "), "{text}");
-        }
+    let ended = results.dst(&format!("sweep {CRASH} --results @ --markdown @/s.md --junit @/s.xml"));
+    let [markdown, junit] = ["s.md", "s.xml"].map(|name| fs::read_to_string(results.path(name)).unwrap());
+    for text in [ended.expect(Exit::BugFound).out, markdown, junit] {
+        assert!(text.contains("new since "), "{text}");
     }
-    assert_eq!(results.report()["bugs"][0]["tolerated"], "later");
 }
 
 #[test]

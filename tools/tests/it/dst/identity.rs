@@ -151,7 +151,8 @@ const TWO_WAYS: [&str; 4] = ["unwrap", "always", "invariant", "history"];
 #[test]
 fn two_bugs_with_one_signature_are_counted_and_merged_as_two() {
     for fails in TWO_WAYS {
-        let folder = Folder::new(&format!("fails = \"{fails}\"\nabout = \"\"\nsecond = {{ chance = 0.5 }}"));
+        let params = format!("fails = \"{fails}\"\nabout = \"\"\nsecond = {{ chance = 0.5 }}");
+        let folder = Folder::new(&params);
         let sweep = |flags: &str| folder.dst(&format!("sweep @/s.toml --seeds 8 {flags}"), Exit::BugFound);
         let bugs = sweep("--json").last()["failures"].clone();
         let [one, other] = &bugs.as_array().unwrap()[..] else { panic!("{fails}: {bugs}") };
@@ -159,7 +160,8 @@ fn two_bugs_with_one_signature_are_counted_and_merged_as_two() {
         let identity = one["identity"].as_str().unwrap();
         assert!(sweep("").out.contains(&format!("  {identity}  twins")), "{identity}");
 
-        let rest = sweep(&format!("--json --known {identity}")).last();
+        let knowing = Folder::new(&format!("{params}\n[expect]\nknown = ['{identity}']"));
+        let rest = knowing.dst("sweep @/s.toml --seeds 8 --json", Exit::BugFound).last();
         assert_eq!((&rest["failed"], &rest["failures"][0]["identity"]), (&other["count"], &other["identity"]));
 
         for shard in [1, 2] {
@@ -259,12 +261,12 @@ fn no_text_breaks_a_file() {
 }
 
 #[test]
-fn every_command_that_judges_runs_takes_known() {
-    let folder = Folder::new("fails = \"always\"");
-    let passes = folder.dst("explain @/s.toml 0 --diff nearest --known always", Exit::BadInput);
+fn a_known_failure_fails_no_command() {
+    let folder = Folder::new("fails = \"always\"\n[expect]\nknown = [{ continue_after = 'always' }]");
+    let passes = folder.dst("shrink @/s.toml 0", Exit::BadInput);
     assert!(passes.err.contains("the run of seed 0 passes"), "{}", passes.err);
-    folder.dst("mutate @/s.toml --seeds 1", Exit::BugFound);
-    folder.dst("mutate @/s.toml --seeds 1 --known always", Exit::Passed);
+    folder.dst("mutate @/s.toml --seeds 1", Exit::Passed);
+    Folder::new("fails = \"always\"").dst("mutate @/s.toml --seeds 1", Exit::BugFound);
 }
 
 #[test]

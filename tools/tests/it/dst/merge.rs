@@ -262,9 +262,15 @@ fn other_limits_make_another_sweep_but_another_order_of_flags_does_not() {
     let results = Results::new();
     let sweep =
         |flags: &str| results.dst(&format!("sweep tests/scenarios/calm.toml --seeds 1 --results @ {flags}")).err;
-    sweep("--known a --known b");
-    assert!(sweep("--known b --known a --timeout 60s").contains("all runs were made before"));
-    assert!(!sweep("--known a --known b --timeout 5m").contains("all runs were made before"));
+    sweep("--planted forgetful.harmless --planted forgetful.stale");
+    assert!(
+        sweep("--planted forgetful.stale --planted forgetful.harmless --timeout 60s")
+            .contains("all runs were made before")
+    );
+    assert!(
+        !sweep("--planted forgetful.harmless --planted forgetful.stale --timeout 5m")
+            .contains("all runs were made before")
+    );
     results.refuses("merge @", "found 2, which differ in --timeout");
 }
 

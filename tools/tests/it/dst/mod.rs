@@ -25,7 +25,6 @@ mod store;
 mod sweep;
 mod system;
 mod tcp;
-mod tolerated;
 mod usage;
 mod vacuous;
 mod width;

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use sim::DynSystem;
 use tools::Exit;
 
+use super::programs::on;
 use super::system::Misdeclared;
 use super::{Ended, dst, dst_of};
 
@@ -294,16 +295,20 @@ fn a_sweep_says_when_more_seeds_reach_nothing_new() {
 }
 
 #[test]
-fn known_failures_are_counted_and_replay_lines_keep_the_flag() {
-    let line = "sweep tests/scenarios/calm.toml --seeds 4 --planted forgetful.stale";
-    let known = dst(&format!("{line} --known linearizable")).expect(Exit::Passed);
-    assert!(known.out.contains("with the known linearizable"), "{}", known.out);
-    let other = dst(&format!("{line} --known panic --json")).expect(Exit::BugFound).last();
-    let replay = other["failures"][0]["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap();
-    assert!(replay.ends_with(" --known panic"), "{replay}");
-    dst(replay).expect(Exit::BugFound);
-    let shown = dst(&format!("{replay} --known linearizable")).expect(Exit::Passed);
-    assert!(shown.out.contains("known linearizable"), "{}", shown.out);
+fn known_failures_are_counted() {
+    let calm = std::fs::read_to_string("tests/scenarios/calm.toml").unwrap();
+    let knowing = |known: &str, line: &str| {
+        on(&format!("{calm}[expect]\nknown = [{known}]"), &format!("{line} --planted forgetful.stale"))
+    };
+    for known in ["'linearizable'", "{ continue_after = 'linearizable' }"] {
+        let sweep = knowing(known, "sweep FILE --seeds 4").expect(Exit::Passed);
+        assert!(sweep.out.contains("with the known linearizable"), "{}", sweep.out);
+        let replay = knowing(known, "replay FILE 0").expect(Exit::Passed);
+        assert!(replay.out.contains("known linearizable"), "{}", replay.out);
+    }
+    knowing("'panic'", "sweep FILE --seeds 4").expect(Exit::BugFound);
+    let wrong = knowing("{ continue = 'panic' }", "sweep FILE").expect(Exit::BadInput);
+    assert!(wrong.err.contains("{ continue_after = SIGNATURE }"), "{}", wrong.err);
 }
 
 #[test]

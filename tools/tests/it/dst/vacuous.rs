@@ -1,12 +1,9 @@
 //! Runs that test nothing are no passes, and no bugs either.
 
-use std::fs;
-
 use serde_json::json;
 use tools::Exit;
 
 use super::dst;
-use super::merge::Results;
 use super::programs::{CACHE, REDIS, assert_has, failure, on};
 
 /// A server with a flaw, and the client that only connects.
@@ -64,15 +61,10 @@ fn a_listening_socket_is_not_a_server() {
 }
 
 #[test]
-fn a_known_or_tolerated_exit_before_the_first_operation_does_not_pass() {
-    let scenario = flawed("exits-always", "ready.port = 80");
-    let known = on(&scenario, "sweep FILE --seeds 3 --known program:subject:exit-1").expect(Exit::BugFound).out;
+fn a_known_exit_before_the_first_operation_does_not_pass() {
+    let scenario = flawed("exits-always", "ready.port = 80") + "[expect]\nknown = ['program:subject:exit-1']";
+    let known = on(&scenario, "sweep FILE --seeds 3").expect(Exit::BugFound).out;
     assert_has(&known, &["3 of 3 runs tested nothing", "program:subject:exit-1"]);
-    let results = Results::new();
-    let file = results.0.path().join("tolerated.toml");
-    fs::write(&file, "[[tolerated]]\nsystem = 'programs'\nsignature = 'program'\nreason = 'later'").unwrap();
-    let tolerated = on(&scenario, &format!("sweep FILE --seeds 3 --tolerate {}", file.display()));
-    assert_has(&tolerated.expect(Exit::BugFound).out, &["3 of 3 runs tested nothing"]);
 }
 
 #[test]

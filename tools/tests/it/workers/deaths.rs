@@ -131,8 +131,8 @@ fn names_the_place(failure: &Value) {
 
 #[test]
 fn a_known_death_is_counted() {
-    let folder = scenarios(&[("s", "seeds = { abort = [1] }")]);
-    let ended = sweep(&folder, "--seeds 3 --known process:abort").end().expect(0);
+    let folder = scenarios(&[("s", "seeds = { abort = [1] }\n[expect]\nknown = ['process:abort']")]);
+    let ended = sweep(&folder, "--seeds 3").end().expect(0);
     assert!(ended.out.contains("1 run with the known process:abort"), "{}", ended.out);
 }
 

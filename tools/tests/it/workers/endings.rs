@@ -14,7 +14,6 @@ const FILES: &str = "--junit r.xml --markdown r.md";
 type Verdict = (&'static str, i32, &'static str, &'static str);
 
 const PASS: Verdict = ("pass", 0, "PASS: ", "# Passed\n");
-const TOLERATED: Verdict = ("pass", 0, "PASS, 1 bug tolerated: ", "# Passed\n");
 const NOT_FOUND: Verdict = ("not-found", 1, "FAIL, 1 planted bug not found: ", "# A planted bug was not found");
 const BUG: Verdict = ("bug", 1, "FAIL, 1 distinct bug: ", "# A bug was found");
 const UNKNOWN: Verdict = ("unknown", 1, "FAIL, 1 unknown result: ", "# A check gave up");
@@ -33,6 +32,7 @@ fn folder() -> TempDir {
         ("unmet", "seeds = {}\n[expect]\nsweep_seeds = 4\nsweep = { crash = 1 }"),
         ("unmet-run", "seeds = {}\n[expect.run]\ncrash = 1"),
         ("declared", "seeds = { panic = [1] }\n[expect]\nfails = ['panic']"),
+        ("known", "seeds = { panic = [1] }\n[expect]\nknown = ['panic']"),
         ("invalid", "sedes = {}"),
     ]);
     let calm = read(&folder, "calm.toml");
@@ -79,7 +79,7 @@ fn a_sweep_that_ends_by_itself() {
         ("panics.toml --seeds 4", BUG),
         ("calm.toml panics.toml --seeds 9 --fail-fast", BUG),
         ("panics.toml --seeds 9 --max-failures 2", BUG),
-        ("panics.toml --seeds 4 --known panic", PASS),
+        ("known.toml --seeds 4", PASS),
         ("declared.toml --seeds 4", PASS),
         ("undecided.toml --seeds 1", UNKNOWN),
         ("unmet.toml --seeds 3", PASS),
@@ -119,12 +119,9 @@ fn a_sweep_that_is_interrupted() {
 #[test]
 fn a_merge() {
     let folder = folder();
-    let entry = "[[tolerated]]\nsystem = 'misbehaving'\nsignature = 'panic'\nreason = 'old'";
-    fs::write(folder.path().join("tolerated"), entry).unwrap();
     let merge = |line: &str, flags: &str| dst(&folder, &format!("merge results {line} {flags}")).end();
     for (sweep, line, verdict) in [
         ("panics.toml --seeds 9 --fail-fast", "", BUG),
-        ("panics.toml --seeds 9", "--tolerate tolerated", TOLERATED),
         ("unmet.toml --seeds 3", "", PASS),
         ("unmet.toml --seeds 3", "--strict", UNMET),
         ("unmet.toml --seeds 4", "", UNMET),
@@ -138,12 +135,6 @@ fn a_merge() {
         agree(&folder, sweep, verdict, |flags| merge(line, flags));
         fs::remove_dir_all(folder.path().join("results")).unwrap();
     }
-    fs::write(folder.path().join("hang"), entry.replace("panic", "process:hang")).unwrap();
-    let hangs = read(&folder, "hangs.toml").replace("[4]", "[0, 1, 2]");
-    fs::write(folder.path().join("abandoned.toml"), hangs).unwrap();
-    dst(&folder, "sweep abandoned.toml --seeds 9 --timeout 300ms --results results").end();
-    agree(&folder, "a tolerated hang", INCOMPLETE, |flags| merge("--tolerate hang", flags));
-    fs::remove_dir_all(folder.path().join("results")).unwrap();
     signalled(&folder, "hangs.toml --results results", Signal::SIGTERM);
     agree(&folder, "a cut shard", INCOMPLETE, |flags| merge("", flags));
 }

@@ -110,11 +110,9 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     assert_has(&fs::read_to_string(folder.join("junit.xml")).unwrap(), &["<failure", "wipes.toml"]);
     assert_has(&fs::read_to_string(folder.join("report.html")).unwrap(), &["<html"]);
 
-    github.edit(NIGHTLY, "shards: 2", "shards: 2\n      merge: --tolerate tolerated.toml");
-    let entry = "[[tolerated]]\nsystem = \"first_lock\"\nsignature = \"tokens-ascend\"\nreason = \"one disk\"\n";
-    github.commit("tolerated.toml", entry);
-    github.night(&[], &[]);
-    assert_has(&github.summary, &["ongoing", "one disk"]);
+    github.commit("NOTES.md", "The bug is not fixed yet.\n");
+    github.night(&[], &["merge"]);
+    assert_has(&github.summary, &["`tokens-ascend` in `first_lock`: ongoing"]);
     assert_eq!(github.remembered(), 3);
 }
 

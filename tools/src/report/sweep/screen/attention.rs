@@ -2,10 +2,8 @@
 
 use owo_colors::OwoColorize;
 
-use crate::base::text::{clipped, count, signature};
-use crate::report::history::words;
-use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary};
-use crate::runner::sweep::tolerated::Tolerated;
+use crate::base::text::{clipped, count};
+use crate::runner::sweep::summary::{Secondary, Summary};
 use crate::runner::sweep::totals::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
@@ -43,25 +41,12 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
 }
 
-fn topics(summary: &Summary) -> [Topic; 13] {
+fn topics(summary: &Summary) -> [Topic; 10] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
     let abandoned =
         abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung or ran out of time", row.path));
-    let tolerated = summary.tolerated.iter().map(|Tolerated { failure, reason }| {
-        let (name, runs) = (signature(&failure.signature), count(failure.count, "run"));
-        let since = summary.history_of(failure).map_or(String::new(), |bug| format!(", {}", words::since(bug)));
-        format!("tolerated: {name} of {} in {runs}{since} ({reason}): {}", failure.system, failure.how_to_repeat())
-    });
-    let not_occurring = summary.not_occurring.iter();
-    let not_occurring =
-        not_occurring.map(|entry| format!("tolerated, but in no run: {} of {}", entry.signature, entry.system));
-    let is_masked = |row: &&ScenarioRow| {
-        row.counts.passed == 0 && summary.tolerated.iter().any(|bug| bug.failure.scenarios.contains_key(&row.path))
-    };
-    let masked =
-        rows().filter(is_masked).map(|row| format!("{}: no run passed; a tolerated bug hides others", row.path));
     let vacuous = rows().filter(|row| !row.is_mostly_vacuous).filter_map(|row| {
         let vacuous = row.vacuous.as_ref()?;
         Some(format!("{}: {} ({}): {}", row.path, vacuous.share_of(row.counts.runs), vacuous.signature, vacuous.replay))
@@ -85,9 +70,6 @@ fn topics(summary: &Summary) -> [Topic; 13] {
     let saturated = rows().filter(|row| row.saturation.is_some_and(|saturation| saturation.new_seeds == 0));
     let saturated = saturated.map(|row| row.path.clone());
     [
-        topic("bug", "tolerated", tolerated.collect()),
-        topic("bug", "tolerated, but in no run", not_occurring.collect()),
-        topic("scenario", "without a run that passed: a tolerated bug hides others", masked.collect()),
         topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
         topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
         topic("kind", "of operation that never succeeded", unsuccessful.collect()),

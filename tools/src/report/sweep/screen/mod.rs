@@ -49,7 +49,7 @@ fn systems(summary: &Summary, width: usize) -> String {
 
 /// The runs that have a failure, or a check that gave up.
 fn failed(row: &ScenarioRow) -> u64 {
-    row.counts.runs - row.counts.passed - row.vacuous_runs.without_failure()
+    row.counts.runs - row.counts.passed - row.vacuous_runs()
 }
 
 /// Maelstrom's `msgs-per-op` of the servers.
