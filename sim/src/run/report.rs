@@ -72,8 +72,7 @@ pub struct Report {
     pub virtual_ns: u64,
     /// The number of events in the digest.
     pub events: u64,
-    /// The counters of injected faults, their effects, events and operations. In JSON the key is `dose`.
-    #[serde(rename = "dose")]
+    /// The counters of injected faults, their effects, events and operations.
     pub counters: Counters,
     /// Consistency latency, recovery time and load balance.
     pub metrics: Metrics,

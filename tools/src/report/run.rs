@@ -148,7 +148,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "events": report.events,
         "draws": report.draws.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),
         "faults": report.faults,
-        "dose": report.counters,
+        "counters": report.counters,
         "warnings": report.warnings,
         "metrics": Figures::from(&report.metrics),
         "sometimes": report.held_probes,

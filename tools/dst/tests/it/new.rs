@@ -61,7 +61,7 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
         let summary = swept.lines().rfind(|line| line.starts_with('{')).unwrap();
         let summary: Value = serde_json::from_str(summary).unwrap();
         assert_eq!(summary["passed"], 10, "{swept}");
-        assert!(summary["dose"]["crash"].as_u64().unwrap() >= 10, "{swept}");
+        assert!(summary["counters"]["crash"].as_u64().unwrap() >= 10, "{swept}");
     }
 }
 

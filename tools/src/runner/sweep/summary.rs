@@ -86,7 +86,6 @@ pub(crate) struct Summary {
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Secondary>,
     /// The counters, summed over the runs.
-    #[serde(rename = "dose")]
     pub counters: Counters,
     /// The crash states that the runs have opened, if a scenario asks for all.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -204,7 +203,6 @@ pub(crate) struct ScenarioRow {
     /// The total real time of the runs.
     pub run_seconds: f64,
     /// The counters, summed over the runs.
-    #[serde(rename = "dose")]
     pub counters: Counters,
     /// The metrics of the system, in [a sample](Definition::measured_seeds) of the runs.
     pub metrics: Figures,

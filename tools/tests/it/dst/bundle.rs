@@ -69,7 +69,7 @@ fn a_bundle_has_all_about_the_run() {
 
     let history: Vec<Value> = text("history.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let ended = |how: &str| history.iter().filter(|op| op["outcome"] == how).count() as u64;
-    assert_eq!(ended("ok"), report["dose"]["ops_ok"].as_u64().unwrap());
+    assert_eq!(ended("ok"), report["counters"]["ops_ok"].as_u64().unwrap());
     assert!(history.is_sorted_by_key(|op| op["invoked_ns"].as_u64()));
     let read = history.iter().find(|op| op["input"] == "Read" && op["outcome"] == "ok").unwrap();
     assert!(read["output"].as_str().unwrap().starts_with("Value("), "{read}");

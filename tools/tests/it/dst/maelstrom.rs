@@ -143,7 +143,7 @@ fn a_node_that_restarts_is_initialized_again_and_has_lost_its_memory() {
             &["unique-ids: "],
         );
     }
-    assert!(passes("-w unique-ids --nemesis pause -- central")["dose"]["pause"].as_u64() > Some(0));
+    assert!(passes("-w unique-ids --nemesis pause -- central")["counters"]["pause"].as_u64() > Some(0));
 }
 
 #[test]
@@ -163,8 +163,8 @@ fn a_scenario_can_aim_at_a_type_of_message() {
 fn latency_and_topology_show_in_the_measures() {
     let measures = |flags: &str| {
         let summary = passes(&format!("-w broadcast --node-count 4 --rate 200 {flags} -- central"));
-        let per_broadcast =
-            summary["dose"]["maelstrom.sent"].as_u64().unwrap() / summary["dose"]["op.add.ok"].as_u64().unwrap();
+        let per_broadcast = summary["counters"]["maelstrom.sent"].as_u64().unwrap()
+            / summary["counters"]["op.add.ok"].as_u64().unwrap();
         let latency = &summary["systems"]["maelstrom"]["metrics"]["consistency"]["latency_ns"];
         (per_broadcast, (latency["max"].as_f64().unwrap() / 1e8).round() as u64)
     };

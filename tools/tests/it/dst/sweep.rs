@@ -56,7 +56,7 @@ fn the_summary_keeps_its_contract() {
     assert_eq!(count("passed") + count("failed") + count("unknown"), 60);
     assert!(summary["virtual_seconds"].as_f64().unwrap() > 60.0);
     assert!(summary["wall_seconds"].as_f64().unwrap() > 0.0);
-    assert!(summary["dose"]["crash"].as_u64().unwrap() > 0);
+    assert!(summary["counters"]["crash"].as_u64().unwrap() > 0);
     assert_eq!(summary["sometimes"]["forgetful.has-value"], 60);
     assert_eq!(summary["never"][0]["name"], "forgetful.is-negative");
     assert_eq!(summary["scenarios"].as_array().unwrap().len(), 3);
@@ -91,7 +91,7 @@ fn the_summary_has_the_metrics_of_each_scenario_and_of_each_system() {
         (200_000_000..280_000_000).contains(&at("p50")) && at("p50") <= at("p99") && at("p99") <= at("max"),
         "{crash}"
     );
-    assert_eq!(summary["dose"]["crash"], at("count") + crash["recovery"]["crash"]["unrecovered"].as_u64().unwrap());
+    assert_eq!(summary["counters"]["crash"], at("count") + crash["recovery"]["crash"]["unrecovered"].as_u64().unwrap());
     assert_eq!(calm["recovery"], serde_json::json!({}));
     // One server has all the work, and nobody says when a write is visible.
     assert_eq!(calm["balance"]["max_over_mean"]["max"], 1.0);

@@ -81,7 +81,7 @@ fn a_restart_after_an_exit_hides_neither_a_panic_nor_a_server_that_stays_down() 
     let supervised = |flaw| flawed(flaw, "restart_on_exit = true");
     assert_has(&failure(&flawed("exits-once", "")), &["program:subject:exit-1"]);
     let run = on(&supervised("exits-once"), "replay FILE 1 --json").expect(Exit::Passed).last();
-    assert_eq!(run["dose"]["exit.restarted"], 1);
+    assert_eq!(run["counters"]["exit.restarted"], 1);
     assert_has(&failure(&supervised("panics-once")), &["program:subject:panic:"]);
     assert_has(&failure(&supervised("aborts-once")), &["program:subject:SIGABRT"]);
     let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::BugFound).out;

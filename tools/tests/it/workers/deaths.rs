@@ -39,7 +39,7 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
         assert_eq!(summary["complete"], true);
         assert_eq!(summary["interrupted"], false);
         assert_eq!(summary["harness_failures"], 0);
-        let ops = |summary: &Value| summary["dose"]["ops_ok"].as_u64().unwrap();
+        let ops = |summary: &Value| summary["counters"]["ops_ok"].as_u64().unwrap();
         assert_eq!(ops(&summary), ops(&reference) / 10 * 9, "the counters of the other nine");
     }
     assert_eq!(failure["at_ns"], Value::Null, "nobody saw when");
@@ -222,7 +222,7 @@ fn a_death_may_be_declared() {
     std::fs::write(&file, text + "[expect]\nfails = [\"process:abort\"]\n").unwrap();
     for flags in ["", "--verify"] {
         let summary = sweep(&folder, &format!("--seeds 4 --json {flags}")).end().expect(1).summary();
-        assert_eq!((&summary["passed"], &summary["dose"]["declared_failures"]), (&3.into(), &2.into()));
+        assert_eq!((&summary["passed"], &summary["counters"]["declared_failures"]), (&3.into(), &2.into()));
         assert_eq!(summary["failures"][0]["signature"], "process:exit-7");
         assert_eq!(summary["nondeterministic"], 0);
     }
