@@ -12,7 +12,7 @@ use std::rc::Rc;
 use crate::observation::history::{AnyOp, OpError, Value};
 pub use crate::observation::history::{Ended, Entry, History, Import, Line, Op, OpClass};
 use crate::trace::digest::{Tag, ValueHasher};
-use crate::trace::record::Kind;
+use crate::trace::{Kind, Payload};
 use crate::world;
 
 /// The most characters of an error that are kept.
@@ -85,7 +85,7 @@ fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
         let observation = world.next_observation(None)?;
         let node = observation.moment.node;
         world.kernel.hash(Tag::Invoke, u64::from(node.0), hash);
-        world.record(node, Kind::Op, |_| format!("invoke {text}"));
+        world.record_with(node, Kind::Op, |_| (format!("invoke {text}"), Payload::Invocation { kind }));
         Some((world.history.begin(node, kind, world.kernel.now, op.clone()), observation, world.listeners.ops.clone()))
     })?;
     listeners.iter().for_each(|listener| listener(&observation.moment, kind));

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::content;
+pub use super::content::Description;
 
 pub use chunks::{Chunks, decode_chunks};
 
@@ -51,16 +52,22 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
     with_scratch(|out| encode_into(out, value))
 }
 
-/// Says how traces show bytes of another format. `name_and_text` gives the kind of message, and the message as `Debug`
-/// would show it. It is called only in a recorded run, so it must not affect the run.
+/// Says how traces show bytes of another format. `description` is called only in a recorded run, so it must not affect
+/// the run.
 ///
 /// ```
-/// sim::codec::describe(br#"{"type":"ping"}"#, || ("ping".to_owned(), "ping { from: 3 }".to_owned()));
+/// use sim::codec::{self, Description};
+/// use sim::trace::{Data, Fields};
+///
+/// codec::describe(br#"{"type":"ping","from":3}"#, || {
+///     let data = Data::named("ping", Fields::Struct(vec![("from".into(), Data::Unsigned(3))]));
+///     Description { name: "ping".to_owned(), text: data.to_string(), data: data.into() }
+/// });
 /// ```
 #[inline]
-pub fn describe(bytes: &[u8], name_and_text: impl FnOnce() -> (String, String)) {
+pub fn describe(bytes: &[u8], description: impl FnOnce() -> Description) {
     if content::is_wanted() {
-        content::note_text(bytes, name_and_text());
+        content::remember(bytes, description().truncated());
     }
 }
 

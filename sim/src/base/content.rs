@@ -6,22 +6,25 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::fmt::Write;
-use std::rc::Rc;
+use std::sync::Arc;
 
-use serde::{Serialize, ser};
+use serde::Serialize;
 use twox_hash::XxHash3_64;
+
+use super::data::{Builder, Data};
 
 /// Longer text is truncated, which also bounds the time to describe a snapshot.
 const LIMIT: usize = 600;
 
-/// The description of an encoded value.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Content {
+/// How traces show some bytes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Description {
     /// The kind of message: `AppendEntries`.
     pub name: String,
-    /// The value as `Debug` would show it, with transparent newtypes.
+    /// The message in a line of the trace.
     pub text: String,
+    /// The message as data. The story of a failure shows the part of it that is called `name`.
+    pub data: Arc<Data>,
 }
 
 // This state belongs to one run, but cannot be in its `World`, which is a higher layer than the codec. The `World`
@@ -30,7 +33,7 @@ thread_local! {
     /// Whether a recorder is on. A separate cell makes the test one instruction.
     static ON: Cell<bool> = const { Cell::new(false) };
     /// By hash. A `HashMap` would change the hash keys that the code under test gets.
-    static KNOWN: RefCell<BTreeMap<u64, Rc<Content>>> = const { RefCell::new(BTreeMap::new()) };
+    static KNOWN: RefCell<BTreeMap<u64, Arc<Description>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Starts to collect descriptions on this thread.
@@ -57,294 +60,36 @@ pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
     remember(bytes, of_value(value));
 }
 
-/// Stores a name and a text of any length as the description of `bytes`.
-#[cold]
-pub(crate) fn note_text(bytes: &[u8], (name, out): (String, String)) {
-    let mut text = Text { out, ..Text::default() };
-    if text.out.len() > LIMIT {
-        text.cut();
-    }
-    remember(bytes, Content { name, text: text.out });
-}
-
 /// Stores the description of `bytes`.
-pub(crate) fn remember(bytes: &[u8], content: Content) {
-    KNOWN.with_borrow_mut(|known| known.insert(XxHash3_64::oneshot(bytes), Rc::new(content)));
+pub(crate) fn remember(bytes: &[u8], description: Description) {
+    KNOWN.with_borrow_mut(|known| known.insert(XxHash3_64::oneshot(bytes), Arc::new(description)));
 }
 
 /// The description of `bytes`, if this run encoded them.
-pub(crate) fn of(bytes: &[u8]) -> Option<Rc<Content>> {
+pub(crate) fn of(bytes: &[u8]) -> Option<Arc<Description>> {
     KNOWN.with_borrow(|known| known.get(&XxHash3_64::oneshot(bytes)).cloned())
 }
 
-fn of_value<T: Serialize + ?Sized>(value: &T) -> Content {
-    let mut text = Text::default();
-    if value.serialize(&mut text).is_err() {
-        text.cut();
-    }
-    Content { name: text.variant.or(text.kind).unwrap_or_default().to_owned(), text: text.out }
+fn of_value<T: Serialize + ?Sized>(value: &T) -> Description {
+    let mut builder = Builder::summary(LIMIT);
+    let _ = value.serialize(&mut builder);
+    Description::of(builder)
 }
 
-/// Writes a value as `Debug` would.
-#[derive(Default)]
-struct Text {
-    out: String,
-    /// The first enum variant, or the variant inside it: `Execute` of `Client(Execute { .. })`.
-    variant: Option<&'static str>,
-    /// Whether nothing was written since that variant.
-    wraps: bool,
-    /// The first struct.
-    kind: Option<&'static str>,
-    /// The last value, if it was a `u8`. A list of `u8` is shown as bytes.
-    byte: Option<u8>,
-}
-
-/// The text has reached its limit.
-#[derive(Debug, thiserror::Error)]
-#[error("cut")]
-struct Truncated;
-
-impl ser::Error for Truncated {
-    fn custom<T: std::fmt::Display>(_: T) -> Self {
-        Truncated
-    }
-}
-
-impl Text {
-    fn put(&mut self, text: std::fmt::Arguments<'_>) -> Result<(), Truncated> {
-        self.byte = None;
-        self.wraps = false;
-        self.out.write_fmt(text).map_err(|_| Truncated)?;
-        if self.out.len() > LIMIT { Err(Truncated) } else { Ok(()) }
+impl Description {
+    fn of(builder: Builder) -> Description {
+        let name = builder.kind().to_owned();
+        let data = builder.finish();
+        Description { name, text: data.to_string(), data: Arc::new(data) }.truncated()
     }
 
-    fn cut(&mut self) {
-        let end = (0..=LIMIT.min(self.out.len())).rev().find(|at| self.out.is_char_boundary(*at)).unwrap_or(0);
-        self.out.truncate(end);
-        self.out.push('…');
-    }
-
-    fn variant(&mut self, name: &'static str) {
-        // These variants name an outcome, not a kind of message.
-        if (self.variant.is_none() || self.wraps) && !matches!(name, "Ok" | "Err") {
-            self.variant = Some(name);
+    /// Limits the length of the text.
+    pub(crate) fn truncated(mut self) -> Description {
+        if self.text.len() > LIMIT {
+            self.text.truncate(self.text.floor_char_boundary(LIMIT));
+            self.text.push('…');
         }
-    }
-
-    fn bytes(&mut self, bytes: &[u8]) -> Result<(), Truncated> {
-        let is_text = |bytes: &[u8]| !bytes.is_empty() && bytes.iter().all(|byte| matches!(byte, b' '..=b'~'));
-        match of(bytes) {
-            Some(known) => self.put(format_args!("{}", known.text)),
-            None if is_text(bytes) => self.put(format_args!("{:?}", String::from_utf8_lossy(bytes))),
-            None => self.put(format_args!("<{} bytes>", bytes.len())),
-        }
-    }
-
-    fn open<'a>(&'a mut self, name: &str, open: &str, close: &'static str) -> Result<Parts<'a>, Truncated> {
-        self.put(format_args!("{name}{open}"))?;
-        let start = self.out.len();
-        Ok(Parts { text: self, close, any: false, is_list: false, start, bytes: Vec::new() })
-    }
-}
-
-/// The parts of a list, a map or a struct.
-struct Parts<'a> {
-    text: &'a mut Text,
-    close: &'static str,
-    any: bool,
-    /// Whether all elements have one type. A list of bytes is shown by its description.
-    is_list: bool,
-    start: usize,
-    bytes: Vec<u8>,
-}
-
-impl Parts<'_> {
-    fn part<T: Serialize + ?Sized>(&mut self, before: &str, value: &T) -> Result<(), Truncated> {
-        let separator = if std::mem::replace(&mut self.any, true) { ", " } else { "" };
-        self.text.put(format_args!("{separator}{before}"))?;
-        value.serialize(&mut *self.text)
-    }
-
-    fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Truncated> {
-        self.part("", value)?;
-        if let Some(byte) = self.text.byte.take().filter(|_| self.is_list) {
-            self.bytes.push(byte);
-            self.text.out.truncate(self.start);
-        }
-        Ok(())
-    }
-
-    fn close(self) -> Result<(), Truncated> {
-        let Parts { text, close, bytes, start, .. } = self;
-        if !bytes.is_empty() {
-            text.out.truncate(start - 1);
-            return text.bytes(&bytes);
-        }
-        let space = if close == "}" && text.out.len() > start { " " } else { "" };
-        text.put(format_args!("{space}{close}"))
-    }
-}
-
-macro_rules! shown {
-    ($($method:ident: $type:ty),* $(,)?) => {$(
-        fn $method(self, value: $type) -> Result<(), Truncated> {
-            self.put(format_args!("{value:?}"))
-        }
-    )*};
-}
-
-impl<'a> ser::Serializer for &'a mut Text {
-    type Ok = ();
-    type Error = Truncated;
-    type SerializeSeq = Parts<'a>;
-    type SerializeTuple = Parts<'a>;
-    type SerializeTupleStruct = Parts<'a>;
-    type SerializeTupleVariant = Parts<'a>;
-    type SerializeMap = Parts<'a>;
-    type SerializeStruct = Parts<'a>;
-    type SerializeStructVariant = Parts<'a>;
-
-    shown! {
-        serialize_bool: bool, serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128,
-        serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128, serialize_f32: f32, serialize_f64: f64,
-        serialize_char: char, serialize_str: &str,
-    }
-
-    fn serialize_u8(self, value: u8) -> Result<(), Truncated> {
-        self.put(format_args!("{value}"))?;
-        self.byte = Some(value);
-        Ok(())
-    }
-    fn serialize_bytes(self, value: &[u8]) -> Result<(), Truncated> {
-        self.bytes(value)
-    }
-    fn serialize_none(self) -> Result<(), Truncated> {
-        self.put(format_args!("None"))
-    }
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Truncated> {
-        let wraps = self.wraps;
-        self.put(format_args!("Some("))?;
-        self.wraps = wraps;
-        value.serialize(&mut *self)?;
-        self.put(format_args!(")"))
-    }
-    fn serialize_unit(self) -> Result<(), Truncated> {
-        self.put(format_args!("()"))
-    }
-    fn serialize_unit_struct(self, name: &'static str) -> Result<(), Truncated> {
-        self.kind.get_or_insert(name);
-        self.put(format_args!("{name}"))
-    }
-    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<(), Truncated> {
-        self.variant(name);
-        self.put(format_args!("{name}"))
-    }
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Truncated> {
-        self.kind.get_or_insert(name);
-        value.serialize(&mut *self)
-    }
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _: &'static str,
-        _: u32,
-        name: &'static str,
-        value: &T,
-    ) -> Result<(), Truncated> {
-        let is_first = self.variant.is_none() || self.wraps;
-        self.variant(name);
-        self.put(format_args!("{name}("))?;
-        self.wraps = is_first;
-        value.serialize(&mut *self)?;
-        self.put(format_args!(")"))
-    }
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a>, Truncated> {
-        Ok(Parts { is_list: true, ..self.open("", "[", "]")? })
-    }
-    fn serialize_tuple(self, _: usize) -> Result<Parts<'a>, Truncated> {
-        self.open("", "(", ")")
-    }
-    fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Truncated> {
-        self.kind.get_or_insert(name);
-        self.open(name, "(", ")")
-    }
-    fn serialize_tuple_variant(
-        self,
-        _: &'static str,
-        _: u32,
-        name: &'static str,
-        _: usize,
-    ) -> Result<Parts<'a>, Truncated> {
-        self.variant(name);
-        self.open(name, "(", ")")
-    }
-    fn serialize_map(self, _: Option<usize>) -> Result<Parts<'a>, Truncated> {
-        self.open("", "{", "}")
-    }
-    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Truncated> {
-        self.kind.get_or_insert(name);
-        self.open(name, " { ", "}")
-    }
-    fn serialize_struct_variant(
-        self,
-        _: &'static str,
-        _: u32,
-        name: &'static str,
-        _: usize,
-    ) -> Result<Parts<'a>, Truncated> {
-        self.variant(name);
-        self.open(name, " { ", "}")
-    }
-}
-
-macro_rules! parts {
-    ($($of:ident $method:ident),* $(,)?) => {$(
-        impl ser::$of for Parts<'_> {
-            type Ok = ();
-            type Error = Truncated;
-            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Truncated> {
-                self.element(value)
-            }
-            fn end(self) -> Result<(), Truncated> {
-                self.close()
-            }
-        }
-    )*};
-}
-
-parts! {
-    SerializeSeq serialize_element, SerializeTuple serialize_element, SerializeTupleStruct serialize_field,
-    SerializeTupleVariant serialize_field,
-}
-
-macro_rules! fields {
-    ($($of:ident),*) => {$(
-        impl ser::$of for Parts<'_> {
-            type Ok = ();
-            type Error = Truncated;
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Truncated> {
-                self.part(&format!("{key}: "), value)
-            }
-            fn end(self) -> Result<(), Truncated> {
-                self.close()
-            }
-        }
-    )*};
-}
-
-fields!(SerializeStruct, SerializeStructVariant);
-
-impl ser::SerializeMap for Parts<'_> {
-    type Ok = ();
-    type Error = Truncated;
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Truncated> {
-        self.part("", key)
-    }
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Truncated> {
-        self.text.put(format_args!(": "))?;
-        value.serialize(&mut *self.text)
-    }
-    fn end(self) -> Result<(), Truncated> {
-        self.close()
+        self
     }
 }
 

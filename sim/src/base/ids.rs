@@ -6,9 +6,17 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 /// A node of the cluster: its index, in the order in which nodes were added.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(pub(crate) u16);
+
+impl Serialize for NodeId {
+    /// Formats see the index. The name of the newtype lets a trace tell a node from other numbers.
+    #[inline]
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_newtype_struct(super::data::NODE_ID, &self.0)
+    }
+}
 
 impl NodeId {
     /// Not a node: the host program that drives the simulation.

@@ -21,11 +21,13 @@
 //! | [`seed`] | one seed, many keyed streams of draws |
 //! | [`codec`] | the one place where values become bytes |
 //! | [`collections`] | an ordered map and set that compile fast |
+//! | `data` | values without their types, for traces and exports |
 //! | `content` | descriptions of encoded messages, for traces |
 
 pub mod codec;
 pub mod collections;
 pub(crate) mod content;
+pub(crate) mod data;
 pub(crate) mod document;
 pub(crate) mod effects;
 mod errno;

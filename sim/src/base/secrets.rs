@@ -19,6 +19,11 @@ impl Secrets {
         }
     }
 
+    /// Whether there is nothing to hide.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Replaces each secret by `${NAME}`.
     pub(crate) fn mask(&self, text: &mut String) {
         for (secret, shown) in &self.0 {

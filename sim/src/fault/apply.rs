@@ -2,12 +2,12 @@
 
 use std::task::Waker;
 
-use super::describe::describe;
+use super::describe::traced;
 use super::{Fault, InFlight};
 use crate::base::{NodeId, glob_matches};
 use crate::kernel::BoxFuture;
 use crate::trace::digest::{Tag, hash_bytes};
-use crate::trace::record::Kind;
+use crate::trace::{Kind, Payload};
 use crate::world::{self, Crash, RoleMain, World};
 
 type Resolved = Fault<Vec<NodeId>>;
@@ -32,7 +32,7 @@ pub(crate) trait SystemHooks {
 pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
     world::with(|world| {
         world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()));
-        world.record(NodeId::HOST, Kind::Fault, |_| text.to_owned());
+        world.record_with(NodeId::HOST, Kind::Fault, |world| (text.to_owned(), Payload::Fault(traced(world, fault))));
         if let Some(coverage) = &mut world.coverage {
             fault.targets().into_iter().flatten().for_each(|&node| coverage.fault(node, fault.name()));
         }
@@ -78,7 +78,10 @@ fn wake(wakers: Vec<Waker>) {
 pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
     world::with(|world| {
         world.kernel.hash(Tag::Undo, u64::from(id), 0);
-        world.record(NodeId::HOST, Kind::Fault, |world| format!("undo {}", describe(world, fault)));
+        world.record_with(NodeId::HOST, Kind::Fault, |world| {
+            let fault = traced(world, fault);
+            (format!("undo {}", fault.description), Payload::Undo(fault))
+        });
     });
     match fault {
         Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Terminate(nodes) | Fault::Wipe(nodes) => {

@@ -2,6 +2,7 @@
 
 use super::{Fault, InFlight, Nemesis};
 use crate::base::NodeId;
+use crate::trace::{self, FaultClass};
 use crate::world::World;
 
 /// Describes a resolved fault: `crash server-0`, `partition {server-0 | server-1 server-2}`.
@@ -12,6 +13,25 @@ pub(crate) fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
             .map(|node| world.nodes.get(node.index()).map_or("?", |node| &*node.name))
             .collect::<Vec<_>>()
             .join(" ")
+    })
+}
+
+/// A resolved fault as the payload of a record.
+pub(super) fn traced(world: &World, fault: &Fault<Vec<NodeId>>) -> Box<trace::Fault> {
+    let class = match fault {
+        Fault::Crash(_) => FaultClass::PowerLoss,
+        Fault::Terminate(_) => FaultClass::Terminate,
+        Fault::Pause(_) => FaultClass::Pause,
+        Fault::Partition { .. } => FaultClass::Partition,
+        Fault::Disk { .. } | Fault::DiskStall(_) | Fault::DiskFull { .. } => FaultClass::Disk,
+        _ => FaultClass::Other,
+    };
+    let names = |nodes: &Vec<NodeId>| nodes.iter().map(|&node| world.name_of(node)).collect();
+    Box::new(trace::Fault {
+        class,
+        targets: fault.targets().into_iter().map(names).collect(),
+        is_instant: fault.is_momentary() || matches!(fault, Fault::Reconfigure { .. }),
+        description: describe(world, fault),
     })
 }
 

@@ -41,7 +41,7 @@ use crate::base::seed::{Purpose, Seed};
 use crate::base::slab::Slab;
 use crate::base::{NodeId, Secrets};
 use crate::trace::digest::{Digest, Tag};
-use crate::trace::record::{self, Kind, Message, Record, Recorder};
+use crate::trace::{Kind, Payload, Record, Recorder};
 use cpu::Cpu;
 use policy::Scheduler;
 use queue::Queue;
@@ -124,20 +124,15 @@ impl Kernel {
         self.recorder.as_ref().is_some_and(|recorder| recorder.wants(kind))
     }
 
-    /// Gives the recorder a line, which may be about a message or about the poll of a task.
-    pub(crate) fn write(
-        &mut self,
-        node: NodeId,
-        kind: Kind,
-        text: String,
-        message: Option<Message>,
-        task: Option<record::Task>,
-    ) {
+    /// Gives the recorder a record.
+    pub(crate) fn write(&mut self, node: NodeId, kind: Kind, text: String, payload: Payload) {
         if let Some(recorder) = &mut self.recorder {
             let node = recorder.name_of(node);
-            let mut record = Record { at_ns: self.now, node, kind, text, message, task, causes: Vec::new() };
-            self.secrets.mask(&mut record.text);
-            record.message.iter_mut().for_each(|message| self.secrets.mask(&mut message.content));
+            let mut record = Record { at_ns: self.now, node, kind, text, payload, causes: Vec::new() };
+            if !self.secrets.is_empty() {
+                self.secrets.mask(&mut record.text);
+                record.payload.mask(&self.secrets);
+            }
             recorder.write(self.current.task.cast(), record);
         }
     }

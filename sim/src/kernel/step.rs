@@ -10,7 +10,7 @@ use super::waker::Waiter;
 use crate::base::NodeId;
 use crate::base::slab::Id;
 use crate::trace::digest::Tag;
-use crate::trace::record::{self, Kind};
+use crate::trace::{self, Kind, Payload};
 
 /// Why the loop returned control to the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -182,20 +182,31 @@ impl Kernel {
         }
     }
 
+    /// The node of a task, and the task as a trace shows it.
+    fn traced(&self, id: TaskId) -> Option<(NodeId, trace::Task)> {
+        let task = self.tasks.get(id)?;
+        let spawned_at = task.spawned_at.to_string();
+        Some((task.node, trace::Task { incarnation: task.incarnation, number: task.ordinal, spawned_at }))
+    }
+
     #[cold]
     fn record_poll(&mut self, id: TaskId) {
-        let Some(task) = self.tasks.get(id) else { return };
-        let (incarnation, number, spawned_at) = (task.incarnation, task.ordinal, task.spawned_at.to_string());
-        let text = format!("poll {}, of the task spawned at {spawned_at}", self.polls);
-        self.write(task.node, Kind::Poll, text, None, Some(record::Task { incarnation, number, spawned_at }));
+        let Some((node, task)) = self.traced(id) else { return };
+        let text = format!("poll {}, of the task spawned at {}", self.polls, task.spawned_at);
+        self.write(node, Kind::Poll, text, Payload::Poll(task));
     }
 
     #[cold]
     fn record_timer(&mut self, id: TaskId) {
-        let (node, of) = match self.tasks.get(id) {
-            Some(task) => (task.node, format!("of the task spawned at {}", task.spawned_at)),
-            None => (NodeId::HOST, "of a waker that is not the simulator's".to_owned()),
-        };
-        self.write(node, Kind::Timer, format!("a timer {of} fires"), None, None);
+        match self.traced(id) {
+            Some((node, task)) => {
+                let text = format!("a timer of the task spawned at {} fires", task.spawned_at);
+                self.write(node, Kind::Timer, text, Payload::Timer(task));
+            }
+            None => {
+                let text = "a timer of a waker that is not the simulator's fires".to_owned();
+                self.write(NodeId::HOST, Kind::Timer, text, Payload::None);
+            }
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::hash::Hash;
 
 use serde::Serialize;
 
+use crate::base::data::{self, Data};
 use crate::base::{GroupId, NodeId};
 use crate::trace::digest::ValueHasher;
 
@@ -112,10 +113,20 @@ pub struct Moment {
 /// A type-erased event.
 pub(crate) trait AnyEvent: Any + Debug {
     fn hashed(&self) -> u64;
-    fn fields(&self) -> toml::Table;
+    /// A struct with the fields of the event.
+    fn data(&self) -> Data;
 }
 
 impl dyn AnyEvent {
+    /// The fields that TOML can express. A field above `i64::MAX` is left out, and the others stay.
+    pub(crate) fn fields(&self) -> toml::Table {
+        if let Some(Fields(table)) = (self as &dyn Any).downcast_ref() {
+            return table.clone();
+        }
+        let field = |(name, value): &(data::Name, Data)| Some((name.to_string(), toml::Value::try_from(value).ok()?));
+        self.data().fields().iter().filter_map(field).collect()
+    }
+
     #[inline]
     pub(crate) fn downcast<E: Event>(&self) -> Option<&E> {
         (self as &dyn Any).downcast_ref()
@@ -126,8 +137,8 @@ impl<E: Event> AnyEvent for E {
     fn hashed(&self) -> u64 {
         ValueHasher::hash(self)
     }
-    fn fields(&self) -> toml::Table {
-        to_table(serde_json::to_value(self).unwrap_or_default())
+    fn data(&self) -> Data {
+        Data::of(self)
     }
 }
 
@@ -146,15 +157,10 @@ impl AnyEvent for Fields {
     fn hashed(&self) -> u64 {
         ValueHasher::hash(&format!("{self:?}"))
     }
-    fn fields(&self) -> toml::Table {
-        self.0.clone()
+    fn data(&self) -> Data {
+        let fields = self.0.iter().map(|(name, value)| (name.clone().into(), Data::of(value)));
+        Data::named("", data::Fields::Struct(fields.collect()))
     }
-}
-
-/// The fields that TOML can express. A field above `i64::MAX` is left out, and the others stay.
-fn to_table(event: serde_json::Value) -> toml::Table {
-    let serde_json::Value::Object(fields) = event else { return toml::Table::new() };
-    fields.into_iter().filter_map(|(name, value)| Some((name, toml::Value::try_from(value).ok()?))).collect()
 }
 
 crate::event! {
@@ -188,6 +194,6 @@ mod tests {
     #[test]
     fn a_field_beyond_toml_hides_no_other_field() {
         let event = Applied { index: 7, hash: u64::MAX, leader: Some(NodeId::new(2)), backup: None };
-        assert_eq!(event.fields(), "index = 7\nleader = 2".parse().unwrap());
+        assert_eq!((&event as &dyn AnyEvent).fields(), "index = 7\nleader = 2".parse().unwrap());
     }
 }

@@ -22,7 +22,7 @@ use crate::base::{Counters, NodeId, Phase};
 use crate::check::Finished;
 use crate::scenario::ScenarioError;
 use crate::system;
-use crate::trace::record::Kind;
+use crate::trace::{Kind, Payload};
 use crate::world;
 
 /// A run whose code under test has been dropped.
@@ -69,14 +69,14 @@ impl<'a> Prepared<'a> {
         let clients = self.boot()?;
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
-            record_phase("setup");
+            record_phase("setup", Payload::Phase(Phase::Setup));
             await_workloads(self, world::now() + table.setup.nanos(), &setup, "setup");
         }
         if world::has_failed() {
             return Ok(None);
         }
 
-        record_phase("main");
+        record_phase("main", Payload::Phase(Phase::Main));
         world::with(|world| world.history.end_setup());
         if end == Some(Phase::Main) {
             return Ok(None);
@@ -89,7 +89,7 @@ impl<'a> Prepared<'a> {
             return Ok(None);
         }
 
-        record_phase("heal");
+        record_phase("heal", Payload::Heal);
         injector.heal();
         self.interim.heal();
         world::with(|world| {
@@ -143,7 +143,7 @@ impl<'a> Prepared<'a> {
             await_workloads(self, deadline, main, "main");
         }
         if has_final && !world::has_failed() {
-            record_phase("final");
+            record_phase("final", Payload::Phase(Phase::Final));
             await_workloads(self, deadline, &clients.start(Phase::Final, self)?, "final");
         }
         Ok(())
@@ -209,8 +209,8 @@ impl<'a> Prepared<'a> {
     }
 }
 
-fn record_phase(name: &'static str) {
-    world::with(|world| world.record(NodeId::HOST, Kind::Phase, |_| name.to_owned()));
+fn record_phase(name: &'static str, payload: Payload) {
+    world::with(|world| world.record_with(NodeId::HOST, Kind::Phase, |_| (name.to_owned(), payload)));
 }
 
 /// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok` for each kind that was invoked.

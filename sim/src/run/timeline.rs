@@ -14,7 +14,7 @@ use crate::base::{Phase, Time};
 use crate::scenario::plan::{What, When};
 use crate::scenario::{Plan, Scenario, Targets};
 use crate::system::DynSystem;
-use crate::trace::record::{Kind, Record, Recorder};
+use crate::trace::{Kind, Payload, Record, Recorder};
 
 /// One planned occurrence of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,11 +46,11 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
         return Ok(Some(0));
     }
     let (sender, phases) = mpsc::channel();
-    let record = move |record: Record| drop(sender.send((record.text, record.at_ns)));
+    let record = move |record: Record| drop(sender.send((record.payload, record.at_ns)));
     let recorder = Some(Recorder::new(Box::new(record)).only([Kind::Phase]));
     let run = Run::new(system, scenario, seed, Vec::new())?;
     run.execute(Some(Phase::Main), None, RunOptions { recorder, ..RunOptions::default() })?;
-    Ok(phases.try_iter().find(|(phase, _)| phase == "main").map(|(_, at)| at))
+    Ok(phases.try_iter().find(|(phase, _)| *phase == Payload::Phase(Phase::Main)).map(|(_, at)| at))
 }
 
 /// The planned faults of a seed: timed rules in order of time, then the first occurrence of each triggered rule.

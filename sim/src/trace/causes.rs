@@ -50,7 +50,7 @@ impl Causes {
             }
             self.outside = Some((record.at_ns, number));
         }
-        if let Some(message) = &record.message {
+        if let Some(message) = record.message() {
             let at = message.number as usize - 1;
             if record.kind == Kind::Send {
                 self.sent.resize(at + 1, number);

@@ -2,8 +2,11 @@
 
 mod causes;
 pub(crate) mod digest;
+mod payload;
 pub(crate) mod record;
 pub(crate) mod segment;
 
-pub use record::{DISK_FAULT, Kind, Message, Record, Recorder, Sink, Task};
+pub use crate::base::data::{Data, Fields, Name, Named};
+pub use payload::{Down, Event, Fault, FaultClass, Message, Payload, Preemption, Stream, Task};
+pub use record::{Kind, Record, Recorder, Sink};
 pub use segment::Segment;

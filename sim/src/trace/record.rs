@@ -3,12 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::causes::{Causes, TaskId};
-use super::segment::Segment;
-use crate::base::{Addr, NodeId};
-
-/// The beginning of the text of a [`Kind::Disk`] record that reports a fault: an operation that failed or misbehaved,
-/// damage to a sector, or the losses of a crash.
-pub const DISK_FAULT: &str = "fault: ";
+use super::payload::{Event, Message, Payload};
+use crate::base::NodeId;
 
 /// The kind of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -27,7 +23,7 @@ pub enum Kind {
     Recv,
     /// A message was lost, and why.
     Drop,
-    /// A disk operation, or a fault of a disk: see [`DISK_FAULT`].
+    /// A disk operation, or a fault of a disk.
     Disk,
     /// A protocol event that the system reported.
     Event,
@@ -95,7 +91,7 @@ impl Kind {
 }
 
 /// One line of trace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     /// Virtual nanoseconds since the run began.
     pub at_ns: u64,
@@ -103,49 +99,31 @@ pub struct Record {
     pub node: Option<String>,
     /// The kind of a record.
     pub kind: Kind,
-    /// The event, on one line.
+    /// What happened, on one line. The wording may change, so programs should read the payload instead.
     pub text: String,
-    /// The message that was sent, received or lost.
-    pub message: Option<Message>,
-    /// The task that was polled. Only with [`Recorder::with_causes`].
-    pub task: Option<Task>,
+    /// What happened, as data.
+    pub payload: Payload,
     /// The records that led to this one, by their indexes in the recording, from 0. Only with
     /// [`Recorder::with_causes`].
     pub causes: Vec<u64>,
 }
 
-/// A message, in the records of its send, arrival and loss.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Message {
-    /// The message's number in the run, from 1. Duplicates have the same number.
-    pub number: u64,
-    /// The sender.
-    pub from: Addr,
-    /// The receiver.
-    pub to: Addr,
-    /// The message type, such as `AppendEntries` or `SYN`; empty for a datagram that did not come from
-    /// [`codec`](crate::codec).
-    pub name: String,
-    /// The decoded content, or else the length.
-    pub content: String,
-    /// The reason for the loss.
-    pub lost: Option<String>,
-    /// The bytes of a sent message, without a segment's header. Only with [`Recorder::with_payloads`].
-    pub payload: Vec<u8>,
-    /// The header, if the message is a segment of TCP.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub segment: Option<Segment>,
-}
+impl Record {
+    /// The message that was sent, received or lost.
+    pub fn message(&self) -> Option<&Message> {
+        match &self.payload {
+            Payload::Message(message) => Some(message),
+            _ => None,
+        }
+    }
 
-/// The task in the record of a poll.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Task {
-    /// The incarnation of its node.
-    pub incarnation: u32,
-    /// The task's number in its incarnation. The main task has 1.
-    pub number: u32,
-    /// Where it was spawned: file, line and column.
-    pub spawned_at: String,
+    /// The event that the system reported.
+    pub fn event(&self) -> Option<&Event> {
+        match &self.payload {
+            Payload::Event(event) => Some(event),
+            _ => None,
+        }
+    }
 }
 
 /// Receives the records. A sink runs inside the simulator, and must not call it.

@@ -4,6 +4,8 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::data::{Data, Fields};
+
 // The flags, with their values in a real header.
 pub(crate) const FIN: u8 = 0x01;
 pub(crate) const SYN: u8 = 0x02;
@@ -54,11 +56,17 @@ impl Segment {
         }
     }
 
+    /// The segment without its header: `Data("PING\r\n")` or `SYN`.
+    pub(crate) fn body(&self, data: &[u8]) -> Data {
+        let fields = if self.len > 0 { Fields::Tuple(vec![Data::Verbatim(excerpt(data))]) } else { Fields::Unit };
+        Data::named(self.name(), fields)
+    }
+
     /// `Data("PING\r\n"), seq 1, ack 1, len 6, from port 45012`
     pub(crate) fn describe(&self, port: u16, data: &[u8]) -> String {
         let Segment { flags, seq, ack, window, len, .. } = *self;
         let parts = [
-            Some(if len > 0 { format!("Data({})", excerpt(data)) } else { self.name().to_owned() }),
+            Some(self.body(data).to_string()),
             (len > 0 && flags & FIN != 0).then(|| "FIN".to_owned()),
             Some(format!("seq {seq}")),
             (flags & ACK != 0).then(|| format!("ack {ack}")),

@@ -7,7 +7,7 @@ use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::devices::disk::{Counts, CrashState, Disk};
 use crate::trace::digest::{Tag, hash_bytes};
-use crate::trace::record::{DISK_FAULT, Kind};
+use crate::trace::{Kind, Payload};
 
 impl World {
     #[inline]
@@ -39,10 +39,10 @@ impl World {
         self.kernel.hash(Tag::Disk, u64::from(node.0), hash);
         let Counts { bytes, kept, lost, kept_dir_ops, lost_dir_ops, .. } = counts;
         if kept + lost + kept_dir_ops + lost_dir_ops + bytes > 0 {
-            self.record(node, Kind::Disk, |_| {
+            self.record_with(node, Kind::Disk, |_| {
                 let kept = format!("kept {kept} sectors and {kept_dir_ops} directory operations");
                 let lost = format!("{bytes} unsynced bytes in {lost} sectors, and {lost_dir_ops} directory operations");
-                format!("{DISK_FAULT}crash lost {lost}; {kept}")
+                disk_fault("crash lost", format_args!(" {lost}; {kept}"))
             });
         }
     }
@@ -82,7 +82,7 @@ impl World {
     #[cold]
     pub(crate) fn trace_disk_fault(&mut self, what: &'static str, path: &str) {
         let here = self.kernel.here();
-        self.record(here, Kind::Disk, |_| format!("{DISK_FAULT}{what}: {path}"));
+        self.record_with(here, Kind::Disk, |_| disk_fault(what, format_args!(": {path}")));
     }
 
     /// Counts and traces an operation of the running node that has failed for lack of space, or on a file system that
@@ -99,7 +99,8 @@ impl World {
         } else {
             return;
         };
-        self.record(self.kernel.here(), Kind::Disk, |_| format!("{DISK_FAULT}{op} failed {why}: {path}"));
+        let here = self.kernel.here();
+        self.record_with(here, Kind::Disk, |_| disk_fault(&format!("{op} failed {why}"), format_args!(": {path}")));
     }
 
     /// Flips one bit in each of some sectors of a disk.
@@ -124,8 +125,14 @@ impl World {
         let Some((path, sector)) = hit else { return };
         let which = hash_bytes(what.as_bytes()) ^ hash_bytes(path.as_bytes()).rotate_left(1) ^ sector.rotate_left(2);
         self.kernel.hash(Tag::Disk, u64::from(node.0), which);
-        self.record(node, Kind::Disk, |_| format!("{DISK_FAULT}{what}: {path} sector {sector}"));
+        self.record_with(node, Kind::Disk, |_| disk_fault(what, format_args!(": {path} sector {sector}")));
     }
+}
+
+/// The text and the payload of a record about a fault of a disk. The description is `kind` followed by `details`.
+fn disk_fault(kind: &str, details: std::fmt::Arguments<'_>) -> (String, Payload) {
+    let description = format!("{kind}{details}");
+    (format!("fault: {description}"), Payload::DiskFault { kind: kind.to_owned(), description })
 }
 
 /// Calls the disk listener if the running node has changed its disk. False if the listener has crashed the node.

@@ -9,7 +9,7 @@ use crate::base::{Failure, GroupId, NodeId, Violation, intern};
 use crate::observation::event::{AnyEvent, EVENTS, Event, EventKind, Moment};
 use crate::observation::listeners::{Listener, Scope, Subscription};
 use crate::trace::digest::{Tag, hash_bytes};
-use crate::trace::record::Kind;
+use crate::trace::{self, Data, Kind, Payload};
 
 /// A point inside a poll at which a fault can fire: an event, or the invocation of an operation.
 pub(crate) struct Observation {
@@ -25,6 +25,20 @@ impl Observation {
         {
             exact_fault(&self.moment);
         }
+    }
+}
+
+/// An event as a record needs it.
+struct Shown {
+    text: String,
+    data: Data,
+}
+
+impl Shown {
+    /// `None` unless a recorder shows events. This calls code under test, so the world must be released.
+    #[inline]
+    fn of(event: &dyn AnyEvent) -> Option<Box<Shown>> {
+        format_if_shown(Kind::Event, event).map(|text| Box::new(Shown { text, data: event.data() }))
     }
 }
 
@@ -59,26 +73,33 @@ impl World {
     }
 
     #[inline]
-    fn record_event(&mut self, kind: &'static EventKind, moment: &Moment, hash: u64, text: Option<String>) {
+    fn record_event(&mut self, kind: &'static EventKind, moment: &Moment, hash: u64, shown: Option<Box<Shown>>) {
         let key = self.probes.count(kind);
-        self.record_counted(kind.name, key, moment, hash, text);
+        self.record_counted(kind.name, key, moment, hash, shown);
     }
 
     /// `key` is the hash of the name.
     #[inline]
-    fn record_counted(&mut self, name: &str, key: u64, moment: &Moment, hash: u64, text: Option<String>) {
+    fn record_counted(&mut self, name: &str, key: u64, moment: &Moment, hash: u64, shown: Option<Box<Shown>>) {
         let Moment { node, group, .. } = *moment;
         self.kernel.hash(Tag::Observe, u64::from(node.0), hash ^ key);
         if let Some(coverage) = &mut self.coverage {
             coverage.event(node, key);
         }
-        if let Some(text) = text {
-            self.record(node, Kind::Event, |world| {
-                let is_home = world.nodes[node.index()].home() == group;
-                let of = if is_home { String::new() } else { format!(" of {}", world.group_name(group)) };
-                format!("{name}{of} {}", world.show(&text)).trim_end().to_owned()
-            });
+        if let Some(shown) = shown {
+            self.trace_event(node, group, name, *shown);
         }
+    }
+
+    #[cold]
+    fn trace_event(&mut self, node: NodeId, group: GroupId, name: &str, Shown { text, data }: Shown) {
+        self.record_with(node, Kind::Event, |world| {
+            let is_home = world.nodes[node.index()].home() == group;
+            let group = (!is_home).then(|| world.group_name(group).to_owned());
+            let of = group.as_ref().map_or(String::new(), |group| format!(" of {group}"));
+            let text = format!("{name}{of} {}", world.show(&text)).trim_end().to_owned();
+            (text, Payload::Event(Box::new(trace::Event { name: name.to_owned(), group, data })))
+        });
     }
 
     /// A value's `Debug` text on one line, with nodes by name and without the type's name:
@@ -155,10 +176,10 @@ pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
 
 /// Reports an event of the running node. Does nothing outside of a simulation.
 pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &dyn AnyEvent) {
-    let (hash, text) = (event.hashed(), format_if_shown(Kind::Event, event));
+    let (hash, shown) = (event.hashed(), Shown::of(event));
     let observed = try_with(|world| {
         let observation = world.next_observation(group)?;
-        world.record_event(kind, &observation.moment, hash, text);
+        world.record_event(kind, &observation.moment, hash, shown);
         Some((observation, world.listeners.of(kind)))
     });
     let Some((observation, subscriptions)) = observed.flatten() else { return };
@@ -171,11 +192,11 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
 
 /// As [`observe`], for an event without a type.
 pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
-    let (hash, text) = (event.hashed(), format_if_shown(Kind::Event, event));
+    let (hash, shown) = (event.hashed(), Shown::of(event));
     let observed = try_with(|world| {
         let observation = world.next_observation(None)?;
         *world.probes.named_events.entry(name.to_owned()).or_default() += 1;
-        world.record_counted(name, hash_bytes(name.as_bytes()), &observation.moment, hash, text);
+        world.record_counted(name, hash_bytes(name.as_bytes()), &observation.moment, hash, shown);
         Some((observation, world.listeners.named.clone()))
     });
     let Some((observation, listeners)) = observed.flatten() else { return };
@@ -185,10 +206,10 @@ pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
 
 /// Reports an event of the simulator about `node`: a boot or a crash.
 pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
-    let (hash, text) = (event.hashed(), format_if_shown(Kind::Event, event));
+    let (hash, shown) = (event.hashed(), Shown::of(event));
     let found = with(|world| {
         let moment = world.moment(node, None);
-        world.record_event(E::kind(), &moment, hash, text);
+        world.record_event(E::kind(), &moment, hash, shown);
         Some((world.listeners.of(E::kind())?, moment, world.node(node).groups.clone()))
     });
     let Some((subscriptions, moment, groups)) = found else { return };

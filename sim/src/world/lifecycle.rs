@@ -10,7 +10,7 @@ use crate::devices::disk::CrashState;
 use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
 use crate::trace::digest::Tag;
-use crate::trace::record::Kind;
+use crate::trace::{Down, Kind, Payload};
 
 /// The kinds of crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,14 +56,14 @@ impl World {
         if loses_power {
             self.power_off(node);
         }
-        let text = match crash {
-            Crash::Process if is_up => "killed",
-            Crash::Power if loses_power => "crash",
-            Crash::Disk if is_up => "crash, disk lost",
-            Crash::Disk => "disk lost",
+        let (text, down) = match crash {
+            Crash::Process if is_up => ("killed", Down::Killed),
+            Crash::Power if loses_power => ("crash", Down::PowerLoss),
+            Crash::Disk if is_up => ("crash, disk lost", Down::DiskLoss),
+            Crash::Disk => ("disk lost", Down::DiskLoss),
             Crash::Process | Crash::Power => return None,
         };
-        self.record(node, Kind::Node, |_| text.to_owned());
+        self.record_with(node, Kind::Node, |_| (text.to_owned(), Payload::Down(down)));
         let (killed, wiped) = (crash == Crash::Process, crash == Crash::Disk);
         if is_up {
             self.effects.ops_in_flight_at_crash += self.history.in_flight();
@@ -112,7 +112,9 @@ pub(crate) fn boot(node: NodeId) {
         let incarnation = world.kernel.start_cpu(node);
         world.node(node).machine.is_on = true;
         world.kernel.hash(Tag::Boot, u64::from(node.0), u64::from(incarnation));
-        world.record(node, Kind::Node, |_| format!("boot (incarnation {incarnation})"));
+        world.record_with(node, Kind::Node, |_| {
+            (format!("boot (incarnation {incarnation})"), Payload::Boot { incarnation })
+        });
         // The closure is code of the node, so it is called inside the first poll.
         world.kernel.spawn_on(node, Box::pin(async move { main().await }), place);
         world.repeat_old_messages(node);

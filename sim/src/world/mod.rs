@@ -79,6 +79,7 @@ use crate::observation::coverage::Coverage;
 use crate::observation::history::History;
 use crate::observation::listeners::Listeners;
 use crate::observation::probe::Probes;
+use crate::trace::Payload;
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::{Kind, Recorder};
 use drive::StdClock;
@@ -233,9 +234,15 @@ impl World {
     /// Writes a line of trace if a recorder wants it. Otherwise `text` is not called.
     #[inline]
     pub(crate) fn record(&mut self, node: NodeId, kind: Kind, text: impl FnOnce(&Self) -> String) {
+        self.record_with(node, kind, |world| (text(world), Payload::None));
+    }
+
+    /// As [`World::record`], for a record with a payload.
+    #[inline]
+    pub(crate) fn record_with(&mut self, node: NodeId, kind: Kind, content: impl FnOnce(&Self) -> (String, Payload)) {
         if self.kernel.shows(kind) {
-            let text = text(self);
-            self.kernel.write(node, kind, text, None, None);
+            let (text, payload) = content(self);
+            self.kernel.write(node, kind, text, payload);
         }
     }
 
@@ -259,7 +266,10 @@ impl World {
     pub(crate) fn fail(&mut self, mut failure: Failure) {
         self.kernel.secrets.mask(&mut failure.explanation);
         self.kernel.hash(Tag::Failure, 0, hash_bytes(failure.signature.as_bytes()));
-        self.record(NodeId::HOST, Kind::Failure, |_| format!("{}: {}", failure.signature, failure.explanation));
+        self.record_with(NodeId::HOST, Kind::Failure, |_| {
+            let signature = failure.signature.clone();
+            (format!("{signature}: {}", failure.explanation), Payload::Failure { signature })
+        });
         self.failures.push(failure);
         self.kernel.halted = true;
     }

@@ -8,8 +8,8 @@ use crate::base::{Addr, NodeId, content};
 use crate::devices::net::tcp::Header;
 use crate::devices::net::{Arrival, Loss, Message, MessageId, Packet};
 use crate::trace::digest::Tag;
-use crate::trace::record::{self, Kind};
 use crate::trace::segment::{Segment, excerpt};
+use crate::trace::{self, Data, Fields, Kind, Payload};
 
 impl World {
     /// Sends a datagram from the running node. On a crashed node it has no effect.
@@ -126,15 +126,18 @@ impl World {
         let (segment, payload) = (packet == Packet::Tcp).then(|| segment_of(message)).unzip();
         let payload = payload.unwrap_or(&message.payload);
         let (arrow, peer) = if kind == Kind::Recv { ("<-", from) } else { ("->", to) };
-        let (name, content) = match (segment, packet) {
-            (Some(segment), _) => (segment.name().to_owned(), segment.describe(from.port, payload)),
+        let (name, content, data) = match (segment, packet) {
+            (Some(segment), _) => {
+                (segment.name().to_owned(), segment.describe(from.port, payload), Some(segment.body(payload).into()))
+            }
             (_, Packet::Unreachable | Packet::LocalUnreachable) => {
-                ("Unreachable".to_owned(), format!("Unreachable, port {}", from.port))
+                let data = Data::named("Unreachable", Fields::Unit);
+                ("Unreachable".to_owned(), format!("Unreachable, port {}", from.port), Some(data.into()))
             }
             _ => match content::of(payload).filter(|decoded| !decoded.text.is_empty()) {
-                Some(decoded) => (decoded.name.clone(), decoded.text.clone()),
-                None if packet == Packet::Datagram => (String::new(), format!("{} bytes", payload.len())),
-                None => (String::new(), format!("{} bytes: {}", payload.len(), excerpt(payload))),
+                Some(decoded) => (decoded.name.clone(), decoded.text.clone(), Some(decoded.data.clone())),
+                None if packet == Packet::Datagram => (String::new(), format!("{} bytes", payload.len()), None),
+                None => (String::new(), format!("{} bytes: {}", payload.len(), excerpt(payload)), None),
             },
         };
         let lost = loss.map(|loss| loss.why().to_owned());
@@ -143,9 +146,9 @@ impl World {
         let keeps =
             kind == Kind::Send && self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_payloads());
         let payload = if keeps { payload.to_vec() } else { Vec::new() };
-        let message = record::Message { number: u64::from(number), from, to, name, content, lost, payload, segment };
+        let message = trace::Message { number: number.into(), from, to, name, content, data, lost, payload, segment };
         let node = if kind == Kind::Recv { to.node } else { from.node };
-        self.kernel.write(node, kind, text, Some(message), None);
+        self.kernel.write(node, kind, text, Payload::Message(Box::new(message)));
     }
 }
 

@@ -110,7 +110,7 @@ fn messages_are_shown_by_content_under_one_number() {
     assert_eq!(said(Kind::Recv)[0], "#1 <- client:0 request Log(Grant { token: 6 })");
     assert_eq!(said(Kind::Drop), ["#5 -> server:8 port not bound: Grant { token: 7 }"]);
     let (_, sent) = find(&records, Kind::Send, "#3");
-    let message = sent.message.as_ref().unwrap();
+    let message = sent.message().unwrap();
     assert_eq!((message.number, &*message.name, &*message.content), (3, "Grant", "request Grant { token: 5 }"));
     assert!(message.payload.is_empty(), "nobody asked for it");
 }

@@ -4,13 +4,14 @@ use std::ops::Range;
 
 use serde_json::json;
 
+use crate::runner::worker::line::{Subject, TraceLine};
 use crate::runner::worker::{Run, Runner};
 
 /// How far back the last poll is searched.
 const LOOKBACK_LINES: usize = 1_000;
 
 /// Fetches lines of a trace. Fails if the worker has died.
-type Lines<'a> = Box<dyn FnMut(Range<usize>) -> Result<Vec<String>, String> + 'a>;
+type Lines<'a> = Box<dyn FnMut(Range<usize>) -> Result<Vec<TraceLine>, String> + 'a>;
 
 /// A trace: a hash for each line, and the lines on request.
 pub(crate) struct Trace<'a> {
@@ -29,10 +30,17 @@ impl<'a> Trace<'a> {
         Ok(Trace { hashes, lines: Box::new(move |range| runner.lines(range)) })
     }
 
-    /// A trace that was read from a file.
+    /// A trace that was read from a file. A file has no payloads, so only the column of the node is known.
     pub(crate) fn read(text: &str) -> Trace<'static> {
-        let lines: Vec<String> = text.lines().map(str::to_owned).collect();
-        let hashes = lines.iter().map(|line| twox_hash::XxHash3_64::oneshot(line.as_bytes())).collect();
+        let line = |text: &str| {
+            let node = text.split_whitespace().nth(1).filter(|node| *node != "-").map(str::to_owned);
+            TraceLine { text: text.to_owned(), node, ..TraceLine::default() }
+        };
+        Trace::of(text.lines().map(line).collect())
+    }
+
+    fn of(lines: Vec<TraceLine>) -> Trace<'static> {
+        let hashes = lines.iter().map(|line| twox_hash::XxHash3_64::oneshot(line.text.as_bytes())).collect();
         let within = move |range: Range<usize>| {
             let end = range.end.min(lines.len());
             Ok(lines[range.start.min(end)..end].to_vec())
@@ -85,17 +93,14 @@ impl Divergence {
         }
         let start = same.saturating_sub(LOOKBACK_LINES.max(before));
         let past = (first.lines)(start..same)?;
-        let with_end = |mut lines: Vec<String>| {
-            if lines.is_empty() {
-                lines.push("no more events".to_owned());
-            }
-            lines
-        };
-        let one = with_end((first.lines)(same..same + 1 + after)?);
-        let other = with_end((second.lines)(same..same + 1 + after)?);
-        let place = place(&past, &one[0]).or_else(|| place(&past, &other[0]));
-        let both = past[past.len().saturating_sub(before)..].to_vec();
-        Ok(Some(Divergence { same, both, first: one, second: other, place }))
+        let one = (first.lines)(same..same + 1 + after)?;
+        let other = (second.lines)(same..same + 1 + after)?;
+        let place = one.first().into_iter().chain(other.first()).find_map(|event| place(&past, event));
+        let texts = |lines: &[TraceLine]| lines.iter().map(|line| line.text.clone()).collect::<Vec<_>>();
+        let rest =
+            |lines: &[TraceLine]| if lines.is_empty() { vec!["no more events".to_owned()] } else { texts(lines) };
+        let both = texts(&past[past.len().saturating_sub(before)..]);
+        Ok(Some(Divergence { same, both, first: rest(&one), second: rest(&other), place }))
     }
 
     /// The divergence as text.
@@ -118,28 +123,35 @@ impl Divergence {
 }
 
 /// The node of an event, and the task that it polled last: `server-1, in the task spawned at src/server.rs:12:5`.
-fn place(past: &[String], event: &str) -> Option<String> {
-    let node = |line: &str| line.split_whitespace().nth(1).map(str::to_owned);
-    let event_node = node(event).filter(|node| node != "-" && event != "no more events")?;
-    let task = |line: &str| {
-        line.split_once("of the task spawned at ")
-            .map(|(_, place)| place.split_whitespace().next().unwrap_or_default().to_owned())
-    };
-    let mut polls = past.iter().rev().filter(|line| node(line).as_ref() == Some(&event_node));
-    let spawned_at = task(event).or_else(|| polls.find_map(|line| task(line)));
-    Some(spawned_at.map_or(event_node.clone(), |place| format!("{event_node}, in the task spawned at {place}")))
+fn place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
+    let node = event.node.as_ref()?;
+    let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);
+    let in_task = of_node.find_map(|line| match &line.subject {
+        Subject::Task { spawned_at } => Some(format!("{node}, in the task spawned at {spawned_at}")),
+        _ => None,
+    });
+    Some(in_task.unwrap_or_else(|| node.clone()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const PAST: &str = "0.1s server-0 poll poll 1, of the task spawned at a.rs:1:2\n0.1s server-0 send x\n\
-                        0.2s server-1 poll poll 2, of the task spawned at b.rs:3:4\n";
+    /// A trace with three events, two of which are polls, followed by the lines of `rest`.
+    fn trace(rest: &str) -> Trace<'static> {
+        let poll = |node: &str, spawned_at: &str| TraceLine {
+            node: Some(node.to_owned()),
+            subject: Subject::Task { spawned_at: spawned_at.to_owned() },
+            ..TraceLine::default()
+        };
+        let read = |text: &str| (Trace::read(text).lines)(0..usize::MAX).unwrap();
+        let past =
+            [vec![poll("server-0", "a.rs:1:2")], read("0.1s server-0 send x"), vec![poll("server-1", "b.rs:3:4")]];
+        Trace::of([past.concat(), read(rest)].concat())
+    }
 
     fn part(one: &str, other: &str) -> Option<Divergence> {
-        let (mut one, mut other) = (Trace::read(&format!("{PAST}{one}")), Trace::read(&format!("{PAST}{other}")));
-        Divergence::find(&mut one, &mut other, 1, 1).unwrap()
+        Divergence::find(&mut trace(one), &mut trace(other), 1, 1).unwrap()
     }
 
     #[test]

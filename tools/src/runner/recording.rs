@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Result, anyhow};
 use sim::scenario::Plan;
-use sim::trace::{Kind, Record, Recorder};
+use sim::trace::{Kind, Payload, Record, Recorder};
 use sim::{DynSystem, Failure, Report, RunOptions};
 
 use crate::base::exit::BadScenarios;
@@ -97,7 +97,8 @@ impl Recording {
         let failure = self.failure()?;
         let last = |is_it: &dyn Fn(&Record) -> bool| self.records.iter().rposition(is_it);
         let now = |record: &Record| record.at_ns == failure.at_ns;
-        last(&|record| now(record) && record.kind == Kind::Failure && record.text.starts_with(&failure.signature))
+        let violation = Payload::Failure { signature: failure.signature.clone() };
+        last(&|record| now(record) && record.payload == violation)
             .or_else(|| last(&|record| now(record) && matches!(record.kind, Kind::Panic | Kind::Failure)))
             .or_else(|| last(&|record| now(record) && record.kind == Kind::Op))
             .or_else(|| last(&|record| record.at_ns <= failure.at_ns && is_shown(record.kind)))

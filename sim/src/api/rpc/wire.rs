@@ -3,7 +3,8 @@
 use serde::Serialize;
 
 use crate::base::codec::{self, CodecError};
-use crate::base::content::{self, Content};
+use crate::base::content::{self, Description};
+use crate::base::data::Data;
 
 /// The header of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,8 +70,11 @@ fn note(bytes: &[u8]) {
         Frame::Reply(_) => "reply",
         Frame::Malformed(_) => "malformed",
     };
-    let Content { name, text } = content::of(body).map_or_else(Content::default, |body| (*body).clone());
-    content::remember(bytes, Content { name, text: format!("{what} {text}").trim().to_owned() });
+    let description = match content::of(body) {
+        Some(body) => Description { text: format!("{what} {}", body.text).trim().to_owned(), ..(*body).clone() },
+        None => Description { name: String::new(), text: what.to_owned(), data: Data::Unit.into() },
+    };
+    content::remember(bytes, description);
 }
 
 /// Splits a message into frame and body. `None` if it has no frame.

@@ -14,7 +14,7 @@ use crate::base::failure::short;
 use crate::base::{Failure, NodeId, Time};
 use crate::linux::streams::devices::printable;
 use crate::linux::{Result, Sysno, Thread};
-use crate::trace::record::Kind;
+use crate::trace::{Down, Kind, Payload, Preemption};
 use crate::world::progress::Busy;
 use crate::world::{self, Passthrough, fatal};
 
@@ -64,9 +64,11 @@ impl Thread {
             let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
             self.process.image.borrow().as_ref().and_then(|image| image.find_frame(&self.context(), is_own))
         };
-        let place = frame.map_or(String::new(), |frame| format!(" {}", shortened(&frame)));
-        let text = format!("{} was preempted for {away:#}{place}", self.title());
-        world::with(|world| world.record(world.kernel.here(), Kind::Preempt, |_| text));
+        let shown = frame.as_ref().map_or(String::new(), |frame| format!(" {}", shortened(frame)));
+        let text = format!("{} was preempted for {away:#}{shown}", self.title());
+        let place = frame.filter(|frame| frame.site.is_some()).map(|frame| shortened(&frame).to_string());
+        let payload = Payload::Preemption(Box::new(Preemption { thread: self.title(), away_ns: away.nanos(), place }));
+        world::with(|world| world.record_with(world.kernel.here(), Kind::Preempt, |_| (text, payload)));
     }
 }
 
@@ -129,7 +131,9 @@ impl Process {
                     format!("{} on {} exited with code {code}{}", self.name(), node::this().name(), self.last_output());
                 world::with(|world| {
                     let node = world.kernel.here();
-                    world.record(node, Kind::Node, |_| format!("exited with code {code}"));
+                    world.record_with(node, Kind::Node, |_| {
+                        (format!("exited with code {code}"), Payload::Down(Down::Exited))
+                    });
                     world.effects.exits_restarted += 1;
                     world.restart_later(node, text);
                 });

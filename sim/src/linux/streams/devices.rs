@@ -12,7 +12,7 @@ use crate::api::net::socket::Received;
 use crate::base::wait_queue::{Events, IN, OUT, WaitQueue};
 use crate::linux::{Result, Thread};
 use crate::trace::digest::{Tag, hash_bytes};
-use crate::trace::record::Kind;
+use crate::trace::{self, Kind, Payload};
 use crate::world;
 
 /// The most that one read of a device returns.
@@ -113,7 +113,12 @@ impl Console {
             let (node, stream) = (world.kernel.here(), if is_error { "stderr" } else { "stdout" });
             world.kernel.hash(Tag::Output, u64::from(node.0), hash_bytes(bytes));
             if is_error || !self.has_messages {
-                world.record(node, Kind::Log, |_| format!("{stream}: {}", printable(&line)));
+                world.record_with(node, Kind::Log, |_| {
+                    let line = printable(&line).to_string();
+                    let text = format!("{stream}: {line}");
+                    let stream = if is_error { trace::Stream::Stderr } else { trace::Stream::Stdout };
+                    (text, Payload::Output { stream, line })
+                });
             }
         });
         if let Some(unread) = self.unread.as_ref().filter(|_| !is_error) {

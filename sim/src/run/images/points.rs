@@ -16,7 +16,7 @@ use crate::run::prepare::Run;
 use crate::run::reseed::{Reseed, Stream};
 use crate::scenario::plan::ImagesTable;
 use crate::system::{Instance, NodeSpec, Opener, Snapshot, of_role};
-use crate::trace::record::Kind;
+use crate::trace::{self, FaultClass, Kind, Payload};
 use crate::world::{self, Outputs};
 
 /// A loss of power, with what a check needs to open it.
@@ -194,7 +194,16 @@ impl Points {
         self.injector.end_main();
         let state = world::with(|world| {
             let name = world.name_of(loss.node);
-            world.record(NodeId::HOST, Kind::Fault, |_| format!("crash {name} at {}", loss.place()));
+            world.record_with(NodeId::HOST, Kind::Fault, |_| {
+                let description = format!("crash {name} at {}", loss.place());
+                let fault = trace::Fault {
+                    class: FaultClass::PowerLoss,
+                    targets: vec![vec![name.clone()]],
+                    is_instant: false,
+                    description,
+                };
+                (fault.description.clone(), Payload::Fault(Box::new(fault)))
+            });
             world.kernel.halted = true;
             match &loss.leaves {
                 Leaves::State(state) => return Some(state),

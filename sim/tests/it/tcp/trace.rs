@@ -68,7 +68,7 @@ fn the_trace_shows_each_segment_and_changes_no_digest() {
 fn a_retransmission_follows_from_its_write_and_an_answer_from_what_it_answers() {
     let (records, _) = recorded(Some(|recorder| recorder.with_causes().without_acks()));
     let sends = |name: &'static str| {
-        let is_it = move |record: &&Record| record.message.as_ref().is_some_and(|message| message.name == name);
+        let is_it = move |record: &&Record| record.message().is_some_and(|message| message.name == name);
         records.iter().filter(|record| record.kind == Kind::Send).filter(is_it)
     };
     let causes = |record: &Record| Vec::from_iter(record.causes.iter().map(|&cause| &records[cause as usize]));

@@ -4,9 +4,11 @@ use std::fmt::Display;
 
 use serde_json::Value as Json;
 use sim::check::{Invariant, Violation};
+use sim::codec::{self, Description};
 use sim::event::{self, On};
 use sim::net::UdpSocket;
-use sim::{Addr, NodeId, codec, node};
+use sim::trace::{Data, Fields};
+use sim::{Addr, NodeId, node};
 
 /// The roles. `node-0` has the id `n0`, and `client-0` has `c1`.
 pub(super) const NODE: &str = "node";
@@ -64,22 +66,27 @@ pub(super) fn message(id: u64, src: &str, dest: &str, body: &Json) -> String {
     format!(r#"{{"id":{id},"src":"{src}","dest":"{dest}","body":{body}}}"#)
 }
 
-/// The type, and `cas { from: 1, key: 0, to: 2 }, msg_id: 7`. A story shows no more than the type with its braces.
-fn describe(line: &str) -> (String, String) {
+/// `cas { from: 1, key: 0, to: 2 }, msg_id: 7`. A story shows no more than the type with its fields.
+fn describe(line: &str) -> Description {
     let mut message: Json = serde_json::from_str(line).unwrap_or_default();
-    let Json::Object(mut body) = message["body"].take() else { return Default::default() };
+    let Json::Object(mut body) = message["body"].take() else {
+        return Description { name: String::new(), text: String::new(), data: Data::Unit.into() };
+    };
     let name = match body.remove("type") {
         Some(Json::String(name)) => name,
         other => other.map_or("message".to_owned(), |name| name.to_string()),
     };
-    let field = |(key, value): (String, Json)| format!("{key}: {value}");
-    let ids = ["msg_id", "in_reply_to"].into_iter().filter_map(|key| body.remove_entry(key)).map(field);
-    let ids: Vec<String> = ids.collect();
+    let ids = ["msg_id", "in_reply_to"].into_iter().filter_map(|key| body.remove_entry(key));
+    let ids: String = ids.map(|(key, value)| format!(", {key}: {value}")).collect();
     let service = ["src", "dest"].into_iter().find(|key| SERVICES.iter().any(|id| message[key] == *id));
     let service = service.map(|key| (key.to_owned(), message[key].take()));
-    let fields: Vec<String> = service.into_iter().chain(body).map(field).collect();
-    let text = if fields.is_empty() { name.clone() } else { format!("{name} {{ {} }}", fields.join(", ")) };
-    (name, [vec![text], ids].concat().join(", "))
+    // Values are shown as JSON, since that is what the program has printed.
+    let field = |(key, value): (String, Json)| {
+        (key.into(), value.as_u64().map_or_else(|| Data::Verbatim(value.to_string()), Data::Unsigned))
+    };
+    let fields: Vec<_> = service.into_iter().chain(body).map(field).collect();
+    let data = Data::named(name.clone(), if fields.is_empty() { Fields::Unit } else { Fields::Struct(fields) });
+    Description { name, text: format!("{data}{ids}"), data: data.into() }
 }
 
 /// Fails the run with the signature `maelstrom:ABOUT`.

@@ -1,11 +1,10 @@
 //! When the network was partitioned, and how.
 
-use std::collections::BTreeSet;
 use std::mem;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use sim::history::Line;
-use sim::trace::{Kind, Record, Recorder};
+use sim::trace::{Fault, FaultClass, Kind, Payload, Record, Recorder};
 
 /// A place in a run, as a client sees the run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +22,7 @@ pub(crate) enum Place {
 pub(crate) struct Partitions(Vec<Cut>);
 
 struct Cut {
-    text: String,
+    fault: Box<Fault>,
     from: u64,
     to: u64,
 }
@@ -45,26 +44,23 @@ impl Partitions {
         let heard = CutRecorder::default();
         let partitions = heard.clone();
         let sink = move |record: Record| {
-            if record.node.is_none() {
-                partitions.0.lock().unwrap_or_else(PoisonError::into_inner).note(record.at_ns, &record.text);
-            }
+            partitions.0.lock().unwrap_or_else(PoisonError::into_inner).note(record.at_ns, record.payload);
         };
         (heard, Recorder::new(Box::new(sink)).only([Kind::Fault]))
     }
 
     /// A fault begins, or is undone.
-    fn note(&mut self, now: u64, text: &str) {
-        match text.strip_prefix("undo ") {
-            Some(text) => {
-                let open = self.0.iter_mut().find(|cut| cut.text == text && cut.to == u64::MAX);
-                if let Some(cut) = open {
+    fn note(&mut self, now: u64, payload: Payload) {
+        match payload {
+            Payload::Fault(fault) if fault.class == FaultClass::Partition => {
+                self.0.push(Cut { fault, from: now, to: u64::MAX });
+            }
+            Payload::Undo(fault) => {
+                if let Some(cut) = self.0.iter_mut().find(|cut| cut.fault == fault && cut.to == u64::MAX) {
                     cut.to = now;
                 }
             }
-            None if text.starts_with("partition {") => {
-                self.0.push(Cut { text: text.to_owned(), from: now, to: u64::MAX })
-            }
-            None => {}
+            _ => {}
         }
     }
 
@@ -72,19 +68,20 @@ impl Partitions {
     pub(crate) fn place(&self, line: &Line, history: &[Line]) -> Place {
         let now = line.invoked_ns;
         match self.0.iter().find(|cut| cut.from <= now && now < cut.to) {
-            Some(cut) => Place::During(clients(&cut.text, &line.node, history)),
+            Some(cut) => Place::During(clients(&cut.fault, &line.node, history)),
             None if self.0.iter().any(|cut| cut.to <= now) => Place::After,
             None => Place::Before,
         }
     }
 }
 
-/// The clients on the side of `client` in a partition such as `partition {node-0 client-0 | node-1 client-1 client-2}`.
-fn clients(cut: &str, client: &str, history: &[Line]) -> Vec<String> {
-    let sides = cut.trim_start_matches("partition {").split('}').next().unwrap_or_default().split(" | ");
-    let side = sides.map(|side| side.split(' ').collect::<BTreeSet<&str>>()).find(|side| side.contains(client));
-    let invoke = |node: &&str| history.iter().any(|line| line.node == **node);
-    side.map_or_else(Vec::new, |side| side.into_iter().filter(invoke).map(str::to_owned).collect())
+/// The clients on the side of `client` in a partition, in the order of their names.
+fn clients(partition: &Fault, client: &str, history: &[Line]) -> Vec<String> {
+    let side = partition.targets.iter().find(|side| side.iter().any(|node| node == client));
+    let mut clients = side.cloned().unwrap_or_default();
+    clients.retain(|node| history.iter().any(|line| line.node == *node));
+    clients.sort();
+    clients
 }
 
 #[cfg(test)]
@@ -94,9 +91,14 @@ mod tests {
     #[test]
     fn operations_belong_to_the_side_of_their_client() {
         let mut partitions = Partitions::default();
-        partitions.note(5, "crash node-0");
-        partitions.note(10, "partition {node-0 client-0 | node-1 client-1 client-2}");
-        partitions.note(20, "undo partition {node-0 client-0 | node-1 client-1 client-2}");
+        let fault = |class, sides: &[&[&str]]| {
+            let targets = sides.iter().map(|side| side.iter().map(|node| (*node).to_owned()).collect()).collect();
+            Box::new(Fault { class, targets, is_instant: false, description: String::new() })
+        };
+        let partition = fault(FaultClass::Partition, &[&["node-0", "client-0"], &["node-1", "client-1", "client-2"]]);
+        partitions.note(5, Payload::Fault(fault(FaultClass::PowerLoss, &[&["node-0"]])));
+        partitions.note(10, Payload::Fault(partition.clone()));
+        partitions.note(20, Payload::Undo(partition));
         let line = |node: &str, invoked_ns| Line { node: node.to_owned(), invoked_ns, ..Line::default() };
         let history = [
             line("client-0", 9),

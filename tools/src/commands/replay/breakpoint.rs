@@ -17,7 +17,7 @@ use signal_hook::consts::SIGTRAP;
 use sim::Stamp;
 use sim::program::{self, RunningThread};
 use sim::scenario::suggest;
-use sim::trace::{Kind, Record};
+use sim::trace::{Kind, Payload, Record};
 
 use super::debugger;
 use crate::base::exit::BadInput;
@@ -117,11 +117,10 @@ impl Breakpoint {
         match record.kind {
             Kind::Poll => self.poll = Some(record.clone()),
             Kind::Recv | Kind::Timer | Kind::Phase | Kind::Node => self.poll = None,
-            Kind::Event => {
-                let name = record.text.split(' ').next().unwrap_or_default();
-                *self.seen.entry(name.to_owned()).or_default() += 1;
-            }
             _ => {}
+        }
+        if let Some(event) = record.event() {
+            *self.seen.entry(event.name.clone()).or_default() += 1;
         }
         self.poll.take_if(|poll| poll.at_ns != record.at_ns);
         match &self.at {
@@ -134,13 +133,13 @@ impl Breakpoint {
     }
 
     fn title(&self, record: &Record, stack: &Stack) -> String {
-        let polled = self.poll.as_ref().and_then(|poll| poll.task.as_ref());
+        let polled = self.poll.as_ref().map(|poll| &poll.payload);
         let task = match (stack, polled) {
             (Stack::Program(_), _) => String::new(),
-            (Stack::Task(_), Some(task)) => {
+            (Stack::Task(_), Some(Payload::Poll(task))) => {
                 format!("task {} of incarnation {}, spawned at {}\n", task.number, task.incarnation, task.spawned_at)
             }
-            (Stack::Task(_), None) => "no task: the simulator reports this event\n".to_owned(),
+            (Stack::Task(_), _) => "no task: the simulator reports this event\n".to_owned(),
         };
         let at = Stamp(record.at_ns);
         let node = record.node.as_deref().unwrap_or("-");

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use sim::Stamp;
-use sim::trace::{Kind, Record};
+use sim::trace::{Payload, Record, Stream};
 
 use super::linearization::escaped;
 use crate::base::text;
@@ -14,9 +14,13 @@ const MAX_LINES: usize = 200;
 
 /// The events in which a node's programs print a line.
 pub(super) fn of<'a>(run: &'a Recording, node: &'a str) -> impl DoubleEndedIterator<Item = (usize, &'a Record)> {
-    let is_output = |text: &str| text.starts_with("stdout: ") || text.starts_with("stderr: ");
     let records = run.records.iter().enumerate();
-    records.filter(move |(_, of)| of.kind == Kind::Log && of.node.as_deref() == Some(node) && is_output(&of.text))
+    records.filter(move |(_, of)| matches!(of.payload, Payload::Output { .. }) && of.node.as_deref() == Some(node))
+}
+
+/// Whether a program has printed the line of this record to standard error.
+pub(super) fn is_stderr(record: &Record) -> bool {
+    matches!(record.payload, Payload::Output { stream: Stream::Stderr, .. })
 }
 
 /// A list for each node that has printed; each line leads to its event. Empty if no node has.

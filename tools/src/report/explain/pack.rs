@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
 use sim::history::Ended;
-use sim::trace::Kind;
+use sim::trace::{Kind, Payload};
 
 use super::spans::{self, Span};
 use crate::base::text;
@@ -30,6 +30,8 @@ struct Packed<'a> {
     kind: Vec<u8>,
     /// The place in `strings`, or -1: messages have a content, and their losses have a reason here.
     text: Vec<i64>,
+    /// The place in `strings` of the name of a protocol event, or -1.
+    name: Vec<i64>,
     /// The place in `messages`, from 1, or 0.
     message: Vec<usize>,
     /// For each event: the number of its causes, then the distance back to each cause.
@@ -116,12 +118,13 @@ pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
         packed.kind.push(Kind::ALL.iter().position(|kind| *kind == record.kind).unwrap_or(0) as u8);
         packed.causes.push(record.causes.len() as u64);
         packed.causes.extend(record.causes.iter().map(|cause| event as u64 - cause));
-        packed.text.push(match (&record.message, &record.task) {
-            (Some(message), _) => message.lost.as_deref().map_or(-1, |why| strings.place(why)),
-            (None, Some(task)) => strings.place(&task.spawned_at),
-            (None, None) => strings.place(&record.text),
+        packed.text.push(match &record.payload {
+            Payload::Message(message) => message.lost.as_deref().map_or(-1, |why| strings.place(why)),
+            Payload::Poll(task) => strings.place(&task.spawned_at),
+            _ => strings.place(&record.text),
         });
-        packed.message.push(record.message.as_ref().map_or(0, |message| {
+        packed.name.push(record.event().map_or(-1, |event| strings.place(&event.name)));
+        packed.message.push(record.message().map_or(0, |message| {
             *known.entry(message.number).or_insert_with(|| {
                 let Messages { number, from, to, port, name, content } = &mut packed.messages;
                 number.push(message.number);

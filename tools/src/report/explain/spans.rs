@@ -1,7 +1,7 @@
 //! The intervals of a run: faults, crashes, pauses and roles.
 
 use serde::Serialize;
-use sim::trace::{Kind, Record};
+use sim::trace::{Data, Down, Event, Fault, FaultClass, Payload};
 
 use crate::runner::recording::Recording;
 
@@ -36,6 +36,16 @@ pub(crate) struct Span {
     pub event: usize,
 }
 
+impl Span {
+    /// The fault of a span of that kind.
+    pub(crate) fn fault<'a>(&self, run: &'a Recording) -> Option<&'a Fault> {
+        match &run.records[self.event].payload {
+            Payload::Fault(fault) if self.kind == SpanKind::Fault => Some(fault),
+            _ => None,
+        }
+    }
+}
+
 /// All spans of a run, ordered by their start.
 pub(crate) fn of(run: &Recording) -> Vec<Span> {
     let end = run.report.virtual_ns;
@@ -50,34 +60,30 @@ pub(crate) fn of(run: &Recording) -> Vec<Span> {
             }
         };
         let is_of = |kind: SpanKind| move |span: &Span| span.kind == kind && span.node == node;
-        let begun = match record.kind {
-            Kind::Fault if record.text.starts_with("refused: ") => None,
-            Kind::Fault if node.is_none() => match record.text.strip_prefix("undo ") {
-                Some(fault) => {
-                    close(&mut spans, &|span| span.kind == SpanKind::Fault && span.text == fault);
-                    None
-                }
-                None => Some((SpanKind::Fault, None, record.text.clone())),
-            },
-            Kind::Node if record.text.starts_with("boot") => {
+        let begun = match &record.payload {
+            Payload::Fault(fault) => Some((SpanKind::Fault, None, fault.description.clone())),
+            Payload::Undo(fault) => {
+                close(&mut spans, &|span| span.fault(run) == Some(fault));
+                None
+            }
+            Payload::Boot { .. } => {
                 close(&mut spans, &is_of(SpanKind::Down));
                 None
             }
-            Kind::Node => {
+            Payload::Down(down) => {
                 close(&mut spans, &is_of(SpanKind::Down));
                 close(&mut spans, &is_of(SpanKind::Role));
-                let text = if record.text == "crash" { "crashed".to_owned() } else { record.text.clone() };
+                let text = if *down == Down::PowerLoss { "crashed".to_owned() } else { record.text.clone() };
                 Some((SpanKind::Down, node, text))
             }
-            Kind::Event => match role(record) {
-                Some((role, _)) => {
+            Payload::Event(event) => match role(event) {
+                Some(role) => {
                     close(&mut spans, &is_of(SpanKind::Role));
                     Some((SpanKind::Role, node, role))
                 }
                 None => {
-                    close(&mut spans, &|span| {
-                        is_of(SpanKind::Role)(span) && is_later_term(record, &run.records[span.event])
-                    });
+                    let is_over = |span: &Span| run.records[span.event].event().is_some_and(|began| ends(event, began));
+                    close(&mut spans, &|span| is_of(SpanKind::Role)(span) && is_over(span));
                     None
                 }
             },
@@ -88,10 +94,8 @@ pub(crate) fn of(run: &Recording) -> Vec<Span> {
             spans.push(Span { kind, node, from: now, to: end, text, event });
         }
     }
-    // These faults have no duration unless they are undone.
     for span in &mut spans {
-        let is_instant = ["action ", "restart ", "bit_rot ", "bad_sectors ", "reconfigure ", "restart_as "];
-        if span.kind == SpanKind::Fault && span.to == end && is_instant.iter().any(|of| span.text.starts_with(of)) {
+        if span.to == end && span.fault(run).is_some_and(|fault| fault.is_instant) {
             span.to = span.from;
         }
     }
@@ -103,38 +107,34 @@ pub(crate) fn of(run: &Recording) -> Vec<Span> {
 /// The pauses of each node. Overlapping faults merge, because a node resumes only after the last one.
 fn pauses(run: &Recording, spans: &[Span]) -> Vec<Span> {
     let mut pauses: Vec<Span> = Vec::new();
-    for fault in spans.iter().filter(|span| span.kind == SpanKind::Fault) {
-        let Some(names) = fault.text.strip_prefix("pause ") else { continue };
-        for node in names.split(' ').map(|name| run.node(name)) {
+    for span in spans {
+        let Some(fault) = span.fault(run).filter(|fault| fault.class == FaultClass::Pause) else { continue };
+        for node in fault.nodes().map(|name| run.node(name)) {
             match pauses.iter_mut().rfind(|pause| pause.node == node) {
-                Some(last) if last.to >= fault.from => last.to = last.to.max(fault.to),
-                _ => pauses.push(Span { kind: SpanKind::Paused, node, text: "paused".to_owned(), ..*fault }),
+                Some(last) if last.to >= span.from => last.to = last.to.max(span.to),
+                _ => pauses.push(Span { kind: SpanKind::Paused, node, text: "paused".to_owned(), ..*span }),
             }
         }
     }
     pauses
 }
 
-/// Whether `record` names a later term than the event that began a role. The role is then over.
-fn is_later_term(record: &Record, began: &Record) -> bool {
-    let term = role(began).and_then(|(_, term)| term);
-    term.is_some_and(|(field, since)| number(&record.text, field).is_some_and(|now| now > since))
+/// The role that an event such as `raft.became_leader` gives its node, with its term: `leader, term 3`.
+fn role(event: &Event) -> Option<String> {
+    let role = event.name.split('.').next_back()?.strip_prefix("became")?.strip_prefix(['_', '-'])?;
+    Some(term(event).map_or(role.to_owned(), |(field, term)| format!("{role}, {field} {term}")))
 }
 
-/// The new role of a node, such as `leader, term 3`, and the field that numbers its terms.
-fn role(record: &Record) -> Option<(String, Option<(&str, u64)>)> {
-    let (name, fields) = record.text.split_once(' ').unwrap_or((&record.text, ""));
-    let role = name.split('.').next_back()?.strip_prefix("became")?.strip_prefix(['_', '-'])?;
-    let first = fields.trim_start_matches("{ ").split([',', ' ']).next().and_then(|field| field.strip_suffix(':'));
-    let since = first.and_then(|field| Some((field, number(fields, field)?)));
-    let text = since.map_or(role.to_owned(), |(field, since)| format!("{role}, {field} {since}"));
-    Some((text, since))
+/// The field that numbers the terms of a role, and its value. By convention it is the first field of the role's event.
+fn term(event: &Event) -> Option<(&str, u64)> {
+    match event.data.fields().first() {
+        Some((field, Data::Unsigned(term))) => Some((field, *term)),
+        _ => None,
+    }
 }
 
-/// The number in a field of an event's text.
-pub(crate) fn number(text: &str, field: &str) -> Option<u64> {
-    let key = format!(" {field}: ");
-    let rest = &text[text.find(&key)? + key.len()..];
-    let end = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
-    rest[..end].parse().ok()
+/// Whether `event` names a later term than the event that began a role, so that the role is over.
+fn ends(event: &Event, began: &Event) -> bool {
+    term(began)
+        .is_some_and(|(field, since)| matches!(event.data.field(field), Some(Data::Unsigned(now)) if *now > since))
 }

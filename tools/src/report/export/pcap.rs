@@ -56,7 +56,7 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
         option(&mut body, END, &[]);
         block(&mut out, INTERFACE, &body);
     }
-    let messages = || run.records.iter().filter_map(|record| Some((record, record.message.as_ref()?)));
+    let messages = || run.records.iter().filter_map(|record| Some((record, record.message()?)));
     let mut sent: BTreeMap<u64, &Message> = BTreeMap::new();
     let mut lost: BTreeMap<u64, &str> = BTreeMap::new();
     for (_, message) in messages() {

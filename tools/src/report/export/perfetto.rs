@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use sim::trace::{Kind, Record};
+use sim::trace::{Kind, Payload, Record};
 
 use crate::report::explain::spans::{self, SpanKind};
 use crate::runner::recording::Recording;
@@ -33,7 +33,7 @@ pub(crate) fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
     for record in &run.records {
         let ts = micros(record.at_ns);
         let pid = record.node.as_deref().and_then(|node| run.node(node)).map_or(FAULTS, |node| node + 1);
-        if let Some(task) = &record.task {
+        if let Payload::Poll(task) = &record.payload {
             let next = OPERATIONS + 1 + threads.len() as u64;
             let tid = *threads.entry((pid, task.incarnation, task.number)).or_insert(next);
             if tid == next {
@@ -45,7 +45,7 @@ pub(crate) fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
             continue;
         }
         let tid = running.filter(|(of, _)| *of == pid).map_or(NETWORK, |(_, tid)| tid);
-        match (record.kind, &record.message) {
+        match (record.kind, record.message()) {
             (Kind::Timer, _) => {}
             (Kind::Send, Some(message)) => {
                 let id = message.number;
@@ -92,8 +92,7 @@ fn micros(ns: u64) -> f64 {
 }
 
 fn instant(record: &Record, pid: usize, tid: u64, category: &str) -> Value {
-    let title = record.text.split(' ').next().unwrap_or_default();
-    let title = if record.kind == Kind::Event { title } else { category };
+    let title = record.event().map_or(category, |event| &event.name);
     let args = json!({ "text": record.text });
     json!({ "ph": "i", "s": "t", "name": title, "cat": category, "pid": pid, "tid": tid, "ts": micros(record.at_ns), "args": args })
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, anyhow};
 use toml::{Table, Value};
 
+use crate::runner::worker::line::{Subject, TraceLine};
 use crate::runner::worker::{Run, Runner};
 
 /// The number of trace lines per request to a worker.
@@ -42,20 +43,23 @@ impl Observations {
         let (mut in_main, mut counts) = (false, BTreeMap::new());
         for from in (0..total).step_by(LINES) {
             for line in runner.lines(from..from + LINES).map_err(|why| anyhow!(why))? {
-                let Some((at_ns, node, kind, text)) = parse(&line) else { continue };
-                let (key, name) = match (kind, text.split_once(' ').unwrap_or((text, ""))) {
-                    ("phase", ("main", _)) => {
-                        (in_main, observations.main_ns) = (true, at_ns);
+                let TraceLine { at_ns, node, subject, .. } = line;
+                let (key, name) = match subject {
+                    Subject::MainPhase => {
+                        in_main = true;
+                        observations.main_ns = at_ns;
                         continue;
                     }
-                    ("event", (name, _)) => ("event", name),
-                    ("op", ("invoke", op)) => ("op", kind_of(op, ops)),
-                    _ => continue,
+                    Subject::Event(name) => ("event", name),
+                    Subject::Invocation(kind) if ops.contains(&kind) => ("op", kind),
+                    // No trigger can name it, but it counts among the observations of its poll.
+                    Subject::Invocation(_) => ("op", String::new()),
+                    Subject::Task { .. } | Subject::Other => continue,
                 };
                 if in_main {
-                    let nth = counts.entry((key, name.to_owned())).or_insert(0);
+                    let nth = counts.entry((key, name.clone())).or_insert(0);
                     *nth += 1;
-                    let (node, name) = (node.to_owned(), name.to_owned());
+                    let node = node.unwrap_or_default();
                     observations.observed.push(Observed { at_ns, node, key, name, nth: *nth });
                 }
             }
@@ -101,20 +105,4 @@ impl Observed {
         }
         when
     }
-}
-
-/// The kind of an operation that a trace shows as a value: `Append(7)` is an `append`. Empty if no kind is named like
-/// it.
-fn kind_of<'a>(op: &str, ops: &'a [String]) -> &'a str {
-    let plain = |name: &str| name.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_lowercase();
-    let shown = plain(op.split([' ', '(', '{']).next().unwrap_or_default());
-    ops.iter().find(|known| plain(known) == shown).map_or("", String::as_str)
-}
-
-/// Time, node, kind and text of a line: `1.842665986s server-1 event raft.voted { term: 2 }`.
-fn parse(line: &str) -> Option<(u64, &str, &str, &str)> {
-    let mut parts = line.splitn(4, ' ');
-    let (seconds, nanos) = parts.next()?.strip_suffix('s')?.split_once('.')?;
-    let at_ns = seconds.parse::<u64>().ok()? * 1_000_000_000 + nanos.parse::<u64>().ok()?;
-    Some((at_ns, parts.next()?, parts.next()?, parts.next()?))
 }

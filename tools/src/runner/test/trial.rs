@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use std::{fs, slice};
 
 use anyhow::{Context, Result, ensure};
-use sim::trace::{Kind, Record, Recorder};
+use sim::trace::{Kind, Payload, Record, Recorder};
 use sim::{Failure, Outcome, Report, RunOptions};
 
 use super::suite::Suite;
@@ -255,7 +255,11 @@ fn has_link(report: &Report) -> bool {
 /// What a test prints with a seed. The run has passed in a worker, so this process survives it.
 fn output(task: &Task<'_>, test: &str, seed: u64) -> Result<String> {
     let (sender, lines) = mpsc::channel();
-    let keep = move |record: Record| _ = record.text.split_once(": ").map(|(_, line)| sender.send(line.to_owned()));
+    let keep = move |record: Record| {
+        if let Payload::Output { line, .. } = record.payload {
+            let _ = sender.send(line);
+        }
+    };
     let recorder = Some(Recorder::new(Box::new(keep)).only([Kind::Log]));
     task::run(task, seed, RunOptions { recorder, ..RunOptions::default() }).into_report()?;
     Ok(builtin::own_output(test, lines.try_iter()))

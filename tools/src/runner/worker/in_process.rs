@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use sim::trace::{Kind, Record, Recorder};
-use sim::{Report, RunOptions, Stamp};
+use sim::{Report, RunOptions};
 use twox_hash::XxHash3_64;
 
+use super::line::TraceLine;
 use super::task::{self, Task};
 use super::{Run, RunResult, Runner};
 
@@ -17,7 +18,7 @@ const MAX_LINES: usize = 1_000_000;
 /// Makes runs of these tasks.
 pub(crate) struct InProcess<'a> {
     tasks: &'a [Task<'a>],
-    kept: Vec<String>,
+    kept: Vec<TraceLine>,
 }
 
 impl<'a> InProcess<'a> {
@@ -45,7 +46,7 @@ impl Runner for InProcess<'_> {
         let sink = move |record: Record| {
             let mut lines = kept.lock().unwrap_or_else(PoisonError::into_inner);
             if lines.len() < MAX_LINES {
-                lines.push(line(&record));
+                lines.push(TraceLine::from(record));
             }
         };
         let options =
@@ -54,7 +55,7 @@ impl Runner for InProcess<'_> {
         self.kept = std::mem::take(&mut lines.lock().unwrap_or_else(PoisonError::into_inner));
         match ran {
             RunResult::Broken(why) | RunResult::NoWorker(why) => Err(why),
-            _ => Ok(self.kept.iter().map(|line| XxHash3_64::oneshot(line.as_bytes())).collect()),
+            _ => Ok(self.kept.iter().map(|line| XxHash3_64::oneshot(line.text.as_bytes())).collect()),
         }
     }
 
@@ -63,14 +64,8 @@ impl Runner for InProcess<'_> {
         task::run(&self.tasks[run.scenario], run.seed, options).into_report().map_err(|error| format!("{error:#}"))
     }
 
-    fn lines(&mut self, range: Range<usize>) -> Result<Vec<String>, String> {
+    fn lines(&mut self, range: Range<usize>) -> Result<Vec<TraceLine>, String> {
         let end = range.end.min(self.kept.len());
         Ok(self.kept[range.start.min(end)..end].to_vec())
     }
-}
-
-fn line(record: &Record) -> String {
-    let Record { at_ns, node, kind, text, .. } = record;
-    let text = text.replace('\n', "\\n");
-    format!("{} {} {} {text}", Stamp(*at_ns), node.as_deref().unwrap_or("-"), kind.name())
 }

@@ -13,6 +13,7 @@
 //! | `process` | the parent's handle of a worker |
 //! | `death` | turns the death of a worker into the failure of its run |
 //! | `changes` | notices that the files of programs change between runs |
+//! | `line` | the records of a trace that a worker keeps |
 //! | `output` | the output of a worker |
 //!
 //! A worker is another process of the same program. The two exchange messages over a socket, which is the worker's
@@ -22,6 +23,7 @@ mod changes;
 pub(crate) mod death;
 pub(crate) mod in_process;
 pub(crate) mod limits;
+pub(crate) mod line;
 mod output;
 pub(crate) mod process;
 mod protocol;
@@ -39,6 +41,7 @@ use sim::Report;
 use sim::scenario::ScenarioError;
 
 use crate::base::exit::BadScenarios;
+use line::TraceLine;
 
 /// The place where a command makes its runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,7 +122,7 @@ pub(crate) trait Runner {
     /// # Errors
     ///
     /// If the trace is lost, because its worker died.
-    fn lines(&mut self, range: Range<usize>) -> Result<Vec<String>, String>;
+    fn lines(&mut self, range: Range<usize>) -> Result<Vec<TraceLine>, String>;
 }
 
 /// Makes a run and returns its report, for callers that need only the report.

@@ -15,6 +15,7 @@ use sim::program::Executables;
 use sim::scenario::Diagnostic;
 use sim::{Report, Reseed};
 
+use super::line::TraceLine;
 use super::watchdog::Overrun;
 
 /// The configuration of a worker.
@@ -124,7 +125,7 @@ pub(crate) enum Reply {
     /// The report of a run that was frozen, or written to a bundle.
     Report(Box<Report>),
     /// Lines of a trace.
-    Lines(Vec<String>),
+    Lines(Vec<TraceLine>),
     /// The request failed, for this reason.
     Cannot(String),
 }
@@ -208,14 +209,14 @@ mod tests {
     #[test]
     fn frames_arrive_in_any_pieces() {
         let mut bytes = frame(&Reply::Cannot("a".to_owned())).unwrap();
-        bytes.extend(frame(&Reply::Lines(vec!["b".to_owned()])).unwrap());
+        bytes.extend(frame(&Reply::Hashes(vec![7])).unwrap());
         let mut inbox = Inbox::default();
         let mut all = Vec::new();
         for byte in bytes.chunks(1) {
             assert_eq!(inbox.fill(byte).unwrap(), 1);
             all.extend(inbox.next::<Reply>().unwrap());
         }
-        assert!(matches!(&all[..], [Reply::Cannot(a), Reply::Lines(b)] if a == "a" && b == &["b"]), "{all:?}");
+        assert!(matches!(&all[..], [Reply::Cannot(a), Reply::Hashes(b)] if a == "a" && b == &[7]), "{all:?}");
     }
 
     #[test]

@@ -12,6 +12,7 @@ use sim::scenario::ScenarioError;
 use sim::{Failure, Report};
 
 use super::death::{self, Death};
+use super::line::TraceLine;
 use super::process::{Launch, Process, Received, Side};
 use super::protocol::{End, Reply, Request};
 use super::serve::RECORDED;
@@ -309,7 +310,7 @@ impl Runner for Remote<'_> {
         self.ask_for_report(&Request::Freeze { task: run.scenario, seed: run.seed })
     }
 
-    fn lines(&mut self, range: Range<usize>) -> Result<Vec<String>, String> {
+    fn lines(&mut self, range: Range<usize>) -> Result<Vec<TraceLine>, String> {
         match self.ask(&Request::Lines(range))? {
             Reply::Lines(lines) => Ok(lines),
             Reply::Cannot(why) => Err(why),

@@ -68,7 +68,7 @@ function indexEvents() {
   const reported = run.nodes.map(() => new Map());
   for (let i = 0; i < run.count; i++) {
     if (run.kinds[run.kind[i]] !== "event" || run.node[i] < 0) continue;
-    const name = run.strings[run.text[i]].split(" ")[0], of = reported[run.node[i]];
+    const name = run.strings[run.name[i]], of = reported[run.node[i]];
     if (!of.has(name)) of.set(name, []);
     of.get(name).push(i);
   }
@@ -136,7 +136,7 @@ function states(event) {
     ol.append(li);
     if (down) return;
     if (op && op.event >= 0) { const of = item(op.event); of.replaceChildren(element("span", op.text, { className: "mono" })); of.style.paddingLeft = "14px"; ol.append(of); }
-    for (const i of last.filter((i) => !run.strings[run.text[i]].startsWith("sim.")).slice(0, 3)) {
+    for (const i of last.filter((i) => !run.strings[run.name[i]].startsWith("sim.")).slice(0, 3)) {
       const of = item(i);
       of.firstChild.textContent = textOf(run, i);
       of.style.paddingLeft = "14px";

@@ -10,7 +10,7 @@ function unpack(packed) {
     count, at, nodes: packed.nodes, kinds: packed.kinds, strings: packed.strings, failure: packed.failure,
     end: packed.end, ops: packed.ops, spans: packed.spans,
     node: Int16Array.from(packed.node), kind: Uint8Array.from(packed.kind), text: Int32Array.from(packed.text),
-    message: Uint32Array.from(packed.message), messages: packed.messages,
+    name: Int32Array.from(packed.name), message: Uint32Array.from(packed.message), messages: packed.messages,
   };
   // Causes are stored as distances: how many there are, then each.
   const first = new Uint32Array(count + 1), flat = packed.causes, cause = new Uint32Array(flat.length - count);
@@ -117,7 +117,7 @@ function matcher(run, query) {
     if (key === "kind") return (i) => run.kinds[run.kind[i]].startsWith(value);
     if (key === "type") {
       return (i) => run.message[i] ? holds(run.messages.name[run.message[i] - 1], value)
-        : run.kinds[run.kind[i]] === "event" && run.text[i] >= 0 && run.strings[run.text[i]].toLowerCase().split(" ")[0].includes(value);
+        : run.name[i] >= 0 && holds(run.name[i], value);
     }
     const number = /^#\d+$/.test(value) ? Number(value.slice(1)) : 0;
     const nodes = run.nodes.map((name) => name.toLowerCase() === value);

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use sim::trace::{DISK_FAULT, Kind};
+use sim::trace::Payload;
 
 use super::Narrator;
 use super::message::truncated;
@@ -17,11 +17,7 @@ impl Narrator<'_> {
     pub(super) fn tell_disk_faults(&mut self) {
         let mut last = BTreeMap::new();
         for (event, record) in self.run.records[..self.at].iter().enumerate() {
-            let Some(fault) = record.text.strip_prefix(DISK_FAULT).filter(|_| record.kind == Kind::Disk) else {
-                continue;
-            };
-            // The kind ends before the file or the first number.
-            let kind = fault.split(|c: char| c == ':' || c.is_ascii_digit()).next();
+            let Payload::DiskFault { kind, description: fault } = &record.payload else { continue };
             let known = last.entry((record.node.as_deref().unwrap_or_default(), kind)).or_insert((event, fault, 0));
             *known = (event, fault, known.2 + 1);
         }

@@ -1,70 +1,79 @@
-//! Extracts parts from the `Debug` text of a message.
+//! The parts of a message that a story mentions.
+
+use sim::trace::{Data, Message};
 
 /// The length limit of a message in a sentence.
 const MAX_CHARS: usize = 100;
 
-/// A message without its envelope: from `name` to the matching closing bracket.
-pub(crate) fn body<'a>(content: &'a str, name: &str) -> &'a str {
-    let Some(start) = content.find(name).filter(|_| !name.is_empty()) else { return content };
-    let rest = &content[start..];
-    let mut open = 0usize;
-    let mut quoted = false;
-    let mut escaped = false;
-    for (at, c) in rest.char_indices().skip(name.chars().count()) {
-        match c {
-            _ if std::mem::take(&mut escaped) => {}
-            '\\' if quoted => escaped = true,
-            '"' => quoted = !quoted,
-            _ if quoted => {}
-            '(' | '{' | '[' => open += 1,
-            ')' | '}' | ']' if open == 0 => return rest[..at].trim_end(),
-            ')' | '}' | ']' => {
-                open -= 1;
-                if open == 0 {
-                    return &rest[..=at];
-                }
-            }
-            ',' if open == 0 => return &rest[..at],
-            _ => {}
-        }
+/// A field that holds a number, such as a term or the identifier of a session.
+pub(super) type Number<'a> = (&'a str, u64);
+
+/// A value and all values inside it, in the order in which they are printed. Named fields come with their names.
+pub(super) fn walk(data: &Data) -> Vec<(Option<&str>, &Data)> {
+    let mut visited = Vec::new();
+    let mut pending = vec![(None, data)];
+    while let Some((name, value)) = pending.pop() {
+        visited.push((name, value));
+        pending.extend(value.parts().into_iter().rev());
     }
-    rest
+    visited
 }
 
-/// The numeric fields of a text: `session: 1, number: 2`.
-pub(crate) fn numbers(text: &str) -> Vec<(&str, &str)> {
-    let field = |part: &'_ str| -> Option<(usize, usize)> { part.find(": ").map(|at| (at, at + 2)) };
-    let parts = text.split([',', '{', '}', '(', ')']).filter_map(|part| {
-        let (end, begin) = field(part)?;
-        let (name, value) = (part[..end].trim(), part[begin..].trim());
-        let is_number = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit());
-        (is_number && !name.contains(' ')).then_some((name, value))
-    });
-    parts.collect()
+/// A message without its envelope: the value that the message is named after.
+pub(super) fn body(message: &Message) -> Option<&Data> {
+    let values = walk(message.data.as_ref()?);
+    values.into_iter().map(|(_, value)| value).find(|value| value.name() == Some(&message.name))
 }
 
-/// The list element that is open at the end of `before`, with its numbers: `Entry of term 3, index 7`.
-pub(crate) fn envelope(before: &str) -> Option<String> {
-    let begin = before.rfind('[')?;
-    let mut last = begin + 1;
-    let mut open = 0usize;
-    for (at, c) in before[begin + 1..].char_indices() {
-        match c {
-            '{' | '(' => open += 1,
-            '}' | ')' => open = open.saturating_sub(1),
-            ',' if open == 0 => last = begin + 1 + at + 1,
-            _ => {}
-        }
+/// The [body] as text, or all of a message that has none.
+pub(super) fn body_text(message: &Message) -> String {
+    body(message).map_or_else(|| message.content.clone(), Data::to_string)
+}
+
+fn number<'a>((name, value): (Option<&'a str>, &Data)) -> Option<Number<'a>> {
+    match value {
+        Data::Unsigned(number) => Some((name?, *number)),
+        Data::Node(node) => Some((name?, node.index() as u64)),
+        _ => None,
     }
-    let text = before[last..].trim();
-    let (name, fields) = text.split_once(" {")?;
-    let own = fields.split_once('{').map_or(fields, |(own, _)| own);
-    let numbers: Vec<String> = numbers(own).into_iter().map(|(name, value)| format!("{name} {value}")).collect();
-    (!numbers.is_empty()).then(|| format!("{name} of {}", numbers.join(", ")))
+}
+
+/// The numeric fields of a value, at any depth.
+pub(super) fn numbers(data: &Data) -> Vec<Number<'_>> {
+    walk(data).into_iter().filter_map(number).collect()
+}
+
+/// The numeric fields that come before the [body] of a message.
+pub(super) fn envelope_numbers(message: &Message) -> Vec<Number<'_>> {
+    let (Some(data), Some(body)) = (&message.data, body(message)) else { return Vec::new() };
+    walk(data).into_iter().take_while(|(_, value)| !std::ptr::eq(*value, body)).filter_map(number).collect()
+}
+
+/// `term 3, index 7`, with the given separator.
+pub(super) fn list(numbers: &[Number<'_>], separator: &str) -> String {
+    numbers.iter().map(|(name, value)| format!("{name} {value}")).collect::<Vec<_>>().join(separator)
+}
+
+/// The innermost list element of `data` that contains `command`, with its numbers: `Entry of term 3, index 7`.
+pub(super) fn carrier(data: &Data, command: &Data) -> Option<String> {
+    let mut element = None;
+    let mut value = data;
+    while value != command {
+        let contains_command = |part: &&Data| walk(part).into_iter().any(|(_, inner)| inner == command);
+        let next = value.parts().into_iter().map(|(_, part)| part).find(contains_command)?;
+        if matches!(value, Data::List(_)) {
+            element = Some(next);
+        }
+        value = next;
+    }
+    let element = element.filter(|element| *element != command)?;
+    let numbers: Vec<Number<'_>> = element.parts().into_iter().filter_map(number).collect();
+    let name = element.name().filter(|_| !numbers.is_empty())?;
+    Some(format!("{name} of {}", list(&numbers, ", ")))
 }
 
 /// Truncates a text to one line.
-pub(crate) fn truncated(text: &str) -> String {
+pub(super) fn truncated(text: &str) -> String {
     let text = text.replace('\n', " ");
     if text.chars().count() <= MAX_CHARS {
         return text;

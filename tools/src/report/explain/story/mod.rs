@@ -29,7 +29,7 @@ use sim::trace::Kind;
 
 use super::linearization::escaped;
 use crate::runner::recording::Recording;
-use message::{body, numbers, truncated};
+use message::{body_text, envelope_numbers, list, truncated};
 
 /// Leaves room for the title, the explanation and the footer within 60 lines.
 const MAX_SENTENCES: usize = 36;
@@ -144,7 +144,7 @@ impl<'a> Narrator<'a> {
         for (event, record) in
             run.records.iter().enumerate().filter(|(_, of)| matches!(of.kind, Kind::Recv | Kind::Drop))
         {
-            fates.entry(record.message.as_ref().map_or(0, |message| message.number)).or_default().push(event);
+            fates.entry(record.message().map_or(0, |message| message.number)).or_default().push(event);
         }
         let history = run.report.history.as_deref().unwrap_or_default();
         Narrator { run, history, at, node, in_cone, fates, sentences: BTreeMap::new() }
@@ -210,12 +210,10 @@ impl<'a> Narrator<'a> {
 
     /// A message without its envelope: `AppendEntries { .. } (term 3)`.
     fn summary(&self, event: usize) -> String {
-        let Some(message) = &self.run.records[event].message else { return String::new() };
-        let body = body(&message.content, &message.name);
-        let envelope = &message.content[..message.content.find(body).unwrap_or(0)];
-        let numbers = numbers(envelope).into_iter().filter(|(name, _)| !matches!(*name, "from" | "to"));
-        let numbers: Vec<String> = numbers.map(|(name, value)| format!("{name} {value}")).collect();
-        let of = if numbers.is_empty() { String::new() } else { format!(" ({})", numbers.join(", ")) };
-        format!("{}{of}", truncated(body))
+        let Some(message) = self.run.records[event].message() else { return String::new() };
+        let mut numbers = envelope_numbers(message);
+        numbers.retain(|(name, _)| !matches!(*name, "from" | "to"));
+        let of = if numbers.is_empty() { String::new() } else { format!(" ({})", list(&numbers, ", ")) };
+        format!("{}{of}", truncated(&body_text(message)))
     }
 }

@@ -2,33 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim::trace::Kind;
+use sim::trace::{Data, FaultClass, Kind, Payload, Preemption};
 
-use super::message::{body, numbers, truncated};
+use super::message::{body_text, truncated, walk};
 use super::{Narrator, Sentence};
 use crate::base::text;
 use crate::report::explain::output;
 use crate::report::explain::spans::{self, Span, SpanKind};
-
-/// How the text of that fault begins. The names of its nodes follow.
-const TERMINATE: &str = "terminate ";
 
 impl Narrator<'_> {
     /// Describes the events that the invariant saw, if its explanation names their numbers.
     pub(super) fn tell_invariant_events(&mut self) {
         let Some(failure) = self.run.failure() else { return };
         let words = failure.explanation.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-        let named: BTreeSet<&str> = words.filter(|word| word.parse::<u64>().is_ok_and(|number| number > 0)).collect();
-        let mut first: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+        let named: BTreeSet<u64> = words.filter_map(|word| word.parse().ok()).filter(|number| *number > 0).collect();
+        let mut first: BTreeMap<(&str, u64), usize> = BTreeMap::new();
         let mut last: BTreeMap<&str, usize> = BTreeMap::new();
-        for (event, record) in self.run.records[..self.at].iter().enumerate().filter(|(_, of)| of.kind == Kind::Event) {
-            let name = record.text.split(' ').next().unwrap_or_default();
+        for (event, record) in self.run.records[..self.at].iter().enumerate() {
+            let Some(reported) = record.event() else { continue };
+            let name = reported.name.as_str();
             if !failure.subscriptions.contains(&name) {
                 continue;
             }
-            for (_, number) in numbers(&record.text) {
-                if named.contains(number) {
-                    first.entry((name, number)).or_insert(event);
+            for field in walk(&reported.data) {
+                if let (Some(_), Data::Unsigned(number)) = field
+                    && named.contains(number)
+                {
+                    first.entry((name, *number)).or_insert(event);
                 }
             }
             last.insert(name, event);
@@ -64,18 +64,17 @@ impl Narrator<'_> {
         let received = |event: &usize| own(event) && run.records[*event].kind == Kind::Recv;
         let Some(begin) = (0..self.at).rev().find(|event| received(event) && self.in_cone[*event]) else { return };
         // For each content: the first send, the receivers, and whether any copy has arrived.
-        let mut sent: BTreeMap<&str, (usize, Vec<&str>, bool)> = BTreeMap::new();
+        let mut sent: BTreeMap<String, (usize, Vec<&str>, bool)> = BTreeMap::new();
         for event in (begin..self.at).filter(own) {
             let record = &run.records[event];
-            match (record.kind, &record.message) {
+            match (record.kind, record.message()) {
                 // A message outside the cone still waits in its socket.
                 (Kind::Recv, Some(message)) if self.in_cone[event] => {
                     let from = &run.nodes[message.from.node.index()];
                     self.add(event, 84, format!("{node} receives {} from {from}", self.summary(event)));
                 }
                 (Kind::Send, Some(message)) => {
-                    let body = body(&message.content, &message.name);
-                    let known = sent.entry(body).or_insert((event, Vec::new(), false));
+                    let known = sent.entry(body_text(message)).or_insert((event, Vec::new(), false));
                     known.1.push(&run.nodes[message.to.node.index()]);
                     known.2 |= self.fates.get(&message.number).is_some_and(|fates| fates[0] < self.at);
                 }
@@ -97,7 +96,7 @@ impl Narrator<'_> {
         }
         let mut peers = BTreeMap::new();
         for event in (0..begin).rev().filter(received) {
-            let from = run.records[event].message.as_ref().map_or("", |message| &run.nodes[message.from.node.index()]);
+            let from = run.records[event].message().map_or("", |message| &run.nodes[message.from.node.index()]);
             if !clients.contains(from) && from != node && !from.starts_with("operator") {
                 peers.entry(from).or_insert(event);
             }
@@ -115,7 +114,7 @@ impl Narrator<'_> {
         for node in &run.nodes {
             let (lines, weight) = if Some(&**node) == self.node { (4, 81) } else { (2, 50) };
             let is_client = self.history.iter().any(|line| line.node == *node);
-            let printed = output::of(run, node).filter(|(_, record)| !is_client || record.text.starts_with("stderr"));
+            let printed = output::of(run, node).filter(|(_, record)| !is_client || output::is_stderr(record));
             for (event, record) in printed.rev().filter(|(event, _)| *event < at).take(lines) {
                 self.add(event, weight, format!("{node} prints to {}", truncated(&record.text)));
             }
@@ -128,13 +127,12 @@ impl Narrator<'_> {
         let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
         let has_servers = self.run.nodes.len() > clients.len();
         let records = self.run.records[..self.at].iter().enumerate();
-        let preemptions = records.filter(|(_, of)| of.kind == Kind::Preempt && of.at_ns >= began);
-        let in_own_code = preemptions.filter_map(|(event, record)| {
+        let in_own_code = records.filter(|(_, record)| record.at_ns >= began).filter_map(|(event, record)| {
+            let Payload::Preemption(preemption) = &record.payload else { return None };
+            let Preemption { thread, away_ns, place } = &**preemption;
             let node = record.node.as_deref().filter(|node| !has_servers || !clients.contains(node))?;
-            let (what, rest) = record.text.split_once(" for ")?;
-            let (away, place) = rest.split_once(" at ")?;
-            let away = away.parse::<sim::Time>().ok()?.nanos();
-            Some((away, event, format!("on {node}, {what} for {} at {place}, and others ran", text::short(away))))
+            let (away, place) = (text::short(*away_ns), place.as_ref()?);
+            Some((*away_ns, event, format!("on {node}, {thread} was preempted for {away} {place}, and others ran")))
         });
         let longest: BTreeSet<_> = in_own_code.collect();
         longest.into_iter().rev().take(3).for_each(|(_, event, text)| self.add(event, 86, text));
@@ -144,7 +142,7 @@ impl Narrator<'_> {
     fn tell_losses(&mut self, from: &str, to: &str, since: usize) {
         let run = self.run;
         let mut losses = (since..self.at).filter_map(|event| {
-            let message = run.records[event].message.as_ref()?;
+            let message = run.records[event].message()?;
             let is_on_link = run.nodes[message.from.node.index()] == from && run.nodes[message.to.node.index()] == to;
             Some((event, message.lost.as_ref().filter(|_| is_on_link)?))
         });
@@ -161,8 +159,8 @@ impl Narrator<'_> {
     /// fail at its start, long after the cause and outside of any operation.
     fn last_stop(&self, spans: &[Span], kind: SpanKind) -> Option<usize> {
         let node = self.node.filter(|_| self.has_programs())?;
-        let is_hit = |span: &Span| match span.text.strip_prefix(TERMINATE) {
-            Some(nodes) => nodes.split(' ').any(|name| name == node),
+        let is_hit = |span: &Span| match span.fault(self.run) {
+            Some(fault) => fault.class == FaultClass::Terminate && fault.nodes().any(|name| name == node),
             None => span.node == self.run.node(node),
         };
         spans.iter().rposition(|span| span.kind == kind && span.event < self.at && is_hit(span))
@@ -197,15 +195,25 @@ impl Narrator<'_> {
                     self.add(span.event, 85, format!("{node} is paused{lasts}"))
                 }
                 SpanKind::Paused => {}
-                // A stall, a slow disk or a signal leaves no other record, and may have begun long before.
-                SpanKind::Fault if span.text.starts_with("disk") || span.text.starts_with(TERMINATE) => {
-                    self.add(span.event, 70, format!("fault: {}{lasts}", span.text))
+                SpanKind::Fault => {
+                    let Some(fault) = span.fault(self.run) else { continue };
+                    let weight = match fault.class {
+                        // A stall, a slow disk or a signal leaves no other record, and may have begun long before.
+                        FaultClass::Disk | FaultClass::Terminate => 70,
+                        // The node's time down is told instead.
+                        FaultClass::PowerLoss => continue,
+                        // A program reports no roles, which would show what an earlier fault has done.
+                        _ if span.from < began && !self.has_programs() => continue,
+                        // A partition names all nodes, so it is told even if some of them are not involved.
+                        _ if fault.nodes().any(|node| others.contains(node))
+                            && fault.class != FaultClass::Partition =>
+                        {
+                            continue;
+                        }
+                        _ => 40,
+                    };
+                    self.add(span.event, weight, format!("fault: {}{lasts}", span.text));
                 }
-                SpanKind::Fault if span.text.starts_with("crash") => {}
-                // A program reports no roles, which would show what an earlier fault has done.
-                SpanKind::Fault if span.from < began && !self.has_programs() => {}
-                SpanKind::Fault if span.text.split(' ').any(|word| others.contains(word)) => {}
-                SpanKind::Fault => self.add(span.event, 40, format!("fault: {}{lasts}", span.text)),
             }
         }
     }

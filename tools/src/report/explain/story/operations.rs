@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim::Stamp;
 use sim::history::{Ended, Line};
-use sim::trace::{Kind, Record};
+use sim::trace::{Data, Kind, Payload, Record};
 
-use super::message::{body, envelope, numbers, truncated};
+use super::message::{body, carrier, list, numbers, truncated};
 use super::{Narrator, Sentence};
 use crate::base::text;
+use crate::report::explain::output;
 
 /// A message that takes longer is late.
 const LATE_NS: u64 = 100_000_000;
@@ -56,7 +57,7 @@ impl<'a> Narrator<'a> {
         let request =
             self.run.records[..self.at].iter().enumerate().rev().filter(|(event, _)| self.in_cone[*event]).find_map(
                 |(_, record)| {
-                    let message = record.message.as_ref().filter(|_| record.kind == Kind::Recv)?;
+                    let message = record.message().filter(|_| record.kind == Kind::Recv)?;
                     let client = &self.run.nodes[message.from.node.index()];
                     (record.node.as_deref() == Some(node)).then(|| under_way(client, record.at_ns)).flatten()
                 },
@@ -76,10 +77,10 @@ impl<'a> Narrator<'a> {
     pub(super) fn tell_lost_datagrams(&mut self, op: usize) {
         let (run, line) = (self.run, &self.history[op]);
         let Some((sent, _)) = self.request(op).filter(|_| self.has_programs()) else { return };
-        let server = run.records[sent].message.as_ref().map(|request| request.to.node);
+        let server = run.records[sent].message().map(|request| request.to.node);
         let during = run.records.iter().enumerate().skip(sent).take_while(|(_, of)| Some(of.at_ns) <= line.ended_ns);
         let lost = during.filter_map(|(event, record)| {
-            let message = record.message.as_ref().filter(|it| Some(it.from.node) == server && it.segment.is_none())?;
+            let message = record.message().filter(|it| Some(it.from.node) == server && it.segment.is_none())?;
             Some((event, [message.from, message.to].map(|end| &run.nodes[end.node.index()]), message.lost.as_ref()?))
         });
         for (event, [from, to], why) in lost.take(4) {
@@ -107,7 +108,7 @@ impl<'a> Narrator<'a> {
         let of_client = run.records.iter().enumerate().skip(first).take_while(move |(_, record)| record.at_ns <= ended);
         let of_client = of_client.filter(|(_, record)| record.node.as_deref() == Some(&*line.node));
         // The reply to the previous operation may arrive at the same time.
-        of_client.skip_while(|(_, record)| record.kind != Kind::Op || !record.text.starts_with("invoke"))
+        of_client.skip_while(|(_, record)| !matches!(record.payload, Payload::Invocation { .. }))
     }
 
     /// Describes an operation from its invocation to its response.
@@ -115,7 +116,7 @@ impl<'a> Narrator<'a> {
         let line = &self.history[op];
         let (client, input) = (&line.node, &line.input);
         for (event, record) in self.during(op).filter(|(_, record)| record.kind == Kind::Op) {
-            if record.at_ns == line.invoked_ns && record.text.starts_with("invoke") {
+            if record.at_ns == line.invoked_ns && matches!(record.payload, Payload::Invocation { .. }) {
                 let note = if self.is_blamed(line) { ", which cannot be linearized" } else { "" };
                 self.add(event, weight, format!("{client} begins {input}{note}"));
             } else if Some(record.at_ns) == line.ended_ns {
@@ -130,7 +131,7 @@ impl<'a> Narrator<'a> {
             }
         }
         // What a client program complains of, such as a retry.
-        for (event, record) in self.during(op).filter(|(_, record)| record.text.starts_with("stderr: ")).take(2) {
+        for (event, record) in self.during(op).filter(|(_, record)| output::is_stderr(record)).take(2) {
             self.add(event, weight - 3, format!("{client} prints to {}", truncated(&record.text)));
         }
         self.tell_messages(op, weight);
@@ -145,7 +146,7 @@ impl<'a> Narrator<'a> {
         let (mut distinct, mut flowing) = (BTreeMap::new(), None);
         for (event, record) in self.during(op) {
             let is_used = record.kind == Kind::Send || record.kind == Kind::Recv && causes.contains(&(event as u64));
-            if let Some(message) = record.message.as_ref().filter(|_| is_used) {
+            if let Some(message) = record.message().filter(|_| is_used) {
                 let flow = message.segment.filter(|segment| segment.len > 0).map(|_| (message.from, message.to));
                 let key = (record.kind, &message.content);
                 if flow.is_none() || flow != flowing || distinct.contains_key(&key) {
@@ -171,7 +172,7 @@ impl<'a> Narrator<'a> {
     /// A remark on a late or lost message, and whether the message was lost.
     fn fate(&self, sent: usize) -> (String, bool) {
         let record = &self.run.records[sent];
-        let Some(message) = &record.message else { return (String::new(), false) };
+        let Some(message) = record.message() else { return (String::new(), false) };
         let fates = self.fates.get(&message.number).map_or(&[][..], Vec::as_slice);
         let arrival =
             fates.iter().map(|&event| (event, &self.run.records[event])).find(|(_, of)| of.kind == Kind::Recv);
@@ -182,43 +183,41 @@ impl<'a> Narrator<'a> {
             }
             (Some(_), _) => (String::new(), false),
             (None, Some(&event)) => {
-                let why = self.run.records[event].message.as_ref().and_then(|message| message.lost.clone());
+                let why = self.run.records[event].message().and_then(|message| message.lost.clone());
                 (format!(", but it is lost: {}", why.unwrap_or_default()), true)
             }
             (None, None) => (", where it never arrives".to_owned(), true),
         }
     }
 
-    /// The last request of an operation that carries its command.
-    fn request(&self, op: usize) -> Option<(usize, &'a str)> {
+    /// The last request of an operation, which carries its command: the event, and the body if it has one.
+    fn request(&self, op: usize) -> Option<(usize, Option<&'a Data>)> {
         let request = self.during(op).filter(|(_, record)| record.kind == Kind::Send).last()?;
         // A segment is a piece of a stream, and has no fields to compare.
-        let message = request.1.message.as_ref().filter(|message| message.segment.is_none())?;
-        Some((request.0, body(&message.content, &message.name)))
+        let message = request.1.message().filter(|message| message.segment.is_none())?;
+        Some((request.0, body(message)))
     }
 
     /// Different requests of other clients with the same identifiers as the request of `op`: operation, event,
     /// identifiers.
     pub(super) fn collisions(&self, op: usize) -> Vec<(usize, usize, String)> {
-        let Some((_, request)) = self.request(op) else { return Vec::new() };
+        let Some((_, Some(request))) = self.request(op) else { return Vec::new() };
         let ids = numbers(request);
         let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
-        let name = |text: &'a str| text.split([' ', '(']).next().unwrap_or_default();
         if ids.is_empty() {
             return Vec::new();
         }
         let mut found: BTreeMap<&str, (usize, usize, String)> = BTreeMap::new();
         for (event, record) in self.run.records[..self.at].iter().enumerate().rev() {
-            let (Some(message), Some(node)) = (&record.message, record.node.as_deref()) else { continue };
+            let (Some(message), Some(node)) = (record.message(), record.node.as_deref()) else { continue };
             if record.kind != Kind::Send || node == self.history[op].node || !clients.contains(node) {
                 continue;
             }
-            let other = body(&message.content, &message.name);
-            if other != request && name(other) == name(request) && numbers(other) == ids && self.in_cone[event] {
+            let Some(other) = body(message) else { continue };
+            if other != request && other.name() == request.name() && numbers(other) == ids && self.in_cone[event] {
                 let line = self.history.iter().rposition(|line| line.node == node && line.invoked_ns <= record.at_ns);
-                let same: Vec<String> = ids.iter().map(|(name, value)| format!("{name} {value}")).collect();
                 if let Some(line) = line {
-                    found.entry(node).or_insert((line, event, same.join(" and ")));
+                    found.entry(node).or_insert((line, event, list(&ids, " and ")));
                 }
             }
         }
@@ -231,18 +230,20 @@ impl<'a> Narrator<'a> {
     /// Describes how servers forward the command of an operation. Envelopes with different numbers are different
     /// copies.
     pub(super) fn tell_forwarding(&mut self, op: usize) {
-        let Some((first, request)) = self.request(op).filter(|(_, request)| request.len() > 12) else { return };
+        let Some((first, Some(request))) = self.request(op) else { return };
+        // A short command such as `Get("k")` does not identify its operation.
+        if request.to_string().len() <= 12 {
+            return;
+        }
         let client = &self.history[op].node;
         let from = self.during(op).next().map_or(first, |(event, _)| event);
         let mut copies: BTreeMap<String, usize> = BTreeMap::new();
         for (event, record) in self.run.records[..self.at].iter().enumerate().skip(from) {
-            let Some(message) = record.message.as_ref().filter(|_| record.kind == Kind::Send) else { continue };
+            let Some(message) = record.message().filter(|_| record.kind == Kind::Send) else { continue };
             if record.node.as_deref() == Some(client) {
                 continue;
             }
-            if let Some(place) = message.content.find(request)
-                && let Some(envelope) = envelope(&message.content[..place])
-            {
+            if let Some(envelope) = message.data.as_ref().and_then(|data| carrier(data, request)) {
                 copies.entry(envelope).or_insert(event);
             }
         }
@@ -250,8 +251,8 @@ impl<'a> Narrator<'a> {
         for (envelope, event) in copies.into_iter().take(4) {
             let record = &self.run.records[event];
             let node = record.node.as_deref().unwrap_or_default();
-            let to = record.message.as_ref().map_or("", |message| &self.run.nodes[message.to.node.index()]);
-            let name = request.split([' ', '(']).next().unwrap_or_default();
+            let to = record.message().map_or("", |message| &self.run.nodes[message.to.node.index()]);
+            let name = request.name().unwrap_or_default();
             let text = format!("{node} passes {client}'s {name} on to {to}, as {envelope}");
             self.add(event, if is_one { 58 } else { 97 }, text);
         }

@@ -114,7 +114,7 @@ impl Rig<'_> {
 
     /// When `A` has sent segments of this name, from `since` on and counted from then.
     fn sent(&self, name: &str, since: f64) -> Vec<f64> {
-        let is_it = |record: &&Record| record.message.as_ref().is_some_and(|it| it.from.node == A && it.name == name);
+        let is_it = |record: &&Record| record.message().is_some_and(|it| it.from.node == A && it.name == name);
         let sent = self.sent.lock().unwrap();
         sent.iter().filter(is_it).map(|record| record.at_ns as f64 / 1e9 - since).filter(|at| *at >= 0.0).collect()
     }
