@@ -30,8 +30,10 @@ pub(crate) trait SystemHooks {
 
 /// Applies a fault. `id` identifies it for [`undo`], and `text` describes it.
 pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
+    // A power cycle enters the digest under its former name, so that recorded digests stay valid.
+    let former = text.strip_prefix("power_cycle").map(|nodes| format!("restart{nodes}"));
     world::with(|world| {
-        world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()));
+        world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(former.as_deref().unwrap_or(text).as_bytes()));
         world.record_with(NodeId::HOST, Kind::Fault, |world| (text.to_owned(), Payload::Fault(traced(world, fault))));
         if let Some(coverage) = &mut world.coverage {
             fault.targets().into_iter().flatten().for_each(|&node| coverage.fault(node, fault.name()));
@@ -45,7 +47,7 @@ pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHoo
             world::crash(&nodes.iter().copied().filter(has_no_server).collect::<Vec<_>>(), Crash::Process);
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
-        Fault::Restart(nodes) => {
+        Fault::PowerCycle(nodes) => {
             // A process that another fault has killed stays down until that fault ends.
             let stays_down = |node: NodeId| !world::with(|world| world.kernel.is_up(node)) && hooks.is_held_down(node);
             let booting: Vec<NodeId> = nodes.iter().copied().filter(|&node| !stays_down(node)).collect();
@@ -96,7 +98,7 @@ pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
-        Fault::Restart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
+        Fault::PowerCycle(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
         Fault::Reconfigure { nodes, .. } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
             restart_with_new_code(nodes, Crash::Power, hooks);
@@ -223,7 +225,7 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> 
         | Fault::Kill(_)
         | Fault::Terminate(_)
         | Fault::Wipe(_)
-        | Fault::Restart(_)
+        | Fault::PowerCycle(_)
         | Fault::Reconfigure { .. }
         | Fault::RestartAs { .. }
         | Fault::Action { .. } => {

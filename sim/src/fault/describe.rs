@@ -43,7 +43,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
-            | Fault::Restart(nodes)
+            | Fault::PowerCycle(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
             | Fault::Ring(nodes)
@@ -99,7 +99,7 @@ impl<N> Nemesis<N> {
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) | Nemesis::Swizzle(_) => format!("{name} {nodes}"),
             Nemesis::CrashLoop { up, down, .. } => format!("{name} {nodes}, {up} up and {down} down"),
-            Nemesis::RollingRestart { down, pause, .. } => format!("{name} {nodes}, {down} down and {pause} apart"),
+            Nemesis::RollingPowerCycle { down, pause, .. } => format!("{name} {nodes}, {down} down and {pause} apart"),
         }
     }
 }

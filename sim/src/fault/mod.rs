@@ -33,8 +33,8 @@ pub enum Fault<N> {
     /// The programs that the nodes serve get `SIGTERM`, and may stop gracefully; other nodes are killed. Undone: what
     /// still runs is killed, and the processes start again.
     Terminate(N),
-    /// The nodes crash and restart at once.
-    Restart(N),
+    /// The machines lose power and boot again at once: memory and unsynced data are lost.
+    PowerCycle(N),
     /// The nodes crash and lose their disks too. Undone: they restart, empty.
     Wipe(N),
     /// The nodes' tasks stop running, as in a long garbage collection pause; clocks and network continue. Undone: they
@@ -140,7 +140,8 @@ pub enum Fault<N> {
         #[serde(default = "all_files")]
         files: String,
     },
-    /// The nodes crash and start again at once with other parameters. Undone: they restart with their former ones.
+    /// The machines lose power and boot again at once with other parameters. Undone: another power cycle restores the
+    /// former ones.
     Reconfigure {
         /// The affected nodes.
         nodes: N,
@@ -214,7 +215,7 @@ impl<N> Fault<N> {
             Fault::Crash(_) => "crash",
             Fault::Kill(_) => "kill",
             Fault::Terminate(_) => "terminate",
-            Fault::Restart(_) => "restart",
+            Fault::PowerCycle(_) => "power_cycle",
             Fault::Wipe(_) => "wipe",
             Fault::Pause(_) => "pause",
             Fault::Partition { .. } => "partition",
@@ -243,7 +244,7 @@ impl<N> Fault<N> {
         "crash",
         "kill",
         "terminate",
-        "restart",
+        "power_cycle",
         "wipe",
         "pause",
         "partition",
@@ -272,7 +273,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
-            | Fault::Restart(nodes)
+            | Fault::PowerCycle(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
             | Fault::Ring(nodes)
@@ -300,7 +301,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes) => Fault::Crash(rename(nodes)),
             Fault::Kill(nodes) => Fault::Kill(rename(nodes)),
             Fault::Terminate(nodes) => Fault::Terminate(rename(nodes)),
-            Fault::Restart(nodes) => Fault::Restart(rename(nodes)),
+            Fault::PowerCycle(nodes) => Fault::PowerCycle(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
             Fault::Pause(nodes) => Fault::Pause(rename(nodes)),
             Fault::Partition { groups, in_flight } => {
@@ -341,7 +342,7 @@ impl<N> Fault<N> {
     pub(crate) fn is_momentary(&self) -> bool {
         matches!(
             self,
-            Fault::Restart(_)
+            Fault::PowerCycle(_)
                 | Fault::RestartAs { .. }
                 | Fault::Action { .. }
                 | Fault::BitRot { .. }
@@ -427,7 +428,7 @@ impl Fault<Vec<NodeId>> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
-            | Fault::Restart(nodes)
+            | Fault::PowerCycle(nodes)
             | Fault::Wipe(nodes)
             | Fault::AbortJournal(nodes)
             | Fault::RestartAs { nodes, .. }

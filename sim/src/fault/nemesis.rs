@@ -27,8 +27,8 @@ pub enum Nemesis<N> {
         /// How long they are down each time.
         down: Time,
     },
-    /// The nodes crash and restart one after another, as in a rolling upgrade.
-    RollingRestart {
+    /// The machines lose power and boot again, one after another.
+    RollingPowerCycle {
         /// The affected nodes, in this order.
         nodes: N,
         /// How long each is down.
@@ -48,19 +48,19 @@ impl<N> Nemesis<N> {
             Nemesis::Halves(_) => "halves",
             Nemesis::Bridge(_) => "bridge",
             Nemesis::CrashLoop { .. } => "crash_loop",
-            Nemesis::RollingRestart { .. } => "rolling_restart",
+            Nemesis::RollingPowerCycle { .. } => "rolling_power_cycle",
             Nemesis::Swizzle(_) => "swizzle",
         }
     }
 
     /// The names of all nemeses.
-    pub const NAMES: [&'static str; 5] = ["halves", "bridge", "crash_loop", "rolling_restart", "swizzle"];
+    pub const NAMES: [&'static str; 5] = ["halves", "bridge", "crash_loop", "rolling_power_cycle", "swizzle"];
 
     /// The affected nodes.
     pub(crate) fn nodes(&self) -> &N {
         match self {
             Nemesis::Halves(nodes) | Nemesis::Bridge(nodes) | Nemesis::Swizzle(nodes) => nodes,
-            Nemesis::CrashLoop { nodes, .. } | Nemesis::RollingRestart { nodes, .. } => nodes,
+            Nemesis::CrashLoop { nodes, .. } | Nemesis::RollingPowerCycle { nodes, .. } => nodes,
         }
     }
 
@@ -70,8 +70,8 @@ impl<N> Nemesis<N> {
             Nemesis::Halves(nodes) => Nemesis::Halves(rename(nodes)),
             Nemesis::Bridge(nodes) => Nemesis::Bridge(rename(nodes)),
             Nemesis::CrashLoop { nodes, up, down } => Nemesis::CrashLoop { nodes: rename(nodes), up, down },
-            Nemesis::RollingRestart { nodes, down, pause } => {
-                Nemesis::RollingRestart { nodes: rename(nodes), down, pause }
+            Nemesis::RollingPowerCycle { nodes, down, pause } => {
+                Nemesis::RollingPowerCycle { nodes: rename(nodes), down, pause }
             }
             Nemesis::Swizzle(nodes) => Nemesis::Swizzle(rename(nodes)),
         }
@@ -79,14 +79,14 @@ impl<N> Nemesis<N> {
 
     /// Whether `for` sets the duration. Otherwise the nemesis ends after its last step.
     pub(crate) fn takes_time(&self) -> bool {
-        !matches!(self, Nemesis::RollingRestart { .. })
+        !matches!(self, Nemesis::RollingPowerCycle { .. })
     }
 
     /// The kind of fault that the nemesis produces.
     pub(crate) fn fault_name(&self) -> &'static str {
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) => "partition",
-            Nemesis::CrashLoop { .. } | Nemesis::RollingRestart { .. } => "crash",
+            Nemesis::CrashLoop { .. } | Nemesis::RollingPowerCycle { .. } => "crash",
             Nemesis::Swizzle(_) => "clog",
         }
     }
@@ -180,7 +180,7 @@ impl NemesisRun {
                 lasts: down.nanos(),
                 then: Some(down.nanos().saturating_add(up.nanos())),
             },
-            Nemesis::RollingRestart { nodes, down, pause } => Step {
+            Nemesis::RollingPowerCycle { nodes, down, pause } => Step {
                 fault: Fault::Crash(vec![nodes[self.step - 1]]),
                 lasts: down.nanos(),
                 then: (self.step < nodes.len()).then(|| down.nanos().saturating_add(pause.nanos())),
@@ -268,13 +268,13 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_loop_goes_on_and_a_rolling_restart_takes_each_once() {
+    fn a_crash_loop_goes_on_and_a_rolling_power_cycle_takes_each_once() {
         let (up, down) = (Time::from_nanos(70), Time::from_nanos(30));
         let all = steps(course(Nemesis::CrashLoop { nodes: nodes(2), up, down }, 1).unwrap(), 4);
         assert_eq!(all.iter().map(|step| step.0).collect::<Vec<_>>(), [0, 100, 200, 300]);
         assert!(all.iter().all(|step| step.1 == Fault::Crash(nodes(2)) && step.2 == 30));
 
-        let all = steps(course(Nemesis::RollingRestart { nodes: nodes(3), down, pause: up }, 1).unwrap(), 9);
+        let all = steps(course(Nemesis::RollingPowerCycle { nodes: nodes(3), down, pause: up }, 1).unwrap(), 9);
         let expected = [0, 1, 2].map(|i| (u64::from(i) * 100, Fault::Crash(vec![NodeId::new(i)]), 30));
         assert_eq!(all, expected);
     }

@@ -103,7 +103,7 @@ impl<'a> Ended<'a> {
             if !bounds.hold(found) {
                 // Skipped faults explain only a count that is too low.
                 let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.injector.explain() };
-                let text = format!("expected `{name}` {bounds}, found {found}; {why}");
+                let text = format!("expected `{name}` {bounds}, found {}; {why}", bounds.unit.format(found));
                 failures.push(Failure::new(
                     format!("expect:{name}"),
                     self.finished.end_ns,

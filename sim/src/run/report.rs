@@ -236,10 +236,10 @@ impl Judged<'_> {
         plan.expect.run.retain(|name, bounds| {
             let is_unmet =
                 self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("expect:{name}"));
-            if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.least) {
-                bounds.least = 0;
+            if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.min) {
+                bounds.min = 0;
             }
-            *bounds != Bounds::default()
+            !bounds.always_hold()
         });
         scenario::freeze(run.scenario, &plan, &frozen, faults.unwrap_or(&injector.frozen_faults()))
     }

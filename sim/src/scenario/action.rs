@@ -9,8 +9,9 @@ use serde::de::value::StrDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, VariantAccess, Visitor};
 use serde::{Deserialize, de};
 
-use super::error::suggest;
+use super::error::{Diagnostic, suggest};
 use super::plan::{Action, Weighted, What};
+use super::renamed;
 use super::target::Targets;
 use crate::fault::{Fault, Nemesis};
 
@@ -108,6 +109,9 @@ impl Visitor<'_> for KeySeed {
                 ));
             }
             None => {
+                if let Some(Diagnostic { title, label, help, .. }) = renamed::error(name, What::names()) {
+                    return Err(E::custom(format!("{title}\nlabel: {label}\nhelp: {}", help.unwrap_or_default())));
+                }
                 let help = suggest(name, "faults", What::names());
                 return Err(E::custom(format!("unknown fault `{name}`\nlabel: not a fault\nhelp: {help}")));
             }

@@ -15,7 +15,8 @@ pub const IMAGES_CUT: &str = "images.cut";
 /// The counter that is 1 if all crash states of a run were opened.
 pub const IMAGES_COMPLETE: &str = "images.complete";
 
-const UNAVAILABLE: &str = "unavailable_ms";
+/// The only counter that is a duration, in milliseconds.
+pub(super) const UNAVAILABLE: &str = "unavailable";
 
 /// The name of a rule's counter. An unnamed rule (`fault-1`) has no counter.
 pub(crate) fn counted_as(rule: &str) -> Option<String> {
@@ -37,7 +38,7 @@ pub(crate) fn counted(ops: &[String]) -> Vec<String> {
 /// A counter of availability. A run computes it only if `[expect]` names it.
 #[derive(Clone, Copy)]
 pub(crate) enum Availability<'a> {
-    /// `unavailable_ms`: the longest time in the main phase without a successful operation.
+    /// `unavailable`: the longest time in the main phase without a successful operation.
     Unavailable,
     /// `during.RULE` or `during.RULE.CLIENTS`: the successful operations that began and ended within one fault of a
     /// rule.

@@ -12,6 +12,7 @@ use serde::de::value::{Error, StrDeserializer};
 use toml::Spanned;
 
 use super::error::Diagnostic;
+use super::renamed::former_path;
 use crate::base::document::{self, Table, Value};
 use crate::base::seed::{Draw, Probability, Purpose, Seed};
 use crate::base::{Offset, Time};
@@ -55,7 +56,7 @@ const HIGH: Draw = Draw(u64::MAX);
 impl Choices {
     fn draw(self, path: &str) -> Draw {
         match self {
-            Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, path).draw(0, 0),
+            Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, &former_path(path)).draw(0, 0),
             Choices::Pass(n) => [LOW, HIGH][n % 2],
             Choices::Corner(seed) => match Corner::of(seed) {
                 Corner::Lowest => LOW,

@@ -21,6 +21,7 @@ mod paths;
 pub(crate) mod plan;
 mod read;
 mod recovery;
+mod renamed;
 pub(crate) mod roster;
 mod rules;
 mod schema;
@@ -29,7 +30,7 @@ pub(crate) mod target;
 mod translate;
 mod warnings;
 
-pub use bounds::Bounds;
+pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions};
 pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
 pub use error::{Diagnostic, Level, Place, ScenarioError, suggest};

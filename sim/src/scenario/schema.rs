@@ -167,10 +167,11 @@ schemas! {
     Targets, "Targets", "A node, a group, a role, a selector, a glob, `all`, `random(..)`, `minority(..)`, or a list of them", |_generator| {
         json_schema!({ "type": ["string", "array"], "items": { "type": "string" } })
     };
-    Bounds, "Bounds", "A minimum, or a table with `least`, `most` or both", |_generator| {
-        let number = json!({ "type": "integer", "minimum": 0 });
-        let table = json!({ "type": "object", "properties": { "least": number, "most": number }, "additionalProperties": false });
-        json_schema!({ "anyOf": [number, table] })
+    Bounds, "Bounds", "A minimum, or a table with `min`, `max` or both", |generator| {
+        let bound = json!({ "anyOf": [{ "type": "integer", "minimum": 0 }, generator.subschema_for::<Time>()] });
+        let keys = json!({ "min": bound, "max": bound });
+        let table = json!({ "type": "object", "properties": keys, "additionalProperties": false });
+        json_schema!({ "anyOf": [bound, table] })
     };
     MaxDown, "MaxDown", "`minority`, `all`, a number of nodes, or a table of these by group", |_generator| {
         let limit = json!({ "anyOf": [{ "type": "integer", "minimum": 0 }, { "enum": ["minority", "all"] }] });

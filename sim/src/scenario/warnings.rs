@@ -206,7 +206,7 @@ impl Linter<'_, '_> {
                 self.budget(fault.name(), targets, within);
                 self.client_loss(fault.name(), targets, within);
             }
-            Fault::Restart(targets)
+            Fault::PowerCycle(targets)
             | Fault::RestartAs { nodes: targets, .. }
             | Fault::Reconfigure { nodes: targets, .. } => {
                 self.client_loss(fault.name(), targets, within);
@@ -258,8 +258,8 @@ impl Linter<'_, '_> {
                 self.budget(nemesis.name(), nodes, within);
                 self.client_loss(nemesis.name(), nodes, within);
             }
-            Nemesis::RollingRestart { nodes, .. } => {
-                self.rolling_restart(nodes, within);
+            Nemesis::RollingPowerCycle { nodes, .. } => {
+                self.rolling_power_cycle(nodes, within);
                 self.client_loss(nemesis.name(), nodes, within);
             }
             Nemesis::Swizzle(_) => {}
@@ -282,11 +282,11 @@ impl Linter<'_, '_> {
         });
     }
 
-    /// Warns of a rolling restart if the budget allows none of its nodes to be down.
-    fn rolling_restart(&mut self, targets: &Targets, within: &Range<usize>) {
+    /// Warns of a rolling power cycle if the budget allows none of its nodes to be down.
+    fn rolling_power_cycle(&mut self, targets: &Targets, within: &Range<usize>) {
         let why = self.cluster.refusal_of_each(targets);
         self.note(within.clone(), "budget", why.is_some(), || {
-            Diagnostic::warning("the `rolling_restart` never happens: the fault budget does not allow it")
+            Diagnostic::warning("the `rolling_power_cycle` never happens: the fault budget does not allow it")
                 .label(why.unwrap_or_default())
                 .help("raise `max_down` in [run], or add nodes to the system")
         });
@@ -417,11 +417,11 @@ impl Linter<'_, '_> {
         let actions = || plan.faults.iter().flat_map(|rule| rule.what.get_ref().all());
         for (name, bounds) in expected {
             let Some(place) = key_at(self.warnings.tree, &["expect", table, name]) else { continue };
-            self.note(place.clone(), "bounds", *bounds == Bounds::default(), || {
+            self.note(place.clone(), "bounds", bounds.always_hold(), || {
                 Diagnostic::warning(format!("`{name}` is expected any number of times"))
                     .label("this expectation always holds")
                     .help(format!(
-                        "give a bound: {name} = 10, or {{ most = 3 }}, or {{ most = 0 }} for what must not happen"
+                        "give a bound: {name} = 10, or {{ max = 3 }}, or {{ max = 0 }} for what must not happen"
                     ))
             });
             // An event that the system did not declare is counted too.

@@ -287,9 +287,9 @@ mod tests {
     #[test]
     fn an_overlay_changes_what_it_names_and_no_more() {
         let read = |text: &str| text.parse::<toml::Table>().expect("it is TOML");
-        let mut table = read("a = 1\nlist = [1, 2]\n[raft]\ntick_ms = 20\npre_vote = true\n");
+        let mut table = read("a = 1\nlist = [1, 2]\n[raft]\ntick = \"20ms\"\npre_vote = true\n");
         overlay(&mut table, &read("b = 2\nlist = [3]\n[raft]\npre_vote = false\n"));
-        assert_eq!(table, read("a = 1\nb = 2\nlist = [3]\n[raft]\ntick_ms = 20\npre_vote = false\n"));
+        assert_eq!(table, read("a = 1\nb = 2\nlist = [3]\n[raft]\ntick = \"20ms\"\npre_vote = false\n"));
         overlay(&mut table, &read("raft = 5\n"));
         assert_eq!(table["raft"].as_integer(), Some(5), "what is no table is replaced as a whole");
     }

@@ -1,20 +1,23 @@
 //! Reads the tables of a scenario that only the system knows: its parameters, and the arguments of its workloads and
 //! actions.
 
+use std::fmt::Display;
+
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error};
 use serde_json::Value as Json;
 
+use crate::base::Time;
 use crate::base::document::{self, ErrorKind, ReadError, Step, Value};
 
-/// Reads a table. Its numbers must be within the bounds of the type's schema, which are those that editors show:
-/// `#[schemars(range(min = 1, max = 100))]`.
+/// Reads a table. Its numbers and durations must be within the bounds of the type's schema:
+/// `#[schemars(range(min = 1, max = 100))]` for a number, and as [`Time`] describes for a duration.
 ///
 /// # Errors
 ///
-/// If a value has the wrong type, or a number is out of bounds.
+/// If a value has the wrong type, or is out of bounds.
 pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
     let table = document::with_span(table.into(), &(0..0));
     let typed = document::from_value(&table);
@@ -51,7 +54,7 @@ pub(super) fn complete<T: DeserializeOwned + Serialize + JsonSchema>(
     Ok(toml::Table::try_from(typed).unwrap_or(table))
 }
 
-/// Compares the numbers in a value with the bounds in its schema.
+/// Compares the numbers and durations in a value with the bounds in its schema.
 fn check_bounds(value: &Value, schema: &Json) -> Result<(), ReadError> {
     match value {
         Value::Integer(number) => check_number(*number as f64, number, schema),
@@ -67,21 +70,35 @@ fn check_bounds(value: &Value, schema: &Json) -> Result<(), ReadError> {
             check_bounds(value.get_ref(), schema["properties"].get(key).unwrap_or(&schema["additionalProperties"]))
                 .map_err(|error| error.under(Step::Key(key.clone())))
         }),
-        Value::String(_) | Value::Boolean(_) => Ok(()),
+        Value::String(text) => check_duration(text, schema),
+        Value::Boolean(_) => Ok(()),
     }
 }
 
-fn check_number(number: f64, found: impl std::fmt::Display, schema: &Json) -> Result<(), ReadError> {
+fn check_number(number: f64, found: impl Display, schema: &Json) -> Result<(), ReadError> {
     let [min, max] = ["minimum", "maximum"].map(|bound| schema.get(bound));
     let is_within = min.and_then(Json::as_f64).is_none_or(|min| number >= min)
         && max.and_then(Json::as_f64).is_none_or(|max| number <= max);
+    if is_within { Ok(()) } else { Err(out_of_bounds(min, max, found)) }
+}
+
+fn check_duration(text: &str, schema: &Json) -> Result<(), ReadError> {
+    // Any other text is left to the type that reads it.
+    let Ok(time) = text.parse::<Time>() else { return Ok(()) };
+    let [min, max] = ["minDuration", "maxDuration"].map(|bound| schema.get(bound).and_then(Json::as_str));
+    let parse = |bound: &str| bound.parse::<Time>().expect("the bound of a duration is a duration");
+    let is_within = min.is_none_or(|min| time >= parse(min)) && max.is_none_or(|max| time <= parse(max));
+    if is_within { Ok(()) } else { Err(out_of_bounds(min, max, text)) }
+}
+
+fn out_of_bounds(min: Option<impl Display>, max: Option<impl Display>, found: impl Display) -> ReadError {
     let expected = match (min, max) {
-        _ if is_within => return Ok(()),
         (Some(min), Some(max)) => format!("{min} to {max}"),
         (Some(min), None) => format!("{min} or more"),
-        (None, max) => format!("{} or less", max.unwrap_or(&Json::Null)),
+        (None, Some(max)) => format!("{max} or less"),
+        (None, None) => unreachable!("a value without bounds is within them"),
     };
-    Err(ReadError::custom(format!("expected {expected}, found {found}")))
+    ReadError::custom(format!("expected {expected}, found {found}"))
 }
 
 #[cfg(test)]
@@ -101,6 +118,8 @@ mod tests {
         quorum: Option<u64>,
         #[schemars(range(min = 0, max = 1))]
         reads: f64,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        lease: Option<Time>,
         inner: Inner,
         all: Vec<Inner>,
         pair: (u64, bool),
@@ -119,12 +138,14 @@ mod tests {
     }
 
     #[test]
-    fn numbers_must_be_within_the_bounds_of_their_schema() {
+    fn values_must_be_within_the_bounds_of_their_schema() {
         for text in [
             "",
             "servers = 1",
             "servers = 100\nclients = 0\nquorum = 2\nreads = 1.0",
             "inner.depth = -7",
+            "lease = '1ms'",
+            "lease = '60m'",
             "pair = [0, true]",
         ] {
             read::<Params>(text.parse().expect("it is TOML")).expect(text);
@@ -133,6 +154,8 @@ mod tests {
             ("servers = 0", "expected 1 to 100, found 0 in `servers`"),
             ("servers = 101", "expected 1 to 100, found 101 in `servers`"),
             ("quorum = 1", "expected 2 or more, found 1 in `quorum`"),
+            ("lease = '999us'", "expected 1ms to 1h, found 999us in `lease`"),
+            ("lease = '61m'", "expected 1ms to 1h, found 61m in `lease`"),
             ("reads = 1.5", "expected 0 to 1, found 1.5 in `reads`"),
             ("inner = { depth = 6 }", "expected 5 or less, found 6 in `inner.depth`"),
             ("all = [{ depth = 1 }, { depth = 6 }]", "expected 5 or less, found 6 in `all[2].depth`"),

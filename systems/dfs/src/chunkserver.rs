@@ -6,7 +6,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use kit::session::RequestId;
@@ -40,7 +39,7 @@ const PIECES: u32 = 4;
 /// Runs a chunkserver.
 pub async fn boot(params: Rc<Params>) {
     let mut server = Server::<ChunkService>::bind(PORT).expect("the port is free");
-    event::note(LeastReplicas(params.least_replicas));
+    event::note(LeastReplicas(params.min_replicas));
     let mut incarnation = u64::from(node::incarnation()) << 16;
     storage::restart(async || {
         incarnation += 1;
@@ -263,7 +262,7 @@ impl ChunkServer {
     async fn scrub(self: Rc<Self>) {
         let mut last = 0;
         loop {
-            time::sleep(Duration::from_millis(self.params.scrub_ms)).await;
+            time::sleep(self.params.scrub_interval.duration()).await;
             let list = self.store.list();
             let Some(next) = list.iter().find(|listed| listed.handle > last).or(list.first()) else { continue };
             last = next.handle;
@@ -310,7 +309,7 @@ impl ChunkServer {
                 observe!(Confirmed { handles, left_ns: left.as_nanos() as u64 });
                 self.follow(instructions).await;
             }
-            let pause = Duration::from_millis(self.params.report_ms);
+            let pause = self.params.report_interval.duration();
             if time::timeout(pause, self.news.notified()).await.is_ok() {
                 // Batch changes that come in a burst.
                 time::sleep(pause / 10).await;

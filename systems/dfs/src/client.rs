@@ -313,7 +313,7 @@ impl Client {
             return Ok(Some(located.clone()));
         }
         sim::sometimes!(self.located.contains_key(&key), "dfs: a cached chunk location expires");
-        let until = time::now() + Duration::from_millis(self.params.located_ms);
+        let until = time::now() + self.params.location_ttl.duration();
         match self.master.query(Query::Locate(path.to_owned(), nth), deadline).await? {
             Answer::Found(Some(Found::At(located))) => {
                 self.located.insert(key, (until, located.clone()));
@@ -394,7 +394,7 @@ impl Client {
 
     /// The chunk of that index, ready for a mutation: the next chunk is created, and a shared one is copied on write.
     async fn prepare(&mut self, path: &str, nth: u32, deadline: Instant) -> Result<Option<Located>, Error> {
-        let until = time::now() + Duration::from_millis(self.params.located_ms);
+        let until = time::now() + self.params.location_ttl.duration();
         match self.master.execute(Command::Prepare(path.to_owned(), nth), deadline).await? {
             Reply::Located(located) => {
                 self.located.insert((path.to_owned(), nth), (until, located.clone()));

@@ -64,13 +64,13 @@ event! {
         pub server: NodeId,
     }
 
-    /// A file or a directory is deleted. Garbage collection waits for `trash_ms`.
+    /// A file or a directory is deleted. Garbage collection waits for `trash_retention`.
     "dfs.trashed" => pub struct Trashed {
         /// The entry of the master's log.
         pub index: u64,
     }
 
-    /// A clone has failed. The master waits for three times `still_ms` from its start before another server may try.
+    /// A clone has failed. The master waits for three times `freeze_time` from its start before another server may try.
     "dfs.clone_failed" => pub struct CloneFailed {
         /// The chunk.
         pub handle: Handle,

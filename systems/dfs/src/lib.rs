@@ -27,14 +27,14 @@
 //! | At any moment at most one server holds the lease of a chunk, if clocks run within [`CLOCK_DRIFT`] | [`OnePrimary`](testing::checks::OnePrimary) | `leases` |
 //! | A stale replica is never served | [`NothingStaleServed`](testing::checks::NothingStaleServed) | `cut-off` |
 //! | A read returns the last write that was acknowledged before it began, or a concurrent one | [`RegularReads`](testing::checks::RegularReads) | `crashes` |
-//! | After copy-on-write of a chunk that holds only after `located_ms`, since clients cache chunk locations | [`RegularReads`](testing::checks::RegularReads) | `snapshots` |
+//! | After copy-on-write of a chunk that holds only after `location_ttl`, since clients cache chunk locations | [`RegularReads`](testing::checks::RegularReads) | `snapshots` |
 //! | An acknowledged record is read at its offset from every replica; nothing else is read as a record | [`RecordsStay`](testing::checks::RecordsStay) | `records` |
 //! | Only disk faults corrupt a replica, and all corruption is detected and repaired | [`DamageHasACause`](testing::checks::DamageHasACause) | `rot` |
-//! | No chunk is lost while fewer than `least_replicas` of its replicas are damaged at a time | [`ChunksStay`](testing::checks::ChunksStay) | `dense-rot` |
+//! | No chunk is lost while fewer than `min_replicas` of its replicas are damaged at a time | [`ChunksStay`](testing::checks::ChunksStay) | `dense-rot` |
 //! | A full or failing disk costs no replica | [`DamageHasACause`](testing::checks::DamageHasACause) | `full-swarm` |
 //! | A snapshot has nothing that was written after it | [`RegularReads`](testing::checks::RegularReads) | `snapshots` |
 //! | Namespace operations are linearizable | [`Linearizable`](sim::check::Linearizable) of [`Names`](testing::checks::Names) | `names` |
-//! | A chunk loses members below `least_replicas` only with their disks | `always!` in [`chunk::Chunk::exclude`] | `copies` |
+//! | A chunk loses members below `min_replicas` only with their disks | `always!` in [`chunk::Chunk::exclude`] | `copies` |
 //! | The chunks of servers that are down are re-replicated | [`workload::restored`](testing::workload::restored) | `dead-swarm` |
 //! | Clients go on while a zone is cut off | `during` in `[expect]` | `zones` |
 //! | After the faults are healed, each chunk is fully replicated, and no corrupt, stale or orphaned replica is left | [`workload::settle`](testing::workload::settle), the final workload, and [`Placement`](testing::checks::Placement) | `lost-disks` |

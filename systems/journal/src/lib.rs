@@ -17,7 +17,7 @@
 //! | An ambiguous record stays lost when its sector becomes readable again | [`Model`](testing::checks::Model) | `blackout` |
 //! | A power loss at any moment, also of a recovery, corrupts nothing | [`Reopens`](testing::checks::Reopens) | `images` |
 //! | The disk holds two snapshots and the log behind the older one; a failure leaks no file | [`Compaction`](testing::checks::Compaction) | `full-disk`, `snapshot-crash` |
-//! | Only an error of the disk closes the journal, and it reopens with a backoff of 5 to 320 ms | [`Availability`](testing::checks::Availability), `unavailable_ms` | `outage` |
+//! | Only an error of the disk closes the journal, and it reopens with a backoff of 5 to 320 ms | [`Availability`](testing::checks::Availability), `unavailable` | `outage` |
 //! | An open journal rejects exactly the records above `max_record` | [`Availability`](testing::checks::Availability) | `swarm` |
 //! | Without faults no request needs a second attempt, and clients share syncs (group commit) | maxima in `[expect.run]` | `calm` |
 //!

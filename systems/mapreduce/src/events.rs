@@ -30,8 +30,8 @@ event! {
         pub reason: Reason,
     }
 
-    /// The scheduler has a heartbeat of a worker, and waits for `silence_ms` before the worker counts as failed. The
-    /// worker reports this when it has the reply.
+    /// The scheduler has a heartbeat of a worker, and waits for `heartbeat_timeout` before the worker counts as failed.
+    /// The worker reports this when it has the reply.
     "mapreduce.heard" => pub struct Heard {
         /// Whether the worker has a task.
         pub is_working: bool,

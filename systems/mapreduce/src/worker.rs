@@ -98,7 +98,7 @@ impl Worker {
                 let is_working = self.working.borrow().is_some();
                 observe!(Heard { is_working });
             }
-            let _ = time::timeout(Duration::from_millis(self.params.report_ms), self.news.notified()).await;
+            let _ = time::timeout(self.params.report_interval.duration(), self.news.notified()).await;
         }
     }
 
@@ -152,7 +152,7 @@ impl Worker {
         let lines = input::lines(&mut client, split, self.params.dfs.chunk_bytes.into(), TIMEOUT).await?;
         let mut pairs = Pairs::default();
         for lines in lines.chunks(STEP) {
-            time::sleep(Duration::from_micros(self.params.record_us) * lines.len() as u32).await;
+            time::sleep(self.params.record_time.duration() * lines.len() as u32).await;
             for (offset, line) in lines.iter().filter(|(offset, _)| !skipped.contains(offset)) {
                 job.map(&Record { file: &split.file, line }, &mut pairs).map_err(|_| Failed(Some(*offset)))?;
             }
@@ -172,7 +172,7 @@ impl Worker {
         let pairs = self.shuffle(attempt).await?;
         let steps = pairs.len().div_ceil(STEP);
         for _ in 0..steps {
-            time::sleep(Duration::from_micros(self.params.record_us)).await;
+            time::sleep(self.params.record_time.duration()).await;
         }
         let output = job::reduce(&*job, pairs);
         let mut client = Client::new(&Rc::new(self.params.dfs.clone()));

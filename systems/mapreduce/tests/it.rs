@@ -14,7 +14,7 @@ const SCENARIOS: Scenarios = Scenarios::of(mapreduce::system);
 fn tasks_of_a_kind_run_at_the_same_time() {
     let at_once = |workers| {
         let text = format!(
-            "[system]\nname = \"mapreduce\"\nmachines = 4\nworkers = {workers}\nrecord_us = 5_000\nstraggler_percent = 0\n\
+            "[system]\nname = \"mapreduce\"\nmachines = 4\nworkers = {workers}\nrecord_time = \"5ms\"\nstraggler_percent = 0\n\
              dfs = {{ servers = 1, clients = 1, chunkservers = 3 }}\n[run]\nmain = \"1s\"\n\
              [[workload]]\nname = \"jobs\"\nargs = {{ ops = 1, job = \"inverted-index\" }}\n"
         );
@@ -34,7 +34,7 @@ fn a_local_split_is_read_on_its_machine() {
     let remote_reads = |machines| {
         let text = format!(
             "[system]\nname = \"mapreduce\"\nmachines = {machines}\nworkers = 3\n\
-             dfs = {{ servers = 1, clients = 1, chunkservers = 3, report_ms = 10 }}\n[run]\nmain = \"1s\"\n"
+             dfs = {{ servers = 1, clients = 1, chunkservers = 3, report_interval = \"10ms\" }}\n[run]\nmain = \"1s\"\n"
         );
         let scenario = Scenario::parse("local.toml", &text).unwrap_or_else(|error| panic!("{error}"));
         let reads = Arc::new(Mutex::new(Vec::new()));
@@ -60,10 +60,10 @@ fn a_local_split_is_read_on_its_machine() {
 fn a_setting_without_effect_is_an_error() {
     for (system, workload, args, expected) in [
         ("straggler_percent = 0\nworkers = 1", "jobs", "same_output = true, empty = 1.0", ""),
-        ("straggler_percent = 0\nstraggler_ms = 9", "jobs", "", "`straggler_ms` has no effect"),
-        ("workers = 1\nstraggler_ms = 9", "jobs", "", "`straggler_ms` has no effect"),
+        ("straggler_percent = 0\nstraggler_delay = \"9ms\"", "jobs", "", "`straggler_delay` has no effect"),
+        ("workers = 1\nstraggler_delay = \"9ms\"", "jobs", "", "`straggler_delay` has no effect"),
         ("workers = 1\nstraggler_percent = 150", "jobs", "", "`straggler_percent` has no effect"),
-        ("silence_ms = 100", "jobs", "", "must be more than `report_ms`"),
+        ("heartbeat_timeout = \"100ms\"", "jobs", "", "must be more than `report_interval`"),
         ("dfs = { clients = 1 }", "jobs", "same_output = true", "`same_output` has no effect"),
         ("", "jobs", "empty = 1.0, bad = 0.1", "`bad` has no effect"),
         ("", "jobs", "word_bytes = 70_000", "expected 0 to 10000"),

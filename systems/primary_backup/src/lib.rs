@@ -14,8 +14,8 @@
 //! | No data is lost as long as the primary or the backup of the last acknowledged view keeps its memory | [`PrimaryHasState`](testing::checks::PrimaryHasState) | `new-backup`, `rolling-restarts`, `last-copy` |
 //! | A server loses its role only after a restart or half a second of silence, and only a live server gets a role | [`Failover`](testing::checks::Failover) | `swarm` |
 //! | The view service fills a role as soon as the rules allow | [`Failover`](testing::checks::Failover) | `swarm` |
-//! | On a good network the service is back within a second after a crash | `unavailable_ms` | `failover` |
-//! | Crashes of the view service and of idle servers change no view and stop no client that knows the primary | `"pb.proposed"`, `during`, `unavailable_ms` | `undisturbed` |
+//! | On a good network the service is back within a second after a crash | `unavailable` | `failover` |
+//! | Crashes of the view service and of idle servers change no view and stop no client that knows the primary | `"pb.proposed"`, `during`, `unavailable` | `undisturbed` |
 //!
 //! Servers keep their data only in memory. If primary and backup crash, the data is lost and the service stops for
 //! good. The store has no quota and refuses no operation. The state travels in one message, so it must fit

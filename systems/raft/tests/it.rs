@@ -36,7 +36,7 @@ fn a_server_that_comes_back_deposes_the_leader_without_pre_votes() {
     assert!(failure.explanation.contains("exactly 1 time"), "{}", failure.explanation);
     // The least is left out of a frozen run, and the most stays.
     let frozen = report.frozen.expect("it was asked for");
-    assert!(frozen.contains("most = 1") && !frozen.contains("least"), "{frozen}");
+    assert!(frozen.contains("max = 1") && !frozen.contains("min = "), "{frozen}");
     let frozen = Scenario::parse("frozen.toml", &frozen).unwrap_or_else(|error| panic!("{error}"));
     let again = run(&*raft_log::system(), &frozen, 0, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(again.failure.expect("it fails again").signature, failure.signature);

@@ -67,7 +67,7 @@ impl Node {
     /// Periodically synchronizes the common partitions with a random node.
     pub(super) async fn anti_entropy(self) {
         loop {
-            let pause = Duration::from_millis(self.params.anti_entropy_ms);
+            let pause = self.params.anti_entropy_interval.duration();
             time::sleep(pause + rand::duration(Duration::ZERO, pause / 4)).await;
             let others = self.others(&[Status::Up, Status::Leaving]);
             if others.is_empty() || !self.has_gossiped.get() {

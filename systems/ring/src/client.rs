@@ -58,7 +58,7 @@ impl Client {
         let nodes = nodes().addrs(PORT);
         Client {
             params: params.clone(),
-            backoff: Rc::new(Backoff::new(Duration::from_millis(params.client_ms), nodes.len())),
+            backoff: Rc::new(Backoff::new(params.client_timeout.duration(), nodes.len())),
             route: Route::from_any(nodes),
             requests: Requests::begin(),
             known: Map::new(),
@@ -91,7 +91,7 @@ impl Client {
         };
         self.owners.insert(key.to_owned(), owners);
         // No owner has anything after so long: the key was deleted and its tombstone purged.
-        let session = Duration::from_millis(self.params.session_ms);
+        let session = self.params.session_memory.duration();
         let is_old = |known: &mut Known| known.at.elapsed() >= session;
         // A strict quorum says the same at once, where no session guarantee needs the old value.
         let is_fresh = self.params.is_strict() && self.params.conflicts == Conflicts::LastWriterWins;

@@ -4,8 +4,6 @@
 //! suspected, since only the link may be at fault. A suspect that does not refute in time is declared dead. Membership
 //! tables are piggybacked on the probes whenever they differ.
 
-use std::time::Duration;
-
 use sim::collections::Map;
 use sim::time::Instant;
 use sim::{NodeId, observe, planted, rand, reachable, time};
@@ -28,7 +26,7 @@ impl Node {
             reachable!("ring: a node starts with a table in which it is not alive");
         }
         loop {
-            let pause = Duration::from_millis(self.params.probe_ms);
+            let pause = self.params.probe_interval.duration();
             // A node that has just started needs the membership soon.
             time::sleep(if self.has_gossiped.get() { rand::duration(pause / 2, pause) } else { pause / 10 }).await;
             if round.is_empty() {
@@ -83,7 +81,7 @@ impl Node {
                 reachable!("ring: a node is suspected again in a later incarnation");
                 (*suspected, *since) = (member, time::now());
             }
-            if since.elapsed() >= Duration::from_millis(self.params.suspicion_ms) {
+            if since.elapsed() >= self.params.suspicion_timeout.duration() {
                 reachable!("ring: a suspicion times out");
                 self.set_health(node, Health::Dead);
                 observe!(DeclaredDead { node });

@@ -2,8 +2,6 @@
 //!
 //! A hint is an ordinary copy of a key that the node does not own. So the same task drains a node that leaves.
 
-use std::time::Duration;
-
 use sim::{buggify, observe, planted, reachable, sometimes, time};
 
 use crate::anti_entropy::batch;
@@ -22,7 +20,7 @@ impl Node {
     /// Periodically delivers hints to all owners, and then deletes them.
     pub(super) async fn hand_off(self) {
         loop {
-            time::sleep(Duration::from_millis(self.params.handoff_ms)).await;
+            time::sleep(self.params.handoff_interval.duration()).await;
             if !self.has_gossiped.get() {
                 continue;
             }

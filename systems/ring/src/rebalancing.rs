@@ -15,8 +15,6 @@
 //!
 //! A node that is being removed is not waited for. With R > 1 and W > 1, each quorum has another node.
 
-use std::time::Duration;
-
 use sim::collections::Map;
 use sim::{NodeId, observe, planted, sometimes, time};
 
@@ -71,7 +69,7 @@ impl Node {
     /// Advances changes to their next status, whenever the transfer for that is complete.
     pub(super) async fn rebalance(self) {
         loop {
-            time::sleep(Duration::from_millis(self.params.handoff_ms)).await;
+            time::sleep(self.params.handoff_interval.duration()).await;
             let node = self.step();
             let (next, is_ready) = match self.status() {
                 Status::Left => continue,
@@ -157,7 +155,7 @@ impl Node {
                     self.set_status(changing, status).await;
                 }
             }
-            time::sleep(Duration::from_millis(self.params.handoff_ms)).await;
+            time::sleep(self.params.handoff_interval.duration()).await;
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft::{Config, Term};
 use rsm::{Limits, Options, PORT, Reads, Replica, service};
 use sim::task::JoinHandle;
-use sim::{always, sometimes, task, time};
+use sim::{Time, always, sometimes, task, time};
 
 use crate::state::Numbers;
 use crate::{Params, callers, state};
@@ -25,10 +25,9 @@ pub(crate) async fn boot(params: Rc<Params>) {
         task::spawn(expect_freed(state::count_copies_anew()));
         starts.set(starts.get() + 1);
         let duty = Rc::new(Duty::default());
-        let mut tasks =
-            vec![task::spawn(lead(replica.clone(), duty.clone(), Duration::from_millis(params.heartbeat_ms)))];
-        if params.callers_ms > 0 {
-            let pause = Duration::from_millis(params.callers_ms);
+        let mut tasks = vec![task::spawn(lead(replica.clone(), duty.clone(), params.heartbeat_interval.duration()))];
+        if params.caller_pause > Time::ZERO {
+            let pause = params.caller_pause.duration();
             tasks.push(task::spawn(callers::call(replica.clone(), pause)));
             tasks.push(task::spawn(callers::watch(replica.clone(), pause)));
         }
@@ -40,7 +39,7 @@ pub(crate) async fn boot(params: Rc<Params>) {
 /// A changed option may break its promise only in a rare schedule, such as a lease under the greatest drift.
 fn check_options(replica: &Replica<Numbers>, params: &Params) {
     let config = Config { lease_reads: params.reads == Reads::Lease, ..params.raft.clone() };
-    let limits = Limits { idle: Duration::from_millis(params.session_idle_ms), sessions: params.max_sessions };
+    let limits = Limits { idle: params.session_timeout.duration(), sessions: params.max_sessions };
     let found = (replica.raft().config(), replica.reads(), replica.limits());
     always!(found == (&config, params.reads, limits), "sequencer.options-arrive", "{found:?}");
 }

@@ -175,6 +175,6 @@ impl Client {
     /// The deadline for the attempts on one group, whose client has this timeout by now: time for one whole attempt
     /// besides a short one.
     fn until(&self, timeout: Duration, deadline: Instant) -> Instant {
-        deadline.min(time::now() + timeout + Duration::from_millis(self.params.attempt_ms))
+        deadline.min(time::now() + timeout + self.params.attempt_timeout.duration())
     }
 }

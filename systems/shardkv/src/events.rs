@@ -80,7 +80,7 @@ event! {
         pub to: Gid,
     }
 
-    /// The sender of a shard begins its pause after a chunk: see `chunk_pause_ms`.
+    /// The sender of a shard begins its pause after a chunk: see `chunk_pause`.
     "shardkv.throttled" => pub struct Throttled {
         /// The shard.
         pub shard: ShardId,

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use rsm::{Limits, Options, PORT, Replica, service};
 use sim::event::note;
-use sim::{group, node, observe, task, time};
+use sim::{Time, group, node, observe, task, time};
 
 use crate::controller::Controller;
 use crate::events::Configured;
@@ -13,7 +13,7 @@ use crate::groups::SHARD;
 use crate::notes::Booted;
 use crate::{Gid, Params, controller, transfer};
 
-/// The options of this node's replica. `session_idle_ms` and `max_sessions` are limits of shards, not of the log's own
+/// The options of this node's replica. `session_timeout` and `max_sessions` are limits of shards, not of the log's own
 /// sessions.
 fn options(params: &Params, dir: &str) -> Options {
     Options { expansion_percent: params.expansion_percent, limits: Limits::default(), ..params.options(dir) }
@@ -57,7 +57,7 @@ pub async fn serve_shards(params: Rc<Params>, started: impl Fn(&Replica<Group>))
     let initial = Group::new(gid, params.shards, params.limits());
     let started = |replica: &Replica<Group>| {
         task::spawn(transfer::move_shards(params.clone(), replica.clone()));
-        if params.report_ms > 0 {
+        if params.report_interval > Time::ZERO {
             task::spawn(transfer::report_load(params.clone(), gid, replica.clone()));
         }
         started(replica);

@@ -11,7 +11,7 @@ use kit::tasks::Tasks;
 use rsm::{Outcome, Replica, Request};
 use sim::collections::Map;
 use sim::event::note;
-use sim::{buggify, observe, planted, rand, reachable, sometimes, time};
+use sim::{Time, buggify, observe, planted, rand, reachable, sometimes, time};
 
 use crate::controller::Controller;
 use crate::events::{ReceiverBehind, Throttled};
@@ -148,9 +148,9 @@ async fn send(
     let result = client.command(install, time::now() + STEP).await;
     sometimes!(result.is_err(), "shardkv: a chunk times out");
     sometimes!(result.is_err() && is_last, "shardkv: the last chunk of a shard times out");
-    if params.chunk_pause_ms > 0 {
+    if params.chunk_pause > Time::ZERO {
         observe!(Throttled { shard });
-        time::sleep(Duration::from_millis(params.chunk_pause_ms)).await;
+        time::sleep(params.chunk_pause.duration()).await;
     }
     match result {
         Ok(Reply::Progress(progress)) => Some(progress),
@@ -178,7 +178,7 @@ async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
     let mut since = time::now();
     note(Counting(time::now()));
     loop {
-        let pause = Duration::from_millis(params.report_ms);
+        let pause = params.report_interval.duration();
         // Jitter keeps leaders that were elected together from reporting together.
         time::sleep(pause + rand::duration(Duration::ZERO, pause / 10)).await;
         let ops = LOAD.with(|load| std::mem::take(&mut *load.borrow_mut()));

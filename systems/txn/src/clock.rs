@@ -16,7 +16,7 @@ pub(super) struct Clock {
 
 impl Clock {
     pub(super) fn of(params: &Params) -> Clock {
-        Clock { error_ns: params.clock_error_ms * 1_000_000 }
+        Clock { error_ns: params.clock_error.nanos() }
     }
 
     /// The upper bound of the true time, in nanoseconds: `TT.now().latest`.

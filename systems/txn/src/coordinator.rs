@@ -98,7 +98,7 @@ struct Leader {
     open: RefCell<Map<TxnId, Open>>,
     /// The outcomes of the latest transactions, for clients that ask again.
     recent: RefCell<Map<TxnId, Outcome>>,
-    /// The greatest timestamp at the last tick of `versions_ms`, and at the one before.
+    /// The greatest timestamp at the last tick of `version_retention`, and at the one before.
     earlier: Cell<[Ts; 2]>,
 }
 
@@ -145,7 +145,7 @@ impl Leader {
             reachable!("txn: a new coordinator finishes a commit of an earlier one");
             task::spawn(self.clone().finish(txn, commit));
         }
-        let mut tick = time::interval(Duration::from_millis(self.params.versions_ms.max(1)));
+        let mut tick = time::interval(self.params.version_retention.duration());
         loop {
             tick.tick().await;
             let last = match self.params.timestamps {

@@ -52,7 +52,7 @@ impl Coordinators {
     /// A client that does not know the leader.
     pub fn new(params: &Params) -> Coordinators {
         let servers = group::lookup(COORDINATOR).expect("the system has a coordinator").addrs(COORDINATION);
-        let backoff = Backoff::new(Duration::from_millis(params.attempt_ms), servers.len());
+        let backoff = Backoff::new(params.attempt_timeout.duration(), servers.len());
         Coordinators { route: Route::new(servers), backoff }
     }
 

@@ -42,9 +42,9 @@
 //!
 //! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3`
 //! makes rare. Three-phase commit does not block if servers only crash, a request and its reply take less than a
-//! quarter of `vote_ms`, and not all participants crash. If the network is partitioned, participants may decide
+//! quarter of `vote_timeout`, and not all participants crash. If the network is partitioned, participants may decide
 //! differently. The scenarios `blocked`, `not-blocked` and `split` show this. Its participants remember all outcomes.
-//! With `clocks`, a wall clock whose error exceeds `clock_error_ms` may show old data.
+//! With `clocks`, a wall clock whose error exceeds `clock_error` may show old data.
 //!
 //! # Sources
 //!

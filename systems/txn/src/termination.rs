@@ -41,7 +41,7 @@ pub(super) fn is_ready() -> bool {
 /// Runs a server of a participant.
 pub async fn boot(params: Rc<Params>) {
     sim::event::note(Booted(params.participants));
-    let idle = Duration::from_millis(params.idle_ms);
+    let idle = params.idle_timeout.duration();
     let initial = Participant::new(number(), params.deadlock, idle);
     let started = |replica: &Replica<Participant>| {
         READY.with(|ready| ready.set(false));
@@ -81,7 +81,7 @@ impl Leader {
     async fn work(self) {
         // Since when each transaction waits for its decision.
         let mut since: Map<TxnId, Instant> = Map::new();
-        let (mut expired, idle) = (time::now(), Duration::from_millis(self.params.idle_ms));
+        let (mut expired, idle) = (time::now(), self.params.idle_timeout.duration());
         loop {
             time::sleep(self.params.doubt() / 3).await;
             let doubts = self.replica.peek(|state| state.state().in_doubt());

@@ -34,8 +34,8 @@ fn error_of(params: &str, rest: &str) -> String {
 fn a_setting_without_effect_is_an_error() {
     for (params, expected) in [
         ("protocol = 'three-phase'\nservers = 1\ncooperative = false", "`cooperative = false` has no effect"),
-        ("protocol = 'three-phase'\nservers = 1\nversions_ms = 9", "`versions_ms` has no effect"),
-        ("clock_error_ms = 9", "`clock_error_ms` has no effect"),
+        ("protocol = 'three-phase'\nservers = 1\nversion_retention = \"9ms\"", "`version_retention` has no effect"),
+        ("clock_error = \"9ms\"", "`clock_error` has no effect"),
         ("max_sessions = 9", "open no sessions"),
     ] {
         assert!(error_of(params, "").contains(expected), "{params}: {}", error_of(params, ""));

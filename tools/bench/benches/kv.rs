@@ -22,7 +22,7 @@ clients = 20
 
 # As in the labs: a heartbeat every 100 ms, elections after 500 ms to 1 s.
 [system.raft]
-tick_ms = 50
+tick = "50ms"
 
 [run]
 main = "200s"
@@ -30,7 +30,7 @@ quiet = "20s"
 
 [[workload]]
 name = "mixed"
-args = { keys = 10, ops = 100, think_ms = [500, 3_000] }
+args = { keys = 10, ops = 100, think = ["500ms", "3s"] }
 
 [[workload]]
 name = "read-all"

@@ -206,7 +206,7 @@ quiet = "5s"
 
 [[workload]]
 name = "mixed"
-args = { reads = 0.0, bytes = [64, 64], think_ms = [12, 20] }
+args = { reads = 0.0, bytes = [64, 64], think = ["12ms", "20ms"] }
 
 [[workload]]
 name = "read-all"

@@ -11,23 +11,43 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub(super) use data::{BITS, SIZES};
 pub use data::{Capacity, Iops, Rate, Size};
 
-/// A duration in virtual time.
+/// A duration in virtual time. A scenario writes it as a string with a unit, such as `"50ms"`.
+///
+/// As a parameter of a system it may have bounds: `#[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 
 impl Time {
+    /// No time.
+    pub const ZERO: Time = Time(0);
+
     /// Saturates at 584 years.
     pub fn new(duration: Duration) -> Time {
         Time(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
     }
 
     /// From nanoseconds.
-    pub fn from_nanos(nanos: u64) -> Time {
+    pub const fn from_nanos(nanos: u64) -> Time {
         Time(nanos)
     }
 
+    /// From microseconds. Saturates at 584 years.
+    pub const fn from_micros(micros: u64) -> Time {
+        Time(micros.saturating_mul(1_000))
+    }
+
+    /// From milliseconds. Saturates at 584 years.
+    pub const fn from_millis(millis: u64) -> Time {
+        Time(millis.saturating_mul(1_000_000))
+    }
+
+    /// From seconds. Saturates at 584 years.
+    pub const fn from_secs(secs: u64) -> Time {
+        Time(secs.saturating_mul(1_000_000_000))
+    }
+
     /// In nanoseconds.
-    pub fn nanos(self) -> u64 {
+    pub const fn nanos(self) -> u64 {
         self.0
     }
 

@@ -151,7 +151,7 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
         Fault::Kill(nodes) => Fault::Kill(up(nodes)),
         Fault::Terminate(nodes) => Fault::Terminate(up(nodes)),
         Fault::AbortJournal(nodes) => Fault::AbortJournal(up(nodes)),
-        Fault::Restart(nodes) => Fault::Restart(powered(nodes)),
+        Fault::PowerCycle(nodes) => Fault::PowerCycle(powered(nodes)),
         Fault::Pause(nodes) => Fault::Pause(up(nodes)),
         other => other,
     };

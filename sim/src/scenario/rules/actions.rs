@@ -71,7 +71,7 @@ impl Rules<'_> {
                     self.check_frequency(Time::from_nanos(both), lasts, key("up"), help);
                 }
             }
-            Nemesis::RollingRestart { down, pause, .. } => {
+            Nemesis::RollingPowerCycle { down, pause, .. } => {
                 self.within_a_year("down", *down, key("down"));
                 self.within_a_year("pause", *pause, key("pause"));
             }

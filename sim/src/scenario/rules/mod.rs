@@ -9,10 +9,13 @@ use std::ops::Range;
 
 use toml::Spanned;
 
+use super::bounds::Unit;
+use super::counters::{UNAVAILABLE, counted};
 use super::error::{Diagnostic, suggest};
 use super::locate::{Item, Places, key_at, value_at};
 use super::plan::{Every, FaultRule, Plan, When};
 use super::recovery::Suppressed;
+use super::renamed;
 use super::target::{Target, Targets};
 use crate::api::fs::DiskConfig;
 use crate::api::net::LinkConfig;
@@ -34,6 +37,7 @@ fn apply(mut rules: Rules<'_>) -> Vec<Diagnostic> {
     rules.images();
     rules.workloads();
     rules.names();
+    rules.expectations();
     for (index, rule) in rules.plan.faults.iter().enumerate() {
         rules.trigger(index, rule);
         rules.times(index, rule);
@@ -106,6 +110,25 @@ impl Rules<'_> {
                 expected,
                 "say which system this is about, for example: name = \"primary_backup\"",
             ),
+        }
+    }
+
+    /// Bounds must have the unit of their counter, and the counter its present name.
+    fn expectations(&mut self) {
+        let expect = &self.plan.expect;
+        let counters = counted(&[]);
+        for (table, expected) in [("run", &expect.run), ("sweep", &expect.sweep)] {
+            for (name, bounds) in expected {
+                let path = ["expect", table, name];
+                if let Some(error) = renamed::error(name, counters.iter().map(String::as_str)) {
+                    self.problems.push(error.at(key_at(self.tree, &path).unwrap_or(0..0)));
+                } else if name == UNAVAILABLE && bounds.unit != Unit::Milliseconds {
+                    let help = format!("give it a unit: {name} = {{ max = \"800ms\" }}");
+                    self.report(format!("`{name}` is a duration"), self.span(&path), "found a number", &help);
+                } else if name != UNAVAILABLE && bounds.unit != Unit::Count {
+                    self.report(format!("`{name}` is a count"), self.span(&path), "found a duration", "write a number");
+                }
+            }
         }
     }
 

@@ -21,6 +21,22 @@ fn gallery(mistakes: &[(&str, &str)]) -> String {
     each.collect::<Vec<_>>().join("\n")
 }
 
+#[test]
+fn former_names() {
+    let fault = |action| format!("{HEADER}[[fault]]\nat = \"1s\"\ndo = {{ {action} }}");
+    let expect = |bounds| format!("{HEADER}[expect.run]\n{bounds}");
+    let said = gallery(&[
+        ("a fault", &fault("restart = \"server\"")),
+        ("a nemesis", &fault("rolling_restart = { nodes = \"server\", down = \"1s\", pause = \"1s\" }")),
+        ("the counter of a fault", &expect("restart = 3")),
+        ("bounds", &expect("crash = { least = 1, most = 2 }")),
+        ("a duration", &expect("unavailable_ms = { max = 800 }")),
+        ("a duration without its unit", &expect("unavailable = { max = 800 }")),
+        ("a count with a unit", &expect("crash = \"800ms\"")),
+    ]);
+    insta::assert_snapshot!(said);
+}
+
 /// Mistakes in a whole file.
 #[test]
 fn files() {
@@ -85,8 +101,8 @@ fn tables() {
         ("a negative count", "[expect.run]\ncrash = -1"),
         ("a count in words", "[expect.run]\ncrash = \"many\""),
         ("an unknown bound of a count", "[expect.run]\ncrash = { max = 3 }"),
-        ("a negative bound", "[expect.sweep]\ncrash = { most = -3 }"),
-        ("bounds of a count the wrong way round", "[expect.run]\ncrash = { least = 3, most = 2 }"),
+        ("a negative bound", "[expect.sweep]\ncrash = { max = -3 }"),
+        ("bounds of a count the wrong way round", "[expect.run]\ncrash = { min = 3, max = 2 }"),
         ("an entry that is perhaps enabled", "[[workload]]\nname = \"mixed\"\nenabled = \"yes\""),
     ]);
     insta::assert_snapshot!(said);
@@ -155,7 +171,7 @@ fn triggers() {
         ("while itself", "name = \"a\"\nat = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }"),
         (
             "while what does not last",
-            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { restart = \"primary\" }",
+            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { power_cycle = \"primary\" }",
         ),
         (
             "each while the other",

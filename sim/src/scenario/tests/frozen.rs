@@ -26,7 +26,7 @@ fn faults() -> Vec<FrozenFault> {
     let all = vec![
         Fault::Crash(one()),
         Fault::Kill(one()),
-        Fault::Restart(two()),
+        Fault::PowerCycle(two()),
         Fault::Wipe(one()),
         Fault::Pause(one()),
         Fault::Partition { groups: vec![one(), two(), Vec::new()], in_flight: InFlight::Deliver },

@@ -135,7 +135,7 @@ fn what_is_in_vain() {
         ("all of them", fault("at = \"1s\"\ndo = { crash = [\"server-0\", \"server-1\"] }")),
         (
             "a view that may not restart",
-            at("{ rolling_restart = { nodes = \"view\", down = \"1s\", pause = \"1s\" } }"),
+            at("{ rolling_power_cycle = { nodes = \"view\", down = \"1s\", pause = \"1s\" } }"),
         ),
         ("a ring of two", at("{ ring = \"random(2, server)\" }")),
         ("a link as it was", at("{ link = { from = \"server\", to = \"view\", set = {} } }")),
@@ -154,12 +154,12 @@ fn what_is_in_vain() {
         ("no weight", at("{ one_of = [{ weight = 0, pause = \"view\" }, { pause = \"server\" }] }")),
         ("never enabled", fault("enabled = false\nat = \"1s\"\ndo = { pause = \"view\" }")),
         ("without a chance", fault("enabled = { chance = 0.0 }\nat = \"1s\"\ndo = { pause = \"view\" }")),
-        ("a restart that lasts", fault("at = \"1s\"\nfor = \"1s\"\ndo = { restart = \"view\" }")),
+        ("a power cycle that lasts", fault("at = \"1s\"\nfor = \"1s\"\ndo = { power_cycle = \"view\" }")),
         ("from a node to itself", at("{ one_way = { from = \"view\", to = \"view-0\" } }")),
         ("clients of a zone", format!("{}[run]\nzones = 2\nmax_down = \"all\"\n", at("{ crash = \"random(zone)\" }"))),
         ("clients by number", format!("{}[run]\nmax_down = \"all\"\n", at("{ crash = \"*-1\" }"))),
         ("clients by chance", format!("{}[run]\nmax_down = \"all\"\n", at("{ kill = \"random(all)\" }"))),
-        ("all but one", format!("{}[run]\nmax_down = \"all\"\n", at("{ restart = \"!server-0\" }"))),
+        ("all but one", format!("{}[run]\nmax_down = \"all\"\n", at("{ power_cycle = \"!server-0\" }"))),
         ("an empty side", at("{ partition = { groups = [\"server\", [\"server-0\", \"server-1\"], \"rest\"] } }")),
         ("an empty rest", at("{ partition = { groups = [[\"server\", \"view\"], \"client\", \"rest\"] } }")),
         ("one selector twice", at("{ partition = { groups = [\"primary\", \"primary\"] } }")),
@@ -197,7 +197,7 @@ fn what_some_seed_does_is_not_in_vain() {
         at("{ ring = [\"primary\", \"server-0\"] }"),
         at("{ disk = { nodes = \"server\", set = { read_error = { draw = [0.0, 0.5] } } } }"),
         at("{ disk_full = { nodes = \"server\", free = \"1GiB\" } }"),
-        at("{ rolling_restart = { nodes = [\"view\", \"server\"], down = \"1s\", pause = \"1s\" } }"),
+        at("{ rolling_power_cycle = { nodes = [\"view\", \"server\"], down = \"1s\", pause = \"1s\" } }"),
         format!(
             "{}[expect.run]\n\"rule.fault-x\" = 1\n",
             fault("name = \"fault-x\"\nat = \"1s\"\ndo = { pause = \"view\" }")
@@ -218,7 +218,7 @@ fn what_some_seed_does_is_not_in_vain() {
         at("{ partition = { groups = [\"primary\", [\"view\", \"backup\"]] } }"),
         at("{ partition = { groups = [[\"primary\"], [\"server\"], [\"rest\"]] } }"),
         at("{ one_of = [{ weight = { draw = [0, 3] }, pause = \"view\" }, { pause = \"server\" }] }"),
-        fault("at = \"1s\"\nfor = \"1s\"\ndo = { one_of = [{ restart = \"view\" }, { pause = \"view\" }] }"),
+        fault("at = \"1s\"\nfor = \"1s\"\ndo = { one_of = [{ power_cycle = \"view\" }, { pause = \"view\" }] }"),
         fault("enabled = { chance = 0.1 }\nat = \"1s\"\ndo = { crash = \"server-0\" }\n[expect.sweep]\ncrash = 1"),
         fault(
             "when = { event = \"pb.became_primary\", where = { view = 2, first = true, who = \"server-1\", why = \"x\" } }\n\

@@ -20,16 +20,16 @@ fn signature(report: &Report) -> Option<&str> {
 
 #[test]
 fn unavailability_has_a_bound() {
-    let bound = "unavailable_ms = { most = 400 }";
+    let bound = "unavailable = { max = \"400ms\" }";
     assert_eq!(signature(&isolating("client-0", bound)), None);
     let report = isolating("server", bound);
-    assert_eq!(signature(&report), Some("expect:unavailable_ms"));
-    assert!((500..700).contains(&report.counters["unavailable_ms"]), "{:?}", report.counters);
+    assert_eq!(signature(&report), Some("expect:unavailable"));
+    assert!((500..700).contains(&report.counters["unavailable"]), "{:?}", report.counters);
 }
 
 #[test]
 fn operations_during_a_fault_are_counted_by_client_also_in_a_frozen_run() {
-    let sides = "'during.cut' = 3\n'during.cut.client-0' = { most = 0 }";
+    let sides = "'during.cut' = 3\n'during.cut.client-0' = { max = 0 }";
     assert_eq!(signature(&isolating("client-0", sides)), None);
     assert_eq!(signature(&isolating("server", sides)), Some("expect:during.cut"));
     let report = isolating("client-1", sides);

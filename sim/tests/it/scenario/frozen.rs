@@ -23,7 +23,7 @@ for = { draw = ["20ms", "300ms"] }
 do = { one_of = [
     { weight = 2, crash = "random(server)" },
     { wipe = "random(server)" },
-    { restart = "random(2, server)" },
+    { power_cycle = "random(2, server)" },
     { pause = "first" },
     { partition = { groups = [["first"], ["random(server)", "client-1"], ["rest"]] } },
     { partition = { groups = [["minority(server)"], ["rest"]], in_flight = "deliver" } },
@@ -62,17 +62,17 @@ name = "inside"
 when = { event = "toy.handling", nth = 5 }
 times = 3
 for = { draw = ["0s", "200ms"] }
-do = { one_of = [{ crash = "random(server)" }, { restart = "server-0" }, { isolate = "server-1" }, { disk_stall = "self" }] }
+do = { one_of = [{ crash = "random(server)" }, { power_cycle = "server-0" }, { isolate = "server-1" }, { disk_stall = "self" }] }
 [[fault]]
 name = "at-op"
 when = { op = "put", node = "client-1", nth = 9 }
 times = 2
-do = { restart = "random(server)" }
+do = { power_cycle = "random(server)" }
 [[fault]]
 name = "on-crash"
 when = { event = "sim.crashed", nth = 2 }
 times = 3
-do = { one_of = [{ restart = "random(server)" }, { clock = { nodes = "client-0", offset = "5ms" } }] }
+do = { one_of = [{ power_cycle = "random(server)" }, { clock = { nodes = "client-0", offset = "5ms" } }] }
 [[fault]]
 name = "on-boot"
 when = { event = "sim.booted", where = { incarnation = 2 } }
@@ -100,7 +100,7 @@ for = "30ms"
 [[fault]]
 name = "upgrade"
 at = "2s"
-do = { rolling_restart = { nodes = "server", down = "20ms", pause = "10ms" } }
+do = { rolling_power_cycle = { nodes = "server", down = "20ms", pause = "10ms" } }
 [[fault]]
 name = "meanwhile"
 when = { event = "toy.handled", nth = 2 }
@@ -309,7 +309,7 @@ do = { one_of = [
 [[fault]]
 name = "rolling-inside"
 when = { event = "toy.handled", nth = 9 }
-do = { rolling_restart = { nodes = "server", down = "5ms", pause = "0s" } }
+do = { rolling_power_cycle = { nodes = "server", down = "5ms", pause = "0s" } }
 [[fault]]
 name = "after-rolling"
 after = "rolling-inside"

@@ -380,7 +380,7 @@ const FAULTS: [Row; 42] = [
     ("crash = \"zone-1\"", silence, ["", "0>1 1>0 1>2 2>1", ""]),
     ("kill = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
     ("terminate = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
-    ("restart = \"gauge-0\"", boots_after_loss, ["", "2:1:kept", ""]),
+    ("power_cycle = \"gauge-0\"", boots_after_loss, ["", "2:1:kept", ""]),
     ("wipe = \"gauge-0\"", boots, ["", "", "2:1:"]),
     ("pause = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
     ("partition = { groups = [[\"gauge-0\"], [\"rest\"]] }", silence, ["", ALL_OF_0, ""]),
@@ -430,7 +430,11 @@ const FAULTS: [Row; 42] = [
     ("halves = \"gauge\"", silent, ["0", "4", "0"]),
     ("bridge = \"gauge\"", silent, ["0", "2", "0"]),
     ("crash_loop = { nodes = \"gauge-0\", up = \"20ms\", down = \"40ms\" }", how_many_boots, ["0", "10", "0"]),
-    ("rolling_restart = { nodes = \"gauge\", down = \"100ms\", pause = \"50ms\" }", how_many_boots, ["0", "3", "0"]),
+    (
+        "rolling_power_cycle = { nodes = \"gauge\", down = \"100ms\", pause = \"50ms\" }",
+        how_many_boots,
+        ["0", "3", "0"],
+    ),
     ("swizzle = \"gauge\"", gaps, ["0", "6", "0"]),
     ("pause = \"self\"", silent, ["0", "4", "0"]),
 ];
@@ -458,8 +462,8 @@ fn look(seen: &[(u64, Seen)], at: u64, what: &str, look: Look) -> [String; 3] {
     // What does several things shows as a whole.
     let (from, to) = match what.split(' ').next().unwrap_or_default() {
         "swizzle" => (at - ms(50), at + ms(LASTS + 50)),
-        "crash_loop" | "rolling_restart" => (at, at + ms(LASTS) - 1),
-        "restart" | "restart_as" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => (at, at + ms(LASTS) - 1),
+        "crash_loop" | "rolling_power_cycle" => (at, at + ms(LASTS) - 1),
+        "power_cycle" | "restart_as" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => (at, at + ms(LASTS) - 1),
         _ => (at + ms(100), at + ms(LASTS - 10)),
     };
     // What is left of it is over: released, caught up, booted. Boots show at once.
@@ -481,7 +485,9 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
                 continue;
             }
             let lasts = match name {
-                "restart" | "restart_as" | "action" | "rolling_restart" | "bit_rot" | "bad_sectors" => String::new(),
+                "power_cycle" | "restart_as" | "action" | "rolling_power_cycle" | "bit_rot" | "bad_sectors" => {
+                    String::new()
+                }
                 _ => format!("for = \"{LASTS}ms\"\n"),
             };
             let (report, seen) =

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use sim::Time;
+
 use crate::{CLOCK_DRIFT, Protocol};
 
 rsm::params! {
@@ -17,12 +19,12 @@ rsm::params! {
         #[schemars(range(min = 1, max = 10_000))]
         capacity: usize = 3,
         /// The length of a client's lease, from the directory or from the lock service.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        lease_ms: u64 = 1_000,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        lease: Time = Time::from_secs(1),
         /// How long caches wait for a reply before they ask again. The directory, and clients of cache servers, wait as
         /// long for them.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        cache_attempt_ms: u64 = 30,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        cache_timeout: Time = Time::from_millis(30),
         /// Write-back: a client writes back its dirty lines when its log has so many records. At least 1.
         #[schemars(range(min = 1, max = 10_000))]
         log_records: usize = 10,
@@ -36,20 +38,20 @@ rsm::params! {
         #[schemars(range(min = 0, max = 100))]
         gutters: usize = 1,
         /// Look-aside: a value expires after this time.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        ttl_ms: u64 = 2_000,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        ttl: Time = Time::from_secs(2),
         /// Look-aside: a value in the gutter expires after this time.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        gutter_ttl_ms: u64 = 100,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        gutter_ttl: Time = Time::from_millis(100),
         /// Look-aside: how long a lease token is valid.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        token_ms: u64 = 200,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        token_ttl: Time = Time::from_millis(200),
         /// Look-aside: a cache server that started less than this time ago is filled from another cluster.
-        #[schemars(range(max = 3_600_000))]
-        cold_ms: u64 = 500,
+        #[schemars(extend("maxDuration" = "1h"))]
+        warm_up: Time = Time::from_millis(500),
         /// Look-aside: how often the database polls for invalidations to send.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        stream_ms: u64 = 5,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        invalidation_interval: Time = Time::from_millis(5),
     }
 }
 
@@ -64,14 +66,23 @@ macro_rules! changed {
 impl Params {
     /// A parameter that is changed, and that the protocol does not use.
     fn unused(&self) -> Option<&'static str> {
-        let of_raft = changed!(self, servers, spares, reads, raft, snapshot_bytes, attempt_ms);
-        let of_sessions = changed!(self, session_idle_ms, max_sessions, client_session_ms);
-        let of_servers =
-            changed!(self, clusters, cache_servers, gutters, ttl_ms, gutter_ttl_ms, token_ms, cold_ms, stream_ms);
+        let of_raft = changed!(self, servers, spares, reads, raft, snapshot_bytes, attempt_timeout);
+        let of_sessions = changed!(self, session_timeout, max_sessions, client_session_timeout);
+        let of_servers = changed!(
+            self,
+            clusters,
+            cache_servers,
+            gutters,
+            ttl,
+            gutter_ttl,
+            token_ttl,
+            warm_up,
+            invalidation_interval
+        );
         match self.protocol {
             Protocol::Directory => of_raft.or(of_sessions).or(of_servers).or(changed!(self, log_records)),
             Protocol::WriteBack => of_sessions.or(of_servers),
-            Protocol::LookAside => changed!(self, lease_ms, log_records),
+            Protocol::LookAside => changed!(self, lease, log_records),
         }
     }
 
@@ -80,10 +91,10 @@ impl Params {
         if let Some(key) = self.unused() {
             return Some(format!("`{key}` has no effect with this `protocol`\nhelp: remove it, or set `protocol`"));
         }
-        let conflict = if self.gutters == 0 && changed!(self, gutter_ttl_ms).is_some() {
-            "`gutter_ttl_ms` has no effect with `gutters = 0`\nhelp: remove one of them"
-        } else if self.clusters == 1 && self.cold_ms > 0 && changed!(self, cold_ms).is_some() {
-            "`cold_ms` has no effect without a second cluster to copy from\nhelp: raise `clusters`, or remove it"
+        let conflict = if self.gutters == 0 && changed!(self, gutter_ttl).is_some() {
+            "`gutter_ttl` has no effect with `gutters = 0`\nhelp: remove one of them"
+        } else if self.clusters == 1 && self.warm_up > Time::ZERO && changed!(self, warm_up).is_some() {
+            "`warm_up` has no effect without a second cluster to copy from\nhelp: raise `clusters`, or remove it"
         } else if self.clusters > self.clients {
             "a cluster without a client caches nothing\nhelp: have at least as many `clients` as `clusters`"
         } else if self.protocol == Protocol::LookAside && !self.raft.noop {
@@ -96,12 +107,12 @@ impl Params {
 
     /// How long caches, and those that ask them, wait for a reply.
     pub fn cache_attempt(&self) -> Duration {
-        Duration::from_millis(self.cache_attempt_ms)
+        self.cache_timeout.duration()
     }
 
     /// The length of a lease at the server that grants it.
     pub fn lease(&self) -> Duration {
-        Duration::from_millis(self.lease_ms)
+        self.lease.duration()
     }
 
     /// The length of a lease at the client: shorter, since its clock may be slow, and the server's fast.
@@ -111,26 +122,26 @@ impl Params {
 
     /// How long a cached value is good.
     pub fn ttl(&self) -> Duration {
-        Duration::from_millis(self.ttl_ms)
+        self.ttl.duration()
     }
 
     /// How long a value in the gutter is good.
     pub fn gutter_ttl(&self) -> Duration {
-        Duration::from_millis(self.gutter_ttl_ms)
+        self.gutter_ttl.duration()
     }
 
     /// How long a client has to fill a line.
     pub fn token(&self) -> Duration {
-        Duration::from_millis(self.token_ms)
+        self.token_ttl.duration()
     }
 
     /// How long a cache server is cold.
     pub fn cold(&self) -> Duration {
-        Duration::from_millis(self.cold_ms)
+        self.warm_up.duration()
     }
 
     /// The pause between two polls for invalidations.
     pub fn stream(&self) -> Duration {
-        Duration::from_millis(self.stream_ms)
+        self.invalidation_interval.duration()
     }
 }

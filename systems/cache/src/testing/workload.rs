@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize};
 use sim::history::{Import, Op};
 use sim::models::{StoreOp, StoreRet};
-use sim::{Client, rand, time};
+use sim::{Client, Time, rand, time};
 
 use super::metrics;
 use crate::client::Cache;
@@ -68,7 +68,7 @@ kit::args! {
         /// Share of reads among the operations, 0 to 1.
         #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.6,
-    } paced { think_ms: (0, 20), deadline_ms: 3_000 }
+    } paced { think: (Time::ZERO, Time::from_millis(20)), deadline: Time::from_secs(3) }
 }
 
 /// The last two digits of a value are the index of its client. The checks could not tell equal values apart.
@@ -123,9 +123,9 @@ async fn perform(cx: &Client<Params>, cache: &Cache, op: CacheOp, within: Durati
 kit::args! {
     /// Arguments of `each`.
     pub struct Each {
-        /// An attempt times out after this many milliseconds.
-        #[schemars(range(min = 1))]
-        deadline_ms: u64 = 2_000,
+        /// An attempt times out after this time.
+        #[schemars(extend("minDuration" = "1ms"))]
+        deadline: Time = Time::from_secs(2),
     }
 }
 
@@ -133,7 +133,7 @@ kit::args! {
 /// it has: a line that nobody gets is a failure. So is a cache that never hears of the writes, and a session that is
 /// over and never recovered.
 pub async fn each(cx: Client<Params>, args: Each) {
-    let (cache, within) = (Cache::here(&cx.params, cx.index), Duration::from_millis(args.deadline_ms));
+    let (cache, within) = (Cache::here(&cx.params, cx.index), args.deadline.duration());
     // A cache that has restarted hears of the writes before it, also if there are no more.
     cache.settle().await;
     // Beyond all values of `mixed`.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use sim::Time;
+
 use crate::master::Policy;
 
 rsm::params! {
@@ -16,7 +18,7 @@ rsm::params! {
         /// A chunk with fewer live, intact replicas is re-replicated before its next mutation: 1 to `replicas`. With
         /// 1, a chunk may be lost with one disk.
         #[schemars(range(min = 1, max = 10))]
-        least_replicas: usize = 2,
+        min_replicas: usize = 2,
         /// The replicas of a chunk are spread over so many zones: 1 to 100, and to `chunkservers`. The n-th chunkserver
         /// is in zone n modulo this number. For faults on `zone-N`, give `zones` of `[run]` the same value.
         #[schemars(range(min = 1, max = 100))]
@@ -31,31 +33,31 @@ rsm::params! {
         #[schemars(range(max = 1_u64 << 50))]
         space_bytes: u64 = 1 << 40,
         /// The length of a primary's lease.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        lease_ms: u64 = 1_000,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        lease: Time = Time::from_secs(1),
         /// The interval of a chunkserver's heartbeats: 1 ms to one minute.
-        #[schemars(range(min = 1, max = 60_000))]
-        report_ms: u64 = 200,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1m"))]
+        report_interval: Time = Time::from_millis(200),
         /// The heartbeat timeout: after it a chunkserver serves nothing, and the master considers it dead. More
-        /// than `report_ms`.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        silence_ms: u64 = 700,
+        /// than `report_interval`.
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        heartbeat_timeout: Time = Time::from_millis(700),
         /// How long a chunk may be frozen while it is cloned: at least four heartbeats, so that all members learn of
         /// it.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        still_ms: u64 = 1_000,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        freeze_time: Time = Time::from_secs(1),
         /// How long a client caches a chunk's location.
-        #[schemars(range(max = 3_600_000))]
-        located_ms: u64 = 300,
+        #[schemars(extend("maxDuration" = "1h"))]
+        location_ttl: Time = Time::from_millis(300),
         /// How long a deleted file can be restored before it is garbage-collected.
-        #[schemars(range(max = 3_600_000))]
-        trash_ms: u64 = 1_000,
+        #[schemars(extend("maxDuration" = "1h"))]
+        trash_retention: Time = Time::from_secs(1),
         /// How often a chunkserver scrubs the next of its replicas: every 1 ms or more.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        scrub_ms: u64 = 200,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        scrub_interval: Time = Time::from_millis(200),
         /// How long a chunkserver, or its client, waits for a reply before it asks again.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        chunk_attempt_ms: u64 = 50,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        chunk_timeout: Time = Time::from_millis(50),
     }
 }
 
@@ -64,11 +66,11 @@ impl Params {
     pub fn policy(&self) -> Policy {
         Policy {
             replicas: self.replicas,
-            least: self.least_replicas,
-            lease: Duration::from_millis(self.lease_ms),
-            silence: Duration::from_millis(self.silence_ms),
-            freeze: Duration::from_millis(self.still_ms),
-            trash: Duration::from_millis(self.trash_ms),
+            least: self.min_replicas,
+            lease: self.lease.duration(),
+            silence: self.heartbeat_timeout.duration(),
+            freeze: self.freeze_time.duration(),
+            trash: self.trash_retention.duration(),
             chunk_bytes: self.chunk_bytes.into(),
         }
     }
@@ -76,8 +78,8 @@ impl Params {
     /// The conflict between parameters, if there is one.
     pub fn problem(&self) -> Option<String> {
         match () {
-            () if !(1..=self.replicas).contains(&self.least_replicas) => {
-                Some(format!("`least_replicas` is {}, and `replicas` {}", self.least_replicas, self.replicas))
+            () if !(1..=self.replicas).contains(&self.min_replicas) => {
+                Some(format!("`min_replicas` is {}, and `replicas` {}", self.min_replicas, self.replicas))
             }
             () if self.chunkservers < self.replicas => Some(format!(
                 "`replicas` is {}, and `chunkservers` only {}\nhelp: each replica needs a server of its own",
@@ -95,13 +97,14 @@ impl Params {
                 "`space_bytes` is {}, which is less than one chunk of {} bytes",
                 self.space_bytes, self.chunk_bytes
             )),
-            () if self.silence_ms <= self.report_ms => Some(format!(
-                "`silence_ms` is {}, and must be more than `report_ms`, {}: servers would time out between heartbeats",
-                self.silence_ms, self.report_ms
+            () if self.heartbeat_timeout <= self.report_interval => Some(format!(
+                "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: \
+                 servers would time out between heartbeats",
+                self.heartbeat_timeout, self.report_interval
             )),
-            () if self.still_ms < 4 * self.report_ms => Some(format!(
-                "`still_ms` is {}, which is less than four times `report_ms`, {}",
-                self.still_ms, self.report_ms
+            () if self.freeze_time.duration() < 4 * self.report_interval.duration() => Some(format!(
+                "`freeze_time` is {}, which is less than four times `report_interval`, {}",
+                self.freeze_time, self.report_interval
             )),
             () if !self.chunk_bytes.is_multiple_of(self.block_bytes) || self.chunk_bytes < 4 * self.block_bytes => {
                 Some(format!(
@@ -114,6 +117,6 @@ impl Params {
     }
 
     pub(crate) fn attempt(&self) -> Duration {
-        Duration::from_millis(self.chunk_attempt_ms)
+        self.chunk_timeout.duration()
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use sim::history::{Import, Op};
-use sim::{OpError, always, observe, rand, time};
+use sim::{OpError, Time, always, observe, rand, time};
 
 use crate::Params;
 use crate::client::Client;
@@ -71,7 +71,7 @@ kit::args! {
         /// Share of reads, 0 to 1.
         #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.03,
-    } paced { think_ms: (5, 60), deadline_ms: 3_000 }
+    } paced { think: (Time::from_millis(5), Time::from_millis(60)), deadline: Time::from_secs(3) }
 }
 
 /// Appends records that all differ, and now and then reads everything.
@@ -89,15 +89,15 @@ pub async fn append(cx: sim::Client<Params>, args: Append) {
 kit::args! {
     /// Arguments of `read-all`.
     pub struct ReadAll {
-        /// After this many milliseconds an operation is given up. The quiet phase ends earlier, and fails the run.
-        #[schemars(range(min = 1))]
-        deadline_ms: u64 = 60_000,
+        /// After this time an operation is given up. The quiet phase ends earlier, and fails the run.
+        #[schemars(extend("minDuration" = "1ms"))]
+        deadline: Time = Time::from_secs(60),
     }
 }
 
 /// Appends an empty record, since a journal that only answers reads has not recovered. Then reads everything once.
 pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
-    let (mut client, within) = (Client::default(), Duration::from_millis(args.deadline_ms));
+    let (mut client, within) = (Client::default(), args.deadline.duration());
     write(&cx, &mut client, 0, within).await;
     read(&cx, &client, within).await;
     observe!(Audited {});

@@ -11,7 +11,7 @@ fn said(text: &str) -> Option<String> {
 
 #[test]
 fn an_unknown_parameter_of_raft_is_reported() {
-    assert_eq!(said("reads = 'lease'\n[system.raft]\ntick_ms = 10\nclock_drift = 0.1\nforward = false"), None);
+    assert_eq!(said("reads = 'lease'\n[system.raft]\ntick = \"10ms\"\nclock_drift = 0.1\nforward = false"), None);
     let unknown = said("[system.raft]\nelecton_ticks = 25").expect("there is no such key");
     assert!(unknown.contains("kv.toml:4:1") && unknown.contains("did you mean `election_ticks`?"), "{unknown}");
 }
@@ -34,7 +34,7 @@ fn settings_that_would_have_no_effect_or_fail_in_the_run_are_reported() {
         ("clients = 1\nmax_value = 2_000_000\n[[workload]]\nname = 'boundaries'", "must fit a log entry"),
         ("clients = 2\n[[workload]]\nname = 'boundaries'", "must be the only writer"),
         ("[[workload]]\nname = 'boundaries'\non = 'client-0'\n[[workload]]\nname = 'mixed'", "excludes `mixed`"),
-        (&workload("think_ms = [9, 1]"), "a minimum and then a maximum"),
+        (&workload("think = [\"9ms\", \"1ms\"]"), "a minimum and then a maximum"),
         (&workload("reads = 40"), "40"),
         (&members("voters = []"), "needs a voter"),
         (&members("voters = [0, 1], learners = [1]"), "both a voter and a learner"),

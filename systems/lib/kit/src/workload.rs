@@ -1,18 +1,19 @@
 //! The arguments of workloads, and their pace.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-use sim::{Client, node, rand, time};
+use sim::{Client, Time, node, rand, time};
 
 /// The pace of a client. Arguments of a workload include it as three of their keys: see [`args!`](crate::args).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// The think time between operations: minimum and maximum, in milliseconds.
-    pub think_ms: (u64, u64),
-    /// The timeout of an operation, in milliseconds.
-    pub deadline_ms: u64,
+    /// The think time between operations: minimum and maximum.
+    pub think: (Time, Time),
+    /// The timeout of an operation.
+    pub deadline: Time,
     /// The number of operations of a client; 0 is unlimited.
     pub ops: u64,
 }
@@ -20,7 +21,7 @@ pub struct Pace {
 impl Pace {
     /// The timeout of an operation.
     pub fn deadline(&self) -> Duration {
-        Duration::from_millis(self.deadline_ms)
+        self.deadline.duration()
     }
 
     /// Performs one operation after another, with a pause after each. `operation` gets a number, from 1 in a client's
@@ -33,9 +34,17 @@ impl Pace {
         while cx.running() && (self.ops == 0 || number < self.ops) {
             number += 1;
             operation(before + number).await;
-            time::sleep(Duration::from_millis(rand::between(self.think_ms.0, self.think_ms.1))).await;
+            time::sleep(draw_duration(self.think)).await;
         }
     }
+}
+
+/// Draws a duration between a minimum and a maximum, both included. If both are whole milliseconds, so is the result.
+pub fn draw_duration((min, max): (Time, Time)) -> Duration {
+    const MILLISECOND: u64 = Time::from_millis(1).nanos();
+    let (min, max) = (min.nanos(), max.nanos());
+    let step = if min.is_multiple_of(MILLISECOND) && max.is_multiple_of(MILLISECOND) { MILLISECOND } else { 1 };
+    Duration::from_nanos(rand::between(min / step, max / step) * step)
 }
 
 /// Reads a minimum and a maximum. For `#[serde(deserialize_with)]`.
@@ -43,10 +52,14 @@ impl Pace {
 /// # Errors
 ///
 /// If the minimum is above the maximum.
-pub fn range<'de, D: Deserializer<'de>>(from: D) -> Result<(u64, u64), D::Error> {
-    match Deserialize::deserialize(from)? {
-        (least, most) if least > most => Err(D::Error::custom(format!(
-            "expected a minimum and then a maximum, found {least} and {most}\nhelp: write [{most}, {least}]"
+pub fn range<'de, D, T>(from: D) -> Result<(T, T), D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + PartialOrd + Display,
+{
+    match <(T, T)>::deserialize(from)? {
+        (min, max) if min > max => Err(D::Error::custom(format!(
+            "expected a minimum and then a maximum, found {min} and {max}\nhelp: swap the two values"
         ))),
         range => Ok(range),
     }
@@ -59,7 +72,7 @@ pub fn range<'de, D: Deserializer<'de>>(from: D) -> Result<(u64, u64), D::Error>
 /// Also if the maximum is above 4 MiB.
 pub fn sizes<'de, D: Deserializer<'de>>(from: D) -> Result<(u64, u64), D::Error> {
     const MOST: u64 = 4 << 20;
-    match range(from)? {
+    match range::<D, u64>(from)? {
         (_, most) if most > MOST => Err(D::Error::custom(format!("expected at most {MOST} bytes, found {most}"))),
         sizes => Ok(sizes),
     }
@@ -75,7 +88,7 @@ crate::args! {
         /// Share of gets among the operations, 0 to 1.
         #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.5,
-    } paced { think_ms: (5, 100), deadline_ms: 2_000 }
+    } paced { think: (Time::from_millis(5), Time::from_millis(100)), deadline: Time::from_secs(2) }
 }
 
 crate::args! {
@@ -84,9 +97,9 @@ crate::args! {
         /// How many keys there are.
         #[schemars(range(min = 1))]
         keys: u64 = 3,
-        /// The timeout of a read, in milliseconds.
-        #[schemars(range(min = 1))]
-        deadline_ms: u64 = 10_000,
+        /// The timeout of a read.
+        #[schemars(extend("minDuration" = "1ms"))]
+        deadline: Time = Time::from_secs(10),
     }
 }
 
@@ -146,34 +159,36 @@ impl Zipf {
 /// `pace` that returns it.
 ///
 /// ```
+/// use sim::Time;
+///
 /// kit::args! {
 ///     /// Arguments of `mixed`.
 ///     pub struct Mixed {
 ///         /// How many keys there are.
 ///         keys: u64 = 3,
-///     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+///     } paced { think: (Time::ZERO, Time::from_millis(100)), deadline: Time::from_secs(4) }
 /// }
 ///
 /// let args = Mixed { ops: 50, ..Mixed::default() };
-/// assert_eq!((args.keys, args.pace().ops, args.pace().think_ms), (3, 50, (5, 100)));
+/// assert_eq!((args.keys, args.pace().ops, args.pace().deadline), (3, 50, Time::from_secs(4)));
 /// ```
 #[macro_export]
 macro_rules! args {
     (
         $(#[$meta:meta])*
         pub struct $name:ident { $($(#[$doc:meta])* $field:ident : $type:ty = $default:expr),* $(,)? }
-        paced { think_ms: $think:expr, deadline_ms: $deadline:expr }
+        paced { think: $think:expr, deadline: $deadline:expr }
     ) => {
         $crate::args! {
             $(#[$meta])*
             pub struct $name {
                 $($(#[$doc])* $field: $type = $default,)*
-                /// The think time between operations: minimum and maximum, in milliseconds.
+                /// The think time between operations: minimum and maximum.
                 #[serde(deserialize_with = "kit::workload::range")]
-                think_ms: (u64, u64) = $think,
-                /// The timeout of an operation, in milliseconds.
-                #[schemars(range(min = 1))]
-                deadline_ms: u64 = $deadline,
+                think: (::sim::Time, ::sim::Time) = $think,
+                /// The timeout of an operation.
+                #[schemars(extend("minDuration" = "1ms"))]
+                deadline: ::sim::Time = $deadline,
                 /// The number of operations of a client; 0 is unlimited.
                 ops: u64 = 0,
             }
@@ -182,8 +197,8 @@ macro_rules! args {
         impl $name {
             /// The pace of the client.
             pub fn pace(&self) -> $crate::workload::Pace {
-                let $name { think_ms, deadline_ms, ops, .. } = *self;
-                $crate::workload::Pace { think_ms, deadline_ms, ops }
+                let $name { think, deadline, ops, .. } = *self;
+                $crate::workload::Pace { think, deadline, ops }
             }
         }
     };

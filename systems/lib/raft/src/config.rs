@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-use sim::planted;
+use sim::{Time, planted};
 
 /// The configuration of a server. Times are in ticks. Every extension of the paper's basic algorithm can be switched
 /// off.
@@ -14,9 +14,9 @@ use sim::planted;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// The length of a tick in milliseconds of the server's monotonic clock, at least 1. Only the driver uses it.
-    #[schemars(range(min = 1, max = 60_000))]
-    pub tick_ms: u64,
+    /// The length of a tick on the server's monotonic clock, at least 1 ms. Only the driver uses it.
+    #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1m"))]
+    pub tick: Time,
     /// The bytes after which a segment of the log on disk is closed and the next one begins. Only the driver uses it.
     #[schemars(range(min = 1, max = 1_073_741_824))]
     pub segment: u64,
@@ -67,7 +67,7 @@ pub struct Config {
 impl Default for Config {
     fn default() -> Self {
         Config {
-            tick_ms: 20,
+            tick: Time::from_millis(20),
             segment: 8 << 10,
             election_ticks: 10,
             heartbeat_ticks: 2,
@@ -124,7 +124,7 @@ impl Config {
 
     /// The length of a tick.
     pub fn tick(&self) -> Duration {
-        Duration::from_millis(self.tick_ms)
+        self.tick.duration()
     }
 
     /// The length of a leader lease in ticks of the leader's clock, from the send tick of the round that a quorum

@@ -50,18 +50,18 @@ macro_rules! params {
                 #[schemars(range(max = 1_073_741_824))]
                 snapshot_bytes: usize = 4_000,
                 /// A session expires when the log has had no command of it for this long.
-                #[schemars(range(min = 1, max = 3_600_000))]
-                session_idle_ms: u64 = 60_000,
+                #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+                session_timeout: ::sim::Time = ::sim::Time::from_secs(60),
                 /// When there are more sessions than this, the least recently used one expires. At most 100,000, since
                 /// sessions are part of snapshots.
                 #[schemars(range(min = 1, max = 100_000))]
                 max_sessions: usize = 10_000,
                 /// A client opens a new session if it has not used its session for this long.
-                #[schemars(range(max = 3_600_000))]
-                client_session_ms: u64 = 20_000,
+                #[schemars(extend("maxDuration" = "1h"))]
+                client_session_timeout: ::sim::Time = ::sim::Time::from_secs(20),
                 /// How long a client waits for a reply before it tries another server.
-                #[schemars(range(min = 1, max = 3_600_000))]
-                attempt_ms: u64 = 500,
+                #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+                attempt_timeout: ::sim::Time = ::sim::Time::from_millis(500),
                 $($own)*
             }
         }
@@ -88,7 +88,7 @@ macro_rules! params {
 
             /// The options of this node's replica, which keeps its files in `dir`.
             pub fn options(&self, dir: &str) -> $crate::Options {
-                let idle = ::std::time::Duration::from_millis(self.session_idle_ms);
+                let idle = self.session_timeout.duration();
                 $crate::Options {
                     reads: self.reads,
                     snapshot_bytes: self.snapshot_bytes,
@@ -100,8 +100,8 @@ macro_rules! params {
             /// The timeouts of a client.
             pub fn timeouts(&self) -> $crate::Timeouts {
                 $crate::Timeouts {
-                    attempt: ::std::time::Duration::from_millis(self.attempt_ms),
-                    session: ::std::time::Duration::from_millis(self.client_session_ms),
+                    attempt: self.attempt_timeout.duration(),
+                    session: self.client_session_timeout.duration(),
                     ..$crate::Timeouts::default()
                 }
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use sim::history::{Import, Op};
-use sim::{Client, rand, time};
+use sim::{Client, Time, rand, time};
 
 use crate::Params;
 use crate::client::{Held, acquire, release};
@@ -35,13 +35,13 @@ kit::args! {
         /// How many locks there are.
         #[schemars(range(min = 1))]
         locks: u64 = 2,
-        /// The least and the most milliseconds of a lease.
+        /// The length of a lease: minimum and maximum.
         #[serde(deserialize_with = "kit::workload::range")]
-        lease_ms: (u64, u64) = (200, 2_000),
+        lease: (Time, Time) = (Time::from_millis(200), Time::from_secs(2)),
         /// Share of locks that are not released.
         #[schemars(range(min = 0, max = 1))]
         kept: f64 = 0.3,
-    } paced { think_ms: (1, 50), deadline_ms: 2_000 }
+    } paced { think: (Time::from_millis(1), Time::from_millis(50)), deadline: Time::from_secs(2) }
 }
 
 /// Acquires locks, holds each for at most its lease, and releases most of them.
@@ -49,7 +49,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     let (mut client, pace) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace());
     let once = async |_| {
         let name = format!("l{}", rand::below(args.locks));
-        let lease = Duration::from_millis(rand::between(args.lease_ms.0, args.lease_ms.1));
+        let lease = kit::workload::draw_duration(args.lease);
         let acquiring = acquire(&mut client, &name, lease, pace.deadline());
         let Ok(Some(held)) = cx.record(Acquire(name.clone()), acquiring).await else { return };
         time::sleep(rand::duration(Duration::ZERO, held.until - time::now())).await;
@@ -66,16 +66,15 @@ kit::args! {
         /// How many locks there are.
         #[schemars(range(min = 1))]
         locks: u64 = 2,
-        /// The timeout of an operation, in milliseconds.
-        #[schemars(range(min = 1))]
-        deadline_ms: u64 = 2_000,
+        /// The timeout of an operation.
+        #[schemars(extend("minDuration" = "1ms"))]
+        deadline: Time = Time::from_secs(2),
     }
 }
 
 /// Acquires each lock, retrying without a deadline: a lock that is never granted again is a liveness failure.
 pub async fn each(cx: Client<Params>, args: Each) {
-    let (mut client, within) =
-        (rsm::Client::new(rsm::servers(), cx.params.timeouts()), Duration::from_millis(args.deadline_ms));
+    let (mut client, within) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.deadline.duration());
     for name in (0..args.locks).map(|lock| format!("l{lock}")) {
         let held = loop {
             let acquiring = acquire(&mut client, &name, Duration::from_secs(1), within);

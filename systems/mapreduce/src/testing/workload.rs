@@ -8,7 +8,7 @@ use dfs::namespace::NameError;
 use kit::workload::Zipf;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-use sim::{Client as Context, OpError, always, rand, time};
+use sim::{Client as Context, OpError, Time, always, rand, time};
 use twox_hash::XxHash3_64;
 
 use super::checks::{JobResult, Run};
@@ -46,7 +46,7 @@ kit::args! {
         again: f64 = 0.2,
         /// Whether the n-th jobs of all clients have the same output directory. One at a time gets it.
         same_output: bool = false,
-    } paced { think_ms: (1, 100), deadline_ms: 20_000 }
+    } paced { think: (Time::from_millis(1), Time::from_millis(100)), deadline: Time::from_secs(20) }
 }
 
 impl Jobs {
@@ -63,7 +63,7 @@ impl Jobs {
         let argument = match () {
             () if args.same_output => "same_output",
             () if args.ops > 1 => "ops",
-            () if args.think_ms != Jobs::default().think_ms => "think_ms",
+            () if args.think != Jobs::default().think => "think",
             () => return args.suit_each_other(),
         };
         Err(void(argument, "in `last`, which runs one job on one client"))

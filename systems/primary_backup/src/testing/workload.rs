@@ -6,7 +6,7 @@ use std::time::Duration;
 use kit::retry::{Attempt, Backoff, Pause, never};
 use kit::workload::ReadAll;
 use sim::models::KvOp;
-use sim::{NoArgs, node, rand};
+use sim::{NoArgs, Time, node, rand};
 
 use crate::Params;
 use crate::client::Client;
@@ -27,7 +27,7 @@ kit::args! {
         /// Share of values that are empty or a kilobyte long, 0 to 1.
         #[schemars(range(min = 0, max = 1))]
         extremes: f64 = 0.0,
-    } paced { think_ms: (1, 40), deadline_ms: 4_000 }
+    } paced { think: (Time::from_millis(1), Time::from_millis(40)), deadline: Time::from_secs(4) }
 }
 
 impl Mixed {
@@ -67,7 +67,7 @@ pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
     let mut client = Client::default();
     for key in 0..args.keys {
         let op = KvOp::Get { key: format!("k{key}") };
-        let _ = cx.record(op.clone(), client.execute(op, Duration::from_millis(args.deadline_ms))).await;
+        let _ = cx.record(op.clone(), client.execute(op, args.deadline.duration())).await;
     }
 }
 

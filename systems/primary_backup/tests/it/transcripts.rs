@@ -68,7 +68,7 @@ name = "settle"
 phase = "setup"
 [[workload]]
 name = "mixed"
-args = { keys = 1, reads = 0.0, appends = 1.0, think_ms = [500, 500], ops = 3 }
+args = { keys = 1, reads = 0.0, appends = 1.0, think = ["500ms", "500ms"], ops = 3 }
 [[workload]]
 name = "read-all"
 phase = "final"
@@ -117,7 +117,7 @@ name = "settle"
 phase = "setup"
 [[workload]]
 name = "mixed"
-args = { keys = 1, reads = 0.0, appends = 1.0, think_ms = [700, 700], ops = 3 }
+args = { keys = 1, reads = 0.0, appends = 1.0, think = ["700ms", "700ms"], ops = 3 }
 [[workload]]
 name = "read-all"
 phase = "final"

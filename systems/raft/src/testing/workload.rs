@@ -9,7 +9,7 @@ use raft::testing::{metrics, operator};
 use raft::{Index, events};
 use serde::Serialize;
 use sim::history::Op;
-use sim::{Client, GroupId, NoArgs, NodeId, OpError, group, rand, time};
+use sim::{Client, GroupId, NoArgs, NodeId, OpError, Time, group, rand, time};
 
 use crate::Params;
 use crate::server::{LogService, PORTS, Reply, Request};
@@ -60,7 +60,7 @@ kit::args! {
         /// The least and the most bytes of a command.
         #[serde(deserialize_with = "kit::workload::sizes")]
         bytes: (u64, u64) = (8, 200),
-    } paced { think_ms: (5, 60), deadline_ms: 2_000 }
+    } paced { think: (Time::from_millis(5), Time::from_millis(60)), deadline: Time::from_secs(2) }
 }
 
 /// Appends and reads.

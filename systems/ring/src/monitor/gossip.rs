@@ -1,7 +1,5 @@
 //! The rules of the failure detector and of gossip (SWIM, sections 3 and 4).
 
-use std::time::Duration;
-
 use sim::collections::{Map, Set};
 use sim::time::{self, Instant};
 use sim::{NodeId, always};
@@ -95,7 +93,7 @@ pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
 pub(crate) fn declared_dead(node: &Node, before: &Members) {
     let suspects = &mut node.monitor.records.rounds.borrow_mut().suspects;
     suspects.retain(|of, (member, _)| before.get(*of) == Some(*member));
-    let (after, timeout) = (node.view.members(), Duration::from_millis(node.params.suspicion_ms));
+    let (after, timeout) = (node.view.members(), node.params.suspicion_timeout.duration());
     for (of, member) in before.iter() {
         let is_due = member.health == Health::Suspect
             && suspects.entry(of).or_insert((member, time::now())).1.elapsed() >= timeout;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use sim::Time;
+
 use crate::hashing::Layout;
 use crate::version::Conflicts;
 
@@ -45,35 +47,35 @@ kit::args! {
         #[schemars(range(min = 0, max = 1_000))]
         load_bound: f64 = 0.0,
         /// How long a node waits for another one.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        attempt_ms: u64 = 50,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        attempt_timeout: Time = Time::from_millis(50),
         /// How long a client waits for a node.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        client_ms: u64 = 400,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        client_timeout: Time = Time::from_millis(400),
         /// The interval of hinted handoff.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        handoff_ms: u64 = 200,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        handoff_interval: Time = Time::from_millis(200),
         /// The interval of anti-entropy.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        anti_entropy_ms: u64 = 500,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        anti_entropy_interval: Time = Time::from_millis(500),
         /// The interval of the failure detector's probes.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        probe_ms: u64 = 200,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        probe_interval: Time = Time::from_millis(200),
         /// How long a node is suspected before it is declared dead.
-        #[schemars(range(max = 3_600_000))]
-        suspicion_ms: u64 = 1_000,
+        #[schemars(extend("maxDuration" = "1h"))]
+        suspicion_timeout: Time = Time::from_secs(1),
         /// The grace period of tombstones. It must exceed the longest delay of a message.
-        #[schemars(range(max = 3_600_000))]
-        grace_ms: u64 = 10_000,
+        #[schemars(extend("maxDuration" = "1h"))]
+        tombstone_grace: Time = Time::from_secs(10),
         /// How long a client's session remembers a key that no owner has any more.
-        #[schemars(range(max = 3_600_000))]
-        session_ms: u64 = 10_000,
+        #[schemars(extend("maxDuration" = "1h"))]
+        session_memory: Time = Time::from_secs(10),
     }
 }
 
 impl Params {
     pub(crate) fn attempt(&self) -> Duration {
-        Duration::from_millis(self.attempt_ms)
+        self.attempt_timeout.duration()
     }
 
     pub(crate) fn read_quorum(&self) -> usize {
@@ -85,7 +87,7 @@ impl Params {
     }
 
     pub(crate) fn grace(&self) -> Duration {
-        Duration::from_millis(self.grace_ms)
+        self.tombstone_grace.duration()
     }
 
     pub(crate) fn layout(&self) -> Layout {

@@ -1,10 +1,8 @@
 //! What clients do.
 
-use std::time::Duration;
-
 use kit::workload::{Pace, Registers};
 use sim::collections::{Map, Set};
-use sim::{NodeId, rand, rpc, time};
+use sim::{NodeId, Time, rand, rpc, time};
 
 use super::checks::RingOp;
 use super::metrics;
@@ -32,7 +30,7 @@ kit::args! {
         /// Share of deletes among the others, 0 to 1. Every other key is never deleted.
         #[schemars(range(min = 0, max = 1))]
         deletes: f64 = 0.3,
-    } paced { think_ms: (5, 100), deadline_ms: 2_000 }
+    } paced { think: (Time::from_millis(5), Time::from_millis(100)), deadline: Time::from_secs(2) }
 }
 
 /// Gets, puts and deletes.
@@ -71,8 +69,8 @@ async fn run(cx: sim::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes
 kit::args! {
     /// Arguments of `settle`.
     pub struct Settle {
-        /// The pause before a node is asked again, in milliseconds.
-        poll_ms: u64 = 50,
+        /// The pause before a node is asked again.
+        poll_interval: Time = Time::from_millis(50),
     }
 }
 
@@ -93,13 +91,13 @@ pub async fn settle(cx: sim::Client<Params>, args: Settle) {
         {
             break values;
         }
-        time::sleep(Duration::from_millis(args.poll_ms)).await;
+        time::sleep(args.poll_interval.duration()).await;
     };
     last.ok(values);
 }
 
 async fn ask(params: &Params, node: NodeId, request: Request) -> Option<Reply> {
-    let attempt = Duration::from_millis(params.client_ms);
+    let attempt = params.client_timeout.duration();
     rpc::call::<Ring>(node.port(PORT), &request, rpc::CallOptions::timeout(4 * attempt).retry(attempt / 4)).await.ok()
 }
 

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use kv::store;
+use sim::Time;
 
 use crate::load::Policy;
 use crate::shard::Limits;
 use crate::{Gid, ShardId};
 
 rsm::params! {
-    /// The keys of `[system]`. Sessions belong to shards: `session_idle_ms` and `max_sessions` are those of one shard.
-    /// `client_session_ms` concerns only the sessions that operators and groups have with the controller.
+    /// The keys of `[system]`. Sessions belong to shards: `session_timeout` and `max_sessions` are those of one shard.
+    /// `client_session_timeout` concerns only the sessions that operators and groups have with the controller.
     pub struct Params {
         /// The number of groups: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]
@@ -39,14 +40,14 @@ rsm::params! {
         #[schemars(range(min = 1, max = 524_288))]
         chunk_bytes: usize = 4_000,
         /// How long a group pauses after each such message.
-        #[schemars(range(max = 3_600_000))]
-        chunk_pause_ms: u64 = 0,
+        #[schemars(extend("maxDuration" = "1h"))]
+        chunk_pause: Time = Time::ZERO,
         /// How often a group asks for the next configuration: every 1 ms to one minute.
-        #[schemars(range(min = 1, max = 60_000))]
-        poll_ms: u64 = 100,
-        /// How often a group reports its load; 0 is never.
-        #[schemars(range(max = 3_600_000))]
-        report_ms: u64 = 500,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1m"))]
+        poll_interval: Time = Time::from_millis(100),
+        /// How often a group reports its load; `"0s"` is never.
+        #[schemars(extend("maxDuration" = "1h"))]
+        report_interval: Time = Time::from_millis(500),
         /// The most shards that the controller moves by load within a minute; 0 is none. It needs reports.
         moves_per_minute: usize = 0,
         /// The controller begins to move shards by load only when a group has at least this load, in percent of the
@@ -60,8 +61,8 @@ impl Params {
     /// Explains a parameter that another one leaves without effect, if there is one.
     pub(super) fn conflict(&self) -> Option<&'static str> {
         let (default, balances) = (Params::default(), self.moves_per_minute > 0);
-        Some(if balances && self.report_ms == 0 {
-            "`moves_per_minute` has no effect, since `report_ms = 0` reports no load\nhelp: remove one of them"
+        Some(if balances && self.report_interval == Time::ZERO {
+            "`moves_per_minute` has no effect, since `report_interval = \"0s\"` reports no load\nhelp: remove one of them"
         } else if balances && self.groups == 1 {
             "`moves_per_minute` has no effect with one group\nhelp: raise `groups`"
         } else if !balances && self.hysteresis_percent != default.hysteresis_percent {
@@ -80,7 +81,7 @@ impl Params {
     pub(crate) fn limits(&self) -> Limits {
         Limits {
             store: store::Limits { value: self.max_value, total: self.max_bytes },
-            idle: Duration::from_millis(self.session_idle_ms),
+            idle: self.session_timeout.duration(),
             sessions: self.max_sessions,
         }
     }
@@ -90,6 +91,6 @@ impl Params {
     }
 
     pub(crate) fn poll(&self) -> Duration {
-        Duration::from_millis(self.poll_ms)
+        self.poll_interval.duration()
     }
 }

@@ -15,7 +15,7 @@ use shardkv::{Gid, Params, groups, server, shard_of};
 use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
 use sim::net::LinkConfig;
-use sim::{Job, NodeId, Sim, Simulated, fs, time};
+use sim::{Job, NodeId, Sim, Simulated, Time, fs, time};
 use testkit::experiments;
 use testkit::experiments::Clients;
 pub(crate) use testkit::experiments::{ms, unreliable};
@@ -27,7 +27,15 @@ pub(crate) const SEEDS: std::ops::Range<u64> = 0..4;
 
 /// Ten shards, as in the lab; the first group owns them all.
 pub(crate) fn params(groups: Gid) -> Params {
-    Params { groups, joined: 1, shards: 10, snapshot_bytes: 0, poll_ms: 20, attempt_ms: 200, ..Params::default() }
+    Params {
+        groups,
+        joined: 1,
+        shards: 10,
+        snapshot_bytes: 0,
+        poll_interval: Time::from_millis(20),
+        attempt_timeout: Time::from_millis(200),
+        ..Params::default()
+    }
 }
 
 /// A controller and groups.

@@ -38,7 +38,7 @@ fn error_of(params: &str, rest: &str) -> String {
 #[test]
 fn a_setting_without_effect_is_an_error() {
     for (params, expected) in [
-        ("moves_per_minute = 1\nreport_ms = 0", "reports no load"),
+        ("moves_per_minute = 1\nreport_interval = \"0s\"", "reports no load"),
         ("moves_per_minute = 1\ngroups = 1", "with one group"),
         ("hysteresis_percent = 110", "without moves by load"),
         ("snapshot_bytes = 0\nexpansion_percent = 20", "makes no snapshots"),

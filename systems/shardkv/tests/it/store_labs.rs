@@ -12,7 +12,7 @@ use sim::check::linearizable::{Operation, Outcome, Verdict, check};
 use sim::collections::Map;
 use sim::models::{Store, StoreOp};
 use sim::net::LinkConfig;
-use sim::{Job, OpError, rand, time};
+use sim::{Job, OpError, Time, rand, time};
 
 use super::lab::*;
 
@@ -459,7 +459,7 @@ fn repeated(lab: &mut Lab) -> Option<(Reply, Reply, String)> {
 }
 
 fn short_sessions() -> Params {
-    Params { session_idle_ms: 100, ..params(2) }
+    Params { session_timeout: Time::from_millis(100), ..params(2) }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use sim::Time;
 use sim::check::transactions::{Isolation, Level, Order};
 
 use crate::ShardId;
@@ -22,24 +23,24 @@ rsm::params! {
         /// Where timestamps come from: `oracle` or `clocks`. Three-phase commit needs `oracle`.
         timestamps: Timestamps = Timestamps::Oracle,
         /// The greatest error of a wall clock, in either direction; only with `clocks`.
-        #[schemars(range(max = 3_600_000))]
-        clock_error_ms: u64 = 30,
+        #[schemars(extend("maxDuration" = "1h"))]
+        clock_error: Time = Time::from_millis(30),
         /// How long the coordinator waits for votes, and a participant for the coordinator: 10 ms to one minute.
         /// Nothing commits if a request and its reply take longer.
-        #[schemars(range(min = 10, max = 60_000))]
-        vote_ms: u64 = 1_000,
+        #[schemars(extend("minDuration" = "10ms", "maxDuration" = "1m"))]
+        vote_timeout: Time = Time::from_secs(1),
         /// After this time without a decision a prepared participant is in doubt, and asks for it: 1 ms to one minute.
-        #[schemars(range(min = 1, max = 60_000))]
-        doubt_ms: u64 = 300,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1m"))]
+        doubt_timeout: Time = Time::from_millis(300),
         /// Cooperative termination: a participant in doubt asks the others when the coordinator does not answer. Only
         /// with `two-phase`.
         cooperative: bool = true,
         /// A transaction that has done nothing for this long is aborted, in the time of a participant's log.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        idle_ms: u64 = 5_000,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        idle_timeout: Time = Time::from_secs(5),
         /// For how long at least old versions of values are kept for readers; only with `two-phase`.
-        #[schemars(range(min = 1, max = 3_600_000))]
-        versions_ms: u64 = 5_000,
+        #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
+        version_retention: Time = Time::from_secs(5),
     }
 }
 
@@ -55,7 +56,7 @@ impl Params {
     /// Explains a parameter that another one excludes or leaves without effect, if there is one.
     pub(super) fn conflict(&self) -> Option<&'static str> {
         let (default, is_three_phase) = (Params::default(), self.protocol == Protocol::ThreePhase);
-        let sessions = |of: &Params| (of.session_idle_ms, of.max_sessions, of.client_session_ms);
+        let sessions = |of: &Params| (of.session_timeout, of.max_sessions, of.client_session_timeout);
         Some(if is_three_phase && (self.concurrency, self.timestamps) != (Concurrency::Locking, Timestamps::Oracle) {
             "three-phase commit needs `concurrency = \"locking\"` and `timestamps = \"oracle\"`"
         } else if is_three_phase && self.replicas() > 1 {
@@ -63,13 +64,13 @@ impl Params {
         } else if is_three_phase && !self.cooperative {
             "`cooperative = false` has no effect on three-phase commit, whose participants always ask each other\n\
              help: remove it"
-        } else if is_three_phase && self.versions_ms != default.versions_ms {
-            "`versions_ms` has no effect on three-phase commit, which collects no garbage\nhelp: remove it"
-        } else if self.timestamps == Timestamps::Oracle && self.clock_error_ms != default.clock_error_ms {
-            "`clock_error_ms` has no effect with a timestamp oracle\nhelp: set `timestamps = \"clocks\"`, or remove it"
+        } else if is_three_phase && self.version_retention != default.version_retention {
+            "`version_retention` has no effect on three-phase commit, which collects no garbage\nhelp: remove it"
+        } else if self.timestamps == Timestamps::Oracle && self.clock_error != default.clock_error {
+            "`clock_error` has no effect with a timestamp oracle\nhelp: set `timestamps = \"clocks\"`, or remove it"
         } else if sessions(self) != sessions(&default) {
-            "`session_idle_ms`, `max_sessions` and `client_session_ms` have no effect: transactions open no sessions\n\
-             help: remove them; `idle_ms` ends an idle transaction"
+            "`session_timeout`, `max_sessions` and `client_session_timeout` have no effect: transactions open no sessions\n\
+             help: remove them; `idle_timeout` ends an idle transaction"
         } else if !self.raft.noop {
             "transactions need `raft.noop = true`: a new coordinator waits for an entry of its term"
         } else {
@@ -78,10 +79,10 @@ impl Params {
     }
 
     pub(crate) fn doubt(&self) -> Duration {
-        Duration::from_millis(self.doubt_ms)
+        self.doubt_timeout.duration()
     }
 
     pub(crate) fn vote(&self) -> Duration {
-        Duration::from_millis(self.vote_ms)
+        self.vote_timeout.duration()
     }
 }

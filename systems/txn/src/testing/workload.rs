@@ -6,7 +6,7 @@ use kit::workload::Zipf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key, Txn as TxnOp};
-use sim::{OpError, group, rand, time};
+use sim::{OpError, Time, group, rand, time};
 
 use super::checks::Bank;
 use crate::client::{Aborted, Client, Transaction};
@@ -56,7 +56,7 @@ kit::args! {
         only_reads: f64 = 0.2,
         /// What transactions look like: `any`, `skew` or `fork`.
         shape: Shape = Shape::Any,
-    } paced { think_ms: (1, 50), deadline_ms: 4_000 }
+    } paced { think: (Time::from_millis(1), Time::from_millis(50)), deadline: Time::from_secs(4) }
 }
 
 impl Mixed {
@@ -163,7 +163,7 @@ kit::args! {
         /// Share of audits, which read all accounts; above 0.
         #[schemars(range(min = 0, max = 1))]
         audits: f64 = 0.2,
-    } paced { think_ms: (1, 50), deadline_ms: 4_000 }
+    } paced { think: (Time::from_millis(1), Time::from_millis(50)), deadline: Time::from_secs(4) }
 }
 
 /// Only an audit shows the sum to [`Conserved`](super::checks::Conserved).
@@ -217,9 +217,9 @@ pub async fn bank(cx: sim::Client<Params>, args: Accounts) {
 kit::args! {
     /// Arguments of `settle`.
     pub struct Settle {
-        /// An attempt times out after this many milliseconds, and made again.
-        #[schemars(range(min = 1))]
-        deadline_ms: u64 = 4_000,
+        /// An attempt times out after this time, and is made again.
+        #[schemars(extend("minDuration" = "1ms"))]
+        deadline: Time = Time::from_secs(4),
     }
 }
 
@@ -230,7 +230,7 @@ pub async fn settle(cx: sim::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }
-    let (mut client, within) = (Client::new(cx.params.clone()), Duration::from_millis(args.deadline_ms));
+    let (mut client, within) = (Client::new(cx.params.clone()), args.deadline.duration());
     let pause = Duration::from_millis(20);
     let all = async |transaction: &mut Transaction<'_>| {
         transaction.access(Access::Scan { from: REGISTERS, to: END, found: None }).await.map(drop)

@@ -147,7 +147,7 @@ fn results_are_1_minimal_and_independent_of_jobs() {
 const NARROW_WINDOW: &str = r#"
 system = { name = "journal", clients = 3 }
 run = { main = "2s", max_down = "all" }
-workload = [{ name = "append", args = { think_ms = [5, 80] } }]
+workload = [{ name = "append", args = { think = ["5ms", "80ms"] } }]
 fault = [
     { every = { draw = ["100ms", "150ms"] }, times = 12, for = "30ms", do = { kill = "journal" } },
     { at = "1850ms", for = "25ms", do = { disk = { nodes = "journal", set = { sync_error = 0.2 } } } },

@@ -22,7 +22,7 @@ pub(crate) struct Settings {
 /// A key that a scenario can set.
 #[derive(Serialize)]
 pub(crate) struct Setting {
-    /// The dotted key: `raft.tick_ms`.
+    /// The dotted key: `raft.tick`.
     pub name: String,
     /// The type, such as `integer`, or the allowed values: `"log" | "index"`.
     #[serde(rename = "type")]
@@ -31,10 +31,10 @@ pub(crate) struct Setting {
     pub default: Value,
     /// The minimum, if any.
     #[serde(skip_serializing_if = "Value::is_null")]
-    pub least: Value,
+    pub min: Value,
     /// The maximum, if any.
     #[serde(skip_serializing_if = "Value::is_null")]
-    pub most: Value,
+    pub max: Value,
     /// The documentation of the key.
     pub doc: String,
 }
@@ -72,8 +72,10 @@ fn add(all: &mut Vec<Setting>, prefix: &str, table: &Value, defaults: Option<&Va
         let doc = value["description"].as_str().unwrap_or_default();
         // A line break in a comment is none in its text.
         let doc = doc.split("\n\n").next().unwrap_or_default().replace('\n', " ");
-        let [least, most] = ["minimum", "maximum"].map(|bound| value.get(bound).cloned().unwrap_or_default());
-        all.push(Setting { name, kind: kind(value), default: default.cloned().unwrap_or_default(), least, most, doc });
+        let bound =
+            |of_number, of_duration| value.get(of_number).or(value.get(of_duration)).cloned().unwrap_or_default();
+        let (min, max) = (bound("minimum", "minDuration"), bound("maximum", "maxDuration"));
+        all.push(Setting { name, kind: kind(value), default: default.cloned().unwrap_or_default(), min, max, doc });
     }
 }
 
@@ -162,7 +164,7 @@ mod tests {
         let all = settings(&generator.subschema_for::<Params>());
         let all: Vec<String> = all
             .iter()
-            .map(|it| format!("{}: {} = {}, {} to {}; {}", it.name, it.kind, it.default, it.least, it.most, it.doc))
+            .map(|it| format!("{}: {} = {}, {} to {}; {}", it.name, it.kind, it.default, it.min, it.max, it.doc))
             .collect();
         let expected = [
             "count: integer = null, 1 to 9; How many there are, over two lines.",

@@ -55,7 +55,7 @@ pub(crate) fn text(entry: &Entry<'_>, name: &str, kind: Faults) -> Result<String
     text += &workloads(description);
     text += &faults;
     text += "# How often something must happen in a whole sweep: counts of faults, events and operations. A number is the minimum,\n\
-             # and { most = 0 } says that something must never happen. [expect.run] has the bounds that hold in every single run.\n\
+             # and { max = 0 } says that something must never happen. [expect.run] has the bounds that hold in every single run.\n\
              [expect.sweep]\nops_ok = 10\ncrash = 1\n";
     Ok(text)
 }

@@ -107,7 +107,7 @@ fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
         failed: runs - row.counts.passed,
         situations: row.situations as u32,
         redundant: row.saturation.filter(|_| !is_alone).map(|it| it.new_seeds == 0 && row.own_situations == 0),
-        no_faults: row.faults() == 0 && !row.counters.contains_key("restart"),
+        no_faults: row.faults() == 0,
         no_operations: row.operations() == 0,
         frozen_seed: row.frozen_seed,
         accepted: row.fails.iter().cloned().chain(known).collect(),

@@ -35,7 +35,7 @@ impl Summary {
         let excuse = match is_exceeded {
             _ if too_short => Some(format!("it takes {}", text::count(needed, "run"))),
             // Any other maximum is exceeded in the end, and sooner on a faster machine.
-            true if self.seeds.is_none() && expected.most != Some(0) => Some("it takes --seeds".to_owned()),
+            true if self.seeds.is_none() && expected.max != Some(0) => Some("it takes --seeds".to_owned()),
             true => None,
             false if self.is_cut() || runs == 0 => Some("the sweep is not complete".to_owned()),
             false if row.is_mostly_vacuous => Some("most runs tested nothing".to_owned()),
@@ -47,7 +47,7 @@ impl Summary {
             DECLARED if expected == Bounds::at_least(1) => {
                 format!("expected a run that fails with {}, found none in {in_runs}", row.fails.join(", "))
             }
-            _ => format!("expected `{name}` {expected}, found {found} in {in_runs}"),
+            _ => format!("expected `{name}` {expected}, found {} in {in_runs}", expected.unit.format(found)),
         };
         let explanation = match &excuse {
             Some(excuse) => format!("{what}; not judged: {excuse}"),

@@ -340,9 +340,9 @@ impl Deref for ScenarioRow {
 pub(crate) const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
 
 impl ScenarioRow {
-    /// The injected faults. A restart only ends a fault.
+    /// The injected faults.
     pub(crate) fn faults(&self) -> u64 {
-        Fault::<()>::NAMES.iter().filter(|name| **name != "restart").filter_map(|name| self.counters.get(*name)).sum()
+        Fault::<()>::NAMES.iter().filter_map(|name| self.counters.get(*name)).sum()
     }
 
     /// The number of runs that tested nothing.

@@ -57,15 +57,15 @@ fn a_first_pass_triggers_a_fault_before_the_next_line_and_comes_again_after_a_re
 elected = { json = { "elected.term" = 2 } }
 [[fault]]
 at = "10ms"
-do = { restart = "server" }
+do = { power_cycle = "server" }
 [[fault]]
 when = { event = "antithesis.passed", where = { message = "is lucky" } }
 for = "10ms"
 do = { kill = "self" }
 [expect.run]
 kill = 1
-"program.elected" = { least = 3, most = 3 }
-"antithesis.passed" = { least = 5, most = 5 }
+"program.elected" = { min = 3, max = 3 }
+"antithesis.passed" = { min = 5, max = 5 }
 "#;
     let scenario = writing(&lines(&[r#""Sometimes""#, r#""Reachable""#]), rest);
     on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);

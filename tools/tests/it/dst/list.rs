@@ -48,7 +48,7 @@ fn parameters_and_arguments_have_types_and_defaults() {
     let all = dst("list tests/scenarios --json").expect(Exit::Passed).last();
     let system = &all["systems"][0];
     let clients = serde_json::json!([{
-        "name": "clients", "type": "integer", "default": null, "least": 0, "doc": "How many clients there are."
+        "name": "clients", "type": "integer", "default": null, "min": 0, "doc": "How many clients there are."
     }]);
     assert_eq!(system["parameters"], clients);
     let reads = serde_json::json!([{

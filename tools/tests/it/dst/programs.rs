@@ -72,15 +72,15 @@ hello = { json = { "log.says" = "hello" }, fields = { whom = "log.to" } }
 bye = { json = { "log.says" = "bye" }, optional = true }
 [[fault]]
 at = "10ms"
-do = { restart = "server-2" }
+do = { power_cycle = "server-2" }
 [[fault]]
 when = { event = "program.term", where = { term = 2 } }
 for = "1s"
 do = { kill = "self" }
 [expect.run]
 kill = 1
-"program.term" = { least = 5, most = 5 }
-"program.hello" = { least = 4, most = 4 }
+"program.term" = { min = 5, max = 5 }
+"program.hello" = { min = 4, max = 4 }
 "#;
     let scenario = format!("{CACHE}{server}{REDIS}");
     on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
@@ -130,7 +130,7 @@ fn a_selector_follows_events_and_crashes() {
 
 #[test]
 fn each_rule_of_an_invariant_rejects_and_accepts() {
-    let restart = "[[fault]]\nat = '100ms'\ndo.restart = 'server-1'";
+    let restart = "[[fault]]\nat = '100ms'\ndo.power_cycle = 'server-1'";
     let with = |text: &str, rule: &str| {
         let invariant = format!("[system.invariants]\nit = {{ event = 'at', {rule} }}");
         printing_servers(text, &format!("at.line = 'at (?<n>[^ ]+)( of (?<key>.))?'\n{invariant}\n{restart}"))

@@ -153,9 +153,9 @@ impl Invariant for ChunksStay {
 
 /// Keeps faults from destroying the last intact replica of a chunk.
 ///
-/// The master cannot know of damage that no read has met. It may keep any `least_replicas` replicas, and delete the
+/// The master cannot know of damage that no read has met. It may keep any `min_replicas` replicas, and delete the
 /// others as surplus or, after a partition, as stale. So it is not enough that one replica is intact: there must be
-/// an intact one among any `least_replicas` of them.
+/// an intact one among any `min_replicas` of them.
 #[derive(Default)]
 pub struct LastReplica {
     stores: Stores,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use recorded::Recorded;
-use sim::{Client as Context, OpError, always, event, node, observe, rand, time};
+use sim::{Client as Context, OpError, Time, always, event, node, observe, rand, time};
 
 use super::checks::{Audit, NameOp, NameRet};
 use super::system::CHUNKSERVER;
@@ -43,7 +43,7 @@ kit::args! {
         /// Share of snapshots among the writes.
         #[schemars(range(min = 0, max = 1))]
         snapshots: f64 = 0.02,
-    } paced { think_ms: (1, 50), deadline_ms: 3_000 }
+    } paced { think: (Time::from_millis(1), Time::from_millis(50)), deadline: Time::from_secs(3) }
 }
 
 impl Mixed {
@@ -54,7 +54,9 @@ impl Mixed {
         let (argument, cause) = match () {
             () if args.reads == 1.0 && is_set(args.snapshots, default.snapshots) => ("snapshots", "reads = 1.0"),
             () if args.reads == 0.0 && is_set(args.fresh, default.fresh) => ("fresh", "reads = 0.0"),
-            () if cx.params.located_ms == 0 && args.fresh != default.fresh => ("fresh", "located_ms = 0"),
+            () if cx.params.location_ttl == Time::ZERO && args.fresh != default.fresh => {
+                ("fresh", "location_ttl = \"0s\"")
+            }
             () if args.record_bytes == default.record_bytes => return Ok(()),
             () if args.appends == 0.0 => ("record_bytes", "appends = 0.0"),
             () if args.reads == 1.0 => ("record_bytes", "reads = 1.0"),
@@ -133,7 +135,7 @@ kit::args! {
         /// Share of new files that are written, 0 to 1.
         #[schemars(range(min = 0, max = 1))]
         written: f64 = 0.3,
-    } paced { think_ms: (1, 40), deadline_ms: 3_000 }
+    } paced { think: (Time::from_millis(1), Time::from_millis(40)), deadline: Time::from_secs(3) }
 }
 
 /// Creates, deletes, renames and lists files in a few directories.
@@ -183,15 +185,15 @@ async fn name_op(cx: &Context<Params>, client: &mut Client, op: NameOp, within: 
 kit::args! {
     /// Arguments of `restored`.
     pub struct Restored {
-        /// The time, in milliseconds from the beginning.
-        after_ms: u64 = 5_000,
+        /// The time from the beginning of the workload.
+        after: Time = Time::from_secs(5),
     }
 }
 
 /// At the given time all chunks must be re-replicated, although servers may still be down.
 pub async fn restored(cx: Context<Params>, args: Restored) {
     if cx.index == 0 {
-        time::sleep(Duration::from_millis(args.after_ms)).await;
+        time::sleep(args.after.duration()).await;
         let (mut client, within) = (Client::new(&cx.params), Duration::from_secs(1));
         always!(client.is_healthy(within).await, "dfs.replicas-are-restored");
         placed(&mut client, within, Audit { is_healed: false, ..audit(&cx) }).await;
@@ -218,9 +220,9 @@ kit::args! {
         verified: bool = false,
         /// Whether rebalancing must leave the servers of each zone within three chunks of each other.
         balanced: bool = false,
-        /// An attempt times out after this many milliseconds: 1 or more.
-        #[schemars(range(min = 1))]
-        deadline_ms: u64 = 2_000,
+        /// An attempt times out after this time.
+        #[schemars(extend("minDuration" = "1ms"))]
+        deadline: Time = Time::from_secs(2),
     }
 }
 
@@ -233,7 +235,8 @@ async fn healthy(client: &mut Client, within: Duration) {
 /// Waits until the master reports that all is in order, and [`Placement`](super::checks::Placement) agrees. The master
 /// learns of a change late, so it is wrong only if they disagree for longer than heartbeats and leases take.
 async fn placed(client: &mut Client, within: Duration, audit: Audit) {
-    let patience = Duration::from_millis(1_000 + 2 * (audit.params.silence_ms + audit.params.lease_ms));
+    let patience =
+        Duration::from_secs(1) + 2 * (audit.params.heartbeat_timeout.duration() + audit.params.lease.duration());
     let mut since = time::now();
     loop {
         if client.is_healthy(within).await {
@@ -254,7 +257,7 @@ async fn placed(client: &mut Client, within: Duration, audit: Audit) {
 /// files from each replica, and writes and copies all files. It does not give up: chunks that stay without replicas, or
 /// that nobody can write, are a failure.
 pub async fn settle(cx: Context<Params>, args: Settle) {
-    let within = Duration::from_millis(args.deadline_ms);
+    let within = args.deadline.duration();
     let mut files = Recorded { cx: &cx, client: Client::new(&cx.params), slot_bytes: args.slot_bytes, within };
     // Beyond all values of `mixed`.
     let mut value = (1 << 60) + cx.index as u64;
@@ -269,7 +272,7 @@ pub async fn settle(cx: Context<Params>, args: Settle) {
     healthy(&mut files.client, within).await;
     if args.verified {
         let chunks = files.client.chunks(within).await;
-        time::sleep(Duration::from_millis(2 * cx.params.scrub_ms) * (chunks + 1)).await;
+        time::sleep(2 * cx.params.scrub_interval.duration() * (chunks + 1)).await;
         healthy(&mut files.client, within).await;
         observe!(Verified {});
     }
@@ -286,7 +289,7 @@ pub async fn settle(cx: Context<Params>, args: Settle) {
         write_all(&mut files, &names, args.slots, &mut value).await;
     }
     // Deleted files are garbage-collected by now, and nothing else is.
-    time::sleep(Duration::from_millis(cx.params.trash_ms)).await;
+    time::sleep(cx.params.trash_retention.duration()).await;
     placed(&mut files.client, within, Audit { is_balanced: args.balanced, ..audit(&cx) }).await;
 }
 

@@ -45,7 +45,7 @@ impl Recorded<'_> {
 
     /// The values of a part of a file. If it is fresh, the client asks the master where the chunk is.
     pub(super) async fn read(&mut self, file: &str, slot: u32, is_fresh: bool) -> Result<FileRet, OpError> {
-        let known_ns = if is_fresh { 0 } else { self.cx.params.located_ms * 1_100_000 };
+        let known_ns = if is_fresh { 0 } else { self.cx.params.location_ttl.nanos() * 11 / 10 };
         if is_fresh {
             self.client.forget();
         }

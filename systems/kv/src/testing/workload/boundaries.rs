@@ -6,7 +6,7 @@
 
 use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
-use sim::{OpError, always, rand, sometimes, time};
+use sim::{OpError, Time, always, rand, sometimes, time};
 
 use crate::Params;
 use crate::client::Client;
@@ -14,7 +14,8 @@ use crate::store::PAIR;
 
 kit::args! {
     /// Arguments of `boundaries`.
-    pub struct Boundaries {} paced { think_ms: (1, 20), deadline_ms: 10_000 }
+    pub struct Boundaries {}
+    paced { think: (Time::from_millis(1), Time::from_millis(20)), deadline: Time::from_secs(10) }
 }
 
 /// The empty key, prefixes, neighbours in the order, both cases, white space, and characters of several bytes.

@@ -2,12 +2,10 @@
 
 pub mod boundaries;
 
-use std::time::Duration;
-
 use kit::workload::{ReadAll, Registers};
 use rsm::testing::operator;
 use sim::models::{StoreOp, StoreRet};
-use sim::rand;
+use sim::{Time, rand};
 
 use crate::Params;
 use crate::client::Client;
@@ -39,7 +37,7 @@ kit::args! {
         /// The number of bytes that are added to each value.
         #[schemars(range(max = 4_194_304))]
         padding: usize = 0,
-    } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+    } paced { think: (Time::from_millis(5), Time::from_millis(100)), deadline: Time::from_secs(4) }
 }
 
 /// An upper bound of all keys.
@@ -93,7 +91,7 @@ pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
     for at in 0..args.keys {
         let append = StoreOp::Append { key: key(at), value: format!("{}.last;", cx.index) };
         for op in [append, StoreOp::Get { key: key(at) }] {
-            let within = Duration::from_millis(args.deadline_ms);
+            let within = args.deadline.duration();
             let _ = cx.record(op.clone(), client.perform(op, false, within)).await;
         }
     }

@@ -59,7 +59,7 @@ impl LabConfig {
         let latency = Latency::Uniform(Time::new(ms(0)), Time::new(ms(27)));
         self.network = LinkConfig { latency, loss: 0.1, duplicate: 0.05, ..self.network };
         // A round trip of a client's and one of a server's take 108 ms at most; what takes longer is lost.
-        self.params.attempt_ms = 110;
+        self.params.attempt_timeout = Time::from_millis(110);
         self
     }
 }

@@ -8,7 +8,7 @@ use kv::Params;
 use kv::store::{Command, Store};
 use rsm::service::{Reply, Service};
 use rsm::{PORT, Request, service};
-use sim::{NodeId, rpc, time};
+use sim::{NodeId, Time, rpc, time};
 
 use super::handle::ClientHandle;
 use super::lab::{ELECTION, Lab, Result, assert_detects, assert_holds, ensure, ms, servers};
@@ -21,15 +21,18 @@ async fn wait_for(handle: &mut ClientHandle, begin: &Cell<bool>) -> Result {
     Ok(())
 }
 
-/// The lab's OnePartition. How long the two of the minority took after the heal, in milliseconds. Who puts waits for
+/// The lab's OnePartition. How long the two of the minority took after the heal. Who puts waits for
 /// an answer so long before asking another server.
-fn one_partition(lab: &Lab, attempt_ms: u64) -> Result<[u128; 2]> {
+fn one_partition(lab: &Lab, attempt_millis: u64) -> Result<[u128; 2]> {
     lab.run(async |handle| handle.put("1", "13").await)?;
     // Clients who know who leads, and wait. Two of them put: the new leader's first entry comes to the place of the
     // first one's, and another client's command to that of the second one's.
     let begin = Rc::new(Cell::new(false));
     let puts = |key: &'static str, value: &'static str, later: Duration| {
-        let (begin, with) = (begin.clone(), Params { attempt_ms, ..Params::clone(&lab.params) });
+        let (begin, with) = (
+            begin.clone(),
+            Params { attempt_timeout: Time::from_millis(attempt_millis), ..Params::clone(&lab.params) },
+        );
         lab.client_with(with, async move |handle| {
             handle.put("other", "").await?;
             wait_for(handle, &begin).await?;

@@ -7,7 +7,7 @@ use kv::store::{Answer, Command, Query, Store};
 use rsm::service::{Reply, Service};
 use rsm::{Outcome, PORT, Request, StateMachine, service};
 use sim::models::{StoreOp, StoreRet};
-use sim::{Addr, OpError, rpc, time};
+use sim::{Addr, OpError, Time, rpc, time};
 
 use super::generic::agree;
 use super::handle::ClientHandle;
@@ -36,9 +36,9 @@ fn value(lab: &Lab) -> Result<Option<String>> {
     }
 }
 
-fn idle(idle_ms: u64) -> LabConfig {
+fn idle(millis: u64) -> LabConfig {
     let mut config = servers(3);
-    config.params.session_idle_ms = idle_ms;
+    config.params.session_timeout = Time::from_millis(millis);
     config
 }
 

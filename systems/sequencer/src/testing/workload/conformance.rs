@@ -7,7 +7,7 @@ use raft::Index;
 use raft::testing::operator::{any, servers};
 use rsm::service::{Admin, Reply, Service};
 use rsm::{Outcome, PORT, Reads, Request, service};
-use sim::{Client, NoArgs, NodeId, always, rand, rpc, time};
+use sim::{Client, NoArgs, NodeId, Time, always, rand, rpc, time};
 
 use crate::Params;
 use crate::state::{Command, Numbers};
@@ -32,9 +32,9 @@ pub(crate) fn is_undisturbed(cx: &Client<Params>, _: NoArgs) -> Result<(), Strin
     let needs = [
         (cx.count == 1, "exactly one client"),
         (params.spares == 0, "`spares = 0`"),
-        (params.heartbeat_ms == 0, "`heartbeat_ms = 0`"),
-        (params.callers_ms == 0, "`callers_ms = 0`"),
-        (params.session_idle_ms >= 1_000, "a `session_idle_ms` of at least 1000"),
+        (params.heartbeat_interval == Time::ZERO, "`heartbeat_interval = \"0s\"`"),
+        (params.caller_pause == Time::ZERO, "`caller_pause = \"0s\"`"),
+        (params.session_timeout >= Time::from_secs(1), "a `session_timeout` of at least 1s"),
     ];
     match needs.iter().find(|(holds, _)| !holds) {
         Some((_, need)) => Err(format!("`conformance` needs {need}\nhelp: it expects the replies of an idle cluster")),

@@ -10,7 +10,7 @@ use rsm::service::{Reply, Service};
 use rsm::testing::operator;
 use rsm::{Outcome, Request, service};
 use sim::models::{CounterOp, CounterRet};
-use sim::{Client, NoArgs, OpError, always, rand, rpc, sometimes, task, time};
+use sim::{Client, NoArgs, OpError, Time, always, rand, rpc, sometimes, task, time};
 
 use crate::Params;
 use crate::state::{Command, Numbers};
@@ -32,7 +32,7 @@ kit::args! {
         /// Share of operations that the client cancels within 10 ms.
         #[schemars(range(min = 0, max = 1))]
         cancelled: f64 = 0.0,
-    } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+    } paced { think: (Time::from_millis(5), Time::from_millis(100)), deadline: Time::from_secs(4) }
 }
 
 pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
@@ -80,7 +80,7 @@ kit::args! {
         /// The number of requests that begin at the same time.
         #[schemars(range(min = 1, max = 100_000))]
         size: usize = 20,
-    } paced { think_ms: (200, 800), deadline_ms: 10_000 }
+    } paced { think: (Time::from_millis(200), Time::from_millis(800)), deadline: Time::from_secs(10) }
 }
 
 /// Sends many requests at once through one pool of clients. They take no numbers, so the history does without them.
@@ -119,7 +119,8 @@ pub(super) async fn bursts(cx: Client<Params>, args: Bursts) {
 
 kit::args! {
     /// Arguments of `single-attempts`.
-    pub struct SingleAttempts {} paced { think_ms: (5, 40), deadline_ms: 2_000 }
+    pub struct SingleAttempts {}
+    paced { think: (Time::from_millis(5), Time::from_millis(40)), deadline: Time::from_secs(2) }
 }
 
 /// Sends each request once, and believes a reply that says "not executed". The network must not duplicate messages.

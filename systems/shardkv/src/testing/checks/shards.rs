@@ -87,7 +87,7 @@ impl Contents {
 
     fn expire(&mut self, params: &Params, now: Duration) {
         while let Some(&(used, client)) = self.by_use.first()
-            && (used + Duration::from_millis(params.session_idle_ms) < now || self.by_use.len() > params.max_sessions)
+            && (used + params.session_timeout.duration() < now || self.by_use.len() > params.max_sessions)
         {
             self.by_use.pop_first();
             self.floor = self.floor.max(self.sessions.remove(&client).map_or(0, |(_, number, _)| number));

@@ -6,7 +6,7 @@ use kit::session::Latest;
 use kv::store;
 use rsm::At;
 use sim::event::note;
-use sim::{OpError, observe, time};
+use sim::{OpError, Time, observe, time};
 
 use super::*;
 use crate::config::Config;
@@ -130,7 +130,7 @@ fn noted(gid: Gid, value: impl Send + 'static) -> Step {
 }
 
 fn booted(shards: ShardId) -> Step {
-    let params = Params { shards, session_idle_ms: 50, moves_per_minute: 1, ..Params::default() };
+    let params = Params { shards, session_timeout: Time::from_millis(50), moves_per_minute: 1, ..Params::default() };
     (1, Box::new(|| note(Booted(params.into()))))
 }
 

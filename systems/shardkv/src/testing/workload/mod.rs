@@ -9,7 +9,7 @@ use rsm::testing::operator;
 use sim::collections::Map;
 use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
-use sim::{OpError, always, observe, rand, time};
+use sim::{OpError, Time, always, observe, rand, time};
 
 use crate::client::Client;
 use crate::events::{Settled, Unaffected};
@@ -49,7 +49,7 @@ kit::args! {
         empty_key: bool = false,
         /// Whether each operation must return by its deadline. For runs without `buggify`, in which no client pauses.
         punctual: bool = false,
-    } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+    } paced { think: (Time::from_millis(5), Time::from_millis(100)), deadline: Time::from_secs(4) }
 }
 
 /// Selects a share among the arguments.
@@ -166,9 +166,9 @@ kit::args! {
         keys: u64 = Mixed::default().keys,
         /// The shard that moves: its keys are left out.
         without: ShardId = 0,
-        /// The time from the start of the workload to the migration, in milliseconds.
-        moves_ms: u64 = 4_000,
-    } paced { think_ms: (1, 20), deadline_ms: 4_000 }
+        /// The time from the start of the workload to the migration.
+        move_after: Time = Time::from_secs(4),
+    } paced { think: (Time::from_millis(1), Time::from_millis(20)), deadline: Time::from_secs(4) }
 }
 
 impl Steady {
@@ -193,7 +193,7 @@ impl Steady {
 /// Puts and gets of keys in shards that stay. Observes whether they took about as long while another shard moved.
 pub async fn steady(cx: sim::Client<Params>, args: Steady) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
-    let moves = time::now() + Duration::from_millis(args.moves_ms);
+    let moves = time::now() + args.move_after.duration();
     let keys = args.staying(&cx.params);
     let (mut before, mut during) = (Vec::new(), Vec::new());
     let one = async |number| {
@@ -227,9 +227,9 @@ kit::args! {
         /// How many keys there are.
         #[schemars(range(min = 1, max = 1_000_000))]
         keys: u64 = Mixed::default().keys,
-        /// The timeout of an operation, in milliseconds.
-        #[schemars(range(min = 1))]
-        deadline_ms: u64 = 10_000,
+        /// The timeout of an operation.
+        #[schemars(extend("minDuration" = "1ms"))]
+        deadline: Time = Time::from_secs(10),
     }
 }
 
@@ -239,7 +239,7 @@ kit::args! {
 pub async fn settle(cx: sim::Client<Params>, args: Settle) {
     let mut client = Client::new(cx.params.clone());
     for at in 0..args.keys {
-        let within = Duration::from_millis(args.deadline_ms);
+        let within = args.deadline.duration();
         until_done(&cx, &mut client, within, StoreOp::Get { key: key(at) }).await;
         // A full shard refuses other writes.
         until_done(&cx, &mut client, within, StoreOp::Delete { key: key(at) }).await;
@@ -260,7 +260,7 @@ pub async fn settle(cx: sim::Client<Params>, args: Settle) {
 async fn reported(params: &Params) {
     let mut controller = groups::controller_client(params);
     let mut ask = async || controller.query(controller::Query::Reported, time::now() + Duration::from_secs(1)).await;
-    while params.report_ms > 0 && ask().await != Ok(controller::Answer::Reported(true)) {
+    while params.report_interval > Time::ZERO && ask().await != Ok(controller::Answer::Reported(true)) {
         time::sleep(Duration::from_millis(100)).await;
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kit::workload::Zipf;
 use sim::models::StoreOp;
 use sim::time::Instant;
-use sim::{always, observe, rand, time};
+use sim::{Time, always, observe, rand, time};
 
 use super::{key, perform};
 use crate::client::Client;
@@ -29,11 +29,11 @@ kit::args! {
         /// Share of gets among the operations, 0 to 1; the rest are puts.
         #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.4,
-        /// After this many milliseconds the clients turn to other keys; 0 is never.
-        shift_ms: u64 = 0,
-        /// `shardkv.stable` is observed if no shard moves after this many milliseconds.
-        rest_ms: u64 = 60_000,
-    } paced { think_ms: (5, 40), deadline_ms: 4_000 }
+        /// After this time the clients turn to other keys; `"0s"` is never.
+        shift_after: Time = Time::ZERO,
+        /// `shardkv.stable` is observed if no shard moves after this time.
+        stable_after: Time = Time::from_secs(60),
+    } paced { think: (Time::from_millis(5), Time::from_millis(40)), deadline: Time::from_secs(4) }
 }
 
 impl Skewed {
@@ -53,7 +53,7 @@ impl Skewed {
 
     /// The number of the key that is the hottest now.
     fn hottest(&self, began: Instant) -> u64 {
-        let has_shifted = self.shift_ms > 0 && time::now() >= began + Duration::from_millis(self.shift_ms);
+        let has_shifted = self.shift_after > Time::ZERO && time::now() >= began + self.shift_after.duration();
         u64::from(self.first_key) + if has_shifted { self.keys } else { 0 }
     }
 }
@@ -160,7 +160,7 @@ impl Offered {
 /// Follows the configurations until the phase is over, judges them, and observes the balance of each.
 async fn watch(cx: &sim::Client<Params>, args: &Skewed) {
     let (mut controller, began) = (groups::controller_client(&cx.params), time::now());
-    let (report, busy) = (Duration::from_millis(cx.params.report_ms), cx.params.hysteresis_percent as f64 / 100.0);
+    let (report, busy) = (cx.params.report_interval.duration(), cx.params.hysteresis_percent as f64 / 100.0);
     let mut hottest = args.hottest(began);
     let mut offered = Offered::new(args.keys, hottest, Config::none(cx.params.shards));
     let (mut shifted, mut configured, mut moves, mut first) = (began, began, Vec::new(), None);
@@ -199,7 +199,7 @@ async fn watch(cx: &sim::Client<Params>, args: &Skewed) {
     if let Some(before) = first.filter(|before| after < *before) {
         observe!(Improved { before, after });
     }
-    if (configured..time::now()).contains(&(began + Duration::from_millis(args.rest_ms))) {
+    if (configured..time::now()).contains(&(began + args.stable_after.duration())) {
         observe!(Stable { config: offered.config.number });
     }
 }

@@ -86,8 +86,19 @@ fn an_editor_finds_documentation_and_defaults() {
     );
 }
 
-/// Numbers have the bounds that editors show, whatever the system: a scenario with the number below or above them is an
-/// error at its place.
+/// The number or duration that is one step beyond a bound, unless it is negative.
+fn beyond(bound: &Value, step: i64) -> Option<Value> {
+    match bound.as_str() {
+        Some(duration) => {
+            let nanos = duration.parse::<sim::Time>().unwrap().nanos().checked_add_signed(step)?;
+            Some(format!("{nanos}ns").into())
+        }
+        None => Some(bound.as_u64()?.checked_add_signed(step)?.into()),
+    }
+}
+
+/// Numbers and durations have the bounds that `dst list` shows, whatever the system: a scenario with a value below or
+/// above them is an error at its place.
 #[test]
 fn a_number_out_of_its_bounds_is_an_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(["list", "--json"]).output().unwrap();
@@ -98,14 +109,17 @@ fn a_number_out_of_its_bounds_is_an_error() {
     for system in listing["systems"].as_array().unwrap().iter().take_while(|system| system["name"] != "programs") {
         for parameter in system["parameters"].as_array().unwrap() {
             let (name, key) = (system["name"].as_str().unwrap(), parameter["name"].as_str().unwrap());
-            let (least, most) = (&parameter["least"], &parameter["most"]);
-            let beyond =
-                [least.as_i64().filter(|least| *least > 0).map(|least| least - 1), most.as_i64().map(|most| most + 1)];
-            for number in beyond.into_iter().flatten() {
+            let (min, max) = (&parameter["min"], &parameter["max"]);
+            let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            for value in [beyond(min, -1), beyond(max, 1)].into_iter().flatten() {
                 let path = folder.path().join(format!("{}.toml", expected.len()));
-                fs::write(path, format!("[system]\nname = \"{name}\"\n{key} = {number}\n")).unwrap();
-                let bounds = if most.is_null() { format!("{least} or more") } else { format!("{least} to {most}") };
-                expected.push(format!("expected {bounds}, found {number}"));
+                fs::write(path, format!("[system]\nname = \"{name}\"\n{key} = {value}\n")).unwrap();
+                let bounds = match (min, max) {
+                    (_, Value::Null) => format!("{} or more", text(min)),
+                    (Value::Null, _) => format!("{} or less", text(max)),
+                    _ => format!("{} to {}", text(min), text(max)),
+                };
+                expected.push(format!("expected {bounds}, found {}", text(&value)));
             }
         }
     }

@@ -19,6 +19,8 @@ fn check(root: &Value, schema: &Value, value: &Value, place: &str) -> Result<(),
     for (keyword, of) in keywords {
         match keyword.as_str() {
             "$schema" | "title" | "description" | "default" | "format" | "definitions" | "then" => {}
+            // Annotations of our own, which only `dst check` enforces.
+            "minDuration" | "maxDuration" => {}
             "$ref" => {
                 let target = root.pointer(of.as_str().unwrap().trim_start_matches('#')).expect("it leads somewhere");
                 check(root, target, value, place)?;

@@ -42,7 +42,7 @@ impl Kind {
     fn config(self, heartbeat_ticks: u64) -> Config {
         let all = self == Kind::Thesis;
         Config {
-            tick_ms: 20,
+            tick: Time::from_millis(20),
             segment: 64 << 10,
             election_ticks: 15,
             heartbeat_ticks,
