@@ -15,6 +15,8 @@ use crate::trace::digest::ValueHasher;
 pub struct EventKind {
     /// As in `raft.became_leader`: scenario files and traces use it.
     pub name: &'static str,
+    /// Its doc comment, with the original line breaks.
+    pub doc: &'static str,
     /// The names of its fields.
     pub fields: &'static [&'static str],
     /// Their types, as they are written in Rust.
@@ -29,6 +31,12 @@ impl EventKind {
         let plain: String = kind.chars().filter(|c| !c.is_whitespace()).collect();
         let plain = plain.strip_prefix("Option<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(&plain);
         plain.rsplit("::").next() == Some("NodeId")
+    }
+
+    /// The first paragraph of the doc comment, as one line.
+    pub fn summary(&self) -> String {
+        let lines: Vec<&str> = self.doc.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
+        lines.join(" ")
     }
 
     /// Whether the field of that name is a node.
@@ -55,7 +63,7 @@ pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
     (std::ptr::from_ref(kind).addr() - EVENTS.as_ptr().addr()) / size_of::<EventKind>()
 }
 
-/// Declares event types.
+/// Declares event types. `dst list SYSTEM` shows the first paragraph of the doc comment of each.
 ///
 /// ```
 /// sim::event! {
@@ -69,10 +77,10 @@ pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
 /// ```
 #[macro_export]
 macro_rules! event {
-    ($($(#[$meta:meta])* $name:literal => $vis:vis struct $type:ident {
+    ($($(#[$($attribute:tt)*])* $name:literal => $vis:vis struct $type:ident {
         $($(#[$field_meta:meta])* $field_vis:vis $field:ident : $field_type:ty),* $(,)?
     })+) => {$(
-        $(#[$meta])*
+        $(#[$($attribute)*])*
         #[derive(Clone, Debug, PartialEq, Eq, Hash, $crate::private::serde::Serialize)]
         #[serde(crate = "sim::private::serde")]
         $vis struct $type { $($(#[$field_meta])* $field_vis $field: $field_type),* }
@@ -84,6 +92,7 @@ macro_rules! event {
                 #[linkme(crate = $crate::private::linkme)]
                 static KIND: $crate::event::EventKind = $crate::event::EventKind {
                     name: $name,
+                    doc: concat!($($crate::doc_line!($($attribute)*)),*),
                     fields: &[$(stringify!($field)),*],
                     types: &[$(stringify!($field_type)),*],
                     module: module_path!(),
@@ -92,6 +101,18 @@ macro_rules! event {
             }
         }
     )+};
+}
+
+/// The text of a `doc` attribute as one line, or an empty string for any other attribute.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! doc_line {
+    (doc = $text:literal) => {
+        concat!($text, "\n")
+    };
+    ($($other:tt)*) => {
+        ""
+    };
 }
 
 /// When and where an event happened.
@@ -188,7 +209,17 @@ mod tests {
     use super::*;
 
     crate::event! {
+        /// An entry
+        /// was applied.
+        ///
+        /// Details.
+        #[derive(Default)]
         "event-tests.applied" => struct Applied { index: u64, hash: u64, leader: Option<NodeId>, backup: Option<NodeId> }
+    }
+
+    #[test]
+    fn the_summary_is_the_first_paragraph_of_the_doc_comment() {
+        assert_eq!(Applied::kind().summary(), "An entry was applied.");
     }
 
     #[test]

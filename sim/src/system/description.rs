@@ -75,6 +75,8 @@ pub struct Suggested {
 pub struct EventInfo {
     /// As in `raft.became_leader`.
     pub name: String,
+    /// The first paragraph of its doc comment. Empty for an event without a type.
+    pub doc: String,
     /// The names of its fields.
     pub fields: Vec<Cow<'static, str>>,
     /// Their types, as they are written in Rust. Empty for an event without a type.
@@ -87,7 +89,13 @@ pub struct EventInfo {
 impl Description {
     pub(super) fn add_event(&mut self, kind: &EventKind) {
         let fields = kind.fields.iter().map(|&field| field.into()).collect();
-        self.events.push(EventInfo { name: kind.name.to_owned(), fields, types: kind.types, is_required: false });
+        self.events.push(EventInfo {
+            name: kind.name.to_owned(),
+            doc: kind.summary(),
+            fields,
+            types: kind.types,
+            is_required: false,
+        });
     }
 
     pub(super) fn add_events_of(&mut self, module: &str) {

@@ -12,7 +12,12 @@ impl<S: System> Manifest<S> {
     /// if `[expect.run]` asked for one.
     pub fn named_event(&mut self, name: &str, fields: &[String], is_required: bool) -> &mut Self {
         let fields = fields.iter().map(|field| field.clone().into()).collect();
-        self.shared.description.events.push(EventInfo { name: name.to_owned(), fields, types: &[], is_required });
+        self.shared.description.events.push(EventInfo {
+            name: name.to_owned(),
+            fields,
+            is_required,
+            ..EventInfo::default()
+        });
         self
     }
 

@@ -115,7 +115,7 @@ fn description() -> Description {
             name: "pb.became_primary".to_owned(),
             fields: vec!["view".into()],
             types: &["u64"],
-            is_required: false,
+            ..EventInfo::default()
         }],
         ..Description::default()
     }

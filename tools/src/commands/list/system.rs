@@ -14,6 +14,9 @@ use crate::runner::scenarios;
 /// The column in which a list of names begins.
 const LIST_COLUMN: usize = 14;
 
+/// The column in which the documentation of an event begins.
+const DOC_COLUMN: usize = 6;
+
 /// A longer default or type shifts only the rest of its own row.
 const MAX_DEFAULT_WIDTH: usize = 14;
 const MAX_TYPE_WIDTH: usize = 18;
@@ -70,13 +73,17 @@ impl<'a> System<'a> {
     }
 }
 
-/// The name and the fields of an event.
-fn event_rows(event: &EventInfo, _width: usize) -> String {
-    if event.fields.is_empty() {
+/// The name and the fields of an event, and below them its documentation.
+fn event_rows(event: &EventInfo, width: usize) -> String {
+    let mut rows = if event.fields.is_empty() {
         format!("  {}\n", event.name)
     } else {
         format!("  {} {{ {} }}\n", event.name, event.fields.join(", "))
+    };
+    if !event.doc.is_empty() {
+        rows += &text::list(width, "", DOC_COLUMN, event.doc.split(' ').map(str::to_owned), " ");
     }
+    rows
 }
 
 /// For each bug: its name, the checks that it breaks, and the scenarios that find it.
