@@ -8,7 +8,7 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 
 use crate::base::text::{self, count};
 use crate::report::sweep::junit;
-use crate::runner::test::trial::{Failed, Tried, Verdict, failure_of, lacks};
+use crate::runner::test::trial::{Failed, TestStatus, Tried, failure_of, lacks};
 
 /// The tests of one target that the filters have selected.
 pub(crate) struct Results {
@@ -32,12 +32,12 @@ impl Counts {
     pub(crate) fn of<'a>(tests: impl IntoIterator<Item = &'a Tried>) -> Counts {
         let mut counts = Counts::default();
         for test in tests {
-            match test.verdict {
-                Verdict::Passed => counts.passed += 1,
-                Verdict::Failed(_) => counts.failed += 1,
-                Verdict::Ignored => counts.ignored += 1,
-                Verdict::Skipped(_) => counts.skipped += 1,
-                Verdict::Unknown(_) => counts.unknown += 1,
+            match test.status {
+                TestStatus::Passed => counts.passed += 1,
+                TestStatus::Failed(_) => counts.failed += 1,
+                TestStatus::Ignored => counts.ignored += 1,
+                TestStatus::Skipped(_) => counts.skipped += 1,
+                TestStatus::Unknown(_) => counts.unknown += 1,
             }
         }
         counts
@@ -46,15 +46,15 @@ impl Counts {
 
 /// The line of a test, after its output.
 pub(crate) fn line(test: &Tried) -> String {
-    let verdict = match &test.verdict {
-        Verdict::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
-        Verdict::Passed => "ok".green().to_string(),
-        Verdict::Ignored => "ignored".yellow().to_string(),
-        Verdict::Skipped(what) => format!("{}, needs {what}", "skipped".yellow()),
-        Verdict::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
-        Verdict::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
+    let status = match &test.status {
+        TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
+        TestStatus::Passed => "ok".green().to_string(),
+        TestStatus::Ignored => "ignored".yellow().to_string(),
+        TestStatus::Skipped(what) => format!("{}, needs {what}", "skipped".yellow()),
+        TestStatus::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
+        TestStatus::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
     };
-    format!("{}{}test {} ... {verdict}\n", test.output, if test.output.is_empty() { "" } else { "\n" }, test.name)
+    format!("{}{}test {} ... {status}\n", test.output, if test.output.is_empty() { "" } else { "\n" }, test.name)
 }
 
 fn share(test: &Tried, failed: &Failed) -> String {
@@ -86,8 +86,8 @@ fn describe(test: &Tried, failed: &Failed) -> String {
 
 impl Results {
     fn failures(&self) -> impl Iterator<Item = (&Tried, &Failed)> {
-        self.tests.iter().filter_map(|test| match &test.verdict {
-            Verdict::Failed(failed) => Some((test, &**failed)),
+        self.tests.iter().filter_map(|test| match &test.status {
+            TestStatus::Failed(failed) => Some((test, &**failed)),
             _ => None,
         })
     }
@@ -108,7 +108,7 @@ impl Results {
             text += "\nfailures:\n";
             text.extend(self.failures().map(|(test, _)| format!("    {}\n", test.name)));
         }
-        let verdict = match (failed, unknown) {
+        let status = match (failed, unknown) {
             (0, 0) => "ok".green().to_string(),
             (0, _) => "UNKNOWN".yellow().to_string(),
             _ => "FAILED".red().to_string(),
@@ -117,7 +117,7 @@ impl Results {
         let runs = count(self.tests.iter().map(|test| test.runs as u64).sum(), "run");
         let simulated = text::short(self.tests.iter().fold(0, |sum, test| test.virtual_ns.saturating_add(sum)));
         format!(
-            "{text}\ntest result: {verdict}. {passed} passed; {failed} failed; {unknown}{ignored} ignored; {skipped} \
+            "{text}\ntest result: {status}. {passed} passed; {failed} failed; {unknown}{ignored} ignored; {skipped} \
              skipped; {} filtered out; finished in {:.2}s ({runs}, {simulated} of virtual time)\n\n",
             self.filtered_out,
             self.took().as_secs_f64()
@@ -133,12 +133,12 @@ impl Results {
 pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<String> {
     let skipped = |why: &str| TestCaseStatus::skipped().set_message(junit::clean(why)).clone();
     let case = |test: &Tried| {
-        let status = match &test.verdict {
-            Verdict::Passed => TestCaseStatus::success(),
-            Verdict::Ignored => skipped("ignored"),
-            Verdict::Skipped(what) => skipped(&format!("needs {what}")),
-            Verdict::Unknown(why) => junit::failed(NonSuccessKind::Error, "unknown", why, ""),
-            Verdict::Failed(it) => {
+        let status = match &test.status {
+            TestStatus::Passed => TestCaseStatus::success(),
+            TestStatus::Ignored => skipped("ignored"),
+            TestStatus::Skipped(what) => skipped(&format!("needs {what}")),
+            TestStatus::Unknown(why) => junit::failed(NonSuccessKind::Error, "unknown", why, ""),
+            TestStatus::Failed(it) => {
                 let signature = &failure_of(&it.report).signature;
                 junit::failed(NonSuccessKind::Failure, signature, &share(test, it), &describe(test, it))
             }

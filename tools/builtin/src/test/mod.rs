@@ -64,7 +64,7 @@ impl System for Test {
         m.name(NAME, "One test of a Cargo workspace, for `dst test`").client_role(NAME);
         // Only the last phase ends with its workload, however long that takes.
         m.workload("idle", async |_, _: NoArgs| {}).workload("run", run).suggest(Phase::Final, "run");
-        m.ops::<Run>().invariant::<Verdict>();
+        m.ops::<Run>().invariant::<LibtestResult>();
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
@@ -151,9 +151,9 @@ struct Failed(&'static str, String);
 
 /// The verdict is libtest's: a panic may be what the test wants.
 #[derive(Default)]
-struct Verdict;
+struct LibtestResult;
 
-impl Invariant for Verdict {
+impl Invariant for LibtestResult {
     const NAME: &'static str = NAME;
 
     fn subscribe(on: &mut On<Self>) {

@@ -19,7 +19,7 @@ use crate::commands::flags::{self, Parallel};
 use crate::report::test::{self as report, Counts, Results};
 use crate::runner::registry::Registry;
 use crate::runner::test::suite::{ListedTest, Settings, Suite};
-use crate::runner::test::trial::{Trial, Tried, Verdict};
+use crate::runner::test::trial::{TestStatus, Trial, Tried};
 use crate::runner::worker::Workers;
 use cargo::CargoFlags;
 
@@ -174,7 +174,7 @@ fn run_suites(
 fn run_suite(suite: &Suite<'_>, libtest: &Libtest, trial: &Trial<'_>, console: &Console) -> Result<Results> {
     let mut results = Results { target: suite.target.name.clone(), tests: Vec::new(), filtered_out: 0 };
     if !suite.target.has_harness {
-        results.tests.push(Tried::new("main", Verdict::Skipped("libtest, but has `harness = false`".to_owned())));
+        results.tests.push(Tried::new("main", TestStatus::Skipped("libtest, but has `harness = false`".to_owned())));
         console.say("note: this target is left out, since it has `harness = false`\n\n");
         return Ok(results);
     }
@@ -188,7 +188,7 @@ fn run_suite(suite: &Suite<'_>, libtest: &Libtest, trial: &Trial<'_>, console: &
     console.print_verbatim(&format!("\nrunning {number}\n"))?;
     for ListedTest { name, is_ignored } in tests {
         let is_run = !is_ignored || libtest.ignored || libtest.include_ignored;
-        let tried = if is_run { trial.run(suite, &name)? } else { Tried::new(&name, Verdict::Ignored) };
+        let tried = if is_run { trial.run(suite, &name)? } else { Tried::new(&name, TestStatus::Ignored) };
         console.print_verbatim(&report::line(&tried))?;
         results.tests.push(tried);
     }

@@ -1,4 +1,4 @@
-//! The runs of one test, and its verdict.
+//! The runs of one test, and its status.
 
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
@@ -34,7 +34,7 @@ const ENDLESS: [&str; 4] = ["process", "livelock", "liveness", "runaway"];
 const NO_DNS: &str = "failed to lookup address information";
 
 /// What has become of a test.
-pub(crate) enum Verdict {
+pub(crate) enum TestStatus {
     Passed,
     Ignored,
     /// It needs this, which is not simulated.
@@ -57,10 +57,10 @@ pub(crate) struct Failed {
     pub needs_link: bool,
 }
 
-/// A test with its verdict.
+/// A test with its status.
 pub(crate) struct Tried {
     pub name: String,
-    pub verdict: Verdict,
+    pub status: TestStatus,
     /// The number of seeds that were run, and the sum of their virtual times in nanoseconds.
     pub runs: usize,
     pub virtual_ns: u64,
@@ -73,10 +73,10 @@ pub(crate) struct Tried {
 
 impl Tried {
     /// A test without runs.
-    pub(crate) fn new(name: &str, verdict: Verdict) -> Tried {
+    pub(crate) fn new(name: &str, status: TestStatus) -> Tried {
         Tried {
             name: name.to_owned(),
-            verdict,
+            status,
             runs: 0,
             virtual_ns: 0,
             took: Duration::ZERO,
@@ -155,10 +155,10 @@ impl Trial<'_> {
         let seeds = self.seeds.clone().unwrap_or(0..SEEDS);
         let findings = self.run_seeds(&task, seeds.clone(), began)?;
         let Findings { runs, virtual_ns, is_cut, .. } = findings;
-        let verdict = self.decide(suite, test, &task, findings)?;
-        let shows_output = self.wants_output && matches!(verdict, Verdict::Passed);
+        let status = self.decide(suite, test, &task, findings)?;
+        let shows_output = self.wants_output && matches!(status, TestStatus::Passed);
         let output = if shows_output { output(&task, test, seeds.start)? } else { String::new() };
-        Ok(Tried { name: test.to_owned(), verdict, runs, virtual_ns, took: began.elapsed(), is_cut, output })
+        Ok(Tried { name: test.to_owned(), status, runs, virtual_ns, took: began.elapsed(), is_cut, output })
     }
 
     /// Runs the seeds in order, until further ones would be futile or too slow.
@@ -174,12 +174,12 @@ impl Trial<'_> {
     }
 
     /// Decides what the findings mean for the test.
-    fn decide(&self, suite: &Suite<'_>, test: &str, task: &Task<'_>, findings: Findings) -> Result<Verdict> {
+    fn decide(&self, suite: &Suite<'_>, test: &str, task: &Task<'_>, findings: Findings) -> Result<TestStatus> {
         let Some(first) = findings.failed.first() else {
             return Ok(match (findings.refused, findings.unknown) {
-                (Some(call), _) => Verdict::Skipped(call),
-                (None, Some(reason)) => Verdict::Unknown(reason),
-                (None, None) => Verdict::Passed,
+                (Some(call), _) => TestStatus::Skipped(call),
+                (None, Some(reason)) => TestStatus::Unknown(reason),
+                (None, None) => TestStatus::Passed,
             });
         };
         if !findings.all_were_declined() {
@@ -189,9 +189,9 @@ impl Trial<'_> {
         let lacked = lacks(first).join(", ");
         let limit = self.batch.limits.run_time();
         match suite.passes_on_machine(test, limit)? {
-            Some(true) => Ok(Verdict::Skipped(format!("{lacked}; it was run once on the real machine, and passed"))),
+            Some(true) => Ok(TestStatus::Skipped(format!("{lacked}; it was run once on the real machine, and passed"))),
             Some(false) => self.confirm(suite, task, findings.failed),
-            None => Ok(Verdict::Unknown(format!(
+            None => Ok(TestStatus::Unknown(format!(
                 "it needs {lacked}; it was run once on the real machine, and did not end within {}; raise --timeout \
                  if it is only slow",
                 humantime::format_duration(limit)
@@ -200,7 +200,7 @@ impl Trial<'_> {
     }
 
     /// Chooses one of the failures, repeats it in another process, and writes its scenario.
-    fn confirm(&self, suite: &Suite<'_>, task: &Task<'_>, failed: Vec<Report>) -> Result<Verdict> {
+    fn confirm(&self, suite: &Suite<'_>, task: &Task<'_>, failed: Vec<Report>) -> Result<TestStatus> {
         let count = failed.len();
         // A failure on plain loopback is the more convincing one.
         let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
@@ -217,7 +217,7 @@ impl Trial<'_> {
             let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
             let help = "it may use `rdrand`, or a file that has changed";
             if failure.identity == death::HANG && again.violations().all(|again| again.identity != death::HANG) {
-                return Ok(Verdict::Unknown(format!(
+                return Ok(TestStatus::Unknown(format!(
                     "seed {}: {}",
                     report.seed,
                     death::unconfirmed_hang().explanation
@@ -226,7 +226,7 @@ impl Trial<'_> {
             let repeats = again.digest == report.digest || death::is_cut_short(&again);
             ensure!(repeats, "a test has failed, but its run does not repeat; {help}: {replay}");
         }
-        Ok(Verdict::Failed(Box::new(Failed {
+        Ok(TestStatus::Failed(Box::new(Failed {
             count,
             needs_link: has_link(&report),
             report,

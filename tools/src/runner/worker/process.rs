@@ -115,7 +115,7 @@ impl Launch {
 }
 
 /// A running worker, which is killed on drop.
-pub(crate) struct Process {
+pub(crate) struct WorkerProcess {
     child: Child,
     stream: UnixStream,
     inbox: Inbox,
@@ -145,13 +145,13 @@ pub(crate) struct Memory {
     pub resident: u64,
 }
 
-impl Process {
+impl WorkerProcess {
     /// Starts a worker and waits until it is ready. `None` if the sweep ended meanwhile.
     ///
     /// # Errors
     ///
     /// If the worker does not start, exits, or sends an unexpected reply.
-    pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<Process>, String> {
+    pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<WorkerProcess>, String> {
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
         let mut process = spawn(launch, side).map_err(failed)?;
         // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
@@ -174,7 +174,7 @@ impl Process {
         Err(format!("a worker process failed to start: {why}"))
     }
 
-    /// Sends a request. If the worker is gone, [`Process::receive`] reports that.
+    /// Sends a request. If the worker is gone, [`WorkerProcess::receive`] reports that.
     pub(crate) fn send(&mut self, request: &Request) {
         let _ = send(&self.stream, request);
     }
@@ -251,7 +251,7 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for WorkerProcess {
     fn drop(&mut self) {
         // Reaping the worker adds its CPU time to this process, and completes its output.
         let _ = self.child.kill();
@@ -260,7 +260,7 @@ impl Drop for Process {
     }
 }
 
-fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
+fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
     let (stream, theirs) = UnixStream::pair()?;
     stream.set_read_timeout(Some(POLL_INTERVAL))?;
     let (pipe, writer) = io::pipe()?;
@@ -276,5 +276,5 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
     // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
     drop(command);
     let output = Output::read(pipe, launch.shown.clone());
-    Ok(Process { child, stream, inbox: Inbox::default(), output })
+    Ok(WorkerProcess { child, stream, inbox: Inbox::default(), output })
 }

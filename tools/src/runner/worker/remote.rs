@@ -13,7 +13,7 @@ use sim::{Failure, Report};
 
 use super::death::{self, Death};
 use super::line::TraceLine;
-use super::process::{Launch, Process, Received, Side};
+use super::process::{Launch, Received, Side, WorkerProcess};
 use super::protocol::{End, Reply, Request};
 use super::serve::RECORDED;
 use super::task::Task;
@@ -41,7 +41,7 @@ pub(crate) struct Remote<'a> {
     side: Side,
     tasks: &'a [Task<'a>],
     stop: &'a Stop,
-    process: Option<Process>,
+    process: Option<WorkerProcess>,
     /// Asked for and not yet answered, the oldest first.
     asked: VecDeque<Run>,
     /// When the worker began with the oldest.
@@ -88,7 +88,7 @@ impl<'a> Remote<'a> {
     pub(crate) fn begin(&mut self, run: Run) {
         if self.asked.is_empty() {
             // A worker that exited while idle is replaced silently.
-            if self.needs_replacement || self.process.as_mut().is_some_and(Process::has_exited) {
+            if self.needs_replacement || self.process.as_mut().is_some_and(WorkerProcess::has_exited) {
                 self.process = None;
             }
             self.since = Instant::now();
@@ -117,7 +117,7 @@ impl<'a> Remote<'a> {
 
     /// Whether the worker has grown over its runs.
     fn has_grown(&self) -> bool {
-        let Some(memory) = self.process.as_ref().and_then(Process::memory) else { return false };
+        let Some(memory) = self.process.as_ref().and_then(WorkerProcess::memory) else { return false };
         match self.launch.memory {
             Some(limit) => memory.data as f64 > limit as f64 * MAX_MEMORY_SHARE,
             None => memory.resident > MAX_MEMORY_BYTES,
@@ -189,7 +189,7 @@ impl<'a> Remote<'a> {
             },
             Received::Reply(Reply::Overran(overrun)) => {
                 // The place at which a slow run happens to be says nothing.
-                let output = self.process.take().filter(|_| overrun != Overrun::Slow).map(Process::kill);
+                let output = self.process.take().filter(|_| overrun != Overrun::Slow).map(WorkerProcess::kill);
                 self.died(
                     run,
                     death::failure(Death::Overran(overrun, self.launch.timeout), &output.unwrap_or_default()),
@@ -209,7 +209,7 @@ impl<'a> Remote<'a> {
     /// Starts a worker if none is running, and sends it the pending requests. Starts none if the sweep has ended.
     fn start(&mut self) -> Result<(), String> {
         if self.process.is_none() {
-            self.process = Process::start(self.launch, self.side, self.stop)?;
+            self.process = WorkerProcess::start(self.launch, self.side, self.stop)?;
             for run in &self.asked {
                 let Some(process) = &mut self.process else { break };
                 process.send(&Request::Run { task: run.scenario, seed: run.seed });
