@@ -42,7 +42,8 @@ fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u
     let loaded = scenarios::load_one(&path, registry).map_err(BadScenarios::from)?;
     if let Some(frozen) = &loaded.frozen {
         reject_seed_and_planted(args, &format!("`{shown}` is one frozen run"))?;
-        let (seed, planted) = (frozen.seed, frozen.planted.clone());
+        let seed = frozen.seed;
+        let planted = frozen.planted.clone();
         return Ok((Target { loaded, planted }, seed));
     }
     let (seed, planted) = loaded.named_run(args.seed, &args.planted.names);
@@ -96,10 +97,11 @@ pub(crate) fn record(
     target: &Target<'_>,
     seed: u64,
     args: &RunArgs,
-    trial: (Workers, Limits),
+    workers: Workers,
+    limits: Limits,
     options: RecordOptions,
 ) -> Result<Recording> {
-    if let Some(report) = preflight::death(target.task(), seed, trial)? {
+    if let Some(report) = preflight::death(target.task(), seed, workers, limits)? {
         let why = report.violations().chain(&report.known).next().map_or(String::new(), |failure| {
             format!("{}: {}", failure.signature, failure.explanation.lines().next().unwrap_or_default())
         });

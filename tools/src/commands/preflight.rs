@@ -47,7 +47,7 @@ pub(crate) fn set_up_copy() -> Result<()> {
 /// # Errors
 ///
 /// If no worker can be started, or the harness fails.
-pub(crate) fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, Limits)) -> Result<Option<Report>> {
+pub(crate) fn death(task: Task<'_>, seed: u64, workers: Workers, limits: Limits) -> Result<Option<Report>> {
     if workers == Workers::Threads || std::env::var_os(COPY).is_some() {
         return Ok(None);
     }

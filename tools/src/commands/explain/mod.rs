@@ -101,7 +101,7 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
         files::check_free(&file, force)?;
     }
     let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
-    let run = origin::record(&target, seed, &args.run, (batch.workers, batch.limits), options)?;
+    let run = origin::record(&target, seed, &args.run, batch.workers, batch.limits, options)?;
     if args.text {
         console.print(&story::Story::of(&run).text())?;
     } else {

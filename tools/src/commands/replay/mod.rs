@@ -176,40 +176,49 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     kept::choose(&args.scenario, loaded.entry.system, args.build.is_current, console)?;
 
     let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
-    let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);
     let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
-    let model = args.file_system;
-    let task =
-        Task { reseed: reseed.map(|reseed| (seed, reseed)), model, ..Task::new(scenario, system, planted.clone()) };
+    let task = Task {
+        reseed: reseed.map(|reseed| (seed, reseed)),
+        model: args.file_system,
+        ..Task::new(loaded.scenario.clone(), loaded.entry.system, planted.clone())
+    };
+    // For a reseeded task, the seed of a run selects the new draws.
+    let task_seed = reseed.map_or(seed, |reseed| reseed.number);
     let header = run::header(&loaded, seed, planted, &plan.draws);
     // A debugger must see a hang or an abort in its own process.
     if args.break_at.is_none()
-        && let Some(report) =
-            preflight::death(task.clone(), reseed.map_or(seed, |reseed| reseed.number), (workers, args.limits.get()))?
+        && let Some(report) = preflight::death(task.clone(), task_seed, workers, args.limits.get())?
     {
-        return report_death(args, &report, (&header, planted), console);
+        return report_death(args, &report, &header, planted, console);
     }
     if !args.json {
         console.print(&header)?;
     }
     let tracer = trace::Tracer::new(args, &nodes, console)?;
-    let recorder = tracer.recorder();
-    let (freeze, planted_here) = (args.freeze.is_some(), args.planted.names.clone());
-    let options = RunOptions { planted: planted_here, recorder, freeze, reseed, model, ..RunOptions::default() };
+    let options = RunOptions {
+        planted: args.planted.names.clone(),
+        recorder: tracer.recorder(),
+        freeze: args.freeze.is_some(),
+        reseed,
+        model: args.file_system,
+        ..RunOptions::default()
+    };
     let report = sim::run(loaded.entry.system, &loaded.scenario, seed, options).map_err(|error| match error {
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
     })?;
     tracer.finish()?;
-    report_end(args, &report, (&loaded, &task), (console, workers))
+    report_end(args, &report, &loaded, &task, console, workers)
 }
 
 /// Reports a run that has finished, and writes the file of `--freeze` or `--keep`.
 fn report_end(
     args: &ReplayArgs,
     report: &Report,
-    (loaded, task): (&Loaded<'_>, &Task<'_>),
-    (console, workers): (&Console, Workers),
+    loaded: &Loaded<'_>,
+    task: &Task<'_>,
+    console: &Console,
+    workers: Workers,
 ) -> Result<Exit> {
     if !args.json {
         let after_trace = if args.wants_trace() { "\n" } else { "" };
@@ -254,7 +263,8 @@ fn report_end(
 fn report_death(
     args: &ReplayArgs,
     report: &Report,
-    (header, planted): (&str, &[String]),
+    header: &str,
+    planted: &[String],
     console: &Console,
 ) -> Result<Exit> {
     if args.freeze.is_some() {
