@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use sim::DynSystem;
 use tools::Exit;
 
-use super::programs::on;
+use super::merge::Results;
 use super::system::Misdeclared;
 use super::{Ended, dst, dst_of};
 
@@ -298,16 +298,18 @@ fn a_sweep_says_when_more_seeds_reach_nothing_new() {
 fn known_failures_are_counted() {
     let calm = std::fs::read_to_string("tests/scenarios/calm.toml").unwrap();
     let knowing = |known: &str, line: &str| {
-        on(&format!("{calm}[expect]\nknown = [{known}]"), &format!("{line} --planted forgetful.stale"))
+        let directory = Results::new();
+        std::fs::write(directory.0.path().join("s.toml"), format!("{calm}[expect]\nknown = [{known}]")).unwrap();
+        directory.dst(&format!("{line} --planted forgetful.stale"))
     };
     for known in ["'linearizable'", "{ continue_after = 'linearizable' }"] {
-        let sweep = knowing(known, "sweep FILE --seeds 4").expect(Exit::Passed);
+        let sweep = knowing(known, "sweep @ --seeds 4").expect(Exit::Passed);
         assert!(sweep.out.contains("with the known linearizable"), "{}", sweep.out);
-        let replay = knowing(known, "replay FILE 0").expect(Exit::Passed);
+        let replay = knowing(known, "replay @/s.toml 0").expect(Exit::Passed);
         assert!(replay.out.contains("known linearizable"), "{}", replay.out);
     }
-    knowing("'panic'", "sweep FILE --seeds 4").expect(Exit::BugFound);
-    let wrong = knowing("{ continue = 'panic' }", "sweep FILE").expect(Exit::BadInput);
+    knowing("'panic'", "sweep @ --seeds 4").expect(Exit::BugFound);
+    let wrong = knowing("{ continue = 'panic' }", "sweep @").expect(Exit::BadInput);
     assert!(wrong.err.contains("{ continue_after = SIGNATURE }"), "{}", wrong.err);
 }
 
