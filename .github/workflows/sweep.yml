@@ -26,7 +26,7 @@ on:
         type: string
         default: .
       name:
-        description: The name of the history and of the artifacts; each sweep of a repository needs its own
+        description: The name of the records and of the artifacts; each sweep of a repository needs its own
         type: string
         default: sweep
 
@@ -141,8 +141,8 @@ jobs:
     if: always() && needs.build.result == 'success'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    # Of two merges at once, each would save a history without the other's sweep.
-    concurrency: ${{ inputs.name }}-history-${{ github.ref }}
+    # Of two merges at once, each would save the records without the other's sweep.
+    concurrency: ${{ inputs.name }}-records-${{ github.ref }}
     defaults:
       run:
         working-directory: ${{ inputs.folder }}
@@ -163,9 +163,9 @@ jobs:
       # A cache cannot be replaced either: each merge restores the latest one, and saves a new one.
       - uses: actions/cache/restore@v6
         with:
-          path: ${{ inputs.folder }}/target/sweep/results/history
-          key: ${{ inputs.name }}-history-${{ github.run_id }}-${{ github.run_attempt }}
-          restore-keys: ${{ inputs.name }}-history-
+          path: ${{ inputs.folder }}/target/sweep/results/records
+          key: ${{ inputs.name }}-records-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: ${{ inputs.name }}-records-
       - name: Merge
         env:
           FLAGS: ${{ inputs.merge }}
@@ -180,8 +180,8 @@ jobs:
       - uses: actions/cache/save@v6
         if: always()
         with:
-          path: ${{ inputs.folder }}/target/sweep/results/history
-          key: ${{ inputs.name }}-history-${{ github.run_id }}-${{ github.run_attempt }}
+          path: ${{ inputs.folder }}/target/sweep/results/records
+          key: ${{ inputs.name }}-records-${{ github.run_id }}-${{ github.run_attempt }}
       - name: Write the job summary and the page
         if: always()
         env:

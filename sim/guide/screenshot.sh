@@ -32,7 +32,7 @@ flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-backgrou
 
 # Planted bugs come and go. All sweeps are of one build, so each day's records are given a commit of their own.
 ln -s "$root/scenarios" scenarios
-mkdir -p all/history
+mkdir -p all/records
 for day in 1 2 3 4 5 6; do
   for sweep in primary_backup/swarm:pb.stale-read:26 kv/crash:rsm.executes-again:6; do
     IFS=: read -r scenario bug days <<<"$sweep"
@@ -42,8 +42,8 @@ for day in 1 2 3 4 5 6; do
       --results "$day" >/dev/null || [ $? = 1 ]
   done
   revision="{\"commit\":\"$(sha1sum <<<"$day" | cut -c -40)\",\"committed\":$((1772323200 + 86400 * (day - 1)))}"
-  sed -i "s/\"revision\":{[^}]*}/\"revision\":$revision/" "$day"/history/*
-  mv "$day"/history/* all/history
+  sed -i "s/\"revision\":{[^}]*}/\"revision\":$revision/" "$day"/records/*
+  mv "$day"/records/* all/records
 done
 "$dst" report all
 "$browser" "${flags[@]}" --window-size=1280,1055 --screenshot="$root/sim/guide/report.webp" "file://$folder/report.html"

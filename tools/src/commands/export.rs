@@ -83,10 +83,10 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
             }
         };
     }
-    let (target, seed) = origin::of(&args.run, registry, console)?;
+    let (subject, seed) = origin::of(&args.run, registry, console)?;
     let payloads = args.pcap.is_some();
     let options = RecordOptions { payloads, ..RecordOptions::default() };
-    let run = origin::record(&target, seed, &args.run, workers, args.limits.get(), options)?;
+    let run = origin::record(&subject, seed, &args.run, workers, args.limits.get(), options)?;
     if let Some(file) = &args.pcap {
         write(file, &pcap::capture(&run), "packets")?;
     }

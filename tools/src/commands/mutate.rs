@@ -51,7 +51,7 @@ up. The exit code is 1 only if the scenario fails without any mutation.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-enum Verdict {
+enum Detection {
     /// No run had an occasion for the mutation.
     NotReached,
     /// All runs passed.
@@ -71,7 +71,7 @@ const LIVENESS: [&str; 5] = ["liveness", "deadlock", "livelock", "runaway", "vac
 struct Row {
     mutation: &'static str,
     assumption: &'static str,
-    verdict: Verdict,
+    verdict: Detection,
     /// The first run with this verdict, if that run failed.
     #[serde(flatten)]
     first: Option<FailedRun>,
@@ -129,42 +129,46 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
 fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Batch) -> Result<Row> {
     let task = Task::new(loaded.scenario.clone(), loaded.entry.system, vec![mutation.name().to_owned()]);
     let bug = loaded.entry.planted_info(mutation.name()).expect("every system has all mutations");
-    let mut row =
-        Row { mutation: mutation.name(), assumption: mutation.assumption(), verdict: Verdict::NotReached, first: None };
+    let mut row = Row {
+        mutation: mutation.name(),
+        assumption: mutation.assumption(),
+        verdict: Detection::NotReached,
+        first: None,
+    };
     search(batch, &task, 0..seeds, |report| {
         let (verdict, failure) = judge(bug, &loaded.expect.fails, report);
         if verdict > row.verdict {
             row.verdict = verdict;
             row.first = failure.map(|failure| FailedRun::new(&task, report, failure));
         }
-        (verdict == Verdict::Noticed).then_some(())
+        (verdict == Detection::Noticed).then_some(())
     })?;
     Ok(row)
 }
 
 /// What one run says about a mutation, and by which failure. A `declared` failure happens without the mutation too.
-fn judge<'r>(mutation: &PlantedInfo, declared: &[String], report: &'r Report) -> (Verdict, Option<&'r Failure>) {
+fn judge<'r>(mutation: &PlantedInfo, declared: &[String], report: &'r Report) -> (Detection, Option<&'r Failure>) {
     let failures = || report.violations().filter(|failure| !failure.matches_any(declared));
     let is_liveness = |failure: &&Failure| LIVENESS.iter().any(|kind| failure.matches(kind));
     if let Some(failure) = failures().find(|failure| mutation.is_broken_by(&failure.signature)) {
-        (Verdict::Noticed, Some(failure))
+        (Detection::Noticed, Some(failure))
     } else if let Some(failure) = failures().find(|failure| !is_liveness(failure)) {
-        (Verdict::Inconclusive, Some(failure))
+        (Detection::Inconclusive, Some(failure))
     } else if let Some(failure) = failures().next() {
-        (Verdict::LivenessOnly, Some(failure))
+        (Detection::LivenessOnly, Some(failure))
     } else {
-        (if is_reached(report) { Verdict::Unnoticed } else { Verdict::NotReached }, None)
+        (if is_reached(report) { Detection::Unnoticed } else { Detection::NotReached }, None)
     }
 }
 
 impl Row {
     fn cells(&self) -> [String; 4] {
         let verdict = match self.verdict {
-            Verdict::NotReached => "not reached",
-            Verdict::Unnoticed => "unnoticed",
-            Verdict::Inconclusive => "inconclusive",
-            Verdict::LivenessOnly => "liveness only",
-            Verdict::Noticed => "noticed",
+            Detection::NotReached => "not reached",
+            Detection::Unnoticed => "unnoticed",
+            Detection::Inconclusive => "inconclusive",
+            Detection::LivenessOnly => "liveness only",
+            Detection::Noticed => "noticed",
         };
         let first = self.first.as_ref().map(|run| (run.seeds.to_string(), text::one_line(60, &run.signature)));
         let (seeds, signature) = first.unwrap_or_default();
@@ -177,7 +181,7 @@ fn conclusions(rows: &[Row], seeds: u64) -> String {
         true => String::new(),
         false => format!("\n{title}\n  {}\n", lines.join("\n  ")),
     };
-    let unnoticed = rows.iter().filter(|row| row.verdict == Verdict::Unnoticed).map(|row| row.assumption);
+    let unnoticed = rows.iter().filter(|row| row.verdict == Detection::Unnoticed).map(|row| row.assumption);
     let replays = rows.iter().filter_map(|row| Some(row.first.as_ref()?.replay.as_str()));
     let title = format!(
         "The system does not assume the following, or {} of this scenario cannot show it:",
@@ -195,14 +199,14 @@ mod tests {
         let breaks = ["linearizable", "durable"].map(str::to_owned).into();
         let mutation = PlantedInfo { name: "world.duplicates".to_owned(), breaks, found_by: Vec::new() };
         for (signatures, verdict, by) in [
-            (&[][..], Verdict::Unnoticed, None),
-            (&["liveness:final", "linearizable"], Verdict::Noticed, Some("linearizable")),
-            (&["deadlock", "vacuous:no-operation-completed"], Verdict::LivenessOnly, Some("deadlock")),
-            (&["liveness:final", "unknown:linearizable"], Verdict::Inconclusive, Some("unknown:linearizable")),
-            (&["liveness:final", "check-error:durable"], Verdict::Inconclusive, Some("check-error:durable")),
-            (&["expect:ops_ok"], Verdict::Inconclusive, Some("expect:ops_ok")),
-            (&["process:abort"], Verdict::Inconclusive, Some("process:abort")),
-            (&["durable", "liveness:final"], Verdict::LivenessOnly, Some("liveness:final")),
+            (&[][..], Detection::Unnoticed, None),
+            (&["liveness:final", "linearizable"], Detection::Noticed, Some("linearizable")),
+            (&["deadlock", "vacuous:no-operation-completed"], Detection::LivenessOnly, Some("deadlock")),
+            (&["liveness:final", "unknown:linearizable"], Detection::Inconclusive, Some("unknown:linearizable")),
+            (&["liveness:final", "check-error:durable"], Detection::Inconclusive, Some("check-error:durable")),
+            (&["expect:ops_ok"], Detection::Inconclusive, Some("expect:ops_ok")),
+            (&["process:abort"], Detection::Inconclusive, Some("process:abort")),
+            (&["durable", "liveness:final"], Detection::LivenessOnly, Some("liveness:final")),
         ] {
             let mut report = Report::new("a.toml", "kv", 1);
             report.counters.insert("planted".to_owned(), 1);

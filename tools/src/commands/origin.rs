@@ -16,7 +16,7 @@ use crate::runner::kept;
 use crate::runner::recording::{RecordOptions, Recording};
 use crate::runner::registry::Registry;
 use crate::runner::scenarios;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::Workers;
 use crate::runner::worker::limits::Limits;
 
@@ -28,14 +28,14 @@ const FROZEN: &str = "frozen.toml";
 /// # Errors
 ///
 /// If the input is missing, is invalid, or names no run, or the programs cannot be prepared.
-pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<(Target<'a>, u64)> {
-    let (target, seed) = load(args, registry)?;
-    let loaded = &target.loaded;
+pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<(Subject<'a>, u64)> {
+    let (subject, seed) = load(args, registry)?;
+    let loaded = &subject.loaded;
     kept::choose(loaded.scenario.path().as_ref(), loaded.entry.system, args.build.is_current, console)?;
-    Ok((target, seed))
+    Ok((subject, seed))
 }
 
-fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u64)> {
+fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Subject<'a>, u64)> {
     registry.check_planted(&args.planted.names)?;
     let path = file(&args.scenario)?;
     let shown = text::quoted(&path.display().to_string());
@@ -44,12 +44,12 @@ fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u
         reject_seed_and_planted(args, &format!("`{shown}` is one frozen run"))?;
         let seed = frozen.seed;
         let planted = frozen.planted.clone();
-        return Ok((Target { loaded, planted }, seed));
+        return Ok((Subject { loaded, planted }, seed));
     }
     let (seed, planted) = loaded.named_run(args.seed, &args.planted.names);
     loaded.entry.check_planted(&planted)?;
     match seed {
-        Some(seed) => Ok((Target { loaded, planted }, seed)),
+        Some(seed) => Ok((Subject { loaded, planted }, seed)),
         None => Err(BadInput::error(
             format!("which seed? `{shown}` is a scenario, and each seed of it is another run"),
             format!("give one that fails; to look for one: cargo dst sweep {shown}"),
@@ -82,9 +82,9 @@ fn reject_seed_and_planted(args: &RunArgs, what: &str) -> Result<()> {
 /// # Errors
 ///
 /// As [`FailingRun::of`] and [`check_bundle`].
-pub(crate) fn failing(target: &Target<'_>, seed: u64, args: &RunArgs, batch: &Batch) -> Result<FailingRun> {
-    let failing = FailingRun::of(target, seed, batch)?;
-    check_bundle(target, args, &failing.report)?;
+pub(crate) fn failing(subject: &Subject<'_>, seed: u64, args: &RunArgs, batch: &Batch) -> Result<FailingRun> {
+    let failing = FailingRun::of(subject, seed, batch)?;
+    check_bundle(subject, args, &failing.report)?;
     Ok(failing)
 }
 
@@ -94,21 +94,21 @@ pub(crate) fn failing(target: &Target<'_>, seed: u64, args: &RunArgs, batch: &Ba
 ///
 /// If the run ends its process, or belongs to an outdated bundle.
 pub(crate) fn record(
-    target: &Target<'_>,
+    subject: &Subject<'_>,
     seed: u64,
     args: &RunArgs,
     workers: Workers,
     limits: Limits,
     options: RecordOptions,
 ) -> Result<Recording> {
-    if let Some(report) = preflight::death(target.task(), seed, workers, limits)? {
+    if let Some(report) = preflight::death(subject.task(), seed, workers, limits)? {
         let why = report.violations().chain(&report.known).next().map_or(String::new(), |failure| {
             format!("{}: {}", failure.signature, failure.explanation.lines().next().unwrap_or_default())
         });
-        return Err(unfinished(&why, &target.replay_line(seed)));
+        return Err(unfinished(&why, &subject.replay_line(seed)));
     }
-    let run = Recording::make(&target.task(), seed, options)?;
-    check_bundle(target, args, &run.report)?;
+    let run = Recording::make(&subject.task(), seed, options)?;
+    check_bundle(subject, args, &run.report)?;
     Ok(run)
 }
 
@@ -118,8 +118,8 @@ pub(crate) fn record(
 /// # Errors
 ///
 /// If the world digest of `report` differs from the bundle's.
-pub(crate) fn check_bundle(target: &Target<'_>, args: &RunArgs, report: &Report) -> Result<()> {
-    let Some(frozen) = target.loaded.frozen.as_ref().filter(|_| args.scenario.is_dir()) else { return Ok(()) };
+pub(crate) fn check_bundle(subject: &Subject<'_>, args: &RunArgs, report: &Report) -> Result<()> {
+    let Some(frozen) = subject.loaded.frozen.as_ref().filter(|_| args.scenario.is_dir()) else { return Ok(()) };
     if frozen.world == report.world || args.build.is_current && !report.machine_files.is_empty() {
         return Ok(());
     }

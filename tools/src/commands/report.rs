@@ -9,8 +9,8 @@ use crate::base::exit::{BadInput, Exit};
 use crate::base::files::{self, Destination};
 use crate::base::text;
 use crate::commands::console::Console;
-use crate::report::history::{json, markdown, page, screen};
-use crate::runner::results::history;
+use crate::report::trends::{json, markdown, page, screen};
+use crate::runner::results::records;
 
 /// `dst report`
 #[derive(Debug, Args)]
@@ -40,7 +40,7 @@ Examples:
   # the bugs by state, and report.html
   cargo dst report results
   # in CI: a page to publish, and a summary for the job
-  cargo dst report results -o index.html --markdown history.md
+  cargo dst report results -o index.html --markdown trends.md
 
 The page is one file that needs no network. It has each bug with its replay line, charts of runs, coverage and metrics \
 over commits, and the scenarios that never find or reach anything.
@@ -51,7 +51,7 @@ A bug is a system and a signature. At the last commit that was swept, it is
   fixed    if so many distinct seeds of later commits missed it that chance is ruled out at 95% confidence
   ongoing  otherwise; if it no longer shows, the report says how many seeds are missing
 
-Each whole sweep and each merge leaves a small record in FOLDER/history, and that is all that must be kept. Sweeps in \
+Each whole sweep and each merge leaves a small record in FOLDER/records, and that is all that must be kept. Sweeps in \
 FOLDER/sweeps that were not merged are read too. The exit code is 0 whatever the bugs are.";
 
 /// Reports.
@@ -70,17 +70,17 @@ pub(crate) fn run(args: &ReportArgs, console: &Console) -> Result<Exit> {
     let force = args.force || files::begins_with(file, page::MARK);
     files::check_free(file, force)?;
     let summary = args.markdown.as_deref().map(Destination::check).transpose()?;
-    let history = history::load(&args.folder)?;
-    files::create(file, page::html(&history), force, "the page")?;
+    let trends = records::load(&args.folder)?;
+    files::create(file, page::html(&trends), force, "the page")?;
     if let Some(summary) = summary {
-        summary.write(&markdown::page(&history), true)?;
+        summary.write(&markdown::page(&trends), true)?;
     }
     if args.json {
-        console.json(&json::line(&history))?;
+        console.json(&json::line(&trends))?;
     } else {
         let page = text::quoted(&file.display().to_string());
-        console.print(&format!("{}\npage: {page}\n", screen::text(&history)))?;
+        console.print(&format!("{}\npage: {page}\n", screen::text(&trends)))?;
     }
-    console.say(&screen::warnings(&history.warnings));
+    console.say(&screen::warnings(&trends.warnings));
     Ok(Exit::Passed)
 }

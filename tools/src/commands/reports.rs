@@ -8,11 +8,11 @@ use clap::Args;
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
 use crate::commands::error;
-use crate::report::history;
 use crate::report::sweep::{Files, screen};
+use crate::report::trends;
 use crate::runner::registry::Registry;
 use crate::runner::sweep::summary::Summary;
-use crate::runner::sweep::verdict::Verdict;
+use crate::runner::sweep::verdict::SweepVerdict;
 
 /// The reports of a sweep.
 #[derive(Debug, Args)]
@@ -47,7 +47,7 @@ impl Reports {
         let files = Files::begin(self.junit.as_deref(), self.markdown.as_deref())?;
         let mut summary = work(&files).inspect_err(|error| {
             let (text, exit) = error::describe(error, None);
-            let verdict = if exit == Exit::BadInput { Verdict::BadInput } else { Verdict::HarnessFailed };
+            let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
             // If this fails too, the files still say that the sweep has not ended.
             let _ = files.write_notice(verdict, &text);
         })?;
@@ -69,7 +69,9 @@ impl Reports {
         for line in &summary.unfinished {
             console.say(&format!("not complete: {line}\n"));
         }
-        summary.history.iter().for_each(|it| console.say(&history::screen::warnings(&it.warnings)));
+        if let Some(context) = &summary.trends {
+            console.say(&trends::screen::warnings(&context.warnings));
+        }
         for error in &summary.errors {
             error::print(&anyhow::Error::msg(error.clone()), console);
         }

@@ -60,17 +60,17 @@ ends the search early. The file then has the smallest scenario so far, and says 
 ///
 /// If the input names no run that fails, or something cannot be run or written.
 pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let (target, seed) = origin::of(&args.run, registry, console)?;
+    let (subject, seed) = origin::of(&args.run, registry, console)?;
     if let Some(file) = &args.output {
         files::check_free(file, args.force)?;
     }
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let cpu_before = cpu::used();
-    let failing = origin::failing(&target, seed, &args.run, &batch)?;
+    let failing = origin::failing(&subject, seed, &args.run, &batch)?;
     let limit = args.runs.unwrap_or(DEFAULT_RUNS);
-    let (original, shrunk) = smallest(failing, &target, &batch, limit, args.time)?;
+    let (original, shrunk) = smallest(failing, &subject, &batch, limit, args.time)?;
     let cpu = cpu::used().saturating_sub(cpu_before);
-    let output = Output { target: &target, original: &original, shrunk: &shrunk, cpu };
+    let output = Output { subject: &subject, original: &original, shrunk: &shrunk, cpu };
     match &args.output {
         Some(file) => {
             files::create(file, output.scenario(Some(file)), args.force, "the scenario")?;

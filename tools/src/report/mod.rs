@@ -9,14 +9,13 @@
 //! | `file_systems` | where a failure that needs a loss of power still occurs |
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
-//! | `history` | many sweeps across commits: bugs by state, and the page of `report` |
+//! | `trends` | many sweeps across commits: bugs by state, and the page of `report` |
 //! | `sweep`, `test`, `shrink`, `likelihood` | the results of these commands |
 
 pub(crate) mod bundle;
 pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod file_systems;
-pub(crate) mod history;
 pub(crate) mod likelihood;
 pub(crate) mod markup;
 pub(crate) mod metrics;
@@ -26,3 +25,4 @@ pub(crate) mod shrink;
 pub(crate) mod sweep;
 pub(crate) mod table;
 pub(crate) mod test;
+pub(crate) mod trends;

@@ -11,12 +11,12 @@ use crate::runner::shrink::judge::Cutoff;
 use crate::runner::shrink::search::Shrunk;
 use crate::runner::shrink::size::Size;
 use crate::runner::shrink::triggers::{Necessity, SEEDS};
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 
 /// The input of both outputs.
 pub(crate) struct Output<'a> {
     /// Where the run came from.
-    pub target: &'a Target<'a>,
+    pub subject: &'a Subject<'a>,
     /// The run.
     pub original: &'a Original,
     /// The result of the search.
@@ -29,7 +29,7 @@ impl Output<'_> {
     /// The scenario file, with its replay line.
     pub(crate) fn scenario(&self, file: Option<&Path>) -> String {
         let case = &self.shrunk.case;
-        let from = self.target.loaded.scenario.path();
+        let from = self.subject.loaded.scenario.path();
         let signature = text::signature(&self.original.failure.signature);
         let mut head = format!("`{signature}`, shrunk from seed {} of {from}\n", self.original.case.seed);
         head += &format!("Replay it: {}\n", self.replay(file));
@@ -44,7 +44,7 @@ impl Output<'_> {
             head += &format!("This scenario may not be minimal: {why}.\n");
         }
         head.extend(self.notes().iter().map(|note| format!("Note: {note}.\n")));
-        let tables = case.text(&self.target.loaded.entry.description.suggested, &comments);
+        let tables = case.text(&self.subject.loaded.entry.description.suggested, &comments);
         format!("{}\n{}\n{tables}", toml_comment(&head), case.replay_table())
     }
 
@@ -109,7 +109,7 @@ impl Output<'_> {
             "type": "shrunk",
             "signature": self.original.failure.signature,
             "identity": self.original.failure.identity,
-            "system": self.target.loaded.entry.description.name,
+            "system": self.subject.loaded.entry.description.name,
             "planted": self.shrunk.case.planted,
             "seed": self.shrunk.case.seed,
             "before": before,
@@ -124,7 +124,7 @@ impl Output<'_> {
 
     fn sizes(&self) -> (Size, Size) {
         let Output { original, shrunk, .. } = self;
-        let entry = self.target.loaded.entry;
+        let entry = self.subject.loaded.entry;
         (Size::of(&original.case, &original.report, entry), Size::of(&shrunk.case, &shrunk.report, entry))
     }
 }

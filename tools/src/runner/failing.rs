@@ -6,7 +6,7 @@ use sim::{Failure, Report};
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::runner::batch::Batch;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 
@@ -26,8 +26,8 @@ impl FailingRun {
     /// # Errors
     ///
     /// If the run passes, is vacuous or does not finish.
-    pub(crate) fn of(target: &Target<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
-        FailingRun::of_task(&target.task(), seed, batch)
+    pub(crate) fn of(subject: &Subject<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
+        FailingRun::of_task(&subject.task(), seed, batch)
     }
 
     /// As [`FailingRun::of`], for a task.

@@ -11,7 +11,7 @@ use sim::{Failure, Reseed, Stream};
 use crate::base::exit::BadInput;
 use crate::runner::batch::Batch;
 use crate::runner::observer::Progress;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{Run, death};
 
@@ -34,7 +34,7 @@ pub(crate) struct Sample {
 /// A failing run, and how to reseed it.
 pub(crate) struct Search<'a> {
     /// The scenario.
-    pub target: &'a Target<'a>,
+    pub subject: &'a Subject<'a>,
     /// The seed of the run.
     pub seed: u64,
     /// The failure of the run.
@@ -65,7 +65,7 @@ impl Search<'_> {
     fn rates(&self, progress: &mut dyn Progress, batch: &Batch, times: Vec<u64>) -> Result<Vec<Sample>> {
         let task = |at_ns: &u64| {
             let reseed = Reseed { at_ns: *at_ns, number: 0, only: self.only };
-            Task { reseed: Some((self.seed, reseed)), ..self.target.task() }
+            Task { reseed: Some((self.seed, reseed)), ..self.subject.task() }
         };
         let tasks: Vec<Task<'_>> = times.iter().map(task).collect();
         let runs: Vec<Run> =

@@ -2,14 +2,14 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `registry`, `scenarios`, `target` | what to run: systems, scenario files, planted bugs |
+//! | `registry`, `scenarios`, `subject` | what to run: systems, scenario files, planted bugs |
 //! | `observer` | the receiver of messages and progress |
 //! | `executables`, `kept` | the programs of systems: their current builds, and the copies in a bundle |
 //! | `worker` | the processes that make the runs |
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
 //! | `recording`, `divergence`, `metrics` | the events of a run, the first difference of two runs, percentiles |
 //! | `crash_states` | how many crash states runs have opened, and whether that was all |
-//! | `history` | the records of sweeps, and the state of each bug across commits |
+//! | `trends` | the records of sweeps, and the state of each bug across commits |
 //! | `sweep` | many seeds of many scenarios, and their summary |
 //! | `test` | the ordinary tests of a Cargo workspace, each with many seeds |
 //! | `results` | the folder in which the shards of sweeps keep their totals |
@@ -27,7 +27,6 @@ pub(crate) mod divergence;
 pub(crate) mod executables;
 pub(crate) mod failing;
 pub(crate) mod file_systems;
-pub(crate) mod history;
 pub(crate) mod kept;
 pub(crate) mod kept_run;
 pub(crate) mod likelihood;
@@ -40,7 +39,8 @@ pub(crate) mod registry;
 pub(crate) mod results;
 pub(crate) mod scenarios;
 pub(crate) mod shrink;
+pub(crate) mod subject;
 pub(crate) mod sweep;
-pub(crate) mod target;
 pub(crate) mod test;
+pub(crate) mod trends;
 pub(crate) mod worker;

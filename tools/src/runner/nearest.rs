@@ -11,7 +11,7 @@ use sim::{Outcome, Reseed, Scenario, Time};
 use crate::base::exit::BadInput;
 use crate::runner::batch::Batch;
 use crate::runner::failing::FailingRun;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 
@@ -40,9 +40,9 @@ pub(crate) struct Side<'a> {
 /// # Errors
 ///
 /// If no candidate passes.
-pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch) -> Result<(Side<'a>, Side<'a>)> {
+pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<(Side<'a>, Side<'a>)> {
     let seed = failing.report.seed;
-    let path = target.loaded.scenario.path();
+    let path = subject.loaded.scenario.path();
     let frozen = Scenario::parse("frozen.toml", &failing.frozen).context("the frozen run is not right")?;
     let plan = frozen.plan(seed).context("the frozen run is not right")?;
     // A string may contain the separator, too. The one before the name of a fault is real.
@@ -56,15 +56,15 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
         let scenario = Scenario::parse("frozen.toml", &text).context("a fault of the frozen run is not right")?;
         let line = failing.report.faults.get(index).map_or("", |line| line.trim());
         let name = format!("{path} seed {seed} without the fault {line}");
-        let task = Task::new(scenario, target.loaded.entry.system, Vec::new());
+        let task = Task::new(scenario, subject.loaded.entry.system, Vec::new());
         candidates.push((exact.ns, Side { name, task, seed }));
     }
-    let replay = target.replay_line(seed);
+    let replay = subject.replay_line(seed);
     for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
         let at_ns = failing.failure.at_ns - earlier;
         for number in 1..=TRIES {
             let name = format!("{replay} --reseed-at {}:{number}", Time::from_nanos(at_ns));
-            let task = Task { reseed: Some((seed, Reseed { at_ns, number, only: None })), ..target.task() };
+            let task = Task { reseed: Some((seed, Reseed { at_ns, number, only: None })), ..subject.task() };
             candidates.push((at_ns, Side { name, task, seed: number }));
         }
     }
@@ -88,8 +88,8 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
         return Err(BadInput::error(format!("none of {} runs like this one passes", runs.len()), help));
     };
     // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.
-    let original = Task::new(frozen, target.loaded.entry.system, Vec::new());
+    let original = Task::new(frozen, subject.loaded.entry.system, Vec::new());
     let nearest = candidates.swap_remove(nth);
-    let task = if nearest.task.reseed.is_some() { target.task() } else { original };
+    let task = if nearest.task.reseed.is_some() { subject.task() } else { original };
     Ok((Side { name: replay, task, seed }, nearest))
 }

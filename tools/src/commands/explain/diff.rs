@@ -82,9 +82,9 @@ pub(super) fn print(
     };
     let Comparison { names, divergence } = match other {
         Other::Nearest => {
-            let (target, seed) = origin::of(run, registry, console)?;
-            let failing = origin::failing(&target, seed, run, batch)?;
-            let (first, second) = nearest::find(&target, &failing, batch)?;
+            let (subject, seed) = origin::of(run, registry, console)?;
+            let failing = origin::failing(&subject, seed, run, batch)?;
+            let (first, second) = nearest::find(&subject, &failing, batch)?;
             compare_runs(Prepared::new(first), Prepared::new(second), batch)?
         }
         Other::Seed(seed) => with_run(RunArgs { seed: Some(*seed), ..run.clone() })?,
@@ -104,13 +104,14 @@ pub(super) fn print(
 
 /// Loads a run and chooses its executables. A bundle must still reproduce its recorded run.
 fn prepare<'a>(run: &RunArgs, registry: &'a Registry<'_>, console: &Console, batch: &Batch) -> Result<Prepared<'a>> {
-    let (target, seed) = origin::of(run, registry, console)?;
+    let (subject, seed) = origin::of(run, registry, console)?;
     if run.scenario.is_dir() {
-        let report = batch.with_runner(&[target.task()], |runner| worker::report(runner, Run { scenario: 0, seed }))?;
-        origin::check_bundle(&target, run, &report)?;
+        let report =
+            batch.with_runner(&[subject.task()], |runner| worker::report(runner, Run { scenario: 0, seed }))?;
+        origin::check_bundle(&subject, run, &report)?;
     }
-    let name = format!("{} seed {seed}", target.loaded.scenario.path());
-    Ok(Prepared::new(Side { name, task: target.task(), seed }))
+    let name = format!("{} seed {seed}", subject.loaded.scenario.path());
+    Ok(Prepared::new(Side { name, task: subject.task(), seed }))
 }
 
 /// Makes both runs with a recorder, and compares their events.

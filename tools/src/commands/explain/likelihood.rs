@@ -15,7 +15,7 @@ use crate::runner::failing;
 use crate::runner::likelihood::{MOMENTS, Sample, Search, TRIES};
 use crate::runner::recording::Recording;
 use crate::runner::registry::Registry;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 
 /// `--likelihood` and its settings.
 #[derive(Debug, Args)]
@@ -38,8 +38,8 @@ pub(super) struct LikelihoodArgs {
 }
 
 impl LikelihoodArgs {
-    fn measure(&self, target: &Target<'_>, seed: u64, failure: &Failure, batch: &Batch) -> Result<Vec<Sample>> {
-        let search = Search { target, seed, failure, only: self.only, tries: self.tries.into() };
+    fn measure(&self, subject: &Subject<'_>, seed: u64, failure: &Failure, batch: &Batch) -> Result<Vec<Sample>> {
+        let search = Search { subject, seed, failure, only: self.only, tries: self.tries.into() };
         search.measure(batch, self.moments.into())
     }
 }
@@ -51,15 +51,15 @@ impl LikelihoodArgs {
 /// If the input names no run that fails, or a run cannot be made.
 pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: &Batch) -> Result<()> {
     let settings = &args.likelihood;
-    let (target, seed) = origin::of(&args.run, registry, console)?;
-    let failing = origin::failing(&target, seed, &args.run, batch)?;
+    let (subject, seed) = origin::of(&args.run, registry, console)?;
+    let failing = origin::failing(&subject, seed, &args.run, batch)?;
     let chart = Chart {
-        samples: &settings.measure(&target, seed, &failing.failure, batch)?,
+        samples: &settings.measure(&subject, seed, &failing.failure, batch)?,
         tries: settings.tries.into(),
         failure: &failing.failure,
         faults: &failing.report.faults,
         only: settings.only,
-        replay: &target.replay_line(seed),
+        replay: &subject.replay_line(seed),
     };
     if args.json { console.json(&object(&chart)) } else { console.print(&chart.text()) }
 }
@@ -69,16 +69,16 @@ pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Conso
 /// # Errors
 ///
 /// If the run does not fail, or a run cannot be made.
-pub(super) fn html(settings: &LikelihoodArgs, target: &Target<'_>, run: &Recording, batch: &Batch) -> Result<String> {
+pub(super) fn html(settings: &LikelihoodArgs, subject: &Subject<'_>, run: &Recording, batch: &Batch) -> Result<String> {
     let seed = run.report.seed;
-    let failure = failing::failure(&target.task(), seed, &run.report)?;
+    let failure = failing::failure(&subject.task(), seed, &run.report)?;
     Ok(svg::html(&Chart {
-        samples: &settings.measure(target, seed, &failure, batch)?,
+        samples: &settings.measure(subject, seed, &failure, batch)?,
         tries: settings.tries.into(),
         failure: &failure,
         faults: &run.report.faults,
         only: settings.only,
-        replay: &target.replay_line(seed),
+        replay: &subject.replay_line(seed),
     }))
 }
 

@@ -93,7 +93,7 @@ pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console
 
 /// Writes the page, or prints the summary.
 fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: Batch) -> Result<()> {
-    let (target, seed) = origin::of(&args.run, registry, console)?;
+    let (subject, seed) = origin::of(&args.run, registry, console)?;
     let file = args.output.clone().unwrap_or_else(|| "run.html".into());
     // A generated page can be generated again, so replacing it loses nothing.
     let force = args.force || page::is_page(&file);
@@ -101,12 +101,12 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
         files::check_free(&file, force)?;
     }
     let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
-    let run = origin::record(&target, seed, &args.run, batch.workers, batch.limits, options)?;
+    let run = origin::record(&subject, seed, &args.run, batch.workers, batch.limits, options)?;
     if args.text {
         console.print(&story::Story::of(&run).text())?;
     } else {
         let chart = if args.likelihood.is_wanted {
-            Some(likelihood::html(&args.likelihood, &target, &run, &batch)?)
+            Some(likelihood::html(&args.likelihood, &subject, &run, &batch)?)
         } else {
             None
         };
@@ -114,6 +114,6 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
         console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
     }
     let observer = Arc::new(OnlyProgress(batch.observer.clone()));
-    let found = file_systems::of(&run.report, &target.task(), &Batch { observer, ..batch })?;
+    let found = file_systems::of(&run.report, &subject.task(), &Batch { observer, ..batch })?;
     console.print(&paragraph(found.as_ref()))
 }

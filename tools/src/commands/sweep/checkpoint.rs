@@ -7,9 +7,9 @@ use anyhow::Result;
 use super::out::Out;
 use crate::report::sweep::Files;
 use crate::runner::batch::Batch;
+use crate::runner::subject::Subject;
 use crate::runner::sweep::summary::Summary;
 use crate::runner::sweep::totals::Totals;
-use crate::runner::target::Target;
 
 /// So many bugs are written at once, each with its run. Thousands would take longer than the sweep.
 const PROMPT_BUGS: usize = 16;
@@ -26,7 +26,7 @@ pub(super) struct Checkpoint<'a> {
     save: &'a dyn Fn(&Totals, bool) -> Result<()>,
     files: &'a Files,
     out: Option<&'a Out>,
-    targets: &'a [Target<'a>],
+    subjects: &'a [Subject<'a>],
     batch: Batch,
     found: usize,
     /// When the oldest bug was found that is not yet written.
@@ -42,11 +42,11 @@ impl<'a> Checkpoint<'a> {
         save: &'a dyn Fn(&Totals, bool) -> Result<()>,
         files: &'a Files,
         out: Option<&'a Out>,
-        targets: &'a [Target<'a>],
+        subjects: &'a [Subject<'a>],
         batch: Batch,
     ) -> Checkpoint<'a> {
         let saved = (Instant::now(), INTERVAL);
-        Checkpoint { summarize, save, files, out, targets, batch, found: 0, unwritten: None, saved }
+        Checkpoint { summarize, save, files, out, subjects, batch, found: 0, unwritten: None, saved }
     }
 
     /// The totals have a new bug.
@@ -83,7 +83,7 @@ impl<'a> Checkpoint<'a> {
         let _ = self.files.write(&summary);
         let Some(out) = self.out else { return };
         for failure in &summary.failures {
-            let _ = out.write_early(failure, self.targets, (self.found <= PROMPT_BUGS).then_some(&self.batch));
+            let _ = out.write_early(failure, self.subjects, (self.found <= PROMPT_BUGS).then_some(&self.batch));
         }
     }
 }

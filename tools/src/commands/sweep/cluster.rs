@@ -36,7 +36,7 @@ pub(super) enum On {
 /// The flags for a cluster.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "On a cluster")]
-pub(super) struct Cluster {
+pub(super) struct ClusterFlags {
     /// Submit the sweep as a job, and wait for it; --jobs is then the CPUs of each shard, by default 1
     #[arg(long, value_name = "ENGINE", requires_all = ["shards", "results"], conflicts_with = "shard")]
     pub on: Option<On>,
@@ -60,7 +60,7 @@ pub(super) struct Cluster {
     options: Vec<String>,
 }
 
-impl Cluster {
+impl ClusterFlags {
     /// Validates the flags, before anything is written.
     ///
     /// # Errors

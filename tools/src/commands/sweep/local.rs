@@ -30,12 +30,12 @@ use crate::runner::pool::{self, Done};
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::results::shards::State;
+use crate::runner::subject::Subject;
 use crate::runner::sweep::definition::Definition;
 use crate::runner::sweep::summary::{Minimums, Summary};
 use crate::runner::sweep::tally::Tally;
 use crate::runner::sweep::totals::{Cost, Totals};
 use crate::runner::sweep::{canary, confirm, probes};
-use crate::runner::target::Target;
 use crate::runner::worker::process::Side;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{Run, RunResult, death};
@@ -43,7 +43,7 @@ use crate::runner::worker::{Run, RunResult, death};
 /// A sweep, and where its output goes.
 pub(super) struct Local<'a> {
     pub definition: &'a Definition,
-    pub targets: &'a [Target<'a>],
+    pub subjects: &'a [Subject<'a>],
     pub folder: Option<&'a SweepFolder>,
     pub batch: Batch,
     pub minimums: Minimums,
@@ -82,10 +82,10 @@ impl Local<'_> {
         summary.errors.extend(errors.iter().map(|error| format!("{error:#}")));
         summary.judge(self.minimums);
         if let Some(out) = self.out {
-            out.write(&mut summary, self.targets, &self.batch.renewed());
+            out.write(&mut summary, self.subjects, &self.batch.renewed());
         }
         if let (Some(folder), None) = (self.folder, shard) {
-            folder.remember(&mut summary);
+            folder.add_to_trends(&mut summary);
         }
         Ok(summary)
     }
@@ -111,10 +111,10 @@ impl Local<'_> {
 
     /// Searches for the canaries, and makes the remaining runs.
     fn attempt(&self, shard: Option<Shard>, mut totals: Totals) -> Result<Attempt> {
-        let Local { definition, targets, batch, console, .. } = self;
+        let Local { definition, subjects, batch, console, .. } = self;
         let (part, stop, meter) = (shard.unwrap_or(Shard::WHOLE), &batch.stop, Meter::new(totals.cost, batch.jobs));
         let current = |totals: &Totals| {
-            let mut never = probes::never(&totals.sometimes, targets, &self.registry.names().collect());
+            let mut never = probes::never(&totals.sometimes, subjects, &self.registry.names().collect());
             never.extend(totals.never.iter().cloned());
             Totals { cost: meter.read(), never, ..totals.clone() }
         };
@@ -123,9 +123,9 @@ impl Local<'_> {
         };
         save(&totals, false)?;
         for search in totals.canaries.iter_mut().filter(|search| !search.found) {
-            search.add(canary::search(&search.name, &definition.request, part, targets, batch)?);
+            search.add(canary::search(&search.name, &definition.request, part, subjects, batch)?);
         }
-        let tasks: Vec<Task<'_>> = targets.iter().map(Target::task).collect();
+        let tasks: Vec<Task<'_>> = subjects.iter().map(Subject::task).collect();
         let (runners, plan) = (batch.runners(&tasks)?, definition.resumed_plan(part, meter.read().wall));
         let so_far = |totals: &Totals| {
             let mut summary = Summary::new(definition, shard, current(totals));
@@ -135,8 +135,8 @@ impl Local<'_> {
         };
         let mut sweep = Sweep {
             local: self,
-            tally: Tally::new(definition, targets, totals),
-            checkpoint: Checkpoint::new(&so_far, &save, self.files, self.out, targets, batch.renewed()),
+            tally: Tally::new(definition, subjects, totals),
+            checkpoint: Checkpoint::new(&so_far, &save, self.files, self.out, subjects, batch.renewed()),
             progress: Progress::new(console, &plan),
             taken: 0,
             written: Ok(()),

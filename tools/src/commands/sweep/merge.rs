@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Args;
 
 use super::out::{Bundles, Out};
-use super::targets;
+use super::subjects;
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
 use crate::commands::flags;
@@ -15,9 +15,9 @@ use crate::commands::reports::Reports;
 use crate::runner::batch::Batch;
 use crate::runner::registry::Registry;
 use crate::runner::results::{SweepFolder, find};
+use crate::runner::subject::Subject;
 use crate::runner::sweep::definition::Definition;
 use crate::runner::sweep::summary::{Minimums, Summary};
-use crate::runner::target::Target;
 use crate::runner::worker::Workers;
 
 /// `dst merge`
@@ -66,10 +66,10 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
         let Definition { request, .. } = &folder.definition;
         let minimums = flags::minimums(args.strict);
         let out = args.bundles.check()?;
-        let targets = out.as_ref().map(|_| targets::of(&folder, registry, console)).transpose()?;
+        let subjects = out.as_ref().map(|_| subjects::of(&folder, registry, console)).transpose()?;
         let batch = Batch::new(workers, request.limits, Arc::new(console.clone()));
         console.say(&format!("merging {}\n", folder.quoted()));
-        Ok(conclude(&folder, folder.merge()?, minimums, out.zip(targets), &batch.interruptible()?))
+        Ok(conclude(&folder, folder.merge()?, minimums, out.zip(subjects), &batch.interruptible()?))
     })
 }
 
@@ -78,13 +78,13 @@ pub(super) fn conclude(
     folder: &SweepFolder,
     mut summary: Summary,
     minimums: Minimums,
-    out: Option<(Out, Vec<Target<'_>>)>,
+    out: Option<(Out, Vec<Subject<'_>>)>,
     batch: &Batch,
 ) -> Summary {
     summary.judge(minimums);
-    if let Some((out, targets)) = out {
-        out.write(&mut summary, &targets, batch);
+    if let Some((out, subjects)) = out {
+        out.write(&mut summary, &subjects, batch);
     }
-    folder.remember(&mut summary);
+    folder.add_to_trends(&mut summary);
     summary
 }

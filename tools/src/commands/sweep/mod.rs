@@ -1,7 +1,7 @@
 //! `dst sweep`: runs many seeds of many scenarios, and reports the bugs found. Also `dst resume` and `dst merge`, which
 //! continue a sweep from its folder of results.
 //!
-//! `targets` loads the scenarios. `local` makes the runs of this machine, with `progress` and a `checkpoint` for each
+//! `subjects` loads the scenarios. `local` makes the runs of this machine, with `progress` and a `checkpoint` for each
 //! new bug. `cluster` submits a job instead, and `follow` waits for it. `out` writes the bundles.
 
 mod checkpoint;
@@ -12,7 +12,7 @@ pub(crate) mod merge;
 mod out;
 mod progress;
 pub(crate) mod resume;
-mod targets;
+mod subjects;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
@@ -31,10 +31,10 @@ use crate::commands::reports::Reports;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
+use crate::runner::subject::Subject;
 use crate::runner::sweep::definition::{Definition, Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
-use crate::runner::target::Target;
 use crate::runner::worker::Workers;
-use cluster::Cluster;
+use cluster::ClusterFlags;
 use local::Local;
 pub(crate) use out::Bundles;
 
@@ -92,7 +92,7 @@ pub(crate) struct SweepArgs {
     #[command(flatten)]
     pub bundles: Bundles,
     #[command(flatten)]
-    cluster: Cluster,
+    cluster: ClusterFlags,
 }
 
 const EXAMPLES: &str = "\
@@ -185,17 +185,17 @@ impl SweepArgs {
     }
 
     /// Validates the flags and the scenarios, and prepares the executables.
-    fn define<'a>(&self, registry: &'a Registry<'_>, console: &Console) -> Result<(Definition, Vec<Target<'a>>)> {
+    fn define<'a>(&self, registry: &'a Registry<'_>, console: &Console) -> Result<(Definition, Vec<Subject<'a>>)> {
         let request = self.request()?;
-        let targets = targets::named(&self.scenarios, &request, registry, console)?;
-        if self.refresh && targets.iter().all(|target| target.loaded.kept_run().is_none()) {
+        let subjects = subjects::named(&self.scenarios, &request, registry, console)?;
+        if self.refresh && subjects.iter().all(|subject| subject.loaded.kept_run().is_none()) {
             let help = "name files that `cargo dst replay --keep` wrote, or their directory";
             return Err(BadInput::error("--refresh expected a kept run among the scenarios, found none", help));
         }
-        let executables = targets::executables(&targets, console)?;
-        let definition = Definition { executables, ..Definition::new(request, &targets) };
+        let executables = subjects::executables(&subjects, console)?;
+        let definition = Definition { executables, ..Definition::new(request, &subjects) };
         self.cluster.check(&definition)?;
-        Ok((definition, targets))
+        Ok((definition, subjects))
     }
 }
 
@@ -210,7 +210,7 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
         return args.cluster.print(&folder, args.parallel.jobs, console);
     }
     args.reports.of(registry, console, |files| {
-        let (definition, targets) = args.define(registry, console)?;
+        let (definition, subjects) = args.define(registry, console)?;
         let minimums = flags::minimums(args.strict);
         let out = args.bundles.check()?;
         let create = |results: &PathBuf| SweepFolder::create(results, definition.clone());
@@ -218,11 +218,11 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
         let batch = args.parallel.batch(workers, console).interruptible()?;
         if let Some(folder) = folder.as_ref().filter(|_| args.cluster.on.is_some()) {
             let summary = args.cluster.run(folder, args.parallel.jobs, &batch.stop, console)?;
-            return Ok(merge::conclude(folder, summary, minimums, out.zip(Some(targets)), &batch.renewed()));
+            return Ok(merge::conclude(folder, summary, minimums, out.zip(Some(subjects)), &batch.renewed()));
         }
         let local = Local {
             definition: &definition,
-            targets: &targets,
+            subjects: &subjects,
             folder: folder.as_ref(),
             batch,
             minimums,

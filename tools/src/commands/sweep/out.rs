@@ -26,9 +26,9 @@ use crate::report::partial;
 use crate::report::shrink::Output;
 use crate::runner::batch::Batch;
 use crate::runner::failing::FailingRun;
+use crate::runner::subject::Subject;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
-use crate::runner::target::Target;
 use crate::runner::worker::remote::Remote;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{Run, death};
@@ -88,25 +88,25 @@ impl Out {
     /// bundles of earlier sweeps, unless this sweep is a shard or was cut. A run that does not repeat, or a bundle that
     /// cannot be written, is an error of the summary. A signal ends the work, and leaves the
     /// [early](Out::write_early) bundles.
-    pub(crate) fn write(&self, summary: &mut Summary, targets: &[Target<'_>], batch: &Batch) {
-        if let Err(error) = self.write_all(summary, targets, batch) {
+    pub(crate) fn write(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) {
+        if let Err(error) = self.write_all(summary, subjects, batch) {
             summary.errors.push(format!("{error:#}"));
         }
     }
 
-    fn write_all(&self, summary: &mut Summary, targets: &[Target<'_>], batch: &Batch) -> Result<()> {
+    fn write_all(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) -> Result<()> {
         let shrinks = self.shrinks && !summary.interrupted;
         for failure in &mut summary.failures {
-            let Some(target) = target_of(failure, targets) else { continue };
+            let Some(subject) = subject_of(failure, subjects) else { continue };
             let place = self.folder.join(name(failure));
             let seed = Some(failure.seed).filter(|_| shrinks && failure.shrink().is_some());
             let minimal = seed.and_then(|seed| {
-                let shrunk = minimal(target, seed, batch, &place.join(MINIMAL));
+                let shrunk = minimal(subject, seed, batch, &place.join(MINIMAL));
                 shrunk.map_err(|why| batch.observer.say(&format!("not shrunk: {why:#}\n"))).ok()
             });
             let (minimal, replay) = minimal.unzip();
             failure.minimal = replay;
-            let note = bundle(&self.folder, &place, failure, target, batch, minimal.as_deref())
+            let note = bundle(&self.folder, &place, failure, subject, batch, minimal.as_deref())
                 // The summary must not offer a command for a file that was not written.
                 .inspect_err(|_| failure.minimal = None)
                 .with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
@@ -132,15 +132,17 @@ impl Out {
     /// # Errors
     ///
     /// If the bundle cannot be written.
-    pub(crate) fn write_early(&self, failure: &Failure, targets: &[Target<'_>], batch: Option<&Batch>) -> Result<()> {
+    pub(crate) fn write_early(&self, failure: &Failure, subjects: &[Subject<'_>], batch: Option<&Batch>) -> Result<()> {
         let (place, mut early) = (self.folder.join(name(failure)), self.early.borrow_mut());
-        let Some(target) = target_of(failure, targets).filter(|_| !early.contains_key(&place)) else { return Ok(()) };
-        let new = begin(&self.folder, target)?;
+        let Some(subject) = subject_of(failure, subjects).filter(|_| !early.contains_key(&place)) else {
+            return Ok(());
+        };
+        let new = begin(&self.folder, subject)?;
         let note = "The sweep ended before it had written the files of the run.";
         fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note), false))?;
         replace(new, &place, &self.folder)?;
         if let Some(batch) = batch.filter(|_| !death::ends_process(&failure.signature)) {
-            bundle(&self.folder, &place, failure, target, batch, None)?;
+            bundle(&self.folder, &place, failure, subject, batch, None)?;
         }
         early.extend(mark_of(&place).map(|mark| (place, mark)));
         Ok(())
@@ -162,23 +164,23 @@ impl Out {
     }
 }
 
-fn target_of<'t, 'a>(failure: &Failure, targets: &'t [Target<'a>]) -> Option<&'t Target<'a>> {
-    targets.iter().find(|target| target.loaded.scenario.path() == failure.scenario)
+fn subject_of<'t, 'a>(failure: &Failure, subjects: &'t [Subject<'a>]) -> Option<&'t Subject<'a>> {
+    subjects.iter().find(|subject| subject.loaded.scenario.path() == failure.scenario)
 }
 
 /// A new bundle with its marker and its scenario, under a temporary name.
-fn begin(out: &Path, target: &Target<'_>) -> io::Result<TempDir> {
+fn begin(out: &Path, subject: &Subject<'_>) -> io::Result<TempDir> {
     let new = beside(out)?;
     fs::write(new.path().join(MARK), "`dst sweep --out` made this folder, and the next one removes it.\n")?;
-    fs::write(new.path().join("scenario.toml"), target.loaded.scenario.source())?;
+    fs::write(new.path().join("scenario.toml"), subject.loaded.scenario.source())?;
     Ok(new)
 }
 
 /// Shrinks the run of `seed`. Returns the text for `file`, and its replay line.
-fn minimal(target: &Target<'_>, seed: u64, batch: &Batch, file: &Path) -> Result<(String, String)> {
-    let failing = FailingRun::of(target, seed, batch)?;
-    let (original, shrunk) = shrink::smallest(failing, target, batch, shrink::DEFAULT_RUNS, None)?;
-    let output = Output { target, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
+fn minimal(subject: &Subject<'_>, seed: u64, batch: &Batch, file: &Path) -> Result<(String, String)> {
+    let failing = FailingRun::of(subject, seed, batch)?;
+    let (original, shrunk) = shrink::smallest(failing, subject, batch, shrink::DEFAULT_RUNS, None)?;
+    let output = Output { subject, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
     Ok((output.scenario(Some(file)), output.replay(Some(file))))
 }
 
@@ -209,18 +211,18 @@ fn bundle(
     out: &Path,
     place: &Path,
     failure: &Failure,
-    target: &Target<'_>,
+    subject: &Subject<'_>,
     batch: &Batch,
     minimal: Option<&str>,
 ) -> Result<Option<String>> {
-    let new = begin(out, target)?;
+    let new = begin(out, subject)?;
     let folder = new.path();
     if let Some(minimal) = minimal {
         fs::write(folder.join(MINIMAL), minimal)?;
     }
     // Half of a run's files would be none: they are put beside the others once all are there.
     let run = beside(folder)?;
-    let tasks = [target.task()];
+    let tasks = [subject.task()];
     let runners = batch.runners(&tasks)?;
     let worker = runners.remote(&batch.stop);
     let (note, has_run) = match failure.seed {
@@ -428,10 +430,10 @@ mod tests {
         let path = out.path().join("idle.toml");
         fs::write(&path, "[system]\nname = \"idle\"\n[run]\nmain = \"1s\"\n").unwrap();
         let loaded = scenarios::load_one(&path, &registry).unwrap();
-        let target = Target { loaded, planted: Vec::new() };
+        let subject = Subject { loaded, planted: Vec::new() };
         let place = out.path().join("hang");
         let batch = Batch::new(Workers::Threads, Limits::default(), Arc::new(Silent));
-        let note = bundle(out.path(), &place, &failure("process:hang", 3), &target, &batch, None).unwrap();
+        let note = bundle(out.path(), &place, &failure("process:hang", 3), &subject, &batch, None).unwrap();
         assert_eq!(note, None, "that it is not made again is as it should be");
         let mut files: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         files.sort();

@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Args;
 
 use super::local::Local;
-use super::targets;
+use super::subjects;
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
 use crate::commands::error;
@@ -103,11 +103,11 @@ fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Cons
             let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
             return Err(BadInput::error(title, "`cargo dst merge` names the shards that have not ended"));
         }
-        let targets = targets::of(&folder, registry, console)?;
+        let subjects = subjects::of(&folder, registry, console)?;
         batch.limits = batch.limits.or(request.limits);
         let local = Local {
             definition: &folder.definition,
-            targets: &targets,
+            subjects: &subjects,
             folder: Some(&folder),
             batch,
             minimums: Minimums::WithEnoughRuns,

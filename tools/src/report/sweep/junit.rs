@@ -13,12 +13,12 @@ use super::{at, attachments};
 use crate::base::escape;
 use crate::base::exit::Exit;
 use crate::base::text::{self, count};
-use crate::report::history::words;
+use crate::report::trends::words;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
 use crate::runner::sweep::totals::RunError;
-use crate::runner::sweep::verdict::{Verdict, findings};
+use crate::runner::sweep::verdict::{SweepVerdict, findings};
 
 /// The suite of the cases that are no scenario.
 const OWN_SUITE: &str = "dst";
@@ -42,14 +42,14 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
         summary.scenarios.iter().map(|row| (row.system.as_str(), scenario(row, summary))).collect();
     cases.sort_by_key(|(system, _)| *system);
     let verdict = summary.verdict();
-    if matches!(verdict, Verdict::Pass | Verdict::NotFound | Verdict::Drifted) {
+    if matches!(verdict, SweepVerdict::Pass | SweepVerdict::NotFound | SweepVerdict::Drifted) {
         cases.extend(summary.sought().iter().map(|search| (OWN_SUITE, planted(search))));
     }
     let is_red = cases.iter().any(|(_, case)| matches!(case.status, TestCaseStatus::NonSuccess { .. }));
     if verdict.exit() != Exit::Passed && (!is_red || summary.is_cut() || !summary.errors.is_empty()) {
         let harness = summary.harness.iter().map(|harness| run_error(&harness.error));
         let lines = [summary.conclusion()].into_iter().chain(summary.unfinished.clone()).chain(summary.errors.clone());
-        let verdict = if verdict.exit() == Exit::BugFound { Verdict::Incomplete } else { verdict };
+        let verdict = if verdict.exit() == Exit::BugFound { SweepVerdict::Incomplete } else { verdict };
         cases.push((OWN_SUITE, sweep(verdict, &lines.chain(harness).collect::<Vec<_>>().join("\n"))));
     }
     xml("dst sweep", cases, Duration::try_from_secs_f64(summary.wall_seconds).unwrap_or_default())
@@ -60,7 +60,7 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
 /// # Errors
 ///
 /// If the report cannot be serialized.
-pub(super) fn notice(verdict: Verdict, why: &str) -> Result<String> {
+pub(super) fn notice(verdict: SweepVerdict, why: &str) -> Result<String> {
     xml("dst sweep", vec![(OWN_SUITE, sweep(verdict, why))], Duration::ZERO)
 }
 
@@ -83,10 +83,10 @@ pub(crate) fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> 
     Ok(xml.replacen(&format!(r#" skipped="{}""#, report.skipped), "", 1))
 }
 
-fn sweep(verdict: Verdict, why: &str) -> TestCase {
+fn sweep(verdict: SweepVerdict, why: &str) -> TestCase {
     let kind = match verdict {
-        Verdict::BadInput => "bad-input",
-        Verdict::HarnessFailed => "harness",
+        SweepVerdict::BadInput => "bad-input",
+        SweepVerdict::HarnessFailed => "harness",
         _ => "incomplete",
     };
     TestCase::new("sweep", failed(NonSuccessKind::Error, kind, verdict.title(), why))
@@ -177,7 +177,7 @@ fn bug(failure: &Failure, row: &ScenarioRow, summary: &Summary) -> String {
         more => format!(" and {more} of other scenarios"),
     };
     let place = format!("in {}{elsewhere}; the shortest is {scenario} seed {seed}{}", count(here, "run"), at(failure));
-    let place = place + &summary.history_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug)));
+    let place = place + &summary.trend_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug)));
     let explanation = text::indented(&text::clipped(text::EXCERPT_BYTES, &failure.explanation));
     let next: String = failure.next_steps().iter().map(|next| format!("  {next}\n")).collect();
     format!("{}: {place}\n{explanation}  {}\n{next}", text::signature(&failure.signature), failure.how_to_repeat())

@@ -5,16 +5,16 @@
 use super::{at, attachments};
 use crate::base::text::{self, count};
 use crate::report::file_systems;
-use crate::report::history::words;
 use crate::report::markup::{Page, block, code};
 use crate::report::metrics::COLUMNS;
-use crate::runner::history::Context;
+use crate::report::trends::words;
 use crate::runner::sweep::drift::Drift;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary, Unmet};
 use crate::runner::sweep::totals::RunError;
-use crate::runner::sweep::verdict::{Verdict, findings};
+use crate::runner::sweep::verdict::{SweepVerdict, findings};
+use crate::runner::trends::Context;
 
 /// How many lines of an explanation are shown; the bundle has all.
 const MAX_LINES: usize = 40;
@@ -42,7 +42,9 @@ pub(super) fn page(summary: &Summary) -> String {
     let drift = |drift: &Drift| [code(&drift.scenario), code(&drift.explanation()), code(&drift.refresh_line())];
     page.table("Kept runs that have drifted", ["run", "digest", "refresh"], summary.drifted.iter().map(drift));
     page.vacuous(summary);
-    summary.history.iter().for_each(|history| page.history(history));
+    if let Some(trends) = &summary.trends {
+        page.trends(trends);
+    }
     let later = |it: &Secondary| [code(&it.signature), code(&it.system), it.count.to_string()];
     page.table(
         "Seen only after another violation",
@@ -72,19 +74,18 @@ pub(super) fn page(summary: &Summary) -> String {
 }
 
 /// A page with a verdict and its reason.
-pub(super) fn notice(verdict: Verdict, why: &str) -> String {
+pub(super) fn notice(verdict: SweepVerdict, why: &str) -> String {
     format!("# {}\n\n{}", verdict.title(), excerpt(why))
 }
 
 impl Page {
     /// The bugs of earlier commits that this sweep did not show.
-    fn history(&mut self, history: &Context) {
+    fn trends(&mut self, trends: &Context) {
         for (is_fixed, title) in [(true, "Fixed"), (false, "Not seen, but not yet known to be fixed")] {
-            let rows =
-                words::absent(history, is_fixed).map(|(bug, why)| [code(&bug.signature), code(&bug.system), why]);
+            let rows = words::absent(trends, is_fixed).map(|(bug, why)| [code(&bug.signature), code(&bug.system), why]);
             self.table(title, ["bug", "system", "evidence"], rows);
         }
-        self.section("Warnings about the history", "\n", history.warnings.iter().map(listed));
+        self.section("Warnings about the records", "\n", trends.warnings.iter().map(listed));
     }
 
     fn vacuous(&mut self, summary: &Summary) {
@@ -145,7 +146,7 @@ fn bug(failure: &Failure, summary: &Summary) -> String {
 
 /// The state of a bug across commits, to follow its name.
 fn since(failure: &Failure, summary: &Summary) -> String {
-    summary.history_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)))
+    summary.trend_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)))
 }
 
 fn listed(line: impl AsRef<str>) -> String {

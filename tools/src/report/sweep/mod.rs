@@ -14,7 +14,7 @@ use crate::base::files::Destination;
 use crate::report::bundle::{MINIMAL, PAGE};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
-use crate::runner::sweep::verdict::Verdict;
+use crate::runner::sweep::verdict::SweepVerdict;
 use crate::runner::worker::death;
 
 /// What the reports say until the final ones replace them.
@@ -40,8 +40,8 @@ impl Files {
         let mut place = |file: Option<&Path>| Destination::check(file?).map_err(|error| refused = Some(error)).ok();
         let files = Files { junit: place(junit), markdown: place(markdown) };
         match refused {
-            None => files.write_notice(Verdict::Incomplete, NOT_ENDED).map(|()| files),
-            Some(error) => files.write_notice(Verdict::BadInput, &error.to_string()).and(Err(error)),
+            None => files.write_notice(SweepVerdict::Incomplete, NOT_ENDED).map(|()| files),
+            Some(error) => files.write_notice(SweepVerdict::BadInput, &error.to_string()).and(Err(error)),
         }
     }
 
@@ -64,7 +64,7 @@ impl Files {
     /// # Errors
     ///
     /// As [`Files::write`].
-    pub(crate) fn write_notice(&self, verdict: Verdict, why: &str) -> Result<()> {
+    pub(crate) fn write_notice(&self, verdict: SweepVerdict, why: &str) -> Result<()> {
         self.write_both(|| junit::notice(verdict, why), || markdown::notice(verdict, why))
     }
 

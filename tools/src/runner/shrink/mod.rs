@@ -31,7 +31,7 @@ use sim::{Failure, Report};
 use crate::runner::batch::Batch;
 use crate::runner::failing::FailingRun;
 use crate::runner::registry::Entry;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 use case::Case;
@@ -50,22 +50,22 @@ pub(crate) const DEFAULT_RUNS: u64 = 400;
 /// If a run cannot be made.
 pub(crate) fn smallest(
     failing: FailingRun,
-    target: &Target<'_>,
+    subject: &Subject<'_>,
     batch: &Batch,
     limit: u64,
     time: Option<Duration>,
 ) -> Result<(Original, Shrunk)> {
     let deadline = time.and_then(|time| Instant::now().checked_add(time));
-    let Needed { task, innocent } = planted::needed(target, &failing, batch)?;
-    let original = Original::of(failing, target.task(), target.loaded.entry, batch)?;
+    let Needed { task, innocent } = planted::needed(subject, &failing, batch)?;
+    let original = Original::of(failing, subject.task(), subject.loaded.entry, batch)?;
     let mut reduced = None;
     if task.planted != original.case.planted && !batch.stop.is_interrupted() {
         let failing = FailingRun::of_task(&task, original.report.seed, batch)?;
-        reduced = Some(Original::of(failing, task, target.loaded.entry, batch)?);
+        reduced = Some(Original::of(failing, task, subject.loaded.entry, batch)?);
     }
     let start = reduced.as_ref().unwrap_or(&original);
     let judge = Judge {
-        entry: target.loaded.entry,
+        entry: subject.loaded.entry,
         identity: &original.failure.identity,
         bound: None,
         batch,

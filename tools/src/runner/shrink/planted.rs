@@ -10,7 +10,7 @@ use toml::Value;
 
 use crate::runner::batch::Batch;
 use crate::runner::failing::FailingRun;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 
@@ -31,10 +31,10 @@ pub(crate) struct Needed<'a> {
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch) -> Result<Needed<'a>> {
-    let scenario = without_planted(target, failing)?;
+pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<Needed<'a>> {
+    let scenario = without_planted(subject, failing)?;
     let original = &failing.failure;
-    let task = |planted| Task::new(scenario.clone(), target.loaded.entry.system, planted);
+    let task = |planted| Task::new(scenario.clone(), subject.loaded.entry.system, planted);
     // The failures with the original identity, each with the index of its set of bugs.
     let failures = |sets: Vec<Vec<String>>, seeds: u64| -> Result<Vec<(usize, Failure)>> {
         let tasks: Vec<Task<'_>> = sets.into_iter().map(task).collect();
@@ -53,7 +53,7 @@ pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batc
     };
     // Some failures always come at the end of the run, so the same time does not prove the same failure.
     let distance = |failure: &Failure, bugs: usize| (failure != original, bugs, failure.at_ns.abs_diff(original.at_ns));
-    let mut planted = target.planted.clone();
+    let mut planted = subject.planted.clone();
     let mut innocent = Vec::new();
     let mut last = original.clone();
     planted.sort_unstable();
@@ -78,11 +78,11 @@ pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batc
 }
 
 /// The scenario of the run. A frozen file would switch its planted bugs on by itself.
-fn without_planted(target: &Target<'_>, failing: &FailingRun) -> Result<Scenario> {
-    let Some(frozen) = &target.loaded.frozen else { return Ok(target.loaded.scenario.clone()) };
+fn without_planted(subject: &Subject<'_>, failing: &FailingRun) -> Result<Scenario> {
+    let Some(frozen) = &subject.loaded.frozen else { return Ok(subject.loaded.scenario.clone()) };
     let mut planted = frozen.planted.clone();
     planted.sort_unstable();
     planted.dedup();
     let text = failing.frozen.replace(&format!("\nplanted = {}\n", Value::from(planted)), "\n");
-    Scenario::parse(target.loaded.scenario.path(), &text).context("the frozen run is not right")
+    Scenario::parse(subject.loaded.scenario.path(), &text).context("the frozen run is not right")
 }

@@ -8,7 +8,7 @@ use sim::Report;
 
 use crate::runner::batch::Batch;
 use crate::runner::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 
@@ -92,7 +92,7 @@ pub(crate) struct Bugs {
 
 impl Bugs {
     /// Takes the failures of a run. Returns whether its bug was not known before.
-    pub(crate) fn add_run(&mut self, scenario: usize, target: &Target<'_>, report: &Report) -> bool {
+    pub(crate) fn add_run(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report) -> bool {
         let Some(failure) = &report.failure else { return false };
         let key = |signature: &str| (report.system.clone(), signature.to_owned());
         let mut others: Vec<&str> = report.later_failures.iter().map(|also| also.signature.as_str()).collect();
@@ -109,7 +109,7 @@ impl Bugs {
             signature: failure.signature.clone(),
             at_ns: failure.at_ns,
             explanation: failure.explanation.clone(),
-            replay: target.replay_line(report.seed),
+            replay: subject.replay_line(report.seed),
         };
         let bug = Bug {
             count: 1,

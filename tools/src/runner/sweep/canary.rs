@@ -16,7 +16,7 @@ use crate::runner::pool::lane::Lane;
 use crate::runner::pool::schedule::Job;
 use crate::runner::pool::shard::Shard;
 use crate::runner::pool::{self, Done};
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{Run, RunResult, Runner};
 
@@ -24,10 +24,10 @@ use crate::runner::worker::{Run, RunResult, Runner};
 const TIME_PARTS: u32 = 10;
 
 /// The scenarios that can show a planted bug, with that bug on.
-pub(crate) fn targets<'a>(name: &str, swept: &[Target<'a>]) -> Vec<Target<'a>> {
-    let all = swept.iter().map(|target| &target.loaded);
+pub(crate) fn subjects<'a>(name: &str, swept: &[Subject<'a>]) -> Vec<Subject<'a>> {
+    let all = swept.iter().map(|subject| &subject.loaded);
     let with_it = all.filter(|loaded| loaded.only_seed().is_none() && loaded.entry.planted_info(name).is_some());
-    with_it.map(|loaded| Target { loaded: loaded.clone(), planted: vec![name.to_owned()] }).collect()
+    with_it.map(|loaded| Subject { loaded: loaded.clone(), planted: vec![name.to_owned()] }).collect()
 }
 
 /// Searches the seeds of a shard for a planted bug.
@@ -35,19 +35,25 @@ pub(crate) fn targets<'a>(name: &str, swept: &[Target<'a>]) -> Vec<Target<'a>> {
 /// # Errors
 ///
 /// If the workers cannot be prepared.
-pub(crate) fn search(name: &str, sweep: &Request, shard: Shard, swept: &[Target<'_>], batch: &Batch) -> Result<Search> {
+pub(crate) fn search(
+    name: &str,
+    sweep: &Request,
+    shard: Shard,
+    swept: &[Subject<'_>],
+    batch: &Batch,
+) -> Result<Search> {
     if batch.stop.is_interrupted() {
         return Ok(Search::new(name));
     }
-    let targets = targets(name, swept);
+    let subjects = subjects(name, swept);
     let budget = sweep.budget.map(|budget| budget / TIME_PARTS / sweep.canaries.len() as u32);
     let request = Request { planted: vec![name.to_owned()], stop_after: StopAfter::Found, budget, ..sweep.clone() };
-    let definition = Definition::new(request, &targets);
-    let tasks: Vec<Task<'_>> = targets.iter().map(Target::task).collect();
-    let without_bug: Vec<Task<'_>> = targets.iter().map(|it| Task { planted: Vec::new(), ..it.task() }).collect();
+    let definition = Definition::new(request, &subjects);
+    let tasks: Vec<Task<'_>> = subjects.iter().map(Subject::task).collect();
+    let without_bug: Vec<Task<'_>> = subjects.iter().map(|it| Task { planted: Vec::new(), ..it.task() }).collect();
     let (runners, controls, stop) = (batch.runners(&tasks)?, batch.runners(&without_bug)?, batch.stop.renewed());
-    let (tally, plan) = (Tally::new(&definition, &targets, Totals::new(&definition)), definition.plan(shard));
-    let mut search = ControlledSearch { name, targets: &targets, tally, control: controls.runner(&stop) };
+    let (tally, plan) = (Tally::new(&definition, &subjects, Totals::new(&definition)), definition.plan(shard));
+    let mut search = ControlledSearch { name, subjects: &subjects, tally, control: controls.runner(&stop) };
     pool::in_order(batch.jobs, || Lane::new(&runners, &stop), search.tally.schedule(&plan), &stop, &mut search);
     Ok(search.tally.totals.searches.remove(0))
 }
@@ -55,7 +61,7 @@ pub(crate) fn search(name: &str, sweep: &Request, shard: Shard, swept: &[Target<
 /// Counts the runs of a search, except those whose failure has another cause.
 struct ControlledSearch<'a> {
     name: &'a str,
-    targets: &'a [Target<'a>],
+    subjects: &'a [Subject<'a>],
     tally: Tally<'a>,
     /// Makes runs without the bug.
     control: Box<dyn Runner + 'a>,
@@ -64,7 +70,7 @@ struct ControlledSearch<'a> {
 impl ControlledSearch<'_> {
     /// Whether a run seems to show the bug, but is not known to need it.
     fn has_other_cause(&mut self, run: Run, result: &RunResult) -> bool {
-        let bug = self.targets[run.scenario].loaded.entry.planted_info(self.name);
+        let bug = self.subjects[run.scenario].loaded.entry.planted_info(self.name);
         let (Some(bug), RunResult::Ended(report)) = (bug, result) else { return false };
         let Some(shown) = shown_by(bug, report) else { return false };
         let Some((RunResult::Ended(control), _)) = self.control.run(run) else { return true };

@@ -13,7 +13,7 @@ use crate::base::build::Build;
 use crate::runner::executables::Built;
 use crate::runner::pool::plan::Plan;
 use crate::runner::pool::shard::Shard;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::Run;
 use crate::runner::worker::limits::Limits;
 
@@ -93,7 +93,7 @@ pub(crate) struct Swept {
 }
 
 impl Swept {
-    fn new(Target { loaded, planted }: &Target<'_>) -> Swept {
+    fn new(Subject { loaded, planted }: &Subject<'_>) -> Swept {
         let mut swept = Swept {
             path: loaded.scenario.path().to_owned(),
             hash: loaded.hash(),
@@ -131,13 +131,13 @@ impl Request {
 }
 
 impl Definition {
-    /// The sweep of these targets by this program, without its executables.
-    pub(crate) fn new(request: Request, targets: &[Target<'_>]) -> Definition {
+    /// The sweep of these subjects by this program, without its executables.
+    pub(crate) fn new(request: Request, subjects: &[Subject<'_>]) -> Definition {
         Definition {
             build: Build::this(),
             executables: BTreeMap::new(),
             request,
-            scenarios: targets.iter().map(Swept::new).collect(),
+            scenarios: subjects.iter().map(Swept::new).collect(),
         }
     }
 

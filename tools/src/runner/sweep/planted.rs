@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use sim::system::PlantedInfo;
 use sim::{Failure, Report};
 
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::death;
 
 /// The result of the search for one planted bug.
@@ -42,15 +42,15 @@ impl Search {
     }
 
     /// Records the result of a run whose seed has this position among those of its scenario.
-    pub(crate) fn see(&mut self, target: &Target<'_>, position: u64, report: &Report) {
-        let info = target.loaded.entry.planted_info(&self.name).filter(|_| target.planted.contains(&self.name));
+    pub(crate) fn see(&mut self, subject: &Subject<'_>, position: u64, report: &Report) {
+        let info = subject.loaded.entry.planted_info(&self.name).filter(|_| subject.planted.contains(&self.name));
         let Some(shown) = info.map(|info| shown_by(info, report)) else { return };
         let Some(failure) = shown.or_else(|| report.violations().next()) else { return };
         let first = Hit {
             scenario: report.scenario.clone(),
             seed: report.seed,
             signature: failure.signature.clone(),
-            replay: target.replay_line(report.seed),
+            replay: subject.replay_line(report.seed),
         };
         let (name, found) = (self.name.clone(), shown.is_some());
         self.add(Search { name, found, after_seeds: found.then_some(position + 1), first: Some(first) });

@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim::probe::{MissedProbe, PROBES, Probe, ProbeKind};
 
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 
 /// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the
 /// names that held, and `known` has all systems.
 pub(crate) fn never(
     held: &BTreeMap<String, u64>,
-    targets: &[Target<'_>],
+    subjects: &[Subject<'_>],
     known: &BTreeSet<&str>,
 ) -> BTreeSet<MissedProbe> {
     let lines = sites().filter(|probe| !held.contains_key(probe.name)).filter(|probe| {
-        let reaching = targets.iter().filter(|target| !target.loaded.expect.is_unreachable(probe.name));
-        let swept: BTreeSet<&str> = reaching.map(|target| target.loaded.scenario.system()).collect();
+        let reaching = subjects.iter().filter(|subject| !subject.loaded.expect.is_unreachable(probe.name));
+        let swept: BTreeSet<&str> = reaching.map(|subject| subject.loaded.scenario.system()).collect();
         !swept.is_empty() && belongs(probe, held, &swept, known)
     });
     let lines = lines.map(|probe| MissedProbe {

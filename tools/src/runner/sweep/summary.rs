@@ -21,10 +21,10 @@ use super::vacuous::Vacuous;
 use crate::base::build::Build;
 use crate::base::text;
 use crate::runner::crash_states::CrashStates;
-use crate::runner::history::Context;
-use crate::runner::history::bugs::Bug;
 use crate::runner::metrics::Figures;
 use crate::runner::pool::shard::Shard;
+use crate::runner::trends::Context;
+use crate::runner::trends::bugs::Bug;
 
 /// The tag that identifies this line of JSON.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -82,7 +82,7 @@ pub(crate) struct Summary {
     pub failures: Vec<Failure>,
     /// What earlier sweeps in the folder of results say about the bugs.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub history: Option<Context>,
+    pub trends: Option<Context>,
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Secondary>,
     /// The counters, summed over the runs.
@@ -281,7 +281,7 @@ impl Summary {
             unfinished_shards: Vec::new(),
             strict: false,
             failures: failures.collect(),
-            history: None,
+            trends: None,
             only_later,
             counters: totals.counters.sums(),
             crash_states: CrashStates::of(scenarios.iter().map(|row| (&row.counters, row.counts.runs))),
@@ -316,9 +316,9 @@ impl Summary {
         self.scenarios.iter().filter(|row| row.is_mostly_vacuous).filter_map(|row| Some((row, row.vacuous.as_ref()?)))
     }
 
-    /// The state of a failure's bug across commits, if the sweep has a history.
-    pub(crate) fn history_of(&self, failure: &Failure) -> Option<&Bug> {
-        self.history.as_ref()?.bug(&failure.system, &failure.signature)
+    /// The state of a failure's bug across commits, if the sweep has a folder of results.
+    pub(crate) fn trend_of(&self, failure: &Failure) -> Option<&Bug> {
+        self.trends.as_ref()?.bug(&failure.system, &failure.signature)
     }
 
     /// Whether the sweep ended before it had done what was asked, and not by a limit of its own. A sweep without a run

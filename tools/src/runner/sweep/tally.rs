@@ -11,13 +11,13 @@ use super::totals::{RunError, Totals, Warning};
 use super::vacuous::Vacuous;
 use crate::runner::pool::plan::Plan;
 use crate::runner::pool::schedule::Schedule;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 use crate::runner::worker::{Run, RunResult, death};
 
 /// The totals of a sweep that goes on.
 pub(crate) struct Tally<'a> {
     definition: &'a Definition,
-    targets: &'a [Target<'a>],
+    subjects: &'a [Subject<'a>],
     /// The runs so far, with those of earlier attempts.
     pub totals: Totals,
     /// The error of a scenario that turned out to be wrong.
@@ -28,8 +28,8 @@ pub(crate) struct Tally<'a> {
 
 impl<'a> Tally<'a> {
     /// Goes on from these totals.
-    pub(crate) fn new(definition: &'a Definition, targets: &'a [Target<'a>], totals: Totals) -> Tally<'a> {
-        Tally { definition, targets, totals, bad_scenario: None, has_no_worker: false }
+    pub(crate) fn new(definition: &'a Definition, subjects: &'a [Subject<'a>], totals: Totals) -> Tally<'a> {
+        Tally { definition, subjects, totals, bad_scenario: None, has_no_worker: false }
     }
 
     /// The runs of the plan that are not yet counted.
@@ -93,7 +93,7 @@ impl<'a> Tally<'a> {
         };
         self.add_report(run, &report);
         if report.failure.is_some() && !report.is_only_vacuous() {
-            let is_new = self.totals.bugs.add_run(run.scenario, &self.targets[run.scenario], &report);
+            let is_new = self.totals.bugs.add_run(run.scenario, &self.subjects[run.scenario], &report);
             failed(&report, is_new);
         }
         if self.has_enough() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -104,7 +104,7 @@ impl<'a> Tally<'a> {
         let row = &mut totals.rows[run.scenario];
         totals.counts.add_run(report.outcome);
         row.counts.add_run(report.outcome);
-        row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(&self.targets[run.scenario], report));
+        row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(&self.subjects[run.scenario], report));
         row.virtual_ns += u128::from(report.virtual_ns);
         let is_out_of_time = |failure: &Failure| failure.matches(death::HANG) || failure.matches(death::TIMEOUT);
         row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));
@@ -124,11 +124,11 @@ impl<'a> Tally<'a> {
                 None => drop(totals.sometimes.insert(name.clone(), 1)),
             }
         }
-        let expect = &self.targets[run.scenario].loaded.expect;
+        let expect = &self.subjects[run.scenario].loaded.expect;
         totals.never.extend(report.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name)).cloned());
         let warning = |text: &String| Warning { system: report.system.clone(), text: text.clone() };
         totals.warnings.extend(report.warnings.iter().map(warning));
-        totals.searches.iter_mut().for_each(|search| search.see(&self.targets[run.scenario], position, report));
+        totals.searches.iter_mut().for_each(|search| search.see(&self.subjects[run.scenario], position, report));
     }
 
     /// Whether the sweep has the results that it was to stop after.
@@ -142,7 +142,7 @@ impl<'a> Tally<'a> {
     }
 
     fn error(&self, Run { scenario, seed }: Run, what: String) -> RunError {
-        let target = &self.targets[scenario];
-        RunError { scenario: target.loaded.scenario.path().to_owned(), seed, what, replay: target.replay_line(seed) }
+        let subject = &self.subjects[scenario];
+        RunError { scenario: subject.loaded.scenario.path().to_owned(), seed, what, replay: subject.replay_line(seed) }
     }
 }

@@ -8,7 +8,7 @@ use sim::{Report, is_mostly_vacuous};
 
 use super::summary::{ScenarioRow, Summary};
 use crate::base::text::count;
-use crate::runner::target::Target;
+use crate::runner::subject::Subject;
 
 /// Some vacuous runs of one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -27,14 +27,14 @@ pub(crate) struct Vacuous {
 
 impl Vacuous {
     /// The run, if it has tested nothing. A run that shows a bug always counts.
-    pub(super) fn of_run(target: &Target<'_>, report: &Report) -> Option<Vacuous> {
+    pub(super) fn of_run(subject: &Subject<'_>, report: &Report) -> Option<Vacuous> {
         let vacuous = report.vacuous.as_ref().filter(|_| report.failure.is_none() || report.is_only_vacuous())?;
         Some(Vacuous {
             runs: 1,
             seed: report.seed,
             signature: vacuous.signature.clone(),
             explanation: vacuous.explanation.clone(),
-            replay: target.replay_line(report.seed),
+            replay: subject.replay_line(report.seed),
         })
     }
 

@@ -11,7 +11,7 @@ use crate::base::text::count;
 /// How a sweep ended. JSON has these names in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Verdict {
+pub(crate) enum SweepVerdict {
     /// All runs passed, and no expectation that was judged is unmet.
     Pass,
     /// The planted bug of a `--canary` was not found.
@@ -34,84 +34,85 @@ pub(crate) enum Verdict {
     Incomplete,
 }
 
-impl Verdict {
+impl SweepVerdict {
     /// The exit code.
     pub(crate) fn exit(self) -> Exit {
         match self {
-            Verdict::Pass => Exit::Passed,
-            Verdict::NotFound
-            | Verdict::Bug
-            | Verdict::Unknown
-            | Verdict::UnmetExpectation
-            | Verdict::Vacuous
-            | Verdict::Drifted => Exit::BugFound,
-            Verdict::BadInput => Exit::BadInput,
-            Verdict::HarnessFailed | Verdict::Incomplete => Exit::HarnessFailed,
+            SweepVerdict::Pass => Exit::Passed,
+            SweepVerdict::NotFound
+            | SweepVerdict::Bug
+            | SweepVerdict::Unknown
+            | SweepVerdict::UnmetExpectation
+            | SweepVerdict::Vacuous
+            | SweepVerdict::Drifted => Exit::BugFound,
+            SweepVerdict::BadInput => Exit::BadInput,
+            SweepVerdict::HarnessFailed | SweepVerdict::Incomplete => Exit::HarnessFailed,
         }
     }
 
     /// The verdict as a heading.
     pub(crate) fn title(self) -> &'static str {
         match self {
-            Verdict::Pass => "Passed",
-            Verdict::NotFound => "A planted bug was not found",
-            Verdict::Bug => "A bug was found",
-            Verdict::Unknown => "A check gave up, or a run reached a limit",
-            Verdict::UnmetExpectation => "An expectation is not met",
-            Verdict::Vacuous => "Most runs of a scenario tested nothing",
-            Verdict::Drifted => "A kept run has drifted",
-            Verdict::BadInput => "The input is invalid",
-            Verdict::HarnessFailed => "The harness failed",
-            Verdict::Incomplete => "Incomplete: no verdict",
+            SweepVerdict::Pass => "Passed",
+            SweepVerdict::NotFound => "A planted bug was not found",
+            SweepVerdict::Bug => "A bug was found",
+            SweepVerdict::Unknown => "A check gave up, or a run reached a limit",
+            SweepVerdict::UnmetExpectation => "An expectation is not met",
+            SweepVerdict::Vacuous => "Most runs of a scenario tested nothing",
+            SweepVerdict::Drifted => "A kept run has drifted",
+            SweepVerdict::BadInput => "The input is invalid",
+            SweepVerdict::HarnessFailed => "The harness failed",
+            SweepVerdict::Incomplete => "Incomplete: no verdict",
         }
     }
 
     /// The verdict of a sweep with only this failure.
-    fn of(failure: &Failure) -> Verdict {
+    fn of(failure: &Failure) -> SweepVerdict {
         match failure.signature.split_once(':') {
-            Some(("unknown", _)) => Verdict::Unknown,
-            Some(("expect", _)) => Verdict::UnmetExpectation,
-            _ => Verdict::Bug,
+            Some(("unknown", _)) => SweepVerdict::Unknown,
+            Some(("expect", _)) => SweepVerdict::UnmetExpectation,
+            _ => SweepVerdict::Bug,
         }
     }
 }
 
 /// The verdicts that failures lead to, in order of precedence, each with the name of such a failure.
-const FINDINGS: [(Verdict, &str); 3] = [
-    (Verdict::Bug, "distinct bug"),
-    (Verdict::Unknown, "unknown result"),
-    (Verdict::UnmetExpectation, "unmet expectation"),
+const FINDINGS: [(SweepVerdict, &str); 3] = [
+    (SweepVerdict::Bug, "distinct bug"),
+    (SweepVerdict::Unknown, "unknown result"),
+    (SweepVerdict::UnmetExpectation, "unmet expectation"),
 ];
 
 /// Counts failures of runs and `unmet` expectations of the sweep by kind: `2 distinct bugs, 1 unmet expectation`.
 pub(crate) fn findings<'a>(failures: impl IntoIterator<Item = &'a Failure>, unmet: usize) -> String {
-    let kinds = failures.into_iter().map(Verdict::of).chain(std::iter::repeat_n(Verdict::UnmetExpectation, unmet));
-    let kinds: Vec<Verdict> = kinds.collect();
+    let kinds =
+        failures.into_iter().map(SweepVerdict::of).chain(std::iter::repeat_n(SweepVerdict::UnmetExpectation, unmet));
+    let kinds: Vec<SweepVerdict> = kinds.collect();
     let counts = FINDINGS.map(|(kind, noun)| (kinds.iter().filter(|other| **other == kind).count() as u64, noun));
     counts.iter().filter(|(n, _)| *n > 0).map(|(n, noun)| count(*n, noun)).collect::<Vec<_>>().join(", ")
 }
 
 impl Summary {
     /// The verdict.
-    pub(crate) fn verdict(&self) -> Verdict {
-        let has = |kind: &Verdict| self.failures.iter().any(|failure| Verdict::of(failure) == *kind);
+    pub(crate) fn verdict(&self) -> SweepVerdict {
+        let has = |kind: &SweepVerdict| self.failures.iter().any(|failure| SweepVerdict::of(failure) == *kind);
         let failed = FINDINGS.map(|(kind, _)| kind).into_iter().find(has);
-        let failed = failed.or((!self.unmet.is_empty()).then_some(Verdict::UnmetExpectation));
-        let failed = failed.or(self.mostly_vacuous().next().map(|_| Verdict::Vacuous));
+        let failed = failed.or((!self.unmet.is_empty()).then_some(SweepVerdict::UnmetExpectation));
+        let failed = failed.or(self.mostly_vacuous().next().map(|_| SweepVerdict::Vacuous));
         if self.nondeterministic + self.harness_failures > 0 || !self.errors.is_empty() {
-            Verdict::HarnessFailed
+            SweepVerdict::HarnessFailed
         } else if self.bad_scenario.is_some() {
-            Verdict::BadInput
+            SweepVerdict::BadInput
         } else if let Some(failed) = failed {
             failed
         } else if self.is_cut() {
-            Verdict::Incomplete
+            SweepVerdict::Incomplete
         } else if self.sought().iter().any(|search| !search.found) {
-            Verdict::NotFound
+            SweepVerdict::NotFound
         } else if !self.drifted.is_empty() {
-            Verdict::Drifted
+            SweepVerdict::Drifted
         } else {
-            Verdict::Pass
+            SweepVerdict::Pass
         }
     }
 
@@ -127,21 +128,21 @@ impl Summary {
     pub(crate) fn conclusion(&self) -> String {
         let missed = self.sought().iter().filter(|search| !search.found).count() as u64;
         let word = match self.verdict() {
-            Verdict::Pass if !self.refreshed.is_empty() => {
+            SweepVerdict::Pass if !self.refreshed.is_empty() => {
                 format!("PASS, {} refreshed", count(self.refreshed.len() as u64, "digest"))
             }
-            Verdict::Pass => "PASS".to_owned(),
-            Verdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
-            Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => {
+            SweepVerdict::Pass => "PASS".to_owned(),
+            SweepVerdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
+            SweepVerdict::Bug | SweepVerdict::Unknown | SweepVerdict::UnmetExpectation => {
                 format!("FAIL, {}", findings(&self.failures, self.unmet.len()))
             }
-            Verdict::Vacuous => {
+            SweepVerdict::Vacuous => {
                 format!("FAIL, {} tested nothing in most runs", count(self.mostly_vacuous().count() as u64, "scenario"))
             }
-            Verdict::Drifted => format!("FAIL, {} drifted", count(self.drifted.len() as u64, "kept run")),
-            Verdict::BadInput => "BAD SCENARIO".to_owned(),
-            Verdict::HarnessFailed => "HARNESS FAILED".to_owned(),
-            Verdict::Incomplete => "NO VERDICT".to_owned(),
+            SweepVerdict::Drifted => format!("FAIL, {} drifted", count(self.drifted.len() as u64, "kept run")),
+            SweepVerdict::BadInput => "BAD SCENARIO".to_owned(),
+            SweepVerdict::HarnessFailed => "HARNESS FAILED".to_owned(),
+            SweepVerdict::Incomplete => "NO VERDICT".to_owned(),
         };
         format!("{word}: {}", self.extent())
     }
@@ -163,7 +164,7 @@ impl Summary {
         struct Line<'a> {
             #[serde(flatten)]
             summary: &'a Summary,
-            verdict: Verdict,
+            verdict: SweepVerdict,
             exit_code: u8,
         }
         let verdict = self.verdict();

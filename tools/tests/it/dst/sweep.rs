@@ -17,7 +17,7 @@ pub(crate) fn lasting(ended: &Ended) -> Value {
         assert!(summary.as_object_mut().unwrap().remove(field).is_some());
     }
     // Only a sweep with a folder of results has one.
-    summary.as_object_mut().unwrap().remove("history");
+    summary.as_object_mut().unwrap().remove("trends");
     for row in summary["scenarios"].as_array_mut().unwrap() {
         assert!(row.as_object_mut().unwrap().remove("run_seconds").is_some());
     }

@@ -11,15 +11,15 @@ use super::{Ended, dst, scenarios, start};
 const FILES: &str = "--junit r.xml --markdown r.md";
 
 /// A verdict in JSON, its exit code, and how the last line of the screen and the first line of Markdown begin.
-type Verdict = (&'static str, i32, &'static str, &'static str);
+type Ending = (&'static str, i32, &'static str, &'static str);
 
-const PASS: Verdict = ("pass", 0, "PASS: ", "# Passed\n");
-const NOT_FOUND: Verdict = ("not-found", 1, "FAIL, 1 planted bug not found: ", "# A planted bug was not found");
-const BUG: Verdict = ("bug", 1, "FAIL, 1 distinct bug: ", "# A bug was found");
-const UNKNOWN: Verdict = ("unknown", 1, "FAIL, 1 unknown result: ", "# A check gave up");
-const UNMET: Verdict = ("unmet-expectation", 1, "FAIL, 1 unmet expectation: ", "# An expectation is not met");
-const BROKEN: Verdict = ("harness-failed", 3, "HARNESS FAILED: ", "# The harness failed");
-const INCOMPLETE: Verdict = ("incomplete", 3, "NO VERDICT: ", "# Incomplete: no verdict");
+const PASS: Ending = ("pass", 0, "PASS: ", "# Passed\n");
+const NOT_FOUND: Ending = ("not-found", 1, "FAIL, 1 planted bug not found: ", "# A planted bug was not found");
+const BUG: Ending = ("bug", 1, "FAIL, 1 distinct bug: ", "# A bug was found");
+const UNKNOWN: Ending = ("unknown", 1, "FAIL, 1 unknown result: ", "# A check gave up");
+const UNMET: Ending = ("unmet-expectation", 1, "FAIL, 1 unmet expectation: ", "# An expectation is not met");
+const BROKEN: Ending = ("harness-failed", 3, "HARNESS FAILED: ", "# The harness failed");
+const INCOMPLETE: Ending = ("incomplete", 3, "NO VERDICT: ", "# Incomplete: no verdict");
 
 /// A scenario for each way to end, named after it.
 fn folder() -> TempDir {
@@ -52,7 +52,7 @@ fn is_red(junit: &str) -> bool {
 
 /// Calls `run` with the flags for the screen and for JSON, and compares all reports with the verdict.
 #[track_caller]
-fn agree(folder: &TempDir, what: &str, verdict: Verdict, run: impl Fn(&str) -> Ended) {
+fn agree(folder: &TempDir, what: &str, verdict: Ending, run: impl Fn(&str) -> Ended) {
     let (name, code, last_line, heading) = verdict;
     let ended = run("--json");
     let summary = ended.summary();

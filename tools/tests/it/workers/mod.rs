@@ -8,7 +8,6 @@ mod clusters;
 mod deaths;
 mod determinism;
 mod endings;
-mod history;
 mod interruption;
 mod kept;
 mod limits;
@@ -21,6 +20,7 @@ mod resumption;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test;
 mod throughput;
+mod trends;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -22,7 +22,7 @@ fn lasting(folder: &TempDir, line: &str) -> Value {
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
         summary[field].take();
     }
-    summary.as_object_mut().unwrap().remove("history");
+    summary.as_object_mut().unwrap().remove("trends");
     summary["scenarios"].as_array_mut().unwrap().iter_mut().for_each(|row| drop(row["run_seconds"].take()));
     summary
 }

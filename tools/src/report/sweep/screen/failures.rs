@@ -5,7 +5,7 @@ use sim::Stamp;
 
 use crate::base::text::{self, count};
 use crate::report::file_systems;
-use crate::report::history::words;
+use crate::report::trends::words;
 use crate::runner::sweep::drift::Drift;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
@@ -63,7 +63,7 @@ fn title(failure: &Failure, summary: &Summary) -> String {
         1 => count(failure.count, "run"),
         n => format!("{} of {n} scenarios", count(failure.count, "run")),
     };
-    let since = summary.history_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug).bold()));
+    let since = summary.trend_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug).bold()));
     let name = text::signature(failure.name_among(&summary.failures));
     format!("  {}  {}, {how_often}{since}\n", name.red().bold(), failure.system)
 }
@@ -92,10 +92,10 @@ fn bug(failure: &Failure, summary: &Summary, width: usize) -> String {
 
 /// The bugs of earlier commits that this sweep did not show. More than `most` of a kind are only counted.
 fn absent(summary: &Summary, most: usize) -> String {
-    let Some(history) = &summary.history else { return String::new() };
+    let Some(trends) = &summary.trends else { return String::new() };
     let mut text = String::new();
     for (is_fixed, what) in [(true, "now fixed"), (false, "not seen, but not yet known to be fixed")] {
-        let bugs: Vec<_> = words::absent(history, is_fixed).collect();
+        let bugs: Vec<_> = words::absent(trends, is_fixed).collect();
         if bugs.len() > most {
             text += &format!("  {} {what}; `cargo dst report` has the list\n", count(bugs.len() as u64, "bug"));
             continue;

@@ -1,4 +1,4 @@
-//! The history of sweeps: what they say together, across commits.
+//! Trends: what the sweeps of many commits say together.
 //!
 //! Each sweep leaves a `record`. `commits` orders the records, `bugs` derives the state of each bug from them with the
 //! test in `evidence`, and `idle` finds the scenarios that do nothing useful. No state is stored, so records may arrive
@@ -22,7 +22,7 @@ use idle::Idle;
 use record::Record;
 
 /// All that the records say.
-pub(crate) struct History {
+pub(crate) struct Trends {
     /// The oldest first. There is at least one.
     pub commits: Vec<Commit>,
     pub bugs: Vec<Bug>,
@@ -33,12 +33,12 @@ pub(crate) struct History {
     pub warnings: Vec<String>,
 }
 
-impl History {
+impl Trends {
     /// `None` if there is no record.
-    pub(crate) fn new(records: Vec<Record>, warnings: Vec<String>) -> Option<History> {
+    pub(crate) fn new(records: Vec<Record>, warnings: Vec<String>) -> Option<Trends> {
         let commits = Some(commits::ordered(records)).filter(|commits| !commits.is_empty())?;
         let (idle_scenarios, idle_probes) = (idle::scenarios(&commits), idle::probes(&commits));
-        Some(History { bugs: bugs::all(&commits), idle_scenarios, idle_probes, commits, warnings })
+        Some(Trends { bugs: bugs::all(&commits), idle_scenarios, idle_probes, commits, warnings })
     }
 
     pub(crate) fn last(&self) -> &Commit {
@@ -51,7 +51,7 @@ impl History {
     }
 }
 
-/// What the history up to its commit adds to the summary of one sweep.
+/// What the records up to its commit add to the summary of one sweep.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Context {
     /// The bugs of the sweep, and those of its systems that have just become fixed or still lack evidence.

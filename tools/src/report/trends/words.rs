@@ -1,13 +1,13 @@
-//! The phrases that all reports of the history share. They are plain text, which each format must escape.
+//! The phrases that all reports of the trends share. They are plain text, which each format must escape.
 
 use std::time::{Duration, SystemTime};
 
 use crate::base::text;
-use crate::runner::history::bugs::{Absence, Bug, Obstacle, State};
-use crate::runner::history::commits::CommitId;
-use crate::runner::history::evidence::CONFIDENCE;
-use crate::runner::history::record::Record;
-use crate::runner::history::{Context, History};
+use crate::runner::trends::bugs::{Absence, Bug, Obstacle, State};
+use crate::runner::trends::commits::CommitId;
+use crate::runner::trends::evidence::CONFIDENCE;
+use crate::runner::trends::record::Record;
+use crate::runner::trends::{Context, Trends};
 
 /// The states in the order of the reports.
 pub(super) const STATES: [State; 4] = [State::New, State::Back, State::Ongoing, State::Fixed];
@@ -59,17 +59,17 @@ pub(super) fn state(state: State) -> &'static str {
 }
 
 /// `365 sweeps of 290 commits, 2026-01-01 to 2026-12-31: 1,000,000 runs`
-pub(super) fn extent(history: &History) -> String {
-    let sweeps = count(history.sweeps().count() as u64, "sweep");
-    let mut days = vec![day(history.commits[0].id.time), day(history.last().id.time)];
+pub(super) fn extent(trends: &Trends) -> String {
+    let sweeps = count(trends.sweeps().count() as u64, "sweep");
+    let mut days = vec![day(trends.commits[0].id.time), day(trends.last().id.time)];
     days.dedup();
-    let runs = count(history.sweeps().map(|(_, sweep)| sweep.runs()).sum(), "run");
-    format!("{sweeps} of {}, {}: {runs}", count(history.commits.len() as u64, "commit"), days.join(" to "))
+    let runs = count(trends.sweeps().map(|(_, sweep)| sweep.runs()).sum(), "run");
+    format!("{sweeps} of {}, {}: {runs}", count(trends.commits.len() as u64, "commit"), days.join(" to "))
 }
 
 /// `1 new, 0 back, 2 ongoing, 3 fixed`
-pub(super) fn tally(history: &History) -> String {
-    let of = |wanted| history.bugs.iter().filter(|bug| bug.state == wanted).count();
+pub(super) fn tally(trends: &Trends) -> String {
+    let of = |wanted| trends.bugs.iter().filter(|bug| bug.state == wanted).count();
     STATES.map(|it| format!("{} {}", of(it), state(it))).join(", ")
 }
 
@@ -144,14 +144,14 @@ pub(super) fn flaws(sweep: &Record) -> Vec<String> {
 }
 
 /// One line for each flaw of the last commit's sweeps, and one that counts the earlier sweeps with a flaw.
-pub(super) fn attention(history: &History) -> Vec<String> {
-    let last = &history.last().sweeps;
+pub(super) fn attention(trends: &Trends) -> Vec<String> {
+    let last = &trends.last().sweeps;
     let line = |sweep: &Record| {
         let flaws = Some(flaws(sweep)).filter(|flaws| !flaws.is_empty())?;
         Some(format!("the sweep of {}, at the last commit: {}", minute(sweep.began_ms / 1000), flaws.join(", ")))
     };
     let mut lines: Vec<String> = last.iter().rev().filter_map(line).take(3).collect();
-    let flawed = || history.sweeps().map(|(_, sweep)| sweep).filter(|sweep| line(sweep).is_some()).skip(lines.len());
+    let flawed = || trends.sweeps().map(|(_, sweep)| sweep).filter(|sweep| line(sweep).is_some()).skip(lines.len());
     let counts = [
         (flawed().filter(|sweep| sweep.partial).count(), "partial"),
         (flawed().filter(|sweep| sweep.missed_canaries().next().is_some()).count(), "with a missed canary"),
@@ -163,10 +163,10 @@ pub(super) fn attention(history: &History) -> Vec<String> {
 }
 
 /// How many scenarios and probes are idle, if any are.
-pub(super) fn idle(history: &History) -> Vec<String> {
+pub(super) fn idle(trends: &Trends) -> Vec<String> {
     let counts = [
-        (history.idle_scenarios.len(), "scenario", "never found a bug, and reached nothing that others did not"),
-        (history.idle_probes.len(), "probe", "never held in any sweep"),
+        (trends.idle_scenarios.len(), "scenario", "never found a bug, and reached nothing that others did not"),
+        (trends.idle_probes.len(), "probe", "never held in any sweep"),
     ];
     counts.iter().filter(|(n, ..)| *n > 0).map(|(n, noun, what)| format!("{} {what}", count(*n as u64, noun))).collect()
 }

@@ -4,15 +4,15 @@ use crate::runner::scenarios::Loaded;
 use crate::runner::worker::task::Task;
 
 /// A scenario, and the planted bugs that are on in its runs.
-pub(crate) struct Target<'a> {
+pub(crate) struct Subject<'a> {
     pub loaded: Loaded<'a>,
     pub planted: Vec<String>,
 }
 
-impl<'a> Target<'a> {
+impl<'a> Subject<'a> {
     /// The task that a worker needs to run this scenario.
     pub(crate) fn task(&self) -> Task<'a> {
-        let Target { loaded: Loaded { scenario, entry, .. }, planted } = self;
+        let Subject { loaded: Loaded { scenario, entry, .. }, planted } = self;
         Task::new(scenario.clone(), entry.system, planted.clone())
     }
 

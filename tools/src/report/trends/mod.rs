@@ -1,4 +1,4 @@
-//! The history of sweeps: for a terminal, as Markdown, as JSON, and as a page with charts. All share their `words`.
+//! The trends across commits: for a terminal, as Markdown, as JSON, and as a page with charts. All share their `words`.
 
 mod chart;
 pub(crate) mod json;

@@ -1,18 +1,18 @@
-//! The history as Markdown, for the page of a CI run.
+//! The trends as Markdown, for the page of a CI run.
 
 use super::words;
 use crate::report::markup::{Page, code};
-use crate::runner::history::History;
-use crate::runner::history::bugs::Bug;
+use crate::runner::trends::Trends;
+use crate::runner::trends::bugs::Bug;
 
 /// The bugs by state, and what needs attention.
-pub(crate) fn page(history: &History) -> String {
-    let last = code(&words::commit(&history.last().id));
-    let mut page = Page(format!("# Bugs at {last}: {}\n\n{}\n", words::tally(history), words::extent(history)));
-    let attention = [history.warnings.clone(), words::attention(history), words::idle(history)].concat();
+pub(crate) fn page(trends: &Trends) -> String {
+    let last = code(&words::commit(&trends.last().id));
+    let mut page = Page(format!("# Bugs at {last}: {}\n\n{}\n", words::tally(trends), words::extent(trends)));
+    let attention = [trends.warnings.clone(), words::attention(trends), words::idle(trends)].concat();
     page.section("Needs attention", "\n", attention.iter().map(|line| format!("- {}\n", code(line))));
     let head = ["state", "bug", "system", "first", "last", "rate", "remark", "replay, with its last commit"];
-    page.table("Bugs", head, history.bugs.iter().map(row));
+    page.table("Bugs", head, trends.bugs.iter().map(row));
     page.0
 }
 

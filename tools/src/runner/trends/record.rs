@@ -1,4 +1,4 @@
-//! What the history keeps of one sweep. Fields may be added without a new [`FORMAT`], if they have a default.
+//! What is kept of one sweep for the trends. Fields may be added without a new [`FORMAT`], if they have a default.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The records in a folder of results, and `dst report`. `workers::history` has a history of several commits.
+//! The records in a folder of results, and `dst report`. `workers::trends` has several commits.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -40,7 +40,7 @@ fn shards_that_nobody_merged_have_the_same_report() {
     let results = Results::of(CRASH, 2);
     let unmerged = results.report();
     assert_eq!(unmerged["bugs"][0]["state"], "new");
-    assert!(!results.path("history").exists(), "neither a shard nor a report writes a record");
+    assert!(!results.path("records").exists(), "neither a shard nor a report writes a record");
     results.dst("merge @").expect(Exit::BugFound);
     fs::remove_dir_all(results.path("sweeps")).unwrap();
     assert_eq!(results.report(), unmerged);
@@ -57,7 +57,7 @@ fn a_record_is_replaced_only_by_one_that_is_as_complete() {
     shard(2);
     assert_eq!(results.reported(), json!([20, false]));
     results.dst("merge @");
-    let inode = || results.only("history").metadata().unwrap().ino();
+    let inode = || results.only("records").metadata().unwrap().ino();
     let whole = inode();
     results.dst("merge @");
     assert_eq!(inode(), whole, "an unchanged record is not written again");
@@ -102,19 +102,26 @@ fn a_scenario_is_idle_if_another_one_reaches_all_that_it_does() {
 }
 
 #[test]
-fn trouble_with_the_history_changes_no_verdict() {
+fn trouble_with_the_records_changes_no_verdict() {
     for (flags, exit) in [(CRASH, Exit::BugFound), ("tests/scenarios/calm.toml --seeds 2", Exit::Passed)] {
         let results = Results::of(flags, 2);
-        fs::write(results.path("history"), "").unwrap();
-        assert!(results.dst("merge @").expect(exit).err.contains("warning: this sweep is not in the history"));
-        fs::remove_file(results.path("history")).unwrap();
-        fs::create_dir(results.path("history")).unwrap();
-        fs::write(results.path("history/cut.json"), "{\"format\":1,\"swe").unwrap();
+        fs::write(results.path("records"), "").unwrap();
+        assert!(results.dst("merge @").expect(exit).err.contains("warning: this sweep is not recorded"));
+        fs::remove_file(results.path("records")).unwrap();
+        fs::create_dir(results.path("records")).unwrap();
+        fs::write(results.path("records/cut.json"), "{\"format\":1,\"swe").unwrap();
         for ended in [results.dst("merge @").expect(exit), results.dst("report @ -o @/r.html").expect(Exit::Passed)] {
-            assert!(ended.err.contains("history/cut.json` is unreadable (EOF"), "{}", ended.err);
+            assert!(ended.err.contains("records/cut.json` is unreadable (EOF"), "{}", ended.err);
         }
         assert!(fs::read_to_string(results.path("r.html")).unwrap().contains("cut.json"));
     }
+}
+
+#[test]
+fn the_directory_of_an_earlier_version_is_named() {
+    let results = Results::of(CRASH, 1);
+    fs::create_dir(results.path("history")).unwrap();
+    assert!(results.dst("merge @").err.contains("history` is no longer read: move its files to"));
 }
 
 #[test]

@@ -1,11 +1,11 @@
-//! The history for a terminal, in one screen.
+//! The trends for a terminal, in one screen.
 
 use owo_colors::OwoColorize;
 
 use super::words;
 use crate::base::text::signature;
-use crate::runner::history::History;
-use crate::runner::history::bugs::{Bug, State};
+use crate::runner::trends::Trends;
+use crate::runner::trends::bugs::{Bug, State};
 
 /// So many bugs are shown.
 const MAX_BUGS: usize = 5;
@@ -14,18 +14,18 @@ const MAX_BUGS: usize = 5;
 const MAX_WARNINGS: usize = 5;
 
 /// The most urgent bugs, and what needs attention.
-pub(crate) fn text(history: &History) -> String {
-    let mut text = format!("{}\n", words::extent(history));
-    text.extend(history.bugs.iter().take(MAX_BUGS).map(bug));
-    if let more @ 1.. = history.bugs.len().saturating_sub(MAX_BUGS) {
+pub(crate) fn text(trends: &Trends) -> String {
+    let mut text = format!("{}\n", words::extent(trends));
+    text.extend(trends.bugs.iter().take(MAX_BUGS).map(bug));
+    if let more @ 1.. = trends.bugs.len().saturating_sub(MAX_BUGS) {
         text += &format!("\nand {more} more on the page\n");
     }
-    let attention = [words::attention(history), words::idle(history)].concat();
+    let attention = [words::attention(trends), words::idle(trends)].concat();
     if !attention.is_empty() {
         text += &format!("\n{}\n", "needs attention".yellow().bold());
         text.extend(attention.iter().map(|line| format!("  {line}\n")));
     }
-    let tally = format!("bugs at {}: {}", words::commit(&history.last().id), words::tally(history));
+    let tally = format!("bugs at {}: {}", words::commit(&trends.last().id), words::tally(trends));
     text + &format!("\n{}", tally.bold())
 }
 

@@ -1,4 +1,4 @@
-//! The folder `history`: a small record of each sweep. It needs nothing else in the folder of results.
+//! The directory `records`: a small record of each sweep. It needs nothing else in the folder of results.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,25 +11,27 @@ use sim::scenario::KNOWN;
 use super::{SweepFolder, find};
 use crate::base::exit::BadInput;
 use crate::base::{files, text};
-use crate::runner::history::record::{self, FORMAT, Metrics, Record, Scenario, Sighting, System, short_hash};
-use crate::runner::history::{Context, History};
 use crate::runner::metrics::Figures;
 use crate::runner::sweep::definition::StopAfter;
 use crate::runner::sweep::summary::{ScenarioRow, Summary};
+use crate::runner::trends::record::{self, FORMAT, Metrics, Record, Scenario, Sighting, System, short_hash};
+use crate::runner::trends::{Context, Trends};
 
 /// The folder of the records, in a folder of results.
-const HISTORY: &str = "history";
+const RECORDS: &str = "records";
+/// The name of that directory in earlier versions.
+const OLD_RECORDS: &str = "history";
 
 /// So many bugs of a sweep keep a long explanation. The others keep [`SHORT_BYTES`].
 const EXPLAINED: usize = 10;
 const SHORT_BYTES: usize = 200;
 
 impl SweepFolder {
-    /// Records the judged summary of the whole sweep, and adds to it what the history says. This never changes the
+    /// Records the judged summary of the whole sweep, and adds to it what the earlier records say. This never changes the
     /// verdict: what goes wrong is a warning.
-    pub(crate) fn remember(&self, summary: &mut Summary) {
+    pub(crate) fn add_to_trends(&self, summary: &mut Summary) {
         let (Some(results), Some(record)) = (self.results(), self.record(summary)) else { return };
-        let (folder, mut warnings) = (results.join(HISTORY), Vec::new());
+        let (folder, mut warnings) = (results.join(RECORDS), Vec::new());
         let file = folder.join(format!("{}.json", self.name));
         let kept = read(&file).ok().filter(|old| *old == record || !record.replaces(old));
         let write = || {
@@ -39,11 +41,11 @@ impl SweepFolder {
         if kept.is_none()
             && let Err(error) = write()
         {
-            warnings.push(format!("this sweep is not in the history: cannot write `{}`: {error}", file.display()));
+            warnings.push(format!("this sweep is not recorded: cannot write `{}`: {error}", file.display()));
         }
         let mut records = read_all(&folder, &mut warnings);
         records.insert(self.name.clone(), kept.unwrap_or_else(|| record.clone()));
-        summary.history = Some(Context::new(&record, records.into_values().collect(), warnings));
+        summary.trends = Some(Context::new(&record, records.into_values().collect(), warnings));
     }
 
     /// `None` for a sweep without a run.
@@ -127,10 +129,14 @@ fn read(file: &Path) -> Result<Record, String> {
 
 /// The records by sweep. Adds a warning for each that cannot be read.
 fn read_all(folder: &Path, warnings: &mut Vec<String>) -> BTreeMap<String, Record> {
+    let old = folder.with_file_name(OLD_RECORDS);
+    if old.is_dir() {
+        warnings.push(format!("`{}` is no longer read: move its files to `{}`", old.display(), folder.display()));
+    }
     let files = fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut files: Vec<std::path::PathBuf> = files.unwrap_or_else(|error| {
         if error.kind() != ErrorKind::NotFound {
-            warnings.push(format!("cannot read the history `{}`: {error}", folder.display()));
+            warnings.push(format!("cannot read the records `{}`: {error}", folder.display()));
         }
         Vec::new()
     });
@@ -140,7 +146,7 @@ fn read_all(folder: &Path, warnings: &mut Vec<String>) -> BTreeMap<String, Recor
         match read(file) {
             Ok(record) => add(&mut records, record),
             Err(why) => warnings.push(format!(
-                "the history lacks a sweep: `{}` is unreadable ({}); merge that sweep again, or remove the file",
+                "the trends lack a sweep: `{}` is unreadable ({}); merge that sweep again, or remove the file",
                 file.display(),
                 text::clipped(SHORT_BYTES, &why)
             )),
@@ -155,14 +161,14 @@ fn add(records: &mut BTreeMap<String, Record>, record: Record) {
     }
 }
 
-/// The history of a folder of results. Sweeps without a complete record are merged for it, and nothing is written.
+/// The trends of a folder of results. Sweeps without a complete record are merged for it, and nothing is written.
 ///
 /// # Errors
 ///
 /// If the folder cannot be read, or has no sweep with a run.
-pub(crate) fn load(results: &Path) -> Result<History> {
+pub(crate) fn load(results: &Path) -> Result<Trends> {
     let (sweeps, mut warnings) = (find::all(results)?, Vec::new());
-    let mut records = read_all(&results.join(HISTORY), &mut warnings);
+    let mut records = read_all(&results.join(RECORDS), &mut warnings);
     for path in sweeps {
         let recorded = path.file_name().and_then(|name| records.get(name.to_str()?));
         if recorded.is_some_and(|record| !record.partial) {
@@ -173,13 +179,13 @@ pub(crate) fn load(results: &Path) -> Result<History> {
             Ok(None) => warnings.push(format!("the sweep `{}` has no run yet", path.display())),
             Err(error) => {
                 let why = error.downcast_ref().map_or(error.to_string(), |bad: &BadInput| bad.title.clone());
-                warnings.push(format!("the history lacks a sweep: {why}"));
+                warnings.push(format!("the trends lack a sweep: {why}"));
             }
         }
     }
     let why = warnings.first().map_or(String::new(), |warning| format!(": {warning}"));
-    History::new(records.into_values().collect(), warnings).ok_or_else(|| {
+    Trends::new(records.into_values().collect(), warnings).ok_or_else(|| {
         let title = format!("expected the results of a sweep in `{}`, found none{why}", results.display());
-        BadInput::error(title, "name the folder of `cargo dst sweep --results`, which holds `history` or `sweeps`")
+        BadInput::error(title, "name the folder of `cargo dst sweep --results`, which holds `records` or `sweeps`")
     })
 }

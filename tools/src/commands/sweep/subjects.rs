@@ -13,9 +13,9 @@ use crate::runner::executables::{self, Built};
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::scenarios::{self, Loaded, Scope};
+use crate::runner::subject::Subject;
 use crate::runner::sweep::canary;
 use crate::runner::sweep::definition::{Definition, Request};
-use crate::runner::target::Target;
 
 /// The scenarios that a command line names.
 ///
@@ -27,22 +27,22 @@ pub(super) fn named<'a>(
     request: &Request,
     registry: &'a Registry<'_>,
     console: &Console,
-) -> Result<Vec<Target<'a>>> {
+) -> Result<Vec<Subject<'a>>> {
     let Request { planted, canaries, .. } = request;
     registry.check_planted(planted)?;
     registry.check_planted(canaries)?;
-    let mut targets = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
-    let ordinary = targets.iter().map(|target| &target.loaded).filter(|loaded| loaded.kept_run().is_none());
+    let mut subjects = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
+    let ordinary = subjects.iter().map(|subject| &subject.loaded).filter(|loaded| loaded.kept_run().is_none());
     for Loaded { scenario, replay, .. } in ordinary {
         if let Some(replay) = replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
             let (path, flags) = (scenario.path(), text::planted_flags(&replay.planted));
             console.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
         }
     }
-    let all = targets.len();
-    targets.retain(|target| planted.is_empty() || target.planted.iter().any(|name| planted.contains(name)));
-    let not_planted = planted.iter().filter(|name| targets.iter().all(|target| !target.planted.contains(name)));
-    let without_scenario = canaries.iter().filter(|name| canary::targets(name, &targets).is_empty());
+    let all = subjects.len();
+    subjects.retain(|subject| planted.is_empty() || subject.planted.iter().any(|name| planted.contains(name)));
+    let not_planted = planted.iter().filter(|name| subjects.iter().all(|subject| !subject.planted.contains(name)));
+    let without_scenario = canaries.iter().filter(|name| canary::subjects(name, &subjects).is_empty());
     if let Some(name) = not_planted.chain(without_scenario).next() {
         let has_it = registry.entries().iter().filter(|entry| entry.planted_info(name).is_some());
         let systems: Vec<&str> = has_it.map(|entry| entry.description.name.as_str()).collect();
@@ -52,11 +52,11 @@ pub(super) fn named<'a>(
         };
         return Err(BadInput::error(format!("no scenario here can show the planted bug `{name}`"), help));
     }
-    if targets.len() < all {
-        let left_out = text::count((all - targets.len()) as u64, "scenario");
+    if subjects.len() < all {
+        let left_out = text::count((all - subjects.len()) as u64, "scenario");
         console.say(&format!("{left_out} left out: their systems do not have these planted bugs\n"));
     }
-    Ok(targets)
+    Ok(subjects)
 }
 
 /// The scenarios of a sweep that another process has defined.
@@ -64,7 +64,7 @@ pub(super) fn named<'a>(
 /// # Errors
 ///
 /// If this program, an executable or a scenario is not the one of the sweep.
-pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: &Console) -> Result<Vec<Target<'a>>> {
+pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: &Console) -> Result<Vec<Subject<'a>>> {
     let Definition { build, executables: expected, request, scenarios: swept } = &folder.definition;
     let sweep = folder.path.display();
     if let Some(difference) = build.difference(&Build::this()) {
@@ -80,21 +80,22 @@ pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: 
             help,
         ));
     }
-    let targets = load(&paths, request, registry)?;
-    if let Some((swept, target)) = swept.iter().zip(&targets).find(|(swept, target)| swept.hash != target.loaded.hash())
+    let subjects = load(&paths, request, registry)?;
+    if let Some((swept, subject)) =
+        swept.iter().zip(&subjects).find(|(swept, subject)| swept.hash != subject.loaded.hash())
     {
-        let hashes = format!("expected the hash {}, found {}", swept.hash, target.loaded.hash());
+        let hashes = format!("expected the hash {}, found {}", swept.hash, subject.loaded.hash());
         return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
     }
     executables::adopt(expected);
-    for (name, found) in executables(&targets, console)? {
+    for (name, found) in executables(&subjects, console)? {
         if let Some(Built { hash, .. }) = expected.get(&name).filter(|built| built.hash != found.hash) {
             let (path, hashes) = (found.path.display(), format!("expected the hash {hash}, found {}", found.hash));
             let help = "give all machines the same file at the same path, or begin another sweep";
             return Err(BadInput::error(format!("`{path}` is not the executable of `{sweep}`: {hashes}"), help));
         }
     }
-    Ok(targets)
+    Ok(subjects)
 }
 
 /// Builds or finds the executables of the scenarios' systems.
@@ -102,12 +103,12 @@ pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: 
 /// # Errors
 ///
 /// If one cannot be built, found or loaded.
-pub(super) fn executables(targets: &[Target<'_>], console: &Console) -> Result<BTreeMap<String, Built>> {
-    executables::identify(executables::prepare(targets.iter().map(|target| target.loaded.entry.system), console)?)
+pub(super) fn executables(subjects: &[Subject<'_>], console: &Console) -> Result<BTreeMap<String, Built>> {
+    executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), console)?)
 }
 
-fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Target<'a>>> {
-    let target = |loaded: Loaded<'a>| {
+fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {
+    let subject = |loaded: Loaded<'a>| {
         let planted = if let Some(frozen) = &loaded.frozen {
             frozen.planted.clone()
         } else if let Some(kept) = loaded.kept_run() {
@@ -116,7 +117,7 @@ fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) ->
         } else {
             loaded.entry.planted(&request.planted)
         };
-        Ok(Target { loaded, planted })
+        Ok(Subject { loaded, planted })
     };
-    scenarios::load(paths, registry)?.into_iter().map(target).collect()
+    scenarios::load(paths, registry)?.into_iter().map(subject).collect()
 }

@@ -43,7 +43,7 @@ impl Repository {
         self.commits.push(self.git("rev-parse HEAD"));
     }
 
-    /// Sweeps, and keeps only the history.
+    /// Sweeps, and keeps only the records.
     #[track_caller]
     fn sweep(&self, seeds: &str, code: i32) -> String {
         let ended = sweep(&self.folder, &format!("--seeds {seeds} --jobs 1 --results results")).end().expect(code);
@@ -95,7 +95,7 @@ fn a_bug_appears_is_fixed_and_returns() {
         sweep(&repository.folder, &format!("--seeds 40..60 --shard slice:{index}/2 --results results")).end();
     }
     let merged = dst(&repository.folder, "merge results --json").end().expect(1).summary();
-    assert_eq!(merged["history"]["bugs"], json!([repository.expect("ongoing", 2, 3)]));
+    assert_eq!(merged["trends"]["bugs"], json!([repository.expect("ongoing", 2, 3)]));
 
     // Three sightings in 40 seeds: (40 / 109)^3 is the first below 0.05.
     repository.commit("");
@@ -142,7 +142,7 @@ fn text_from_the_code_under_test_stays_text() {
     repository.commit("markup = [0, 1]");
     repository.sweep("2", 1);
     repository.commit("");
-    let record = fs::read_dir(repository.folder.path().join("results/history")).unwrap().next().unwrap().unwrap();
+    let record = fs::read_dir(repository.folder.path().join("results/records")).unwrap().next().unwrap().unwrap();
     let json = fs::read_to_string(record.path()).unwrap();
     assert!(json.len() < 20 << 10, "a signature of 2 MB is cut");
     // Every other text of a record, too.

@@ -1,4 +1,4 @@
-//! The history as one page for a browser. It has no script, and its policy forbids scripts and all requests.
+//! The trends as one page for a browser. The page has no script, and its policy forbids scripts and all requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +6,12 @@ use super::chart::{self, Series};
 use super::words::{self, STATES, number};
 use crate::base::text;
 use crate::report::explain::linearization::escaped;
-use crate::runner::history::History;
-use crate::runner::history::bugs::{Bug, State};
-use crate::runner::history::commits::{Commit, CommitId, Measured};
-use crate::runner::history::evidence::CONFIDENCE;
-use crate::runner::history::idle::Reason;
-use crate::runner::history::record::Record;
+use crate::runner::trends::Trends;
+use crate::runner::trends::bugs::{Bug, State};
+use crate::runner::trends::commits::{Commit, CommitId, Measured};
+use crate::runner::trends::evidence::CONFIDENCE;
+use crate::runner::trends::idle::Reason;
+use crate::runner::trends::record::Record;
 
 /// The start of each such page.
 pub(crate) const MARK: &str = "<!DOCTYPE html>\n<!-- Sweeps, as `dst report` shows them. -->\n";
@@ -32,19 +32,19 @@ const OPEN_BUGS: usize = 3;
 const OPEN_ROWS: usize = 8;
 
 /// The whole page.
-pub(crate) fn html(history: &History) -> String {
-    let (last, extent) = (words::commit(&history.last().id), words::extent(history));
+pub(crate) fn html(trends: &Trends) -> String {
+    let (last, extent) = (words::commit(&trends.last().id), words::extent(trends));
     let tiles = STATES.map(|state| {
-        let (name, bugs) = (words::state(state), history.bugs.iter().filter(|bug| bug.state == state).count());
+        let (name, bugs) = (words::state(state), trends.bugs.iter().filter(|bug| bug.state == state).count());
         match bugs {
             0 => format!(r#"<a class="tile"><b>0</b> {name}</a>"#),
             _ => format!(r##"<a class="tile {name}" href="#{name}"><b>{bugs}</b> {name}</a>"##),
         }
     });
-    let notices = [history.warnings.clone(), words::attention(history)].concat();
+    let notices = [trends.warnings.clone(), words::attention(trends)].concat();
     let notices: String = notices.iter().map(|line| format!("<li>{}</li>", escaped(line))).collect();
-    let sections = [bugs(history), trends(&history.commits), idle(history), sweeps(history)].concat();
-    let (style, tiles, tally) = (include_str!("style.css"), tiles.concat(), words::tally(history));
+    let sections = [bugs(trends), systems(&trends.commits), idle(trends), sweeps(trends)].concat();
+    let (style, tiles, tally) = (include_str!("style.css"), tiles.concat(), words::tally(trends));
     format!(
         "{MARK}{HEAD}\n<title>Bugs at {last}: {tally}</title>\n<style>\n{style}</style>\n</head>\n<body>\n\
          <header><div><h1>Sweeps up to <code>{last}</code></h1><p>{extent}</p></div><nav>{tiles}</nav></header>\n\
@@ -60,15 +60,15 @@ fn legend(keys: &[(&str, &str)]) -> String {
     keys.iter().map(|(class, what)| format!(r#"<span class="key"><i class="{class}"></i>{what}</span>"#)).collect()
 }
 
-fn bugs(history: &History) -> String {
-    if history.bugs.is_empty() {
+fn bugs(trends: &Trends) -> String {
+    if trends.bugs.is_empty() {
         return section("bugs", "Bugs", "", r#"<p class="nothing">No sweep has found a bug.</p>"#);
     }
     let (mut body, mut shown) = (String::new(), 0);
-    for bugs in history.bugs.chunk_by(|a, b| a.state == b.state) {
+    for bugs in trends.bugs.chunk_by(|a, b| a.state == b.state) {
         let mut rows = Vec::new();
         for it in bugs.iter().take(MAX_BUGS) {
-            rows.push(bug(it, &history.commits, shown < OPEN_BUGS && it.state <= State::Back));
+            rows.push(bug(it, &trends.commits, shown < OPEN_BUGS && it.state <= State::Back));
             shown += 1;
         }
         if bugs.len() > MAX_BUGS {
@@ -178,7 +178,7 @@ impl Column {
     }
 }
 
-fn trends(commits: &[Commit]) -> String {
+fn systems(commits: &[Commit]) -> String {
     let measured: Vec<BTreeMap<&str, Measured>> = commits.iter().map(Commit::measured).collect();
     let total =
         |column: &Column| column.series(measured.iter().map(|systems| systems.values().map(column.value).sum()));
@@ -237,8 +237,8 @@ fn code(text: &str) -> String {
     format!("<code>{}</code>", escaped(text))
 }
 
-fn idle(history: &History) -> String {
-    let scenarios = history.idle_scenarios.iter().map(|idle| {
+fn idle(trends: &Trends) -> String {
+    let scenarios = trends.idle_scenarios.iter().map(|idle| {
         let why = match idle.reason {
             Reason::NoOperations => "no client made an operation",
             Reason::NoFaults => "no situation of its own, and no fault",
@@ -247,13 +247,13 @@ fn idle(history: &History) -> String {
         [code(&idle.scenario), why.to_owned(), number(idle.runs), number(idle.situations.into())]
     });
     let scenarios = table("scenarios", ["scenario", "why", "runs", "situations"], scenarios);
-    let probes = history.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
+    let probes = trends.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
     let probes = table("probes", ["probe", "where"], probes);
     section("idle", "Idle scenarios", "no bug in any sweep, and more seeds add no coverage", &scenarios)
         + &section("probes", "Probes that never held", "in any sweep", &probes)
 }
 
-fn sweeps(history: &History) -> String {
+fn sweeps(trends: &Trends) -> String {
     let row = |(commit, sweep): (&Commit, &Record)| {
         let flaws = words::flaws(sweep).into_iter().map(|flaw| format!(r#"<b class="flaw">{}</b>"#, escaped(&flaw)));
         let found = sweep.canaries.iter().filter(|(_, found)| **found);
@@ -269,5 +269,5 @@ fn sweeps(history: &History) -> String {
         [began, commit, label, number(sweep.runs()), bugs.to_string(), remarks.join("; ")]
     };
     let head = ["began (UTC)", "commit", "label", "runs", "bugs", "remarks"];
-    section("sweeps", "Sweeps", "the last commit first", &table("sweeps", head, history.sweeps().map(row)))
+    section("sweeps", "Sweeps", "the last commit first", &table("sweeps", head, trends.sweeps().map(row)))
 }

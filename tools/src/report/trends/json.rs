@@ -1,23 +1,23 @@
-//! The history as JSON. The machine contract: fields are added, never renamed.
+//! The trends as JSON. The machine contract: fields are added, never renamed.
 
 use serde_json::{Value, json};
 
-use crate::runner::history::History;
-use crate::runner::history::commits::Commit;
-use crate::runner::history::evidence::CONFIDENCE;
-use crate::runner::history::record::Record;
+use crate::runner::trends::Trends;
+use crate::runner::trends::commits::Commit;
+use crate::runner::trends::evidence::CONFIDENCE;
+use crate::runner::trends::record::Record;
 
 /// The whole report. Commits are listed from the oldest.
-pub(crate) fn line(history: &History) -> Value {
-    let probes = history.idle_probes.iter().map(|(name, at)| json!({ "name": name, "at": at }));
+pub(crate) fn line(trends: &Trends) -> Value {
+    let probes = trends.idle_probes.iter().map(|(name, at)| json!({ "name": name, "at": at }));
     json!({
         "type": "report",
         "confidence": f64::from(CONFIDENCE) / 100.0,
-        "bugs": history.bugs,
-        "commits": history.commits.iter().map(commit).collect::<Value>(),
-        "idle_scenarios": history.idle_scenarios,
+        "bugs": trends.bugs,
+        "commits": trends.commits.iter().map(commit).collect::<Value>(),
+        "idle_scenarios": trends.idle_scenarios,
         "idle_probes": probes.collect::<Value>(),
-        "warnings": history.warnings,
+        "warnings": trends.warnings,
     })
 }
 

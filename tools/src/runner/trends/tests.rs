@@ -45,12 +45,12 @@ fn scenario(record: &mut Record) -> &mut Scenario {
     system(record).scenarios.get_mut("a").unwrap()
 }
 
-fn history(records: &[Record]) -> History {
-    History::new(records.to_vec(), Vec::new()).unwrap()
+fn trends(records: &[Record]) -> Trends {
+    Trends::new(records.to_vec(), Vec::new()).unwrap()
 }
 
 fn bug(records: &[Record]) -> Bug {
-    history(records).bugs.remove(0)
+    trends(records).bugs.remove(0)
 }
 
 /// After one sighting in a hundred seeds, which takes 1,900 seeds to refute.
@@ -145,8 +145,8 @@ fn a_summary_names_a_fix_only_at_its_commit() {
 #[test]
 fn a_scenario_is_idle_only_if_it_was_in_every_sweep() {
     let of = |first: fn(&mut Record), second: fn(&mut Record)| {
-        let history = history(&[with(sweep(1, 0..9, 0), first), with(sweep(2, 0..9, 0), second)]);
-        history.idle_scenarios.first().map(|idle| idle.reason)
+        let trends = trends(&[with(sweep(1, 0..9, 0), first), with(sweep(2, 0..9, 0), second)]);
+        trends.idle_scenarios.first().map(|idle| idle.reason)
     };
     let calm = |it: &mut Record| (scenario(it).no_faults, scenario(it).redundant) = (true, Some(true));
     let redundant = |it: &mut Record| scenario(it).redundant = Some(true);
@@ -161,7 +161,7 @@ fn a_scenario_is_idle_only_if_it_was_in_every_sweep() {
 fn a_probe_is_idle_only_if_it_held_in_no_sweep() {
     let first = with(sweep(1, 0..9, 0), |it| it.held = [short_hash("rare")].into());
     let second = with(sweep(2, 0..9, 0), |it| it.never = ["rare", "dead"].map(|it| (it.into(), String::new())).into());
-    assert_eq!(Vec::from_iter(history(&[first, second]).idle_probes.into_keys()), ["dead"]);
+    assert_eq!(Vec::from_iter(trends(&[first, second]).idle_probes.into_keys()), ["dead"]);
 }
 
 #[test]
