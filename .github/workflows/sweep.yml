@@ -120,7 +120,7 @@ jobs:
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
           # The code 1 is a finding, which the merge judges. Only a shard that could not do its work fails.
           # shellcheck disable=SC2086
-          "$RUNNER_TEMP/dst" sweep $FLAGS --fresh "$LABEL" --shard "slice:$SHARD" --results target/sweep/results ||
+          "$RUNNER_TEMP/dst" sweep $FLAGS --label "$LABEL" --shard "slice:$SHARD" --results target/sweep/results ||
             [ $? = 1 ]
       # Artifacts are unpacked in parallel, which would mix the files of two attempts. Archives have their own names.
       - name: Pack the results, also of a shard that was cut
@@ -175,8 +175,8 @@ jobs:
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
           # shellcheck disable=SC2086
-          "$RUNNER_TEMP/dst" merge target/sweep/results $FLAGS --fresh "$LABEL" \
-            --markdown target/sweep/summary.md --junit target/sweep/junit.xml --out target/sweep/bugs
+          "$RUNNER_TEMP/dst" merge target/sweep/results $FLAGS --label "$LABEL" \
+            --markdown target/sweep/summary.md --junit target/sweep/junit.xml --bundles target/sweep/bugs
       - uses: actions/cache/save@v6
         if: always()
         with:
@@ -192,7 +192,7 @@ jobs:
             printf '\n## Files\n\nThe files above and report.html are in an artifact. With this commit checked out:\n\n'
             printf '    %s --dir target/sweep\n' "$DOWNLOAD"
           } >> "$GITHUB_STEP_SUMMARY"
-          "$RUNNER_TEMP/dst" report target/sweep/results -o target/sweep/report.html
+          "$RUNNER_TEMP/dst" merge target/sweep/results --trends target/sweep/report.html
       - uses: actions/upload-artifact@v7
         if: always()
         with:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes explain.png, the README's picture: the page of `dst explain` for the README's shrunk run.
-# Also makes report.webp, the page of `dst report` for six days of sweeps.
+# Also makes report.webp, the page of `merge --trends` for six days of sweeps.
 # Needs Chromium or Chrome on PATH. DST may name a `dst` program that is already built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -38,12 +38,12 @@ for day in 1 2 3 4 5 6; do
     IFS=: read -r scenario bug days <<<"$sweep"
     planted=()
     [[ $days != *$day* ]] || planted=(--planted "$bug")
-    "$dst" sweep "scenarios/$scenario.toml" --fresh "day $day" --seeds $((60 + 10 * day)) "${planted[@]}" \
+    "$dst" sweep "scenarios/$scenario.toml" --label "day $day" --seeds $((60 + 10 * day)) "${planted[@]}" \
       --results "$day" >/dev/null || [ $? = 1 ]
   done
   revision="{\"commit\":\"$(sha1sum <<<"$day" | cut -c -40)\",\"committed\":$((1772323200 + 86400 * (day - 1)))}"
   sed -i "s/\"revision\":{[^}]*}/\"revision\":$revision/" "$day"/records/*
   mv "$day"/records/* all/records
 done
-"$dst" report all
+"$dst" merge all --trends report.html
 "$browser" "${flags[@]}" --window-size=1280,1055 --screenshot="$root/sim/guide/report.webp" "file://$folder/report.html"

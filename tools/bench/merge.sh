@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures `merge` and `report` on 1,000 shards of all scenarios, which are copies of one real shard.
+# Measures `merge` and `merge --trends` on 1,000 shards of all scenarios, which are copies of one real shard.
 #
 #   tools/bench/merge.sh target/debug/dst [TIME]     TIME is that of the shard [default: one run of each scenario]
 set -euo pipefail
@@ -7,7 +7,7 @@ dst=$1
 results=$(mktemp -d)
 trap 'rm -rf "$results"' EXIT
 
-"$dst" sweep --fresh benchmark --for "${2-0s}" --shard slice:1/1000 --results "$results" | tail -n 1
+"$dst" sweep --label benchmark --for "${2-0s}" --shard slice:1/1000 --results "$results" | tail -n 1
 sweep=$(echo "$results"/sweeps/*)
 echo "a shard has $(stat --format %s "$sweep/1.done") bytes"
 
@@ -25,5 +25,5 @@ done
 
 # The verdict does not matter: copies of a few runs miss the rare events of `[expect.sweep]`.
 measure() { /usr/bin/time --quiet --format "$1: %e s, %M kB" "$dst" "$@" | tail -n 1 || [ $? = 1 ]; }
-measure report "$results" -o "$results/report.html"
+measure merge "$results" --trends "$results/report.html"
 measure merge "$results"

@@ -19,7 +19,7 @@ use crate::runner::worker::limits::{Limits, Memory};
 /// The run that a command is about.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RunArgs {
-    /// A scenario file, a frozen run, or a folder that `sweep --out` wrote
+    /// A scenario file, a frozen run, or a folder that `sweep --bundles` wrote
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
     /// The seed; shrunk scenarios, frozen runs and kept runs have their own
@@ -34,7 +34,7 @@ pub(crate) struct RunArgs {
 /// `--current-build`
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct CurrentBuild {
-    /// Run the current build of the system's programs, not the copies that a folder of `sweep --out` keeps
+    /// Run the current build of the system's programs, not the copies that a folder of `sweep --bundles` keeps
     #[arg(id = "current_build", long = "current-build")]
     pub is_current: bool,
 }

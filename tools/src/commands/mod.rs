@@ -21,7 +21,6 @@ mod preflight;
 mod progress;
 mod removed;
 mod replay;
-mod report;
 mod reports;
 mod schema;
 mod shrink;
@@ -84,12 +83,11 @@ enum Command {
     CheckHistory(check_history::CheckHistoryArgs),
     /// Create a scenario or a system from a template
     New(new::NewArgs),
-    /// Merge the shards of a sweep
+    /// Merge the shards of a sweep, or report on the sweeps of many commits
     Merge(sweep::merge::MergeArgs),
     /// Run the rest of a shard that has not ended
+    #[command(hide = true)]
     Resume(sweep::resume::ResumeArgs),
-    /// Show bugs, coverage and metrics across commits, as a page for a browser
-    Report(report::ReportArgs),
     /// Print the scenario format as a JSON schema, for editors
     #[command(hide = true, after_help = schema::EXAMPLES)]
     Schema,
@@ -103,7 +101,7 @@ enum Command {
 
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Find bugs", &["sweep", "test", "merge", "resume", "report", "compare", "maelstrom", "check-history"]),
+    ("Find bugs", &["sweep", "test", "merge", "compare", "maelstrom", "check-history"]),
     ("Understand a failure", &["replay", "shrink", "explain", "export"]),
     ("Write scenarios and systems", &["list", "new", "check"]),
     ("Keep the tests effective", &["mutate"]),
@@ -194,7 +192,6 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::New(args) => new::run(&args, &registry, console),
         Command::Merge(args) => sweep::merge::run(&args, &registry, console, workers),
         Command::Resume(args) => sweep::resume::run(&args, &registry, console, workers),
-        Command::Report(args) => report::run(&args, console),
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),
         Command::Worker => serve::run(&registry, &Writers { bundle: bundle::write, partial: partial::write }),

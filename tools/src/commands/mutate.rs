@@ -1,5 +1,6 @@
 //! `dst mutate`: mutates the environment, one [`Mutation`] at a time, and reports whether a scenario notices.
 
+use std::ops::Range;
 use std::path::PathBuf;
 
 use anyhow::Result;
@@ -8,10 +9,10 @@ use serde::Serialize;
 use sim::system::PlantedInfo;
 use sim::{Failure, Mutation, Report};
 
-use crate::base::exit::{BadScenarios, Exit};
+use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
 use crate::commands::console::Console;
-use crate::commands::flags::Parallel;
+use crate::commands::flags::{self, Parallel};
 use crate::report::table;
 use crate::runner::batch::Batch;
 use crate::runner::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
@@ -27,9 +28,9 @@ pub(crate) struct MutateArgs {
     /// A scenario file
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// The most seeds for each mutation
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=MAX_SEEDS))]
-    pub seeds: u64,
+    /// The seeds to try for each mutation: A to B-1, or 0 to N-1
+    #[arg(long, value_name = "A..B|N", default_value = "100", value_parser = flags::seeds)]
+    pub seeds: Range<u64>,
     #[command(flatten)]
     pub parallel: Parallel,
     /// Print one JSON object for each row
@@ -86,14 +87,19 @@ struct FailedRun {
 }
 
 impl FailedRun {
-    fn new(task: &Task<'_>, report: &Report, failure: &Failure) -> FailedRun {
+    fn new(task: &Task<'_>, report: &Report, failure: &Failure, first_seed: u64) -> FailedRun {
         let replay = task.replay_line(report.seed);
-        FailedRun { seeds: report.seed + 1, signature: failure.signature.clone(), replay }
+        FailedRun { seeds: report.seed - first_seed + 1, signature: failure.signature.clone(), replay }
     }
 }
 
 /// Tries all mutations, and prints the table.
 pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let seed_count = args.seeds.end - args.seeds.start;
+    if seed_count > MAX_SEEDS {
+        let title = format!("expected at most {MAX_SEEDS} seeds for each mutation, found {seed_count}");
+        return Err(BadInput::error(title, "lower --seeds"));
+    }
     let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
     reject_frozen(&loaded)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
@@ -103,15 +109,15 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
     let mut vacuous = 0;
     let failed = |report: &Report| {
         vacuous += u64::from(report.is_only_vacuous());
-        let counts = !report.is_only_vacuous() || sim::is_mostly_vacuous(vacuous, args.seeds);
-        Some(FailedRun::new(&baseline, report, report.failure.as_ref().filter(|_| counts)?))
+        let counts = !report.is_only_vacuous() || sim::is_mostly_vacuous(vacuous, seed_count);
+        Some(FailedRun::new(&baseline, report, report.failure.as_ref().filter(|_| counts)?, args.seeds.start))
     };
-    if let Some(FailedRun { signature, replay, .. }) = search(&batch, &baseline, 0..args.seeds, failed)? {
+    if let Some(FailedRun { signature, replay, .. }) = search(&batch, &baseline, args.seeds.clone(), failed)? {
         console.say(&format!("the scenario fails without any mutation, with {signature}:\n  {replay}\n"));
         return Ok(Exit::BugFound);
     }
 
-    let rows = Mutation::ALL.iter().map(|&mutation| try_mutation(mutation, &loaded, args.seeds, &batch));
+    let rows = Mutation::ALL.iter().map(|&mutation| try_mutation(mutation, &loaded, &args.seeds, &batch));
     let rows: Vec<Row> = rows.collect::<Result<_>>()?;
     if args.json {
         rows.iter().try_for_each(|row| console.json(row))?;
@@ -121,12 +127,12 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
             rows.iter().map(Row::cells),
             console.columns().unwrap_or(usize::MAX),
         ))?;
-        console.print(&conclusions(&rows, args.seeds))?;
+        console.print(&conclusions(&rows, seed_count))?;
     }
     Ok(Exit::Passed)
 }
 
-fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Batch) -> Result<Row> {
+fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: &Range<u64>, batch: &Batch) -> Result<Row> {
     let task = Task::new(loaded.scenario.clone(), loaded.entry.system, vec![mutation.name().to_owned()]);
     let bug = loaded.entry.planted_info(mutation.name()).expect("every system has all mutations");
     let mut row = Row {
@@ -135,11 +141,11 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Bat
         verdict: Detection::NotReached,
         first: None,
     };
-    search(batch, &task, 0..seeds, |report| {
+    search(batch, &task, seeds.clone(), |report| {
         let (verdict, failure) = judge(bug, &loaded.expect.fails, report);
         if verdict > row.verdict {
             row.verdict = verdict;
-            row.first = failure.map(|failure| FailedRun::new(&task, report, failure));
+            row.first = failure.map(|failure| FailedRun::new(&task, report, failure, seeds.start));
         }
         (verdict == Detection::Noticed).then_some(())
     })?;

@@ -1,4 +1,4 @@
-//! Resolves the run that a command names: a scenario and a seed, a frozen run, or a bundle of `sweep --out`.
+//! Resolves the run that a command names: a scenario and a seed, a frozen run, or a bundle of `sweep --bundles`.
 
 use std::path::{Path, PathBuf};
 
@@ -67,7 +67,7 @@ fn file(path: &Path) -> Result<PathBuf> {
         return Ok(frozen);
     }
     let title = format!("the folder `{}` is not a bundle with a run: it has no `{FROZEN}`", path.display());
-    Err(BadInput::error(title, "name a folder that `cargo dst sweep --out` wrote, or a scenario and a seed"))
+    Err(BadInput::error(title, "name a folder that `cargo dst sweep --bundles` wrote, or a scenario and a seed"))
 }
 
 fn reject_seed_and_planted(args: &RunArgs, what: &str) -> Result<()> {

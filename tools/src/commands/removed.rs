@@ -12,6 +12,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("corpus", "use `cargo dst sweep seeds`; `replay --keep FILE` adds a run, and `sweep --refresh` updates digests"),
     ("diff", "use `cargo dst explain SCENARIO SEED --diff OTHER`, where OTHER is `nearest`, a seed or a file"),
     ("likelihood", "use `cargo dst explain SCENARIO SEED --likelihood --text`"),
+    ("report", "use `cargo dst merge RESULTS --trends report.html`"),
 ];
 
 /// Each removed flag: the commands that had it, its name, and what to do instead.
@@ -25,6 +26,11 @@ const FLAGS: &[(&[&str], &str, &str)] = &[
         "list the signature under `known` in the `[expect]` table of the scenario",
     ),
     (&["sweep", "merge"], "--tolerate", "list the signatures under `known` in the `[expect]` table of each scenario"),
+    (&["sweep", "merge"], "--fresh", "use `--label`"),
+    (&["sweep", "merge", "maelstrom"], "--out", "use `--bundles`"),
+    (&["sweep"], "--max-failures", "use `--fail-fast`, which stops at the first failure"),
+    (&["sweep"], "--shards", "use `--tasks`"),
+    (&["resume"], "--task", "use `--index`"),
     (&["test"], "--time-limit", "use `--virtual-timeout`"),
 ];
 

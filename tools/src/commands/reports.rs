@@ -23,12 +23,12 @@ pub(crate) struct Reports {
     /// Print all scenarios, counters, percentiles, coverage and probes
     #[arg(short, long, conflicts_with = "json")]
     verbose: bool,
-    /// Write a JUnit report, with a test suite per system and a test case per scenario
+    /// Write a JUnit report, with a test case for each scenario
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
     /// Write the summary as Markdown
     #[arg(long, value_name = "FILE")]
-    markdown: Option<PathBuf>,
+    pub markdown: Option<PathBuf>,
 }
 
 impl Reports {

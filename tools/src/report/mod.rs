@@ -9,7 +9,7 @@
 //! | `file_systems` | where a failure that needs a loss of power still occurs |
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
-//! | `trends` | many sweeps across commits: bugs by state, and the page of `report` |
+//! | `trends` | many sweeps across commits: bugs by state, and the page of `merge --trends` |
 //! | `sweep`, `test`, `shrink`, `likelihood` | the results of these commands |
 
 pub(crate) mod bundle;

@@ -160,5 +160,5 @@ fn read_trace(path: &Path) -> Result<Option<String>> {
     } else {
         return Ok(Some(text));
     };
-    Err(BadInput::error(title, "`cargo dst sweep --out` writes a complete `trace.txt` for each bug"))
+    Err(BadInput::error(title, "`cargo dst sweep --bundles` writes a complete `trace.txt` for each bug"))
 }

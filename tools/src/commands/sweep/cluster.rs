@@ -25,7 +25,7 @@ use crate::runner::sweep::summary::Summary;
 const DEFAULT_PATIENCE: Duration = Duration::from_secs(600);
 
 /// The flags that only the end of a sweep uses.
-const OF_THE_END: [&str; 7] = ["json", "verbose", "junit", "markdown", "out", "strict", "patience"];
+const OF_THE_END: [&str; 7] = ["json", "verbose", "junit", "markdown", "bundles", "strict", "patience"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum On {
@@ -38,11 +38,11 @@ pub(super) enum On {
 #[command(next_help_heading = "On a cluster")]
 pub(super) struct ClusterFlags {
     /// Submit the sweep as a job, and wait for it; --jobs is then the CPUs of each shard, by default 1
-    #[arg(long, value_name = "ENGINE", requires_all = ["shards", "results"], conflicts_with = "shard")]
+    #[arg(long, value_name = "ENGINE", requires_all = ["tasks", "results"], conflicts_with = "shard")]
     pub on: Option<On>,
-    /// The number of shards, each a task of the job
+    /// The number of tasks of the job; each runs one shard
     #[arg(long, value_name = "N", requires = "on", value_parser = clap::value_parser!(u64).range(1..=MAX_SHARDS))]
-    pub shards: Option<u64>,
+    pub tasks: Option<u64>,
     /// Kubernetes: the image with this build as its entry point, and with the scenarios
     #[arg(long, value_name = "NAME", requires = "on", required_if_eq("on", "kubernetes"))]
     image: Option<String>,
@@ -74,10 +74,10 @@ impl ClusterFlags {
             ));
         }
         let runs = definition.plan(Shard::WHOLE).total();
-        match self.shards.filter(|shards| *shards > runs) {
+        match self.tasks.filter(|shards| *shards > runs) {
             Some(shards) => {
                 let title = format!("expected at most one shard for each run, found {shards} shards for {runs}");
-                Err(BadInput::error(title, "lower --shards, or raise --seeds"))
+                Err(BadInput::error(title, "lower --tasks, or raise --seeds"))
             }
             None => Ok(()),
         }

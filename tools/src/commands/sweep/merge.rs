@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Args;
 
 use super::out::{Bundles, Out};
-use super::subjects;
+use super::{subjects, trends};
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
 use crate::commands::flags;
@@ -24,15 +24,18 @@ use crate::runner::worker::Workers;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct MergeArgs {
-    /// The folder that the shards were given with --results, or the folder of one sweep in it
-    #[arg(value_name = "FOLDER")]
+    /// The directory that the shards were given with --results, or that of one sweep in it
+    #[arg(value_name = "RESULTS")]
     folder: PathBuf,
-    /// Choose the sweep with this label
+    /// Merge the sweep that has this label
     #[arg(long, value_name = "LABEL")]
-    fresh: Option<String>,
+    label: Option<String>,
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
     #[arg(long)]
     strict: bool,
+    /// Report on all sweeps instead, and write their bugs, coverage and metrics across commits as an HTML page
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["label", "strict", "verbose", "junit", "bundles"])]
+    trends: Option<PathBuf>,
     #[command(flatten)]
     reports: Reports,
     #[command(flatten)]
@@ -46,14 +49,15 @@ Examples:
   cargo dst sweep --seeds 1000 --shard slice:2/2 --results results
   # on one of them: the summary and the exit code of the whole sweep
   cargo dst merge results
+  # which bugs are new, ongoing, fixed or back?
+  cargo dst merge results --trends report.html
 
-The machines share the folder, or their folders are copied into one. It may hold many sweeps: `merge` takes the one \
-of this build, and asks if there are several. `merge` also judges `[expect.sweep]` and the canaries.
+The shards share the directory of results, or their directories are copied into one. `merge` takes the sweep of this \
+build, and has its verdict. If a shard has not ended, the summary is partial, and shows the command that finishes the \
+shard. --bundles repeats runs, so it needs the build and the scenarios of the sweep.
 
-If a shard is missing, cut or still running, the summary has the bugs so far, says that it is partial, and prints the \
-command that finishes the shard. Its exit code is then 1 or 3.
-
---out repeats runs, so it needs the build and the scenarios of the sweep.";
+--trends reads the record that each sweep leaves in RESULTS/records, and the sweeps that were not merged. Its exit \
+code is 0 whatever the bugs are.";
 
 /// Merges.
 ///
@@ -61,8 +65,11 @@ command that finishes the shard. Its exit code is then 1 or 3.
 ///
 /// If the folder does not hold the shards of one sweep, or the output cannot be written.
 pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    if let Some(file) = &args.trends {
+        return trends::run(&args.folder, file, &args.reports, console);
+    }
     args.reports.of(registry, console, |_| {
-        let folder = find::one(&args.folder, args.fresh.as_deref())?;
+        let folder = find::one(&args.folder, args.label.as_deref())?;
         let Definition { request, .. } = &folder.definition;
         let minimums = flags::minimums(args.strict);
         let out = args.bundles.check()?;

@@ -13,9 +13,9 @@ mod out;
 mod progress;
 pub(crate) mod resume;
 mod subjects;
+mod trends;
 
 use std::collections::BTreeSet;
-use std::num::NonZeroU64;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -45,48 +45,43 @@ const DEFAULT_TIME: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct SweepArgs {
-    /// Scenario files, or folders to look for them in; folders named `large` below these are left out [default:
-    /// scenarios]
+    /// Scenario files, or directories of them; subdirectories named `large` are skipped [default: scenarios]
     #[arg(value_name = "SCENARIO|FOLDER")]
     pub scenarios: Vec<PathBuf>,
     /// The seeds of each scenario: A to B-1, or 0 to N-1
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     pub seeds: Option<Range<u64>>,
-    /// Count the seeds from a number that is derived from LABEL, such as the date or the commit, and not from 0
-    #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
-    pub fresh: Option<String>,
-    /// Start no run after this time; scenarios share the time equally, and each runs at least once [default: 60s,
-    /// unless --seeds is given]
+    /// Start no run after this time [default: 60s, unless --seeds is given]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub lasts: Option<Duration>,
-    #[command(flatten)]
-    pub parallel: Parallel,
-    /// Make only the I-th of every N runs; `cargo dst merge` adds up the --results of the shards
-    #[arg(long, value_name = "slice:I/N")]
-    pub shard: Option<Shard>,
-    /// Keep the results in DIR while the sweep goes on; the same command resumes from there
-    #[arg(long, value_name = "DIR")]
-    pub results: Option<PathBuf>,
+    /// Give the sweep a label, such as the date, from which its first seed is derived
+    #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
+    pub label: Option<String>,
+    /// Stop at the first run that does not pass
+    #[arg(long)]
+    pub fail_fast: bool,
+    /// Run every seed twice, in different processes, to detect nondeterminism
+    #[arg(long)]
+    pub verify: bool,
+    /// Judge every minimum of `[expect.sweep]`, however few runs there are
+    #[arg(long, conflicts_with = "shard")]
+    pub strict: bool,
     #[command(flatten)]
     pub planted: Planted,
-    /// Also search for this planted bug, in runs that are not counted, and fail unless it is found
+    /// Also search for this planted bug, in separate runs, and fail unless it is found
     #[arg(long = "canary", value_name = "NAME", conflicts_with = "planted")]
     pub canaries: Vec<String>,
     /// Record the new digests of kept runs that have drifted
     #[arg(long, conflicts_with_all = ["results", "shard"])]
     pub refresh: bool,
-    /// Judge every minimum of `[expect.sweep]`, however few runs there are
-    #[arg(long, conflicts_with = "shard")]
-    pub strict: bool,
-    /// Run every seed twice, the second time in another process and environment, to detect nondeterminism
-    #[arg(long)]
-    pub verify: bool,
-    /// Stop at the first run that does not pass
-    #[arg(long, conflicts_with = "max_failures")]
-    pub fail_fast: bool,
-    /// Stop after N runs that did not pass
-    #[arg(long, value_name = "N")]
-    pub max_failures: Option<NonZeroU64>,
+    /// Run only the I-th of N shards; `cargo dst merge` adds up their --results
+    #[arg(long, value_name = "slice:I/N")]
+    pub shard: Option<Shard>,
+    /// Save the results in DIR; the same command resumes from there
+    #[arg(long, value_name = "DIR")]
+    pub results: Option<PathBuf>,
+    #[command(flatten)]
+    pub parallel: Parallel,
     #[command(flatten)]
     pub reports: Reports,
     #[command(flatten)]
@@ -97,89 +92,40 @@ pub(crate) struct SweepArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  # all scenarios, for a minute
-  cargo dst sweep
-  # each scenario of a folder, with seeds 0 to 999
+  # each scenario of a directory, with seeds 0 to 999
   cargo dst sweep scenarios/kv --seeds 1000
-  # one scenario, with as many seeds as ten minutes allow
-  cargo dst sweep scenarios/kv/crash.toml --for 10m
-  # how many seeds does it take to find this planted bug?
-  cargo dst sweep scenarios/kv --planted rsm.executes-again --fail-fast
   # the runs that are kept as regression tests
   cargo dst sweep seeds
-  # with every scenario, counter, percentile and probe
-  cargo dst sweep scenarios/kv --seeds 200 --verbose
-  # a system with long runs that need much memory
-  cargo dst sweep scenarios/kv --timeout 10m --memory 16GiB
-  # for CI: each seed twice, with output for machines
-  cargo dst sweep --seeds 200 --verify --json
-  # for CI: a page, a test report, and a folder with trace and history for each distinct bug
-  cargo dst sweep --seeds 200 --markdown summary.md --junit report.xml --out bugs
+  # in CI: each seed twice, with reports and a bundle for each bug
+  cargo dst sweep --seeds 200 --verify --junit report.xml --bundles bugs
   # each night: new seeds, and the proof that the sweep can find a bug
-  cargo dst sweep --fresh 2026-12-26 --for 1h --canary rsm.executes-again --results results
-  # half of the runs; see `cargo dst merge --help`
-  cargo dst sweep --seeds 1000 --shard slice:1/2 --results results
+  cargo dst sweep --label 2026-12-26 --for 1h --canary rsm.executes-again --results results
   # 200 shards of an hour each, on Slurm
-  cargo dst sweep --for 1h --on slurm --shards 200 --results results -- --partition=batch
-  # on Kubernetes, where the claim `dst` holds the folder of results
-  cargo dst sweep --for 1h --on kubernetes --shards 200 --image dst:1 --volume dst --results results
+  cargo dst sweep --for 1h --on slurm --tasks 200 --results results -- --partition=batch
 
-With --planted, the sweep skips the systems without that bug, and reports whether it is found.
-
-A sweep runs seed 0 of every scenario, then seed 1, and so on. With --for, the scenario with the \
-least time so far is next. Each shard has every N-th seed of each scenario, and the whole time.
-
-With --on, the nodes and this machine share --results, and the summary comes from there alone. The engine repeats \
-a shard that was lost or cut, but not for a bug. Ctrl-C cancels the job. The same command submits only the shards \
-that have not ended.
-
-A canary is searched for first, in the scenarios of its system with the same seeds, for at most a tenth of the time.
-
-A minimum of `[expect.sweep]` is judged once its scenario has had 200 runs, or its own `sweep_seeds`. A shorter sweep \
-only lists the minimums that it has not reached. --strict judges them all, which suits fixed seeds that are known to \
-reach them. An unmet expectation is no bug of the system, but the exit code is 1.
-
-Worker processes make the runs. A run that hangs, aborts, overflows its stack or \
-exits costs one seed: the run fails, for example with `process:hang`, which names the place, and has a replay line. \
-A run that exceeds --memory, or is still making progress at the end of --timeout, is `unknown`. After three hangs or \
-timeouts the sweep abandons the scenario.
-If another program killed a run, or memory ran out in a process that had made other runs, the run is repeated in a fresh process, \
-and only that result counts. A process that has grown to half of --memory is replaced.
-
-The shortest run of each bug is repeated in a fresh process. If the run differs there, it depends on more than its \
-seed: it has no replay line, the first event that differs is shown, and the exit code is 3. With --verify the second \
-process makes the runs in another order, and has another environment, locale, time zone, folder, number of threads \
-and addresses. So --verify also finds state that a run leaves behind for the next one, such as a `static` counter.
-
-Ctrl-C, SIGTERM or SIGHUP stops a sweep and prints a summary; the exit code is 3 unless a bug was found. A second Ctrl-C \
-stops at once. A sweep that is killed leaves its bugs in --out, --junit and --markdown, and the two reports say that \
-it has not ended. --results is written for each new bug, and at least every 30 seconds.";
+The pages ci.md and clusters.md of the guide describe verdicts, reports, limits and shards.";
 
 impl SweepArgs {
     /// The flags that choose the runs.
     fn request(&self) -> Result<Request> {
         let sorted = |names: &[String]| names.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut seeds = self.seeds.clone();
-        if let (Some(seeds), Some(label)) = (&mut seeds, &self.fresh) {
+        if let (Some(seeds), Some(label)) = (&mut seeds, &self.label) {
             if seeds.end > SEEDS_OF_LABEL {
-                let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --fresh, found {seeds:?}");
-                return Err(BadInput::error(title, "with --fresh, --seeds counts from the first seed of the label"));
+                let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --label, found {seeds:?}");
+                return Err(BadInput::error(title, "with --label, --seeds counts from the first seed of the label"));
             }
             *seeds = first_seed_of(label) + seeds.start..first_seed_of(label) + seeds.end;
         }
-        let stop_after = match self.max_failures {
-            _ if self.fail_fast => StopAfter::Failures(1),
-            most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
-        };
         Ok(Request {
             budget: self.lasts.or(seeds.is_none().then_some(DEFAULT_TIME)),
             seeds,
-            label: self.fresh.clone(),
-            shards: self.shard.map(|shard| shard.of).or(self.cluster.shards).unwrap_or(1),
+            label: self.label.clone(),
+            shards: self.shard.map(|shard| shard.of).or(self.cluster.tasks).unwrap_or(1),
             planted: sorted(&self.planted.names),
             canaries: sorted(&self.canaries),
             verify: self.verify,
-            stop_after,
+            stop_after: if self.fail_fast { StopAfter::FirstFailure } else { StopAfter::Never },
             limits: self.parallel.limits.get(),
         })
     }

@@ -1,4 +1,4 @@
-//! `--out DIR`: a folder for each distinct failure, with everything about the run that shows it best.
+//! `--bundles DIR`: a folder for each distinct failure, with everything about the run that shows it best.
 //!
 //! A worker repeats that run with a recorder. Each folder is written under a temporary name, and then replaces the
 //! older folder of the same failure. Its name depends only on the system and the identity. Folders of earlier sweeps
@@ -49,11 +49,11 @@ type Mark = (u64, i64, i64);
 /// The flags for bundles.
 #[derive(Debug, Args)]
 pub(crate) struct Bundles {
-    /// Write a folder in DIR for each distinct bug, with the scenario, trace and history of its shortest run
-    #[arg(long, value_name = "DIR")]
+    /// Write a directory in DIR for each distinct bug, with its shortest run, shrunk and explained
+    #[arg(id = "bundles", long = "bundles", value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Do not search for the smallest failing scenario of each folder of --out
-    #[arg(long, requires = "out")]
+    /// Do not shrink the runs of --bundles
+    #[arg(long, requires = "bundles")]
     no_shrink: bool,
 }
 
@@ -171,7 +171,7 @@ fn subject_of<'t, 'a>(failure: &Failure, subjects: &'t [Subject<'a>]) -> Option<
 /// A new bundle with its marker and its scenario, under a temporary name.
 fn begin(out: &Path, subject: &Subject<'_>) -> io::Result<TempDir> {
     let new = beside(out)?;
-    fs::write(new.path().join(MARK), "`dst sweep --out` made this folder, and the next one removes it.\n")?;
+    fs::write(new.path().join(MARK), "`dst sweep --bundles` made this folder, and the next one removes it.\n")?;
     fs::write(new.path().join("scenario.toml"), subject.loaded.scenario.source())?;
     Ok(new)
 }

@@ -27,12 +27,12 @@ pub(crate) struct ResumeArgs {
     /// The folder of the sweep, in RESULTS/sweeps
     #[arg(value_name = "SWEEP")]
     folder: PathBuf,
-    /// The number of the shard, from 1; with --task a list, such as 1-3,7
+    /// The number of the shard, from 1; with --index a list, such as 1-3,7
     #[arg(value_name = "SHARD", value_parser = shards)]
     shards: Shards,
     /// Run the N-th shard of the list, from 0, as a task of a cluster: exit with 3 if it is to be retried, else with 0
     #[arg(long, value_name = "N")]
-    task: Option<usize>,
+    index: Option<usize>,
     #[command(flatten)]
     parallel: Parallel,
     #[command(flatten)]
@@ -52,7 +52,7 @@ saved, with the rest of its time. One that has ended makes no run. Two attempts 
 The build and the scenarios must be those of the sweep. --timeout and --memory are those of the sweep, unless they \
 are given.
 
-The jobs of `cargo dst sweep --on` use --task. A retry changes nothing after a bug, nondeterminism or bad input, so \
+The jobs of `cargo dst sweep --on` use --index. A retry changes nothing after a bug, nondeterminism or bad input, so \
 the exit code is then 0. The verdict is that of `cargo dst merge`.";
 
 /// A list of shards.
@@ -69,10 +69,10 @@ fn shards(text: &str) -> Result<Shards, &'static str> {
 
 impl ResumeArgs {
     /// The shard to run.
-    fn index(&self) -> Result<u64> {
+    fn shard(&self) -> Result<u64> {
         let mut shards = self.shards.0.iter().cloned().flatten();
-        let index = shards.nth(self.task.unwrap_or(0)).filter(|_| self.task.is_some() || shards.next().is_none());
-        let help = "name one shard, or choose one of a list with --task, which counts from 0";
+        let index = shards.nth(self.index.unwrap_or(0)).filter(|_| self.index.is_some() || shards.next().is_none());
+        let help = "name one shard, or choose one of a list with --index, which counts from 0";
         index.ok_or_else(|| BadInput::error("the arguments do not name one shard", help))
     }
 }
@@ -83,9 +83,9 @@ impl ResumeArgs {
 ///
 /// If the sweep has no such shard, is of another build or other scenarios, or the output cannot be written.
 pub(crate) fn run(args: &ResumeArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let index = args.index()?;
+    let index = args.shard()?;
     let exit = resume(args, index, registry, console, workers);
-    if args.task.is_none() {
+    if args.index.is_none() {
         return exit;
     }
     let is_refused = exit.unwrap_or_else(|error| error::print(&error, console)) == Exit::BadInput;

@@ -13,9 +13,6 @@ use crate::runner::trends::evidence::CONFIDENCE;
 use crate::runner::trends::idle::Reason;
 use crate::runner::trends::record::Record;
 
-/// The start of each such page.
-pub(crate) const MARK: &str = "<!DOCTYPE html>\n<!-- Sweeps, as `dst report` shows them. -->\n";
-
 const HEAD: &str = r#"<html lang="en">
 <head>
 <meta charset="utf-8">
@@ -46,7 +43,7 @@ pub(crate) fn html(trends: &Trends) -> String {
     let sections = [bugs(trends), systems(&trends.commits), idle(trends), sweeps(trends)].concat();
     let (style, tiles, tally) = (include_str!("style.css"), tiles.concat(), words::tally(trends));
     format!(
-        "{MARK}{HEAD}\n<title>Bugs at {last}: {tally}</title>\n<style>\n{style}</style>\n</head>\n<body>\n\
+        "<!DOCTYPE html>\n{HEAD}\n<title>Bugs at {last}: {tally}</title>\n<style>\n{style}</style>\n</head>\n<body>\n\
          <header><div><h1>Sweeps up to <code>{last}</code></h1><p>{extent}</p></div><nav>{tiles}</nav></header>\n\
          <ul id=\"notices\">{notices}</ul>\n{sections}</body>\n</html>\n"
     )

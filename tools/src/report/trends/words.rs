@@ -107,7 +107,7 @@ pub(crate) fn evidence(bug: &Bug) -> Option<String> {
         Some(Obstacle::NotSwept) if is_alone => "; its scenario was removed or left out",
         Some(Obstacle::NotSwept) => "; its scenarios were removed or left out",
         Some(Obstacle::Hidden) => "; it is hidden by another failure, counts as known, or a canary was missed",
-        Some(Obstacle::SameSeeds) => "; the sweeps repeat their seeds, so use --fresh",
+        Some(Obstacle::SameSeeds) => "; the sweeps repeat their seeds, so use --label",
     };
     if !edited.is_empty() {
         let which = if is_alone { "its scenario" } else { "a scenario" };

@@ -1,6 +1,6 @@
 //! Runs the shards of a sweep as a job of an existing engine: `slurm` or `kubernetes`, through the engine's `client`.
 //!
-//! Each task of the job runs `dst resume --task`, whose exit code only says whether to retry. An engine is asked
+//! Each task of the job runs `dst resume --index`, whose exit code only says whether to retry. An engine is asked
 //! whether the job goes on, and why a task failed. It is never asked for the verdict, which comes from the results.
 
 pub(crate) mod client;
@@ -66,7 +66,7 @@ pub(crate) trait Engine {
 impl Job<'_> {
     /// The arguments of a task, up to its number.
     fn arguments(&self, folder: String) -> Vec<String> {
-        let flags = ["--jobs".to_owned(), self.cpus.to_string(), "--task".to_owned()];
+        let flags = ["--jobs".to_owned(), self.cpus.to_string(), "--index".to_owned()];
         ["resume".to_owned(), folder, text::ranges(self.shards)].into_iter().chain(flags).collect()
     }
 

@@ -63,8 +63,8 @@ pub(crate) struct Request {
 pub(crate) enum StopAfter {
     /// The sweep never stops early.
     Never,
-    /// After this many runs that did not pass.
-    Failures(u64),
+    /// After the first run that does not pass.
+    FirstFailure,
     /// When the planted bug is found. Only the search for a canary stops in this way.
     Found,
 }
@@ -171,7 +171,7 @@ impl Definition {
         let Request { seeds, label, budget, shards, planted, canaries, verify, stop_after, limits } = &self.request;
         let flags = [
             ("--seeds", json!(seeds)),
-            ("--fresh", json!(label)),
+            ("--label", json!(label)),
             ("--for", json!(budget)),
             ("the number of shards", json!(shards)),
             ("--planted", json!(planted)),

@@ -136,7 +136,7 @@ impl<'a> Tally<'a> {
         let Totals { bugs, searches, .. } = &self.totals;
         match self.definition.request.stop_after {
             StopAfter::Never => false,
-            StopAfter::Failures(most) => bugs.by_identity.values().map(|bug| bug.count).sum::<u64>() >= most,
+            StopAfter::FirstFailure => !bugs.by_identity.is_empty(),
             StopAfter::Found => searches.iter().all(|search| search.found),
         }
     }

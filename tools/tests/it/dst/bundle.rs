@@ -1,4 +1,4 @@
-//! `dst sweep --out DIR`
+//! `dst sweep --bundles DIR`
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +17,7 @@ fn files(folder: &Path) -> BTreeSet<String> {
 fn a_bundle_has_all_about_the_run() {
     let out = tempfile::tempdir().unwrap();
     let dir = out.path().join("made/on/demand");
-    let line = format!("sweep tests/scenarios --seeds 20 --out {}", dir.display());
+    let line = format!("sweep tests/scenarios --seeds 20 --bundles {}", dir.display());
     let failure = dst(&format!("{line} --json")).expect(Exit::BugFound).last()["failures"][0].clone();
     let bundle = Path::new(failure["bundle"].as_str().unwrap()).to_owned();
     assert_eq!(files(&dir).len(), 1, "one folder for one bug, and nothing else");
@@ -91,7 +91,7 @@ fn a_check_that_gives_up_keeps_history_and_trace() {
     let file = out.path().join("s.toml");
     let text = "[system]\nname = \"forgetful\"\nclients = 2\n[run]\nmain = \"2s\"\ncheck_budget = 1\n[[workload]]\nname = \"mixed\"\n";
     fs::write(&file, text).unwrap();
-    let line = format!("sweep {} --seeds 1 --json --out {}", file.display(), out.path().join("bugs").display());
+    let line = format!("sweep {} --seeds 1 --json --bundles {}", file.display(), out.path().join("bugs").display());
     let last = dst(&line).last();
     let failure = &last["failures"][0];
     assert_eq!((&last["unknown"], &failure["signature"]), (&1.into(), &"unknown:linearizable".into()));
@@ -103,14 +103,14 @@ fn a_check_that_gives_up_keeps_history_and_trace() {
 #[test]
 fn an_unmet_expectation_of_the_sweep_has_no_bundle() {
     let out = tempfile::tempdir().unwrap();
-    dst(&format!("sweep tests/others/never.toml --seeds 3 --out {}", out.path().display())).expect(Exit::BugFound);
+    dst(&format!("sweep tests/others/never.toml --seeds 3 --bundles {}", out.path().display())).expect(Exit::BugFound);
     assert_eq!(files(out.path()).len(), 0);
 }
 
 #[test]
 fn a_run_that_does_not_fail_again_is_the_harness_failing() {
     let out = tempfile::tempdir().unwrap();
-    let line = format!("sweep tests/others/once.toml --seeds 1 --out {}", out.path().display());
+    let line = format!("sweep tests/others/once.toml --seeds 1 --bundles {}", out.path().display());
     let ended = dst(&line).expect(Exit::HarnessFailed);
     assert!(ended.err.contains("when it was repeated the run did not fail"), "{}", ended.err);
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
@@ -121,7 +121,7 @@ fn a_run_that_does_not_fail_again_is_the_harness_failing() {
 #[test]
 fn nothing_is_left_where_nothing_failed() {
     let out = tempfile::tempdir().unwrap();
-    dst(&format!("sweep tests/scenarios/calm.toml --seeds 2 --out {}", out.path().display())).expect(Exit::Passed);
+    dst(&format!("sweep tests/scenarios/calm.toml --seeds 2 --bundles {}", out.path().display())).expect(Exit::Passed);
     assert_eq!(files(out.path()).len(), 0);
 }
 
@@ -129,7 +129,7 @@ fn nothing_is_left_where_nothing_failed() {
 fn what_an_earlier_sweep_made_is_removed_and_nothing_else() {
     let out = tempfile::tempdir().unwrap();
     let sweep =
-        |scenario: &str| dst(&format!("sweep tests/{scenario} --seeds 20 --json --out {}", out.path().display()));
+        |scenario: &str| dst(&format!("sweep tests/{scenario} --seeds 20 --json --bundles {}", out.path().display()));
     sweep("others/failing.toml").expect(Exit::BugFound);
     let stale = files(out.path());
     assert_eq!(stale.len(), 1);
@@ -153,7 +153,7 @@ fn what_an_earlier_sweep_made_is_removed_and_nothing_else() {
 
 #[test]
 fn a_place_without_room_for_folders_is_bad_input() {
-    let ended = dst("sweep tests/scenarios --seeds 1000000 --out Cargo.toml").expect(Exit::BadInput);
+    let ended = dst("sweep tests/scenarios --seeds 1000000 --bundles Cargo.toml").expect(Exit::BadInput);
     assert!(ended.err.contains("cannot make folders in `Cargo.toml`"), "{}", ended.err);
     assert_eq!(ended.out, "");
 }

@@ -9,6 +9,7 @@ fn bad_input_is_one_error() {
     for (line, says) in [
         ("sweep tests/scenarios --planted duplicates", "did you mean `world.duplicates`"),
         ("replay tests/scenarios/calm.toml 0 --planted wrold.duplicates", "did you mean `world.duplicates`"),
+        ("mutate tests/scenarios/plain.toml --seeds 5..1000006", "found 1000001"),
         ("mutate tests/others/broken.toml", "broken.toml:"),
     ] {
         let ended = dst(line).expect(Exit::BadInput);

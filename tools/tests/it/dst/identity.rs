@@ -169,7 +169,7 @@ fn two_bugs_with_one_signature_are_counted_and_merged_as_two() {
         }
         assert_eq!(folder.dst("merge @/results --json", Exit::BugFound).last()["failures"], bugs);
 
-        let bundles = sweep("--json --out @/bugs --no-shrink").last()["failures"].clone();
+        let bundles = sweep("--json --bundles @/bugs --no-shrink").last()["failures"].clone();
         assert_ne!(bundles[0]["bundle"], bundles[1]["bundle"]);
     }
 }

@@ -59,7 +59,7 @@ impl Results {
 fn the_sum_of_the_shards_is_what_one_sweep_says() {
     for flags in [
         "tests/scenarios --seeds 20",
-        "tests/scenarios --seeds 3..9 --fresh monday --canary forgetful.stale --canary forgetful.harmless",
+        "tests/scenarios --seeds 3..9 --label monday --canary forgetful.stale --canary forgetful.harmless",
         "tests/scenarios --seeds 7..19 --planted forgetful.stale --planted forgetful.panics",
         "tests/scenarios/calm.toml --seeds 9 --planted forgetful.harmless",
         "tests/others/unmet.toml tests/others/failing.toml --seeds 5",
@@ -134,16 +134,16 @@ fn failed_seeds(ended: &Ended) -> Vec<u64> {
 #[test]
 fn a_label_has_its_own_seeds_and_prints_them() {
     let sweep = |flags: &str| dst(&format!("sweep tests/others/failing.toml {flags}")).expect(Exit::BugFound);
-    let monday = sweep("--fresh monday --seeds 2..4 --json");
+    let monday = sweep("--label monday --seeds 2..4 --json");
     let first = monday.last()["first_seed"].as_u64().unwrap();
     assert_eq!((failed_seeds(&monday), first % 1_000_000_000), (vec![first, first + 1], 2));
-    assert_eq!(failed_seeds(&sweep("--fresh monday --for 0s --json")), [first - 2]);
-    assert!(failed_seeds(&sweep("--fresh tuesday --seeds 1 --json"))[0].abs_diff(first) > 999_999_000);
-    let screen = sweep("--fresh monday --seeds 2..4");
+    assert_eq!(failed_seeds(&sweep("--label monday --for 0s --json")), [first - 2]);
+    assert!(failed_seeds(&sweep("--label tuesday --seeds 1 --json"))[0].abs_diff(first) > 999_999_000);
+    let screen = sweep("--label monday --seeds 2..4");
     assert!(screen.out.contains(&format!("seeds from {first}, for the label monday")), "{}", screen.out);
     let replay = monday.last()["failures"][0]["replay"].as_str().unwrap().replace("cargo dst ", "");
     dst(&replay).expect(Exit::BugFound);
-    Results::new().refuses("sweep tests/scenarios --fresh x --seeds 1000000001", "at most 1000000000 seeds");
+    Results::new().refuses("sweep tests/scenarios --label x --seeds 1000000001", "at most 1000000000 seeds");
 }
 
 #[test]
@@ -243,18 +243,18 @@ fn merge_never_guesses_the_sweep() {
     let results = Results::new();
     results.refuses("merge @", "expected a sweep in");
     results.refuses("merge @/nowhere", "cannot read");
-    results.dst("sweep tests/scenarios/calm.toml --seeds 1 --fresh monday --results @").expect(Exit::Passed);
+    results.dst("sweep tests/scenarios/calm.toml --seeds 1 --label monday --results @").expect(Exit::Passed);
     let monday = results.file("").display().to_string();
-    results.refuses("merge @ --fresh tuesday", "expected a sweep with the label tuesday");
+    results.refuses("merge @ --label tuesday", "expected a sweep with the label tuesday");
     results.refuses(&format!("sweep tests/scenarios --results {monday}"), "found the folder of one sweep");
-    results.dst("sweep tests/others/failing.toml --seeds 1 --fresh tuesday --results @").expect(Exit::BugFound);
+    results.dst("sweep tests/others/failing.toml --seeds 1 --label tuesday --results @").expect(Exit::BugFound);
     results.refuses("merge @", "expected one sweep of this build");
-    results.dst("merge @ --fresh tuesday").expect(Exit::BugFound);
+    results.dst("merge @ --label tuesday").expect(Exit::BugFound);
     results.dst(&format!("merge {monday}")).expect(Exit::Passed);
     fs::write(format!("{monday}/sweep.json"), "").unwrap();
-    results.dst("merge @ --fresh tuesday").expect(Exit::BugFound);
+    results.dst("merge @ --label tuesday").expect(Exit::BugFound);
     results.refuses("merge @", "is damaged");
-    results.refuses("merge @ --fresh monday", "is damaged");
+    results.refuses("merge @ --label monday", "is damaged");
 }
 
 #[test]
@@ -311,6 +311,6 @@ fn what_is_of_another_sweep_is_refused() {
 #[test]
 fn a_merge_writes_the_bundles() {
     let results = Results::of("tests/scenarios/crash.toml --seeds 20", 2);
-    let sum = results.dst("merge @ --json --out @/bugs --no-shrink").expect(Exit::BugFound).last();
+    let sum = results.dst("merge @ --json --bundles @/bugs --no-shrink").expect(Exit::BugFound).last();
     dst(&format!("replay {}/frozen.toml", sum["failures"][0]["bundle"].as_str().unwrap())).expect(Exit::BugFound);
 }

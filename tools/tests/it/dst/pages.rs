@@ -97,7 +97,7 @@ fn a_place_that_cannot_be_written_is_bad_input_before_anything_runs() {
 fn both_link_to_the_minimal_scenario_and_the_page_of_a_bundle() {
     let out = tempfile::tempdir().unwrap();
     let (junit, markdown) =
-        pages(&format!("tests/scenarios/crash.toml --seeds 20 --out {}", out.path().display()), Exit::BugFound);
+        pages(&format!("tests/scenarios/crash.toml --seeds 20 --bundles {}", out.path().display()), Exit::BugFound);
     for (text, open, close) in [(junit, "[[ATTACHMENT|", "]]"), (markdown, "](<", ">)")] {
         let links: Vec<&Path> =
             text.split(open).skip(1).map(|rest| Path::new(rest.split(close).next().unwrap())).collect();

@@ -102,7 +102,7 @@ fn the_summary_has_the_metrics_of_each_scenario_and_of_each_system() {
 
 #[test]
 fn the_result_is_the_same_with_any_number_of_jobs() {
-    for flags in ["--seeds 20", "--seeds 20 --max-failures 3", "--seeds 20 --planted forgetful.stale --fail-fast"] {
+    for flags in ["--seeds 20", "--seeds 20 --fail-fast", "--seeds 20 --planted forgetful.stale --fail-fast"] {
         let sweep = |jobs| dst(&format!("sweep tests/scenarios {flags} --jobs {jobs} --json")).expect(Exit::BugFound);
         let (one, four) = (sweep(1), sweep(4));
         assert_eq!(lasting(&one), lasting(&four), "{flags}");
@@ -115,14 +115,11 @@ fn the_result_is_the_same_with_any_number_of_jobs() {
 }
 
 #[test]
-fn it_stops_after_enough_failures() {
-    for (flag, failures) in [("--fail-fast", 1), ("--max-failures 3", 3)] {
-        let ended = dst(&format!("sweep tests/scenarios/crash.toml --seeds 1000 --json {flag}")).expect(Exit::BugFound);
-        let summary = ended.last();
-        assert_eq!(summary["failed"], failures);
-        assert_eq!(summary["complete"], false);
-        assert!(summary["runs"].as_u64().unwrap() < 100);
-    }
+fn it_stops_at_the_first_failure() {
+    let summary = dst("sweep tests/scenarios/crash.toml --seeds 1000 --json --fail-fast").expect(Exit::BugFound).last();
+    assert_eq!(summary["failed"], 1);
+    assert_eq!(summary["complete"], false);
+    assert!(summary["runs"].as_u64().unwrap() < 100);
 }
 
 #[test]

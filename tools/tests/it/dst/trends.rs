@@ -1,4 +1,4 @@
-//! The records in a folder of results, and `dst report`. `workers::trends` has several commits.
+//! The records in a folder of results, and `dst merge --trends`. `workers::trends` has several commits.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -24,7 +24,7 @@ impl Results {
     }
 
     fn report(&self) -> Value {
-        self.dst("report @ -o @/report.html --json").expect(Exit::Passed).last()
+        self.dst("merge @ --trends @/report.html --json").expect(Exit::Passed).last()
     }
 
     /// The runs of the only sweep in the report, and whether it is partial.
@@ -53,7 +53,7 @@ fn a_record_is_replaced_only_by_one_that_is_as_complete() {
     shard(1);
     results.dst("merge @");
     assert_eq!(results.reported(), json!([10, true]));
-    assert!(results.dst("report @ -o @/report.html").out.contains("at the last commit: partial"));
+    assert!(results.dst("merge @ --trends @/report.html").out.contains("at the last commit: partial"));
     shard(2);
     assert_eq!(results.reported(), json!([20, false]));
     results.dst("merge @");
@@ -81,7 +81,7 @@ fn a_missed_canary_and_an_early_stop_are_reported() {
     let results = Results::new();
     results.dst("sweep tests/scenarios/calm.toml --seeds 3 --canary forgetful.harmless --results @");
     results.dst(&format!("sweep {CRASH} --fail-fast --results @"));
-    let ended = results.dst("report @ -o @/report.html --markdown @/report.md").expect(Exit::Passed);
+    let ended = results.dst("merge @ --trends @/report.html --markdown @/report.md").expect(Exit::Passed);
     let [page, markdown] = ["report.html", "report.md"].map(|name| fs::read_to_string(results.path(name)).unwrap());
     for text in [&ended.out, &page, &markdown] {
         assert!(text.contains("missed the canary forgetful.harmless"), "{text}");
@@ -110,7 +110,9 @@ fn trouble_with_the_records_changes_no_verdict() {
         fs::remove_file(results.path("records")).unwrap();
         fs::create_dir(results.path("records")).unwrap();
         fs::write(results.path("records/cut.json"), "{\"format\":1,\"swe").unwrap();
-        for ended in [results.dst("merge @").expect(exit), results.dst("report @ -o @/r.html").expect(Exit::Passed)] {
+        for ended in
+            [results.dst("merge @").expect(exit), results.dst("merge @ --trends @/r.html").expect(Exit::Passed)]
+        {
             assert!(ended.err.contains("records/cut.json` is unreadable (EOF"), "{}", ended.err);
         }
         assert!(fs::read_to_string(results.path("r.html")).unwrap().contains("cut.json"));
@@ -127,15 +129,11 @@ fn the_directory_of_an_earlier_version_is_named() {
 #[test]
 fn bad_input_writes_nothing() {
     let results = Results::new();
-    results.refuses("report @/nowhere -o @/r.html", "expected a folder of results");
-    results.refuses("report @ -o @/r.html", "found none");
+    results.refuses("merge @/nowhere --trends @/r.html", "expected a folder of results");
+    results.refuses("merge @ --trends @/r.html", "found none");
     results.dst(&format!("sweep {CRASH} --results @"));
-    results.refuses("report @ -o @/nowhere/r.html", "there is no folder");
-    results.refuses("report @ -o @/r.html --markdown @/nowhere/r.md", "there is no folder");
-    results.refuses("report @ -o @/r.html --markdown @/r.html", "named for both");
+    results.refuses("merge @ --trends @/nowhere/r.html", "there is no folder");
+    results.refuses("merge @ --trends @/r.html --markdown @/nowhere/r.md", "there is no folder");
+    results.refuses("merge @ --trends @/r.html --markdown @/r.html", "named for both");
     assert!(!results.path("r.html").exists());
-    fs::write(results.path("r.html"), "mine").unwrap();
-    results.refuses("report @ -o @/r.html", "--force");
-    results.dst("report @ -o @/r.html --force").expect(Exit::Passed);
-    results.dst("report @ -o @/r.html").expect(Exit::Passed);
 }

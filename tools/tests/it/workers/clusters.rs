@@ -11,8 +11,8 @@ use tempfile::TempDir;
 
 use super::{Ended, Sweep, children, dst, launch, program, scenarios};
 
-const SLURM: &str = "sweep a.toml --seeds 12 --on slurm --shards 3 --results results";
-const KUBERNETES: &str = "sweep a.toml --seeds 12 --on kubernetes --image dst:1 --shards 3 --results results";
+const SLURM: &str = "sweep a.toml --seeds 12 --on slurm --tasks 3 --results results";
+const KUBERNETES: &str = "sweep a.toml --seeds 12 --on kubernetes --image dst:1 --tasks 3 --results results";
 
 /// An `sbatch` that runs the tasks of `$TASKS`, or else all, before it returns.
 const SBATCH: &str = r#"cat >job; echo "$2 $4" >>submitted
@@ -55,9 +55,9 @@ fn says_once(ended: &Ended, text: &str) {
 #[test]
 fn the_job_files() {
     for (name, flags) in [
-        ("slurm", r"--on slurm --shards 2500 --for 1h --jobs 4 -- --partition batch --comment=it's\"),
-        ("kubernetes", "--on kubernetes --image dst:1 --shards 200 --for 1h --jobs 4 --volume dst/nightly"),
-        ("kubernetes_with_a_path", "--on kubernetes --image dst:1 --shards 2 --seeds 2"),
+        ("slurm", r"--on slurm --tasks 2500 --for 1h --jobs 4 -- --partition batch --comment=it's\"),
+        ("kubernetes", "--on kubernetes --image dst:1 --tasks 200 --for 1h --jobs 4 --volume dst/nightly"),
+        ("kubernetes_with_a_path", "--on kubernetes --image dst:1 --tasks 2 --seeds 2"),
     ] {
         let folder = folder();
         let ended = dst(&folder, &format!("sweep a.toml --results results --print {flags}")).end().expect(0);
@@ -75,11 +75,11 @@ fn the_job_files() {
 fn bad_flags_write_nothing() {
     let folder = folder();
     for (flags, error) in [
-        ("--on slurm --shards 13", "found 13 shards for 12"),
-        ("--on slurm --shards 2 --image dst:1", "--image is for Kubernetes"),
-        ("--on kubernetes --shards 2", "required arguments were not provided"),
-        ("--on slurm --shards 2 --print --json", "cannot be used with"),
-        ("--shards 2", "required arguments were not provided"),
+        ("--on slurm --tasks 13", "found 13 shards for 12"),
+        ("--on slurm --tasks 2 --image dst:1", "--image is for Kubernetes"),
+        ("--on kubernetes --tasks 2", "required arguments were not provided"),
+        ("--on slurm --tasks 2 --print --json", "cannot be used with"),
+        ("--tasks 2", "required arguments were not provided"),
     ] {
         says_once(&dst(&folder, &format!("sweep . --seeds 12 --results results {flags}")).end().expect(2), error);
         assert!(!folder.path().join("results").exists());
@@ -102,7 +102,7 @@ fn a_missing_client_and_a_refused_job_are_one_error() {
 fn a_refused_array_cancels_the_earlier_ones() {
     let folder = folder();
     let sbatch = r#"echo "$2 $4" >>submitted; [ "$4" != 2000 ] && echo "1$4;far""#;
-    let line = "sweep a.toml --on slurm --shards 2500 --results results";
+    let line = "sweep a.toml --on slurm --tasks 2500 --results results";
     with(&folder, line, &[("sbatch", sbatch), ("scancel", r#"echo "$@" >cancelled"#)]).end().expect(2);
     assert_eq!(read(&folder, "submitted"), "--array=0-999 0\n--array=0-999 1000\n--array=0-499 2000\n");
     assert_eq!(read(&folder, "cancelled"), "--clusters=far 10 11000\n");
@@ -116,7 +116,7 @@ fn the_same_command_submits_the_shards_that_have_not_ended() {
     assert_eq!(partial.summary()["unfinished_shards"], serde_json::json!([1, 3]));
     says_once(&partial, "its task ended as TIMEOUT");
     says_once(&partial, "found panic");
-    let whole = with(&folder, &format!("{SLURM} --json --out bugs"), &[("sbatch", SBATCH), ("squeue", "")]);
+    let whole = with(&folder, &format!("{SLURM} --json --bundles bugs"), &[("sbatch", SBATCH), ("squeue", "")]);
     let whole = whole.end().expect(1).summary();
     assert_eq!((&whole["runs"], &whole["complete"]), (&12.into(), &true.into()));
     assert!(folder.path().join(whole["failures"][0]["bundle"].as_str().unwrap()).is_dir());
@@ -156,16 +156,16 @@ fn no_job_is_waited_for_forever() {
 #[test]
 fn a_task_is_retried_only_if_its_shard_has_not_ended() {
     let folder = scenarios(&[("a", "seeds = { panic = [0], differ = [1], hang = [6] }")]);
-    dst(&folder, "sweep a.toml --seeds 8 --verify --on kubernetes --image dst:1 --shards 8 --results results --print")
+    dst(&folder, "sweep a.toml --seeds 8 --verify --on kubernetes --image dst:1 --tasks 8 --results results --print")
         .end()
         .expect(0);
     let resume = format!("resume {}", sweep_folder(&folder).display());
     for (task, verdict) in [(0, 1), (1, 3)] {
-        let ended = dst(&folder, &format!("{resume} 1-2,7 --json --task {task}")).end().expect(0);
+        let ended = dst(&folder, &format!("{resume} 1-2,7 --json --index {task}")).end().expect(0);
         assert_eq!(ended.summary()["exit_code"], verdict);
     }
-    says_once(&dst(&folder, "resume nowhere 1 --task 0").end().expect(0), "error:");
-    let mut cut = dst(&folder, &format!("{resume} 1-2,7 --task 2"));
+    says_once(&dst(&folder, "resume nowhere 1 --index 0").end().expect(0), "error:");
+    let mut cut = dst(&folder, &format!("{resume} 1-2,7 --index 2"));
     cut.wait_for("about to misbehave");
     cut.signal(Signal::SIGTERM);
     cut.end().expect(3);
@@ -176,8 +176,8 @@ fn a_task_is_retried_only_if_its_shard_has_not_ended() {
 #[test]
 fn signals_to_the_workers_of_a_cut_shard_are_no_bug() {
     let folder = scenarios(&[("a", "seeds = { panic = [0], hang = [1] }")]);
-    dst(&folder, "sweep a.toml --seeds 3 --on kubernetes --image dst:1 --shards 1 --results results --print").end();
-    let mut task = dst(&folder, &format!("resume {} 1 --jobs 1 --task 0", sweep_folder(&folder).display()));
+    dst(&folder, "sweep a.toml --seeds 3 --on kubernetes --image dst:1 --tasks 1 --results results --print").end();
+    let mut task = dst(&folder, &format!("resume {} 1 --jobs 1 --index 0", sweep_folder(&folder).display()));
     task.wait_for("found panic");
     task.signal(Signal::SIGTERM);
     while task.child.try_wait().unwrap().is_none() {

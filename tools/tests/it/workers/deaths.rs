@@ -284,7 +284,7 @@ fn a_check_that_history_is_too_much_for_leaves_it_in_the_bundle() {
         ("allocate-check", "--memory 512MiB", "unknown:out-of-memory"),
     ] {
         let folder = scenarios(&[("s", &format!("seeds = {{ {how} = [1] }}"))]);
-        let summary = sweep(&folder, &format!("--seeds 2 --json --out bugs {flags}")).end().expect(1).summary();
+        let summary = sweep(&folder, &format!("--seeds 2 --json --bundles bugs {flags}")).end().expect(1).summary();
         let failure = &summary["failures"][0];
         assert_eq!(failure["signature"], signature);
         let file = |name: &str| {

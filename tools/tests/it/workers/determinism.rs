@@ -7,7 +7,7 @@ use super::{scenarios, sweep};
 #[test]
 fn the_result_is_the_same_with_any_number_of_workers() {
     let folder = scenarios(&[("a", "seeds = { abort = [3], panic = [4, 5] }"), ("b", "seeds = { exit = [0, 6] }")]);
-    for flags in ["--seeds 20", "--seeds 20 --max-failures 3", "--seeds 20 --verify"] {
+    for flags in ["--seeds 20", "--seeds 20 --fail-fast", "--seeds 20 --verify"] {
         let lasting = |jobs| {
             let mut lines = sweep(&folder, &format!("{flags} --json --jobs {jobs}")).end().expect(1).json();
             let summary = lines.last_mut().unwrap().as_object_mut().unwrap();

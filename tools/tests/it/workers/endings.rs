@@ -78,7 +78,6 @@ fn a_sweep_that_ends_by_itself() {
         ("calm.toml --seeds 1 --shard slice:2/2", INCOMPLETE),
         ("panics.toml --seeds 4", BUG),
         ("calm.toml panics.toml --seeds 9 --fail-fast", BUG),
-        ("panics.toml --seeds 9 --max-failures 2", BUG),
         ("known.toml --seeds 4", PASS),
         ("declared.toml --seeds 4", PASS),
         ("undecided.toml --seeds 1", UNKNOWN),
@@ -145,7 +144,7 @@ fn bad_input_replaces_the_reports_of_an_earlier_sweep() {
     for (line, says) in [
         ("sweep invalid.toml", "sedes"),
         ("sweep calm.toml --planted nothing", "unknown planted bug"),
-        ("sweep calm.toml --out calm.toml", "cannot make folders"),
+        ("sweep calm.toml --bundles calm.toml", "cannot make folders"),
         ("sweep calm.toml --results calm.toml", "cannot write results"),
         ("merge .", "expected a sweep"),
         ("resume . 1", "expected the folder of a sweep"),
@@ -167,7 +166,7 @@ fn bundles(folder: &TempDir) -> Vec<PathBuf> {
 #[test]
 fn a_bundle_that_cannot_be_written_fails_all_reports() {
     let folder = folder();
-    let line = "sweep calm.toml --seeds 4 --planted misbehaving.forgets --out bugs --no-shrink";
+    let line = "sweep calm.toml --seeds 4 --planted misbehaving.forgets --bundles bugs --no-shrink";
     dst(&folder, line).end().expect(1);
     fs::remove_file(bundles(&folder)[0].join(".dst-bundle")).unwrap();
     agree(&folder, line, BROKEN, |flags| dst(&folder, &format!("{line} {flags}")).end());
@@ -180,7 +179,8 @@ fn a_sweep_that_is_killed_keeps_its_bugs_and_no_earlier_pass() {
     signalled(&folder, &format!("hangs.toml {FILES}"), Signal::SIGKILL);
     assert!(is_red(&read(&folder, "r.xml")) && read(&folder, "r.md").starts_with(INCOMPLETE.3));
 
-    let mut running = dst(&folder, &format!("sweep panics-and-hangs.toml --seeds 9 --timeout 1h --out bugs {FILES}"));
+    let mut running =
+        dst(&folder, &format!("sweep panics-and-hangs.toml --seeds 9 --timeout 1h --bundles bugs {FILES}"));
     running.wait_for("found panic:");
     running.signal(Signal::SIGKILL);
     running.end();

@@ -32,7 +32,7 @@ fn a_run_that_dies_is_not_kept() {
 #[test]
 fn a_run_that_dies_when_it_is_made_again_costs_its_trace_alone() {
     let folder = scenarios(&[("s", "seeds = { panic = [1], panic-then-abort = [2], exit = [3] }")]);
-    let ended = sweep(&folder, "--seeds 4 --json --jobs 1 --out bugs").end().expect(3);
+    let ended = sweep(&folder, "--seeds 4 --json --jobs 1 --bundles bugs").end().expect(3);
     let summary = ended.summary();
     let failures = summary["failures"].as_array().unwrap();
     let files = |signature: &str| {
@@ -65,7 +65,7 @@ fn a_run_that_dies_when_it_is_made_again_costs_its_trace_alone() {
 #[test]
 fn after_an_interruption_there_are_still_bundles() {
     let folder = scenarios(&[("s", "seeds = { panic = [1], hang = [3] }")]);
-    let mut running = sweep(&folder, "--seeds 9 --json --jobs 1 --out bugs --timeout 1h");
+    let mut running = sweep(&folder, "--seeds 9 --json --jobs 1 --bundles bugs --timeout 1h");
     running.wait_for("about to misbehave with seed 3");
     running.signal(nix::sys::signal::Signal::SIGINT);
     let summary = running.end().expect(1).summary();

@@ -19,7 +19,7 @@ fn signal_workers(sweep: &Sweep, signal: Signal) {
 #[test]
 fn a_run_that_is_still_making_progress_is_unknown() {
     let folder = scenarios(&[("s", SLOW)]);
-    for flags in ["", "--verify", "--out bugs"] {
+    for flags in ["", "--verify", "--bundles bugs"] {
         let summary = sweep(&folder, &format!("--seeds 5 --json --timeout 5ms {flags}")).end().expect(1).summary();
         assert_eq!(
             (&summary["verdict"], &summary["failed"], &summary["unknown"]),

@@ -134,7 +134,7 @@ fn a_file_that_changes_ends_the_sweep() {
 fn a_bundle_that_cannot_be_written_has_no_replay_line() {
     let folder = project();
     shell(&folder, "mv bad.so lib/libcode.so");
-    let sweep = || dst(&folder, "sweep s.toml --seeds 1 --json --out out").end();
+    let sweep = || dst(&folder, "sweep s.toml --seeds 1 --json --bundles out").end();
     let written = sweep().expect(1).summary()["failures"][0].take();
     assert!(written["minimal"].is_string(), "{written}");
     // A folder without the mark of a bundle is never replaced.

@@ -74,7 +74,8 @@ impl Project {
 
     /// Sweeps the failing scenario, and returns its bundle.
     fn bundle(&self, flags: &str) -> String {
-        let summary = self.dst(&format!("sweep stopped.toml --seeds 1 --json --out out {flags}")).expect(1).summary();
+        let summary =
+            self.dst(&format!("sweep stopped.toml --seeds 1 --json --bundles out {flags}")).expect(1).summary();
         assert_eq!(summary["failures"][0]["signature"], "program:ticker:exit-3", "{summary}");
         summary["failures"][0]["bundle"].as_str().unwrap().to_owned()
     }

@@ -112,7 +112,7 @@ fn is_written(text: &str, path: &Path) -> bool {
 #[test]
 fn a_bundle_has_no_file_that_was_only_listed() {
     let (out, printed) = (tempfile::tempdir().unwrap(), dst("test lists_its_package --seeds 1 -- --ignored", 1));
-    dst(&format!("sweep {} --seeds 1 --no-shrink --out {}", failed_run(&printed).0, out.path().display()), 1);
+    dst(&format!("sweep {} --seeds 1 --no-shrink --bundles {}", failed_run(&printed).0, out.path().display()), 1);
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
     let kept = |name: &str| fs::exists(format!("{}/root{SUITE}/{name}", bundle.display())).unwrap();
     assert_eq!((kept("data/greeting"), kept("Cargo.toml")), (true, false));
@@ -130,7 +130,7 @@ fn the_value_of_a_variable_is_in_no_file() {
     assert_has(&printed, &["of 9 bytes", "left: \"${TOKEN}\"", "a replay needs TOKEN in its environment"]);
     let (scenario, seed) = failed_run(&printed);
     assert_has(&dst(&format!("replay {scenario} {seed}"), 2), &["`TOKEN`, which is not set"]);
-    let files = format!("--out {out}/bugs --results {out}/results --junit {out}/2.xml --markdown {out}/2.md");
+    let files = format!("--bundles {out}/bugs --results {out}/results --junit {out}/2.xml --markdown {out}/2.md");
     run(command(&format!("sweep {scenario} --seeds 2 --verify --no-shrink {files}")).env("TOKEN", TOKEN), 1);
     assert!(is_written("of 9 bytes", &folder.path().join("2.xml")));
     assert!(is_written("${TOKEN}", &folder.path().join("bugs")));

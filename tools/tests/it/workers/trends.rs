@@ -1,4 +1,4 @@
-//! Sweeps of the commits of a real repository, and the page of `dst report` in a real browser.
+//! Sweeps of the commits of a real repository, and the page of `merge --trends` in a real browser.
 
 use std::fs;
 use std::process::Command;
@@ -52,7 +52,7 @@ impl Repository {
     }
 
     fn bugs(&self) -> Value {
-        dst(&self.folder, "report results --json").end().expect(0).json()[0]["bugs"].clone()
+        dst(&self.folder, "merge results --trends report.html --json").end().expect(0).json()[0]["bugs"].clone()
     }
 
     /// The state of the only bug, and the numbers of its first and last commit.
@@ -157,7 +157,7 @@ fn text_from_the_code_under_test_stays_text() {
     fs::write(record.path(), changed.to_string()).unwrap();
     let mut browser = Browser::start("the page with hostile text");
     for _ in ["one commit", "two commits, with charts"] {
-        let ended = dst(&repository.folder, "report results --markdown report.md").end().expect(0);
+        let ended = dst(&repository.folder, "merge results --trends report.html --markdown report.md").end().expect(0);
         let markdown = fs::read_to_string(repository.folder.path().join("report.md")).unwrap();
         for text in [&ended.out, &markdown] {
             let is_injected = |line: &str| ["# injected", "::error"].iter().any(|it| line.trim().starts_with(it));

@@ -71,7 +71,7 @@ fn a_shard_that_fails_shows_its_error() {
     project().fails("--volume /var/log", "expected the folder of a sweep");
     // The pods get a folder whose sweep is of another commit.
     let (project, other) = (project(), project());
-    other.submit(&format!("{PASSING} --shards 2 --print")).end(0);
+    other.submit(&format!("{PASSING} --tasks 2 --print")).end(0);
     let definition = other.sweep().join("sweep.json");
     fs::write(&definition, fs::read_to_string(&definition).unwrap().replace(r#""commit":""#, r#""commit":"0"#))
         .unwrap();
@@ -83,7 +83,7 @@ fn a_shard_that_fails_shows_its_error() {
 #[ignore = "needs a cluster"]
 fn a_printed_job_uses_a_folder_of_a_claim() {
     let project = project();
-    let flags = format!("{PASSING} --shards 2 --volume results/nightly --print");
+    let flags = format!("{PASSING} --tasks 2 --volume results/nightly --print");
     project.submit(&flags).end(0);
     // As if another user than root had submitted it.
     chown(project.sweep(), Some(1234), Some(1234)).unwrap();

@@ -74,7 +74,7 @@ impl Project {
 
     /// Returns the name of the job.
     fn adds_up(&self, flags: &str, code: i32) -> String {
-        let mut sweep = self.submit(&format!("{flags} --shards 8"));
+        let mut sweep = self.submit(&format!("{flags} --tasks 8"));
         let summary = sweep.summary(code);
         self.assert_as_alone(&summary, flags);
         assert_eq!(summary["failures"].as_array().unwrap().len(), code as usize);
@@ -88,7 +88,7 @@ impl Project {
 
     /// Lets `cut` end the first of two shards in the middle. It gets the name of the job, and the id of the process.
     fn survives(&self, cut: impl FnOnce(&str, &str)) -> String {
-        let mut sweep = self.submit(&format!("{LONG} --shards 2"));
+        let mut sweep = self.submit(&format!("{LONG} --tasks 2"));
         let job = sweep.job();
         until("the first shard has saved runs", || {
             let mut merge = self.start(["merge", RESULTS]);
@@ -101,7 +101,7 @@ impl Project {
     }
 
     fn is_cancelled_by_ctrl_c(&self) -> String {
-        let mut sweep = self.submit(&format!("{ENDLESS} --shards 1"));
+        let mut sweep = self.submit(&format!("{ENDLESS} --tasks 1"));
         until("a bug is shown", || sweep.read("err").contains("found "));
         shell(&format!("kill -INT {}", sweep.child.id()));
         let summary = sweep.summary(1);
@@ -113,7 +113,7 @@ impl Project {
 
     /// The sweep ends with one error, which has this text.
     fn fails(&self, flags: &str, text: &str) {
-        let mut sweep = self.submit(&format!("{PASSING} --shards 2 {flags}"));
+        let mut sweep = self.submit(&format!("{PASSING} --tasks 2 {flags}"));
         sweep.end(2);
         let said = sweep.read("err");
         let error = said.split_once("error: ").unwrap().1;
@@ -159,7 +159,7 @@ fn cluster() -> PathBuf {
 /// The id of the process that runs a job's first task. The cluster has a namespace of its own for processes.
 fn first_task() -> Option<String> {
     let mut ids = fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    ids.find(|id| fs::read(format!("/proc/{id}/cmdline")).is_ok_and(|line| line.ends_with(b"--task\x000\0")))
+    ids.find(|id| fs::read(format!("/proc/{id}/cmdline")).is_ok_and(|line| line.ends_with(b"--index\x000\0")))
 }
 
 #[track_caller]

@@ -77,7 +77,7 @@ fn a_job_that_cannot_run_is_one_error() {
     project().fails("--for 1h --patience 2s -- --partition=short", "PartitionTimeLimit");
     // Three arrays.
     let held = project();
-    let mut sweep = held.submit("scenarios/lock --shards 2500 --patience 2s -- --hold");
+    let mut sweep = held.submit("scenarios/lock --tasks 2500 --patience 2s -- --hold");
     sweep.end(2);
     assert_eq!(sweep.job().split(',').count(), 3);
     assert_eq!(shell("squeue -h"), "");
@@ -90,7 +90,7 @@ fn a_shard_that_fails_shows_its_error() {
         [("rm -r scenarios/lock", "expected the scenario"), ("rm -r ./*/sweeps/*/logs", "without a log")]
     {
         let project = project();
-        let mut sweep = project.submit(&format!("{PASSING} --shards 2 -- --hold"));
+        let mut sweep = project.submit(&format!("{PASSING} --tasks 2 -- --hold"));
         let job = sweep.job();
         shell(&format!("cd {}; {change}; scontrol release {job}", project.folder.path().display()));
         sweep.end(2);
@@ -104,7 +104,7 @@ fn a_shard_that_fails_shows_its_error() {
 fn a_printed_job_has_shards_beyond_the_highest_index() {
     let project = project();
     let mut print =
-        project.submit(r"scenarios/lock/expiry.toml --seeds 1002 --shards 1002 --print -- --comment=#it's\");
+        project.submit(r"scenarios/lock/expiry.toml --seeds 1002 --tasks 1002 --print -- --comment=#it's\");
     print.end(0);
     let further = print.read("out").lines().find_map(|line| line.strip_prefix("# Also submit: ").map(str::to_owned));
     let file = print.output.path().join("out");

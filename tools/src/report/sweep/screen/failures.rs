@@ -97,7 +97,7 @@ fn absent(summary: &Summary, most: usize) -> String {
     for (is_fixed, what) in [(true, "now fixed"), (false, "not seen, but not yet known to be fixed")] {
         let bugs: Vec<_> = words::absent(trends, is_fixed).collect();
         if bugs.len() > most {
-            text += &format!("  {} {what}; `cargo dst report` has the list\n", count(bugs.len() as u64, "bug"));
+            text += &format!("  {} {what}; `merge --trends` has the list\n", count(bugs.len() as u64, "bug"));
             continue;
         }
         for (bug, evidence) in bugs {
