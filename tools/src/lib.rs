@@ -61,7 +61,7 @@
 //! |---|---|---|
 //! | 3 | `commands` | one module for each command, with its flags; the terminal |
 //! | 2 | `report` | text, JSON, JUnit, Markdown, the page of a run, exports; no terminal, no flags |
-//! | 1 | `runner` | makes runs: workers, totals, results, clusters, shrinking; no terminal, flags or colours |
+//! | 1 | `runner` | makes runs: workers, sweeps, results, clusters, shrinking; no terminal, flags or colours |
 //! | 0 | `base` | exit codes, files, signals, text, the identity of the build |
 
 // `.clippy.toml` forbids these methods for code inside a run.

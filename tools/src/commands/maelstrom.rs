@@ -18,7 +18,7 @@ use crate::base::files;
 use crate::commands::console::Console;
 use crate::commands::flags::Parallel;
 use crate::commands::reports::Reports;
-use crate::commands::sweep::{self, Bundles, SweepArgs};
+use crate::commands::sweep::{self, BundleFlags, SweepArgs};
 use crate::runner::registry::Registry;
 use crate::runner::worker::Workers;
 
@@ -39,7 +39,7 @@ pub(crate) struct MaelstromArgs {
     #[command(flatten)]
     reports: Reports,
     #[command(flatten)]
-    bundles: Bundles,
+    bundles: BundleFlags,
 }
 
 /// The flags that make the scenario.

@@ -10,10 +10,11 @@
 //! | `recording`, `divergence`, `metrics` | the events of a run, the first difference of two runs, percentiles |
 //! | `crash_states` | how many crash states runs have opened, and whether that was all |
 //! | `trends` | the records of sweeps, and the state of each bug across commits |
-//! | `sweep` | many seeds of many scenarios, and their summary |
+//! | `sweep` | the definition of a sweep, its totals and its summary |
 //! | `test` | the ordinary tests of a Cargo workspace, each with many seeds |
 //! | `results` | the folder in which the shards of sweeps keep their totals |
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
+//! | `sweeper` | carries out a sweep, on this host or on a cluster |
 //! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
 //! | `file_systems` | the file systems on which a failure still occurs |
 //! | `kept_run` | the files of runs that are kept as regression tests |
@@ -41,6 +42,7 @@ pub(crate) mod scenarios;
 pub(crate) mod shrink;
 pub(crate) mod subject;
 pub(crate) mod sweep;
+pub(crate) mod sweeper;
 pub(crate) mod test;
 pub(crate) mod trends;
 pub(crate) mod worker;

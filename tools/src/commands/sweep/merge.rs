@@ -6,18 +6,16 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::Args;
 
-use super::out::{Bundles, Out};
-use super::{subjects, trends};
+use super::output::{BundleFlags, Output};
+use super::trends;
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
 use crate::commands::flags;
 use crate::commands::reports::Reports;
 use crate::runner::batch::Batch;
 use crate::runner::registry::Registry;
-use crate::runner::results::{SweepFolder, find};
-use crate::runner::subject::Subject;
-use crate::runner::sweep::definition::Definition;
-use crate::runner::sweep::summary::{Minimums, Summary};
+use crate::runner::results::find;
+use crate::runner::sweeper;
 use crate::runner::worker::Workers;
 
 /// `dst merge`
@@ -39,7 +37,7 @@ pub(crate) struct MergeArgs {
     #[command(flatten)]
     reports: Reports,
     #[command(flatten)]
-    bundles: Bundles,
+    bundles: BundleFlags,
 }
 
 const EXAMPLES: &str = "\
@@ -68,30 +66,10 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
     if let Some(file) = &args.trends {
         return trends::run(&args.folder, file, &args.reports, console);
     }
-    args.reports.of(registry, console, |_| {
+    args.reports.of(registry, console, |files| {
         let folder = find::one(&args.folder, args.label.as_deref())?;
-        let Definition { request, .. } = &folder.definition;
-        let minimums = flags::minimums(args.strict);
-        let out = args.bundles.check()?;
-        let subjects = out.as_ref().map(|_| subjects::of(&folder, registry, console)).transpose()?;
-        let batch = Batch::new(workers, request.limits, Arc::new(console.clone()));
-        console.say(&format!("merging {}\n", folder.quoted()));
-        Ok(conclude(&folder, folder.merge()?, minimums, out.zip(subjects), &batch.interruptible()?))
+        let output = Output { console, json: args.reports.json, files, bundles: args.bundles.create()? };
+        let batch = Batch::new(workers, folder.definition.request.limits, Arc::new(console.clone())).interruptible()?;
+        sweeper::merge(&folder, flags::minimums(args.strict), registry, &batch, &output)
     })
-}
-
-/// Judges the sum of the shards, writes its bundles, and keeps its record.
-pub(super) fn conclude(
-    folder: &SweepFolder,
-    mut summary: Summary,
-    minimums: Minimums,
-    out: Option<(Out, Vec<Subject<'_>>)>,
-    batch: &Batch,
-) -> Summary {
-    summary.judge(minimums);
-    if let Some((out, subjects)) = out {
-        out.write(&mut summary, &subjects, batch);
-    }
-    folder.add_to_trends(&mut summary);
-    summary
 }

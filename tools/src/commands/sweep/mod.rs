@@ -1,18 +1,13 @@
 //! `dst sweep`: runs many seeds of many scenarios, and reports the bugs found. Also `dst resume` and `dst merge`, which
 //! continue a sweep from its folder of results.
 //!
-//! `subjects` loads the scenarios. `local` makes the runs of this machine, with `progress` and a `checkpoint` for each
-//! new bug. `cluster` submits a job instead, and `follow` waits for it. `out` writes the bundles.
+//! [`sweeper`](crate::runner::sweeper) does the work. These modules have its flags and its `output`.
 
-mod checkpoint;
 mod cluster;
-mod follow;
-mod local;
+mod gauge;
 pub(crate) mod merge;
-mod out;
-mod progress;
+mod output;
 pub(crate) mod resume;
-mod subjects;
 mod trends;
 
 use std::collections::BTreeSet;
@@ -30,13 +25,12 @@ use crate::commands::flags::{self, Parallel, Planted, duration};
 use crate::commands::reports::Reports;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
-use crate::runner::results::SweepFolder;
-use crate::runner::subject::Subject;
-use crate::runner::sweep::definition::{Definition, Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
+use crate::runner::sweep::definition::{Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
+use crate::runner::sweeper::{Options, Place, Sweep};
 use crate::runner::worker::Workers;
 use cluster::ClusterFlags;
-use local::Local;
-pub(crate) use out::Bundles;
+pub(crate) use output::BundleFlags;
+use output::Output;
 
 /// The time of a sweep that is given neither seeds nor a time.
 const DEFAULT_TIME: Duration = Duration::from_secs(60);
@@ -85,7 +79,7 @@ pub(crate) struct SweepArgs {
     #[command(flatten)]
     pub reports: Reports,
     #[command(flatten)]
-    pub bundles: Bundles,
+    pub bundles: BundleFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
 }
@@ -130,18 +124,13 @@ impl SweepArgs {
         })
     }
 
-    /// Validates the flags and the scenarios, and prepares the executables.
-    fn define<'a>(&self, registry: &'a Registry<'_>, console: &Console) -> Result<(Definition, Vec<Subject<'a>>)> {
-        let request = self.request()?;
-        let subjects = subjects::named(&self.scenarios, &request, registry, console)?;
-        if self.refresh && subjects.iter().all(|subject| subject.loaded.kept_run().is_none()) {
-            let help = "name files that `cargo dst replay --keep` wrote, or their directory";
-            return Err(BadInput::error("--refresh expected a kept run among the scenarios, found none", help));
-        }
-        let executables = subjects::executables(&subjects, console)?;
-        let definition = Definition { executables, ..Definition::new(request, &subjects) };
-        self.cluster.check(&definition)?;
-        Ok((definition, subjects))
+    fn options(&self) -> Result<Options> {
+        let place = match self.cluster.job(self.results.as_deref(), self.parallel.jobs)? {
+            Some(job) => Place::Cluster(job),
+            None => Place::Host { shard: self.shard, results: self.results.clone(), refresh: self.refresh },
+        };
+        let minimums = flags::minimums(self.strict);
+        Ok(Options { scenarios: self.scenarios.clone(), request: self.request()?, minimums, place })
     }
 }
 
@@ -151,37 +140,16 @@ impl SweepArgs {
 ///
 /// If there is nothing to run, a scenario is wrong, or the output cannot be written.
 pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    if let Some(results) = args.results.as_ref().filter(|_| args.cluster.print) {
-        let folder = SweepFolder::create(results, args.define(registry, console)?.0)?;
-        return args.cluster.print(&folder, args.parallel.jobs, console);
+    if args.cluster.print {
+        let job = Sweep::new(args.options()?, registry, console)?.job_file()?;
+        console.print_verbatim(&job.text)?;
+        console.say(&format!("submit this file: {} FILE\n", job.submit_command));
+        console.say(&format!("when the job has ended: {}\n", job.merge_command));
+        return Ok(Exit::Passed);
     }
     args.reports.of(registry, console, |files| {
-        let (definition, subjects) = args.define(registry, console)?;
-        let minimums = flags::minimums(args.strict);
-        let out = args.bundles.check()?;
-        let create = |results: &PathBuf| SweepFolder::create(results, definition.clone());
-        let folder = args.results.as_ref().map(create).transpose()?;
-        let batch = args.parallel.batch(workers, console).interruptible()?;
-        if let Some(folder) = folder.as_ref().filter(|_| args.cluster.on.is_some()) {
-            let summary = args.cluster.run(folder, args.parallel.jobs, &batch.stop, console)?;
-            return Ok(merge::conclude(folder, summary, minimums, out.zip(Some(subjects)), &batch.renewed()));
-        }
-        let local = Local {
-            definition: &definition,
-            subjects: &subjects,
-            folder: folder.as_ref(),
-            batch,
-            minimums,
-            registry,
-            console,
-            files,
-            json: args.reports.json,
-            out: out.as_ref(),
-        };
-        let mut summary = local.run(args.shard)?;
-        if args.refresh {
-            summary.refresh_digests();
-        }
-        Ok(summary)
+        let sweep = Sweep::new(args.options()?, registry, console)?;
+        let output = Output { console, json: args.reports.json, files, bundles: args.bundles.create()? };
+        sweep.run(&args.parallel.batch(workers, console).interruptible()?, &output)
     })
 }

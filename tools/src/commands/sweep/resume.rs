@@ -6,18 +6,17 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 
-use super::local::Local;
-use super::subjects;
+use super::output::Output;
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
 use crate::commands::error;
 use crate::commands::flags::Parallel;
 use crate::commands::reports::Reports;
-use crate::runner::pool::shard::{MAX_SHARDS, Shard};
+use crate::runner::pool::shard::MAX_SHARDS;
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::results::shards::State;
-use crate::runner::sweep::summary::Minimums;
+use crate::runner::sweeper;
 use crate::runner::worker::Workers;
 
 /// `dst resume`
@@ -95,28 +94,9 @@ pub(crate) fn run(args: &ResumeArgs, registry: &Registry<'_>, console: &Console,
 
 fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     // First of all: as the process 1 of a container, this one would never see a signal that came before.
-    let mut batch = args.parallel.batch(workers, console).interruptible()?;
+    let batch = args.parallel.batch(workers, console).interruptible()?;
     args.reports.of(registry, console, |files| {
-        let folder = SweepFolder::open(&args.folder)?;
-        let request = &folder.definition.request;
-        if !(1..=request.shards).contains(&index) {
-            let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
-            return Err(BadInput::error(title, "`cargo dst merge` names the shards that have not ended"));
-        }
-        let subjects = subjects::of(&folder, registry, console)?;
-        batch.limits = batch.limits.or(request.limits);
-        let local = Local {
-            definition: &folder.definition,
-            subjects: &subjects,
-            folder: Some(&folder),
-            batch,
-            minimums: Minimums::WithEnoughRuns,
-            registry,
-            console,
-            files,
-            json: args.reports.json,
-            out: None,
-        };
-        local.run(Some(Shard { index, of: request.shards }))
+        let output = Output { console, json: args.reports.json, files, bundles: None };
+        sweeper::resume(&SweepFolder::open(&args.folder)?, index, registry, batch, &output)
     })
 }

@@ -1,5 +1,6 @@
-//! The summary of a sweep: as text for a terminal, and as JUnit and Markdown files.
+//! The summary of a sweep: as text for a terminal, as JUnit and Markdown files, and with a bundle for each bug.
 
+pub(crate) mod bundles;
 pub(crate) mod junit;
 mod markdown;
 pub(crate) mod screen;
@@ -13,12 +14,9 @@ use crate::base::exit::BadInput;
 use crate::base::files::Destination;
 use crate::report::bundle::{MINIMAL, PAGE};
 use crate::runner::sweep::failure::Failure;
-use crate::runner::sweep::summary::Summary;
+use crate::runner::sweep::summary::{NOT_ENDED, Summary};
 use crate::runner::sweep::verdict::SweepVerdict;
 use crate::runner::worker::death;
-
-/// What the reports say until the final ones replace them.
-pub(crate) const NOT_ENDED: &str = "the sweep has not ended: it is still running, or was killed";
 
 /// The destinations of the requested reports.
 pub(crate) struct Files {

@@ -26,6 +26,9 @@ use crate::runner::pool::shard::Shard;
 use crate::runner::trends::Context;
 use crate::runner::trends::bugs::Bug;
 
+/// What the reports say until the final ones replace them.
+pub(crate) const NOT_ENDED: &str = "the sweep has not ended: it is still running, or was killed";
+
 /// The tag that identifies this line of JSON.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]

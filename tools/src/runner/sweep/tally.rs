@@ -61,7 +61,7 @@ impl<'a> Tally<'a> {
         run: Run,
         ran: RunResult,
         took: Duration,
-        failed: impl FnOnce(&Report, bool),
+        failed: impl FnOnce(Box<Report>, bool),
     ) -> ControlFlow<()> {
         let row = &mut self.totals.rows[run.scenario];
         // The number of runs in flight depends on the number of threads, and the summary must not.
@@ -94,7 +94,7 @@ impl<'a> Tally<'a> {
         self.add_report(run, &report);
         if report.failure.is_some() && !report.is_only_vacuous() {
             let is_new = self.totals.bugs.add_run(run.scenario, &self.subjects[run.scenario], &report);
-            failed(&report, is_new);
+            failed(report, is_new);
         }
         if self.has_enough() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }

@@ -8,8 +8,8 @@ use anyhow::Result;
 use crate::base::build::Build;
 use crate::base::exit::BadInput;
 use crate::base::text;
-use crate::commands::console::Console;
 use crate::runner::executables::{self, Built};
+use crate::runner::observer::Observer;
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::scenarios::{self, Loaded, Scope};
@@ -17,7 +17,7 @@ use crate::runner::subject::Subject;
 use crate::runner::sweep::canary;
 use crate::runner::sweep::definition::{Definition, Request};
 
-/// The scenarios that a command line names.
+/// The scenarios that the options of a sweep name.
 ///
 /// # Errors
 ///
@@ -26,7 +26,7 @@ pub(super) fn named<'a>(
     paths: &[PathBuf],
     request: &Request,
     registry: &'a Registry<'_>,
-    console: &Console,
+    observer: &dyn Observer,
 ) -> Result<Vec<Subject<'a>>> {
     let Request { planted, canaries, .. } = request;
     registry.check_planted(planted)?;
@@ -36,7 +36,7 @@ pub(super) fn named<'a>(
     for Loaded { scenario, replay, .. } in ordinary {
         if let Some(replay) = replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
             let (path, flags) = (scenario.path(), text::planted_flags(&replay.planted));
-            console.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
+            observer.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
         }
     }
     let all = subjects.len();
@@ -54,7 +54,7 @@ pub(super) fn named<'a>(
     }
     if subjects.len() < all {
         let left_out = text::count((all - subjects.len()) as u64, "scenario");
-        console.say(&format!("{left_out} left out: their systems do not have these planted bugs\n"));
+        observer.say(&format!("{left_out} left out: their systems do not have these planted bugs\n"));
     }
     Ok(subjects)
 }
@@ -64,7 +64,11 @@ pub(super) fn named<'a>(
 /// # Errors
 ///
 /// If this program, an executable or a scenario is not the one of the sweep.
-pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: &Console) -> Result<Vec<Subject<'a>>> {
+pub(super) fn of<'a>(
+    folder: &SweepFolder,
+    registry: &'a Registry<'_>,
+    observer: &dyn Observer,
+) -> Result<Vec<Subject<'a>>> {
     let Definition { build, executables: expected, request, scenarios: swept } = &folder.definition;
     let sweep = folder.path.display();
     if let Some(difference) = build.difference(&Build::this()) {
@@ -88,7 +92,7 @@ pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: 
         return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
     }
     executables::adopt(expected);
-    for (name, found) in executables(&subjects, console)? {
+    for (name, found) in executables(&subjects, observer)? {
         if let Some(Built { hash, .. }) = expected.get(&name).filter(|built| built.hash != found.hash) {
             let (path, hashes) = (found.path.display(), format!("expected the hash {hash}, found {}", found.hash));
             let help = "give all machines the same file at the same path, or begin another sweep";
@@ -103,8 +107,8 @@ pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: 
 /// # Errors
 ///
 /// If one cannot be built, found or loaded.
-pub(super) fn executables(subjects: &[Subject<'_>], console: &Console) -> Result<BTreeMap<String, Built>> {
-    executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), console)?)
+pub(super) fn executables(subjects: &[Subject<'_>], observer: &dyn Observer) -> Result<BTreeMap<String, Built>> {
+    executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), observer)?)
 }
 
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {

@@ -4,16 +4,16 @@
 //! older folder of the same failure. Its name depends only on the system and the identity. Folders of earlier sweeps
 //! have a marker file and are removed at the end; other files stay.
 
+mod directory;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::Args;
 use sim::Report;
 use tempfile::TempDir;
 use twox_hash::XxHash3_64;
@@ -33,28 +33,28 @@ use crate::runner::worker::remote::Remote;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{Run, death};
 use crate::runner::{kept, shrink};
+use directory::{MARK, Mark, beside, mark_of, marked, replace};
 
 /// The most letters of a signature that go into a folder's name.
 const LONGEST_SLUG: usize = 60;
 
-/// How often a folder is put in its place when other sweeps put theirs there.
-const ATTEMPTS: u32 = 100;
+/// Whether each bundle gets the smallest scenario with its failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shrinking {
+    /// The run of each bug is shrunk.
+    On,
+    /// A bundle has only the original run.
+    Off,
+}
 
-/// The marker file that distinguishes a bundle from other folders.
-const MARK: &str = ".dst-bundle";
-
-/// The identity of a marker file: its inode number and its timestamp.
-type Mark = (u64, i64, i64);
-
-/// The flags for bundles.
-#[derive(Debug, Args)]
+/// Where the bundles go.
 pub(crate) struct Bundles {
-    /// Write a directory in DIR for each distinct bug, with its shortest run, shrunk and explained
-    #[arg(id = "bundles", long = "bundles", value_name = "DIR")]
-    out: Option<PathBuf>,
-    /// Do not shrink the runs of --bundles
-    #[arg(long, requires = "bundles")]
-    no_shrink: bool,
+    folder: PathBuf,
+    shrinking: Shrinking,
+    /// The bundles that were there before, and their marks.
+    earlier: BTreeMap<PathBuf, Mark>,
+    /// The bundles that this sweep wrote while it went on, and their marks.
+    early: RefCell<BTreeMap<PathBuf, Mark>>,
 }
 
 impl Bundles {
@@ -63,31 +63,18 @@ impl Bundles {
     /// # Errors
     ///
     /// If the folder is not writable.
-    pub(super) fn check(&self) -> Result<Option<Out>> {
-        let Some(folder) = self.out.clone() else { return Ok(None) };
-        if let Err(error) = fs::create_dir_all(&folder).and_then(|()| beside(&folder)) {
+    pub(crate) fn create(folder: &Path, shrinking: Shrinking) -> Result<Bundles> {
+        if let Err(error) = fs::create_dir_all(folder).and_then(|()| beside(folder)) {
             let help = "name a folder, or a place where one can be made";
             return Err(BadInput::error(format!("cannot make folders in `{}`: {error}", folder.display()), help));
         }
-        Ok(Some(Out { earlier: marked(&folder), folder, shrinks: !self.no_shrink, early: RefCell::default() }))
+        Ok(Bundles { folder: folder.to_owned(), shrinking, earlier: marked(folder), early: RefCell::default() })
     }
-}
 
-/// Where the bundles go.
-pub(crate) struct Out {
-    folder: PathBuf,
-    shrinks: bool,
-    /// The bundles that were there before, and their marks.
-    earlier: BTreeMap<PathBuf, Mark>,
-    /// The bundles that this sweep wrote while it went on, and their marks.
-    early: RefCell<BTreeMap<PathBuf, Mark>>,
-}
-
-impl Out {
     /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. Removes the
     /// bundles of earlier sweeps, unless this sweep is a shard or was cut. A run that does not repeat, or a bundle that
     /// cannot be written, is an error of the summary. A signal ends the work, and leaves the
-    /// [early](Out::write_early) bundles.
+    /// [early](Bundles::write_early) bundles.
     pub(crate) fn write(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) {
         if let Err(error) = self.write_all(summary, subjects, batch) {
             summary.errors.push(format!("{error:#}"));
@@ -95,7 +82,7 @@ impl Out {
     }
 
     fn write_all(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) -> Result<()> {
-        let shrinks = self.shrinks && !summary.interrupted;
+        let shrinks = self.shrinking == Shrinking::On && !summary.interrupted;
         for failure in &mut summary.failures {
             let Some(subject) = subject_of(failure, subjects) else { continue };
             let place = self.folder.join(name(failure));
@@ -184,18 +171,6 @@ fn minimal(subject: &Subject<'_>, seed: u64, batch: &Batch, file: &Path) -> Resu
     Ok((output.scenario(Some(file)), output.replay(Some(file))))
 }
 
-/// The bundles in a folder.
-fn marked(folder: &Path) -> BTreeMap<PathBuf, Mark> {
-    let places = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    places.filter_map(|place| mark_of(&place).map(|mark| (place, mark))).collect()
-}
-
-/// The mark of a bundle.
-fn mark_of(place: &Path) -> Option<Mark> {
-    let file = fs::metadata(place.join(MARK)).ok()?;
-    Some((file.ino(), file.mtime(), file.mtime_nsec()))
-}
-
 /// The name of a failure's folder: readable, and different for different failures.
 fn name(failure: &Failure) -> String {
     let Failure { system, signature, identity, .. } = failure;
@@ -220,7 +195,7 @@ fn bundle(
     if let Some(minimal) = minimal {
         fs::write(folder.join(MINIMAL), minimal)?;
     }
-    // Half of a run's files would be none: they are put beside the others once all are there.
+    // The files of the run go to a temporary directory first, so that a bundle never has only some of them.
     let run = beside(folder)?;
     let tasks = [subject.task()];
     let runners = batch.runners(&tasks)?;
@@ -330,52 +305,6 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
     text + "\nWhat the check says:\n\n" + &block("text", explanation)
 }
 
-/// An empty folder in `out`, gone when dropped.
-fn beside(out: &Path) -> io::Result<TempDir> {
-    let mut builder = tempfile::Builder::new();
-    builder.prefix(".dst-").suffix(".tmp");
-    // A temporary folder is private by default, but the result needs ordinary permissions.
-    #[cfg(unix)]
-    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o777));
-    builder.tempdir_in(out)
-}
-
-/// Replaces a folder. A rename cannot overwrite a folder, so the old folder is moved aside first.
-fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> {
-    for attempt in 1.. {
-        let aside = beside(out)?;
-        let old = aside.path().join("old");
-        // Concurrent changes by another sweep are no error.
-        let had_old = match fs::rename(place, &old) {
-            Ok(()) if mark_of(&old).is_none() => {
-                fs::rename(&old, place)?;
-                let why = format!("`{}` already exists, and is not a bundle", place.display());
-                return Err(io::Error::new(ErrorKind::AlreadyExists, why));
-            }
-            Ok(()) => true,
-            Err(error) if error.kind() == ErrorKind::NotFound => false,
-            Err(error) => return Err(error),
-        };
-        match fs::rename(new.path(), place) {
-            Ok(()) => break,
-            Err(error) if is_taken(&error) && attempt < ATTEMPTS => {}
-            Err(error) => {
-                if had_old {
-                    fs::rename(&old, place)?;
-                }
-                return Err(error);
-            }
-        }
-    }
-    // The folder has moved, so nothing is left to clean up.
-    let _ = new.keep();
-    Ok(())
-}
-
-fn is_taken(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::DirectoryNotEmpty | ErrorKind::AlreadyExists)
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -442,42 +371,5 @@ mod tests {
         for text in ["cargo dst replay x.toml 3", "it was not repeated here", "last words"] {
             assert!(readme.contains(text), "{readme}");
         }
-    }
-
-    #[test]
-    fn sweeps_that_write_the_same_bundle_do_not_disturb_each_other() {
-        let out = tempfile::tempdir().unwrap();
-        let place = out.path().join("bug");
-        std::thread::scope(|scope| {
-            for writer in 0..4 {
-                let (out, place) = (out.path(), &place);
-                scope.spawn(move || {
-                    for _ in 0..100 {
-                        let new = beside(out).unwrap();
-                        fs::write(new.path().join("file"), [writer]).unwrap();
-                        fs::write(new.path().join(MARK), "").unwrap();
-                        replace(new, place, out).unwrap();
-                    }
-                });
-            }
-        });
-        assert_eq!(fs::read(place.join("file")).unwrap().len(), 1);
-        assert_eq!(fs::read_dir(out.path()).unwrap().count(), 1, "nothing is left beside it");
-    }
-
-    #[test]
-    fn an_older_folder_is_replaced_as_a_whole() {
-        let out = tempfile::tempdir().unwrap();
-        let place = out.path().join("bug");
-        for file in ["first", "second"] {
-            let new = beside(out.path()).unwrap();
-            fs::write(new.path().join(file), file).unwrap();
-            fs::write(new.path().join(MARK), "").unwrap();
-            replace(new, &place, out.path()).unwrap();
-            let mut files: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-            files.sort();
-            assert_eq!(files, [MARK, file]);
-        }
-        assert_eq!(fs::read_dir(out.path()).unwrap().count(), 1, "nothing is left beside it");
     }
 }

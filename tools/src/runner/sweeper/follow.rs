@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use owo_colors::OwoColorize;
-
-use super::progress::Gauge;
+use super::listener::{Gauge, Listener};
 use crate::base::stop::Stop;
 use crate::base::text;
-use crate::commands::console::Console;
+use crate::runner::batch::Batch;
 use crate::runner::cluster::{Engine, Status};
 use crate::runner::pool::shard::Shard;
 use crate::runner::results::SweepFolder;
@@ -38,17 +36,18 @@ pub(super) fn follow(
     folder: &SweepFolder,
     shards: &[u64],
     patience: Duration,
-    stop: &Stop,
-    console: &Console,
+    batch: &Batch,
+    listener: &dyn Listener,
 ) -> Option<String> {
+    let stop = &batch.stop;
     let all = (1..=folder.definition.request.shards).map(|index| Seen { index, ..Seen::default() }).collect();
-    let gauge = Gauge::new(console, STEPS as u64);
-    let mut follower = Follower { folder, console, gauge, all, bugs: BTreeSet::new(), began: Instant::now() };
+    let gauge = listener.gauge(STEPS as u64);
+    let mut follower = Follower { folder, listener, gauge, all, bugs: BTreeSet::new(), began: Instant::now() };
     let (is_over, problem) = follower.until_over(engine, patience, stop);
     if is_over {
         return follower.until_results(engine, shards, patience.min(LATE_FILES), stop);
     }
-    console.say("cancelling the job\n");
+    batch.observer.say("cancelling the job\n");
     if let Err(error) = engine.cancel() {
         return Some(format!(
             "{}\nit may go on, because {error:#}",
@@ -80,8 +79,8 @@ struct Seen {
 
 struct Follower<'a> {
     folder: &'a SweepFolder,
-    console: &'a Console,
-    gauge: Gauge<'a>,
+    listener: &'a dyn Listener,
+    gauge: Box<dyn Gauge + 'a>,
     all: Vec<Seen>,
     /// The bugs that were shown, by system and identity.
     bugs: BTreeSet<(String, String)>,
@@ -163,9 +162,8 @@ impl Follower<'_> {
             let Ok(State::Partial(totals) | State::Ended(totals)) = self.folder.load(seen.index) else { continue };
             for (key, bug) in totals.bugs.by_identity {
                 if self.bugs.insert(key) {
-                    let (signature, seed) = (text::signature(&bug.best.signature), bug.best.seed);
                     let scenario = &self.folder.definition.scenarios[bug.best.scenario].path;
-                    self.console.say(&format!("{} {signature} in {scenario} with seed {seed}\n", "found".red().bold()));
+                    self.listener.found(&bug.best.signature, scenario, bug.best.seed);
                 }
             }
         }

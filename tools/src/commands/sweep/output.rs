@@ -1,0 +1,124 @@
+//! What a sweep prints and writes while it is under way.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Args;
+use owo_colors::OwoColorize;
+use serde_json::json;
+use sim::Report;
+use sim::scenario::ScenarioError;
+
+use super::gauge::TerminalGauge;
+use crate::base::exit::BadScenarios;
+use crate::base::text;
+use crate::commands::console::Console;
+use crate::commands::error;
+use crate::report::sweep::Files;
+use crate::report::sweep::bundles::{Bundles, Shrinking};
+use crate::runner::batch::Batch;
+use crate::runner::subject::Subject;
+use crate::runner::sweep::summary::Summary;
+use crate::runner::sweeper::listener::{Gauge, Listener, Novelty};
+use crate::runner::worker::death;
+
+/// The flags for bundles.
+#[derive(Debug, Args)]
+pub(crate) struct BundleFlags {
+    /// Write a directory in DIR for each distinct bug, with its shortest run, shrunk and explained
+    #[arg(long, value_name = "DIR")]
+    bundles: Option<PathBuf>,
+    /// Do not shrink the runs of --bundles
+    #[arg(long, requires = "bundles")]
+    no_shrink: bool,
+}
+
+impl BundleFlags {
+    /// Creates the directory of the bundles, if they are wanted.
+    ///
+    /// # Errors
+    ///
+    /// If the directory is not writable.
+    pub(super) fn create(&self) -> Result<Option<Bundles>> {
+        let shrinking = if self.no_shrink { Shrinking::Off } else { Shrinking::On };
+        self.bundles.as_deref().map(|folder| Bundles::create(folder, shrinking)).transpose()
+    }
+}
+
+/// The terminal and the files of a sweep.
+pub(super) struct Output<'a> {
+    pub console: &'a Console,
+    /// Whether each failing run is printed as JSON. Otherwise only new bugs are announced.
+    pub json: bool,
+    pub files: &'a Files,
+    pub bundles: Option<Bundles>,
+}
+
+impl Listener for Output<'_> {
+    fn gauge(&self, length: u64) -> Box<dyn Gauge + '_> {
+        Box::new(TerminalGauge::new(self.console, length))
+    }
+
+    fn failed(&self, report: &Report, novelty: Novelty) -> Result<()> {
+        if self.json {
+            return self.console.json(&failure_line(report));
+        }
+        if let (Some(failure), Novelty::New) = (&report.failure, novelty) {
+            self.found(&failure.signature, &report.scenario, report.seed);
+        }
+        Ok(())
+    }
+
+    fn found(&self, signature: &str, scenario: &str, seed: u64) {
+        let signature = text::signature(signature);
+        self.console.say(&format!("{} {signature} in {scenario} with seed {seed}\n", "found".red().bold()));
+    }
+
+    fn bad_scenario(&self, error: ScenarioError, seed: u64) {
+        error::print(&BadScenarios::from(error).into(), self.console);
+        self.console.say(&format!("stopped: with seed {seed} the scenario is invalid (see above)\n"));
+    }
+
+    fn wants_checkpoints(&self) -> bool {
+        !self.files.is_empty() || self.wants_bundles()
+    }
+
+    fn checkpoint(&self, summary: &Summary, subjects: &[Subject<'_>], batch: Option<&Batch>) {
+        // An error does not end the sweep. If it lasts, the final write reports it.
+        let _ = self.files.write(summary);
+        let Some(bundles) = &self.bundles else { return };
+        for failure in &summary.failures {
+            let _ = bundles.write_early(failure, subjects, batch);
+        }
+    }
+
+    fn wants_bundles(&self) -> bool {
+        self.bundles.is_some()
+    }
+
+    fn write_bundles(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) {
+        if let Some(bundles) = &self.bundles {
+            bundles.write(summary, subjects, batch);
+        }
+    }
+}
+
+/// A failed run as a line of JSON. Only the summary has the replay command, because the run must be confirmed first.
+fn failure_line(report: &Report) -> serde_json::Value {
+    let failure = report.failure.as_ref();
+    let also: Vec<&str> = report.later_failures.iter().map(|failure| failure.signature.as_str()).collect();
+    json!({
+        "type": "failure",
+        "signature": failure.map(|failure| &failure.signature),
+        "identity": failure.map(|failure| &failure.identity),
+        "system": report.system,
+        "scenario": report.scenario,
+        "seed": report.seed,
+        "verdict": report.outcome,
+        "at_ns": failure.filter(|_| !death::is_death(report)).map(|failure| failure.at_ns),
+        "explanation": failure.map(|failure| &failure.explanation),
+        "also": also,
+        "digest": report.digest,
+        "events": report.events,
+    })
+}
