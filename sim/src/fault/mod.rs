@@ -5,6 +5,7 @@
 //! when the fault fires; [`NodeId`]s after that; plain names in a frozen file.
 
 mod apply;
+mod bridge;
 mod describe;
 pub(crate) mod nemesis;
 
@@ -14,6 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use apply::{SystemHooks, apply, undo};
+pub use bridge::Bridge;
 pub(crate) use describe::describe;
 pub use nemesis::Nemesis;
 

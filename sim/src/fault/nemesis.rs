@@ -6,7 +6,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, InFlight};
+use super::{Bridge, Fault, InFlight};
 use crate::base::seed::Draw;
 use crate::base::{NodeId, Time};
 
@@ -17,7 +17,7 @@ pub enum Nemesis<N> {
     /// A partition of the nodes into two random halves. Others reach both.
     Halves(N),
     /// Two random halves of the nodes that do not reach each other, and one node that reaches both.
-    Bridge(N),
+    Bridge(Bridge<N>),
     /// The nodes crash and restart repeatedly, until the nemesis ends.
     CrashLoop {
         /// The affected nodes.
@@ -59,16 +59,26 @@ impl<N> Nemesis<N> {
     /// The affected nodes.
     pub(crate) fn nodes(&self) -> &N {
         match self {
-            Nemesis::Halves(nodes) | Nemesis::Bridge(nodes) | Nemesis::Swizzle(nodes) => nodes,
+            Nemesis::Halves(nodes) | Nemesis::Bridge(Bridge { nodes, .. }) | Nemesis::Swizzle(nodes) => nodes,
             Nemesis::CrashLoop { nodes, .. } | Nemesis::RollingPowerCycle { nodes, .. } => nodes,
         }
     }
 
+    /// All its node lists.
+    pub(crate) fn targets(&self) -> Vec<&N> {
+        match self {
+            Nemesis::Bridge(Bridge { nodes, via: Some(via) }) => vec![nodes, via],
+            _ => vec![self.nodes()],
+        }
+    }
+
     /// Maps the targets of the nemesis.
-    pub(crate) fn map<M>(self, rename: impl FnOnce(N) -> M) -> Nemesis<M> {
+    pub(crate) fn map<M>(self, mut rename: impl FnMut(N) -> M) -> Nemesis<M> {
         match self {
             Nemesis::Halves(nodes) => Nemesis::Halves(rename(nodes)),
-            Nemesis::Bridge(nodes) => Nemesis::Bridge(rename(nodes)),
+            Nemesis::Bridge(Bridge { nodes, via }) => {
+                Nemesis::Bridge(Bridge { nodes: rename(nodes), via: via.map(rename) })
+            }
             Nemesis::CrashLoop { nodes, up, down } => Nemesis::CrashLoop { nodes: rename(nodes), up, down },
             Nemesis::RollingPowerCycle { nodes, down, pause } => {
                 Nemesis::RollingPowerCycle { nodes: rename(nodes), down, pause }
@@ -113,7 +123,7 @@ pub(crate) struct NemesisRun {
 
 impl NemesisRun {
     /// Starts a nemesis that lasts `span` nanoseconds. `all` is the number of nodes in the cluster; `draw` gives a new
-    /// draw at each call. `None` if the nemesis has too few nodes.
+    /// draw at each call. `None` if the nemesis has too few nodes, or none that may be its bridge.
     pub(crate) fn new(
         nemesis: Nemesis<Vec<NodeId>>,
         span: u64,
@@ -122,7 +132,7 @@ impl NemesisRun {
     ) -> Option<NemesisRun> {
         let enough = match &nemesis {
             Nemesis::Halves(nodes) => nodes.len() >= 2,
-            Nemesis::Bridge(nodes) => nodes.len() >= 3,
+            Nemesis::Bridge(bridge) => bridge.nodes.len() >= 3,
             other => !other.nodes().is_empty(),
         };
         if !enough {
@@ -131,7 +141,13 @@ impl NemesisRun {
         let mut clogs = Vec::new();
         let nemesis = match nemesis {
             Nemesis::Halves(nodes) => Nemesis::Halves(shuffled(nodes, draw)),
-            Nemesis::Bridge(nodes) => Nemesis::Bridge(shuffled(nodes, draw)),
+            Nemesis::Bridge(Bridge { nodes, via }) => {
+                let mut nodes = shuffled(nodes, draw);
+                let middle = nodes.iter().rposition(|node| via.as_ref().is_none_or(|via| via.contains(node)))?;
+                // The last node is the bridge.
+                nodes[middle..].rotate_left(1);
+                Nemesis::Bridge(Bridge { nodes, via })
+            }
             Nemesis::Swizzle(nodes) => {
                 for &node in &nodes {
                     // Clogged in the first half, released in the second: each in an order of its own.
@@ -156,6 +172,14 @@ impl NemesisRun {
         matches!(self.nemesis, Nemesis::Halves(_) | Nemesis::Bridge(_))
     }
 
+    /// The node that reaches both sides, if the nemesis is a bridge partition.
+    pub(crate) fn bridge(&self) -> Option<NodeId> {
+        match &self.nemesis {
+            Nemesis::Bridge(bridge) => bridge.nodes.last().copied(),
+            _ => None,
+        }
+    }
+
     /// The delay until the first step.
     pub(crate) fn first(&self) -> u64 {
         self.clogs.last().map_or(0, |(from, ..)| *from)
@@ -170,8 +194,7 @@ impl NemesisRun {
                 let (a, b) = nodes.split_at(nodes.len() / 2);
                 Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
             }
-            Nemesis::Bridge(nodes) => {
-                // The last of the shuffled nodes is the bridge.
+            Nemesis::Bridge(Bridge { nodes, .. }) => {
                 let (a, b) = nodes[..nodes.len() - 1].split_at(nodes.len() / 2);
                 Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
             }
@@ -257,14 +280,14 @@ mod tests {
     #[test]
     fn a_bridge_leaves_one_node_out_of_two_equal_sides() {
         for (n, sides) in [(3, [1, 1]), (4, [2, 1]), (5, [2, 2])] {
-            match &steps(course(Nemesis::Bridge(nodes(n)), 1).unwrap(), 9)[..] {
+            match &steps(course(Nemesis::Bridge(Bridge { nodes: nodes(n), via: None }), 1).unwrap(), 9)[..] {
                 [(0, Fault::Partition { groups, .. }, u64::MAX)] => {
                     assert_eq!([groups[0].len(), groups[1].len()], sides, "{n}");
                 }
                 other => panic!("{other:?}"),
             }
         }
-        assert!(course(Nemesis::Bridge(nodes(2)), 0).is_none());
+        assert!(course(Nemesis::Bridge(Bridge { nodes: nodes(2), via: None }), 0).is_none());
     }
 
     #[test]

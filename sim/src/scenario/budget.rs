@@ -106,6 +106,7 @@ impl Cluster {
             Target::All => Some((0..self.len()).collect()),
             Target::Name(name) if self.selectors.contains(name) || name == ZONES => None,
             Target::Name(name) => Some(self.roster.named(name).into_iter().collect()),
+            Target::Group(of) => Some(self.roster.groups_of(self.nodes_of(of)?).into_iter().collect()),
             Target::Not(of) => {
                 let not = self.nodes_of(of)?;
                 Some((0..self.len()).filter(|node| !not.contains(node)).collect())

@@ -48,6 +48,12 @@ impl Roster {
         (0..self.nodes.len()).filter(|&index| wanted(&self.nodes[index])).collect()
     }
 
+    /// All nodes of the groups that these nodes belong to.
+    pub(crate) fn groups_of(&self, nodes: impl IntoIterator<Item = usize>) -> Vec<usize> {
+        let groups: Vec<&String> = nodes.into_iter().map(|node| &self.nodes[node].group).collect();
+        self.matching(|node| groups.contains(&&node.group))
+    }
+
     /// The nodes of a zone.
     pub(crate) fn in_zone(&self, zone: u16) -> Vec<usize> {
         (0..self.nodes.len()).filter(|&index| self.zones[index] == Some(zone)).collect()

@@ -164,7 +164,7 @@ schemas! {
         let drawn = json!({ "type": "object", "properties": { "draw": draw }, "required": ["draw"], "additionalProperties": false });
         json_schema!({ "anyOf": [time, drawn] })
     };
-    Targets, "Targets", "A node, a group, a role, a selector, a glob, `all`, `random(..)`, `minority(..)`, or a list of them", |_generator| {
+    Targets, "Targets", "A node, a group, a role, a selector, a glob, `all`, `group(..)`, `random(..)`, `minority(..)`, or a list of them", |_generator| {
         json_schema!({ "type": ["string", "array"], "items": { "type": "string" } })
     };
     Bounds, "Bounds", "A minimum, or a table with `min`, `max` or both", |generator| {

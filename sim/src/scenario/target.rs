@@ -20,8 +20,9 @@ pub struct Targets(pub(crate) Vec<Target>);
 ///
 /// ```text
 /// target = term { "&" term }                  the nodes that all terms stand for
-/// term   = ["!"] (name | draw)                with `!`, all nodes but these
+/// term   = ["!"] (name | groups | draw)       with `!`, all nodes but these
 /// name   = "all" | "rest" | "self" | node | group | role | zone | selector | glob
+/// groups = "group" "(" target ")"
 /// draw   = "random" "(" [number ","] target ")" | ("minority" | "majority") "(" target ")"
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +36,8 @@ pub(crate) enum Target {
     /// A node (`server-0`), a group (`shard-1`), a role (`server`), a zone (`zone-1`), a selector (`primary`) or a glob
     /// (`server-*`): distinguished when resolved.
     Name(String),
+    /// All nodes of the groups that these nodes belong to.
+    Group(Box<Target>),
     /// Every node that is not among these.
     Not(Box<Target>),
     /// The intersection, in the order of the first target.
@@ -84,7 +87,7 @@ impl Target {
     pub(crate) fn parts(&self) -> Vec<&Target> {
         let mut parts = vec![self];
         match self {
-            Target::Not(of) | Target::Random { of, .. } => parts.extend(of.parts()),
+            Target::Group(of) | Target::Not(of) | Target::Random { of, .. } => parts.extend(of.parts()),
             Target::And(terms) => parts.extend(terms.iter().flat_map(Target::parts)),
             Target::All | Target::Rest | Target::This | Target::Name(_) => {}
         }
@@ -95,7 +98,7 @@ impl Target {
     pub(crate) fn names(&self) -> Vec<(&str, bool)> {
         match self {
             Target::Name(name) => vec![(name, false)],
-            Target::Not(of) => of.names(),
+            Target::Group(of) | Target::Not(of) => of.names(),
             Target::And(terms) => terms.iter().flat_map(Target::names).collect(),
             Target::Random { of, .. } => of.names().into_iter().map(|(name, _)| (name, true)).collect(),
             Target::All | Target::Rest | Target::This => Vec::new(),
@@ -112,7 +115,7 @@ impl Target {
             ),
             Target::Not(of) => of.has(node).map(|is_named| !is_named),
             Target::And(terms) => terms.iter().map(|term| term.has(node)).reduce(|a, b| Some(a? && b?)).flatten(),
-            Target::Rest | Target::This | Target::Random { .. } => None,
+            Target::Rest | Target::This | Target::Group(_) | Target::Random { .. } => None,
         }
     }
 }
@@ -129,6 +132,7 @@ impl Targets {
     }
 }
 
+const GROUP: &str = "group";
 const DRAWS: [&str; 3] = ["random", "minority", "majority"];
 
 impl FromStr for Target {
@@ -169,13 +173,15 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, String> {
     }
     let Some((function, rest)) = term.split_once('(') else { return plain(term) };
     let function = function.trim();
-    if !DRAWS.contains(&function) {
-        return Err(format!("unknown target `{whole}`\nhelp: {}", suggest(function, "choices among nodes", DRAWS)));
+    if function != GROUP && !DRAWS.contains(&function) {
+        let help = suggest(function, "functions of targets", DRAWS.into_iter().chain([GROUP]));
+        return Err(format!("unknown target `{whole}`\nhelp: {help}"));
     }
     let Some(arguments) = rest.trim_end().strip_suffix(')') else {
         return Err(format!("the target `{whole}` does not end with `)`"));
     };
     let (count, of) = match (function, &split(arguments, ',')[..]) {
+        (GROUP, [of]) => return Ok(Target::Group(Box::new(of.parse()?))),
         ("random", [_]) => (Count::Nodes(1), arguments),
         ("random", [count, of]) => match count.trim().parse() {
             Ok(count) if count > 0 => (Count::Nodes(count), *of),
@@ -230,6 +236,7 @@ impl fmt::Display for Target {
             Target::Rest => f.write_str("rest"),
             Target::This => f.write_str("self"),
             Target::Name(name) => f.write_str(name),
+            Target::Group(of) => write!(f, "{GROUP}({of})"),
             Target::Not(of) => write!(f, "!{of}"),
             Target::And(terms) => {
                 let terms: Vec<String> = terms.iter().map(Target::to_string).collect();
@@ -331,6 +338,9 @@ mod tests {
             "!random(server)",
             "!self & server",
             "!rest",
+            "group(self)",
+            "random(group(self) & !self)",
+            "group(random(shard))",
         ] {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
         }
@@ -362,6 +372,9 @@ mod tests {
             "random(a & zone)",
             "random(a & b",
             "some(a) & b",
+            "group()",
+            "group(a, b)",
+            "random(group(random(a)))",
         ] {
             assert!(text.parse::<Target>().is_err(), "{text:?}");
         }

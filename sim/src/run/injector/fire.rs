@@ -6,7 +6,7 @@ use super::{Injector, targets};
 use crate::api::event::Moment;
 use crate::base::{NodeId, Stamp};
 use crate::fault::nemesis::{NemesisRun, Step};
-use crate::fault::{self, Fault, Nemesis, SystemHooks};
+use crate::fault::{self, Bridge, Fault, Nemesis, SystemHooks};
 use crate::kernel::BoxFuture;
 use crate::scenario::plan::{Exact, What};
 use crate::scenario::target::Targets;
@@ -21,6 +21,8 @@ struct Cause<'a> {
     moment: Option<&'a Moment>,
     /// Whether the rule's firing ends with this fault.
     ends_rule: bool,
+    /// The node between the sides, if the fault is the partition of a `bridge`.
+    bridge: Option<NodeId>,
 }
 
 impl Injector {
@@ -40,11 +42,11 @@ impl Injector {
         };
         match what {
             What::Fault(fault) => match self.resolve_fault(fault, index, i, about) {
-                Ok(fault) => self.inject(Cause { rule: index, moment, ends_rule: true }, fault, lasts),
+                Ok(fault) => self.inject(Cause { rule: index, moment, ends_rule: true, bridge: None }, fault, lasts),
                 Err(why) => self.missed(index, why),
             },
             What::Nemesis(nemesis) => {
-                self.begin(nemesis, Cause { rule: index, moment, ends_rule: true }, i, lasts, about)
+                self.begin(nemesis, Cause { rule: index, moment, ends_rule: true, bridge: None }, i, lasts, about)
             }
         }
     }
@@ -65,6 +67,11 @@ impl Injector {
         let name = nemesis.name();
         let wanted = nemesis.nodes().to_string();
         let nemesis = nemesis.map(|targets| self.resolve(&targets, &[], about, &mut draw));
+        if let Nemesis::Bridge(Bridge { nodes, via: Some(via) }) = &nemesis
+            && !via.iter().any(|node| nodes.contains(node))
+        {
+            return self.missed(cause.rule, format!("`via` matched no node of `{wanted}`"));
+        }
         let found = nemesis.nodes().len();
         let now = world::now();
         let ends = lasts.map_or(self.state.borrow().main_ends, |lasts| now.saturating_add(lasts));
@@ -73,7 +80,7 @@ impl Injector {
             return self.missed(cause.rule, format!("`{name}` needs more nodes: `{wanted}` named {found}"));
         };
         if progress.is_one_fault() {
-            return self.inject(cause, progress.next().fault, lasts);
+            return self.inject(Cause { bridge: progress.bridge(), ..cause }, progress.next().fault, lasts);
         }
         let firing = {
             let mut state = self.state.borrow_mut();
@@ -106,7 +113,7 @@ impl Injector {
         // No fault outlasts its nemesis. A fault that lasts to the heal needs no end of its own.
         let lasts = Some(lasts.min(left)).filter(|lasts| now.saturating_add(*lasts) < main_ends);
         match targets::hits(fault) {
-            Ok(fault) => self.inject(Cause { rule, moment, ends_rule: false }, fault, lasts),
+            Ok(fault) => self.inject(Cause { rule, moment, ends_rule: false, bridge: None }, fault, lasts),
             Err(why) => self.missed(rule, why),
         }
         let mut state = self.state.borrow_mut();
@@ -130,7 +137,7 @@ impl Injector {
 
     /// Injects a fault, unless the budget refuses it.
     fn inject(&self, cause: Cause<'_>, fault: Fault<Vec<NodeId>>, lasts: Option<u64>) {
-        let Cause { rule: index, moment, ends_rule } = cause;
+        let Cause { rule: index, moment, ends_rule, bridge } = cause;
         if !self.frozen
             && let Some(why) = self.over_budget(&fault)
         {
@@ -157,7 +164,11 @@ impl Injector {
             rule.injected += 1;
             rule.fired += u64::from(ends_rule);
             let name = rule.name.clone();
-            state.injected.push(InjectedFault { name, fault: fault.clone(), text: text.clone(), exact, lasts });
+            let text = match bridge {
+                Some(node) => format!("{text} via {}", self.roster.nodes[node.index()].name),
+                None => text.clone(),
+            };
+            state.injected.push(InjectedFault { name, fault: fault.clone(), text, exact, lasts });
             let ends = lasts.map(|lasts| between_polls(exact.ns.saturating_add(lasts)));
             if !fault.is_momentary() {
                 state.active.insert(id, Active { rule: index, fault: fault.clone(), ends_rule, before, ends });

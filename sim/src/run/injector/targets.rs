@@ -88,6 +88,10 @@ impl Injector {
             Target::Rest => every().filter(|id| !taken.contains(id)).collect(),
             Target::This => about.into_iter().collect(),
             Target::Name(name) => self.named(name),
+            Target::Group(of) => {
+                let members = self.resolve_one(of, taken, about, draw);
+                self.roster.groups_of(members.iter().map(|node| node.index())).into_iter().map(id).collect()
+            }
             Target::Not(of) => {
                 let not = self.resolve_one(of, taken, about, draw);
                 every().filter(|id| !not.contains(id)).collect()

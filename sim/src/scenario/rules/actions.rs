@@ -47,7 +47,7 @@ impl Rules<'_> {
 
     fn nemesis(&mut self, nemesis: &Nemesis<Targets>, rule: &FaultRule, within: &Range<usize>) {
         let key = |key| self.places.find(within, |item| item == Item::Key(key)).unwrap_or_else(|| within.clone());
-        if let Some(rest) = nemesis.nodes().mentions(&Target::Rest) {
+        if let Some(rest) = nemesis.targets().into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
             let help = "`rest` is what is left over by the other groups of a partition";
             let title = format!("`rest` in the fault `{}`", nemesis.name());
             self.report(title, self.span_of(rest, within), "expected nodes", help);

@@ -229,7 +229,8 @@ impl Rules<'_> {
     /// Checks targets that must not be drawn: the clients of a workload, and the nodes of a trigger.
     fn fixed(&mut self, targets: &Targets, within: Range<usize>) {
         for target in &targets.0 {
-            let moves = |part: &&Target| matches!(part, Target::Rest | Target::This | Target::Random { .. });
+            let moves =
+                |part: &&Target| matches!(part, Target::Rest | Target::This | Target::Group(_) | Target::Random { .. });
             if target.parts().iter().any(moves) {
                 let span = self.span_of(target, &within);
                 self.report(format!("`{target}` is not allowed here"), span, "expected nodes or roles", "");

@@ -126,10 +126,16 @@ fn frozen_again(report: &Report) -> Report {
     run(&frozen, 4711, RunOptions { freeze: true, ..RunOptions::default() })
 }
 
+/// A frozen file has a `bridge` as its partition, which does not name the node between the sides.
+fn without_bridge(fault: &str) -> String {
+    let Some((partition, rest)) = fault.split_once(" via ") else { return fault.to_owned() };
+    [partition, &rest[rest.find(' ').unwrap_or(rest.len())..]].concat()
+}
+
 fn same_run(original: &Report, replay: &Report) {
     let differs = format!("seed {}\n{}", original.seed, original.frozen.as_deref().unwrap_or_default());
     let strip = |report: &Report| -> Vec<String> {
-        report.faults.iter().map(|line| line.split_once(": ").unwrap().1.to_owned()).collect()
+        report.faults.iter().map(|line| without_bridge(line.split_once(": ").unwrap().1)).collect()
     };
     assert_eq!(strip(original), strip(replay), "{differs}");
     assert_eq!(original.world, replay.world, "{differs}");
@@ -213,7 +219,7 @@ fn so_has_one_with_planted_bugs_and_buggify() {
 fn injections(report: &Report) -> Vec<(u64, String)> {
     let parse = |line: &String| {
         let (at, rest) = line.split_once("s ").unwrap();
-        ((at.parse::<f64>().unwrap() * 1e9).round() as u64, rest.split_once(": ").unwrap().1.to_owned())
+        ((at.parse::<f64>().unwrap() * 1e9).round() as u64, without_bridge(rest.split_once(": ").unwrap().1))
     };
     report.faults.iter().map(parse).collect()
 }

@@ -153,6 +153,32 @@ fn targets_are_combined() {
 }
 
 #[test]
+fn a_target_can_name_the_group_of_a_node() {
+    let all = "max_down = \"all\"";
+    assert_eq!(fault(all, "crash = \"group(b-1)\""), "crash b-0 b-1 b-2");
+    assert_eq!(fault(all, "crash = \"group(zone-2) & zone-0\""), "crash a-0 b-0");
+    for (node, peers) in [("a-1", "a-0 a-2"), ("b-2", "b-0 b-1")] {
+        let when = format!("when = {{ event = \"cells.counted\", node = \"{node}\", nth = 5 }}");
+        let report = cells("", &format!("{all}\n[[fault]]\n{when}\ndo = {{ crash = \"group(self) & !self\" }}"));
+        assert!(report.faults[0].ends_with(&format!(": crash {peers}")), "{:?}", report.faults);
+    }
+}
+
+#[test]
+fn a_bridge_names_and_chooses_the_node_between_its_sides() {
+    for (via, [one, other]) in [("a-0", ["a-1", "a-2"]), ("a-1", ["a-0", "a-2"]), ("a-2", ["a-0", "a-1"])] {
+        let line = fault("", &format!("bridge = {{ nodes = \"a\", via = \"{via}\" }}"));
+        let partition = |left, right| format!("partition {{{left} | {right}}} via {via}");
+        assert!(line == partition(one, other) || line == partition(other, one), "{line}");
+    }
+    let drawn = fault("", "bridge = \"a\"");
+    let (sides, via) = drawn.split_once(" via ").expect("the node is named");
+    assert!(via.starts_with("a-") && !sides.contains(via), "{drawn}");
+    let missed = fault("", "bridge = { nodes = \"a\", via = \"b-0\" }");
+    assert!(missed.contains("`via` matched no node of `a`"), "{missed}");
+}
+
+#[test]
 fn the_budget_goes_by_group_and_spares_no_operator() {
     assert_eq!(fault("", "crash = [\"a-0\", \"b-0\"]"), "crash a-0 b-0");
     let refused = fault("", "crash = [\"a-0\", \"a-1\"]");
