@@ -9,6 +9,7 @@
 //! | `problem` | an invalid setting |
 //! | `phase` | the parts of a run |
 //! | `schema` | JSON schemas of `units`, for editors |
+//! | `diagnostic` | an error or a warning about a scenario |
 //! | `document` | a parsed TOML file, and its deserializer |
 //! | `glob` | names with wildcards |
 //! | `failure` | the failures of a run, and their signatures |
@@ -28,6 +29,7 @@ pub mod codec;
 pub mod collections;
 pub(crate) mod content;
 pub(crate) mod data;
+mod diagnostic;
 pub(crate) mod document;
 pub(crate) mod effects;
 mod errno;
@@ -47,6 +49,7 @@ mod units;
 pub(crate) mod wait_queue;
 
 pub(crate) use check::Violation;
+pub use diagnostic::{Diagnostic, Level};
 pub use effects::Counters;
 pub(crate) use effects::Effects;
 pub(crate) use errno::Errno;

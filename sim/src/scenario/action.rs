@@ -103,24 +103,31 @@ impl Visitor<'_> for KeySeed {
             None if name == "one_of" && !self.alternative => Key::OneOf,
             None if name == "weight" && self.alternative => Key::Weight,
             None if name == "weight" => {
-                return Err(E::custom(
-                    "`weight` outside of `one_of`\nhelp: a weight is relative to the other alternatives: \
-                     do = { one_of = [{ weight = 3, crash = \"primary\" }, { pause = \"primary\" }] }",
-                ));
+                return Err(Diagnostic::error("`weight` outside of `one_of`")
+                    .help(
+                        "a weight is relative to the other alternatives: do = { one_of = [{ weight = 3, \
+                         crash = \"primary\" }, { pause = \"primary\" }] }",
+                    )
+                    .into_serde());
             }
             None => {
-                if let Some(Diagnostic { title, label, help, .. }) = renamed::error(name, What::names()) {
-                    return Err(E::custom(format!("{title}\nlabel: {label}\nhelp: {}", help.unwrap_or_default())));
+                if let Some(renamed) = renamed::error(name, What::names()) {
+                    return Err(renamed.into_serde());
                 }
                 let help = suggest(name, "faults", What::names());
-                return Err(E::custom(format!("unknown fault `{name}`\nlabel: not a fault\nhelp: {help}")));
+                return Err(Diagnostic::error(format!("unknown fault `{name}`"))
+                    .label("not a fault")
+                    .help(help)
+                    .into_serde());
             }
         };
         match key {
-            Key::Fault(_) | Key::Nemesis(_) | Key::OneOf if self.taken => Err(E::custom(format!(
-                "a second fault `{name}` in one `do`\nlabel: only one fault fits here\n\
-                 help: write another [[fault]] for it, or draw with {{ one_of = [..] }}"
-            ))),
+            Key::Fault(_) | Key::Nemesis(_) | Key::OneOf if self.taken => {
+                Err(Diagnostic::error(format!("a second fault `{name}` in one `do`"))
+                    .label("only one fault fits here")
+                    .help("write another [[fault]] for it, or draw with { one_of = [..] }")
+                    .into_serde())
+            }
             key => Ok(key),
         }
     }
@@ -173,7 +180,7 @@ impl<'de> Visitor<'de> for WeightedVisitor {
 /// The error for a table without a fault.
 fn no_fault<E: Error>(expected: &dyn de::Expected) -> E {
     let help = suggest("", "all faults", What::names());
-    E::custom(format!("no fault is named here\nlabel: expected {expected}\nhelp: {help}"))
+    Diagnostic::error("no fault is named here").label(format!("expected {expected}")).help(help).into_serde()
 }
 
 /// Reads the value that `map` is at as the variant of that name.

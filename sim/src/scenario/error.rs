@@ -1,4 +1,4 @@
-//! Diagnostics of scenario files.
+//! The diagnostics of a scenario file, and their rendering.
 //!
 //! A [`ScenarioError`] holds every problem that was found and the file that has them, and prints them as rustc does:
 //! title, `path:line:column`, the excerpt with a caret, and help.
@@ -8,66 +8,9 @@ use std::ops::Range;
 
 use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Group, Level as Style, Origin, Renderer, Snippet};
-use serde::{Deserialize, Serialize};
 
 use super::source::Source;
-
-/// The severity of a diagnostic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Level {
-    /// The scenario cannot be run.
-    Error,
-    /// The scenario can run, but probably not as intended.
-    Warning,
-}
-
-/// One problem.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Diagnostic {
-    /// The severity.
-    pub level: Level,
-    /// The problem, in one line.
-    pub title: String,
-    /// The byte range of the problem; `None` for the file as a whole.
-    pub span: Option<Range<usize>>,
-    /// The text beside the caret, usually the expected value.
-    pub label: String,
-    /// A hint on how to fix the problem.
-    pub help: Option<String>,
-}
-
-impl Diagnostic {
-    /// An error with only a title so far.
-    pub fn error(title: impl Into<String>) -> Diagnostic {
-        Diagnostic { level: Level::Error, title: title.into(), span: None, label: String::new(), help: None }
-    }
-
-    /// A warning with only a title so far.
-    pub(crate) fn warning(title: impl Into<String>) -> Diagnostic {
-        Diagnostic { level: Level::Warning, ..Diagnostic::error(title) }
-    }
-
-    /// Puts the caret under these bytes.
-    #[must_use]
-    pub fn at(mut self, span: Range<usize>) -> Diagnostic {
-        self.span = Some(span);
-        self
-    }
-
-    /// Sets the text beside the caret.
-    #[must_use]
-    pub fn label(mut self, label: impl Into<String>) -> Diagnostic {
-        self.label = label.into();
-        self
-    }
-
-    /// Sets the hint on how to fix the problem.
-    #[must_use]
-    pub fn help(mut self, help: impl Into<String>) -> Diagnostic {
-        self.help = Some(help.into());
-        self
-    }
-}
+pub(super) use crate::base::{Diagnostic, Level};
 
 /// A position in a file. Lines and columns count from one.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -30,10 +30,11 @@ pub(crate) mod target;
 mod translate;
 mod warnings;
 
+pub use crate::base::{Diagnostic, Level};
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions};
 pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
-pub use error::{Diagnostic, Level, Place, ScenarioError, suggest};
+pub use error::{Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
 pub(crate) use freeze::freeze;
 pub use known::Known;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::error::suggest;
+use super::error::{Diagnostic, suggest};
 use crate::base::NodeSpec;
 pub(crate) use crate::base::ZONES;
 use crate::base::glob_matches;
@@ -136,12 +136,13 @@ const GROUP: &str = "group";
 const DRAWS: [&str; 3] = ["random", "minority", "majority"];
 
 impl FromStr for Target {
-    type Err = String;
+    type Err = Diagnostic;
 
-    /// The error is a title, with an optional line `help: ..`.
-    fn from_str(text: &str) -> Result<Target, String> {
-        let terms =
-            split(text, '&').into_iter().map(|term| parse_term(term, text)).collect::<Result<Vec<Target>, String>>()?;
+    fn from_str(text: &str) -> Result<Target, Diagnostic> {
+        let terms = split(text, '&')
+            .into_iter()
+            .map(|term| parse_term(term, text))
+            .collect::<Result<Vec<Target>, Diagnostic>>()?;
         match <[Target; 1]>::try_from(terms) {
             Ok([one]) => Ok(one),
             Err(terms) => Ok(Target::And(terms)),
@@ -167,7 +168,7 @@ fn split(text: &str, separator: char) -> Vec<&str> {
     parts
 }
 
-fn parse_term(term: &str, whole: &str) -> Result<Target, String> {
+fn parse_term(term: &str, whole: &str) -> Result<Target, Diagnostic> {
     if let Some(of) = term.trim().strip_prefix('!') {
         return Ok(Target::Not(Box::new(parse_term(of, whole)?)));
     }
@@ -175,10 +176,10 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, String> {
     let function = function.trim();
     if function != GROUP && !DRAWS.contains(&function) {
         let help = suggest(function, "functions of targets", DRAWS.into_iter().chain([GROUP]));
-        return Err(format!("unknown target `{whole}`\nhelp: {help}"));
+        return Err(Diagnostic::error(format!("unknown target `{whole}`")).help(help));
     }
     let Some(arguments) = rest.trim_end().strip_suffix(')') else {
-        return Err(format!("the target `{whole}` does not end with `)`"));
+        return Err(Diagnostic::error(format!("the target `{whole}` does not end with `)`")));
     };
     let (count, of) = match (function, &split(arguments, ',')[..]) {
         (GROUP, [of]) => return Ok(Target::Group(Box::new(of.parse()?))),
@@ -186,44 +187,44 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, String> {
         ("random", [count, of]) => match count.trim().parse() {
             Ok(count) if count > 0 => (Count::Nodes(count), *of),
             _ => {
-                return Err(format!(
-                    "`{}` is not a number of nodes\nhelp: write it as in random(2, server)",
-                    count.trim()
-                ));
+                return Err(Diagnostic::error(format!("`{}` is not a number of nodes", count.trim()))
+                    .help("write it as in random(2, server)"));
             }
         },
         ("minority", [_]) => (Count::Minority, arguments),
         ("majority", [_]) => (Count::Majority, arguments),
-        _ => return Err(format!("`{function}` takes one target\nhelp: write it as in {function}(server)")),
+        _ => {
+            return Err(Diagnostic::error(format!("`{function}` takes one target"))
+                .help(format!("write it as in {function}(server)")));
+        }
     };
     match of.parse::<Target>()? {
-        of @ (Target::Rest | Target::This) => {
-            Err(format!("`{of}` cannot be drawn from\nhelp: write it as in {function}(server)"))
-        }
+        of @ (Target::Rest | Target::This) => Err(Diagnostic::error(format!("`{of}` cannot be drawn from"))
+            .help(format!("write it as in {function}(server)"))),
         of if of.parts().iter().any(|part| matches!(part, Target::Random { .. })) => {
-            Err(format!("`{of}` is drawn already\nhelp: draw once, as in {function}(server)"))
+            Err(Diagnostic::error(format!("`{of}` is drawn already"))
+                .help(format!("draw once, as in {function}(server)")))
         }
         of if of.parts().len() > 1 && of.parts().contains(&&Target::Name(ZONES.to_owned())) => {
-            Err(format!("`{of}` cannot be drawn from\nhelp: draw zones alone, as in random({ZONES}) & server"))
+            Err(Diagnostic::error(format!("`{of}` cannot be drawn from"))
+                .help(format!("draw zones alone, as in random({ZONES}) & server")))
         }
         of => Ok(Target::Random { count, of: Box::new(of) }),
     }
 }
 
-fn plain(text: &str) -> Result<Target, String> {
+fn plain(text: &str) -> Result<Target, Diagnostic> {
     let name = text.trim();
     match name {
-        "" => Err("a target is empty\nhelp: name a node, a role or a selector, such as \"server\"".to_owned()),
+        "" => Err(Diagnostic::error("a target is empty").help("name a node, a role or a selector, such as \"server\"")),
         "all" => Ok(Target::All),
         "rest" => Ok(Target::Rest),
         "self" => Ok(Target::This),
-        draw if DRAWS.contains(&draw) => {
-            Err(format!("`{draw}` does not say of which nodes\nhelp: write it as in {draw}(server)"))
-        }
+        draw if DRAWS.contains(&draw) => Err(Diagnostic::error(format!("`{draw}` does not say of which nodes"))
+            .help(format!("write it as in {draw}(server)"))),
         _ => match name.chars().find(|&c| c.is_whitespace() || c.is_control() || "(),!".contains(c)) {
-            Some(c) => Err(format!(
-                "a target cannot contain {c:?}\nhelp: several targets are an array: [\"server-0\", \"server-1\"]"
-            )),
+            Some(c) => Err(Diagnostic::error(format!("a target cannot contain {c:?}"))
+                .help("several targets are an array: [\"server-0\", \"server-1\"]")),
             None => Ok(Target::Name(name.to_owned())),
         },
     }
@@ -283,7 +284,7 @@ impl<'de> Deserialize<'de> for Target {
                 f.write_str(EXPECTED)
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Target, E> {
-                text.parse().map_err(E::custom)
+                text.parse().map_err(Diagnostic::into_serde)
             }
         }
         deserializer.deserialize_str(OneVisitor)
@@ -299,7 +300,7 @@ impl<'de> Deserialize<'de> for Targets {
                 f.write_str(EXPECTED)
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Targets, E> {
-                Ok(Targets(vec![text.parse().map_err(E::custom)?]))
+                Ok(Targets(vec![text.parse().map_err(Diagnostic::into_serde)?]))
             }
             fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Targets, A::Error> {
                 let mut targets = Vec::new();

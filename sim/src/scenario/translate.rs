@@ -35,9 +35,7 @@ pub(super) fn diagnostic(error: &ReadError) -> Diagnostic {
         ErrorKind::BareVariant => diagnostic
             .label("a bare name")
             .help("write it as a table with one key and its value, such as { constant = \"5ms\" }"),
-        ErrorKind::Custom { label, help, .. } => {
-            Diagnostic { label: label.clone().unwrap_or_default(), help: help.clone(), ..diagnostic }
-        }
+        ErrorKind::Custom(custom) => Diagnostic { span: diagnostic.span, ..custom.clone() },
     }
 }
 

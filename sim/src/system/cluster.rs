@@ -1,6 +1,6 @@
 //! The nodes that a system creates for its parameters.
 
-use crate::base::NodeSpec;
+use crate::base::{Diagnostic, NodeSpec};
 
 /// The maximum size of a cluster. Each ordered pair of nodes has a link of about 300 bytes, so more nodes would exceed
 /// a run's memory.
@@ -25,7 +25,7 @@ pub struct Cluster {
     /// The number of requested nodes, which may exceed the maximum.
     pub(super) asked: usize,
     /// Why the parameters are invalid.
-    pub(super) refused: Option<String>,
+    pub(super) refused: Option<Diagnostic>,
 }
 
 impl Cluster {
@@ -55,22 +55,24 @@ impl Cluster {
         self
     }
 
-    /// Rejects a combination of parameters: the scenario is an error, with this explanation. Use schema bounds for
-    /// single parameters. A further line such as `key: quorum` puts the caret on that parameter.
+    /// Rejects a combination of parameters: the scenario is an error, with this diagnostic. Use schema bounds for
+    /// single parameters. [`Diagnostic::key`] puts the caret on a parameter.
     ///
     /// ```
     /// use sim::Cluster;
+    /// use sim::scenario::Diagnostic;
     ///
     /// fn build(servers: usize, quorum: usize, cluster: &mut Cluster) {
     ///     cluster.nodes("server", servers);
     ///     if quorum > servers {
-    ///         cluster.refuse(format!("a quorum of {quorum} needs more than {servers} servers"));
+    ///         let problem = Diagnostic::error(format!("a quorum of {quorum} needs more than {servers} servers"));
+    ///         cluster.refuse(problem.key("quorum").help("raise `servers`"));
     ///     }
     /// }
     /// # build(3, 5, &mut Cluster::default());
     /// ```
-    pub fn refuse(&mut self, why: impl Into<String>) -> &mut Self {
-        self.refused.get_or_insert(why.into());
+    pub fn refuse(&mut self, problem: Diagnostic) -> &mut Self {
+        self.refused.get_or_insert(problem);
         self
     }
 

@@ -5,13 +5,13 @@ use std::rc::Rc;
 use ::check::ParseError;
 use ::check::jepsen::{Export, Findings};
 use schemars::{Schema, SchemaGenerator};
-use serde::de::Error as _;
 
 use super::images::Snapshot;
 use super::manifest::{Manifest, NamedCheck, Task};
 use super::read::read;
 use super::shared::{NamedSelector, Protections};
 use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, import, names};
+use crate::base::Diagnostic;
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
 use crate::world::RoleMain;
@@ -140,8 +140,9 @@ impl<S: System> DynSystem for S {
             cluster.nodes(OPERATOR, cluster.operators.unwrap_or(1));
         }
         let refused = cluster.refused.take();
-        if let Some(problem) = refused.or_else(|| names::problem(&cluster, &manifest.shared.description)) {
-            return Err(ReadError::custom(problem));
+        let bad_names = || names::problem(&cluster, &manifest.shared.description).map(Diagnostic::error);
+        if let Some(problem) = refused.or_else(bad_names) {
+            return Err(problem.into());
         }
         Ok(Box::new(Typed::<S> { manifest, params, typed: Rc::new(typed), cluster }))
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
-use serde::de::{DeserializeOwned, Error as _};
+use serde::de::DeserializeOwned;
 
 use super::description::Suggested;
 use super::images::{self, InstallImageCheck};
@@ -16,6 +16,7 @@ use super::shared::{Install, PerGroup, Shared};
 use super::{Client, OPERATOR, Protect, ReadError, Selector, System};
 use crate::api::event::{Event, Scope};
 use crate::api::history::{Import, Op};
+use crate::base::Diagnostic;
 use crate::base::Phase;
 use crate::check::{Check, Finished, ImageCheck, Invariant, Verdict};
 use crate::kernel::BoxFuture;
@@ -270,25 +271,24 @@ impl<S: System> Manifest<S> {
     }
 
     /// Declares what the workload or action `name` needs of the system's parameters, its own arguments and the number
-    /// of its clients. If `holds` returns an explanation, the scenario is an error, also for `dst check`. `holds` runs
-    /// outside of the simulation. For parameters alone, use [`Cluster::refuse`](super::Cluster::refuse). In both, a
-    /// further line that begins with `label: ` stands beside the caret, and one with `help: ` below it.
+    /// of its clients. If `holds` returns a diagnostic, the scenario is an error, also for `dst check`. `holds` runs
+    /// outside of the simulation. For parameters alone, use [`Cluster::refuse`](super::Cluster::refuse).
     ///
     /// ```
-    /// # use sim::{Manifest, NoArgs, System};
+    /// # use sim::{Manifest, NoArgs, System, scenario::Diagnostic};
     /// # fn describe<S: System>(m: &mut Manifest<S>) {
     /// m.precondition("only-writer", |cx, _: NoArgs| match cx.count {
     ///     1 => Ok(()),
-    ///     count => Err(format!("`only-writer` needs one client, and has {count}\nhelp: set `on`")),
+    ///     count => Err(Diagnostic::error(format!("`only-writer` needs one client, and has {count}")).help("set `on`")),
     /// });
     /// # }
     /// ```
     pub fn precondition<A: DeserializeOwned + 'static>(
         &mut self,
         name: &str,
-        holds: fn(&Client<S::Params>, A) -> Result<(), String>,
+        holds: fn(&Client<S::Params>, A) -> Result<(), Diagnostic>,
     ) -> &mut Self {
-        let holds = move |client: &_, args| holds(client, deserialize(args)?).map_err(ReadError::custom);
+        let holds = move |client: &_, args| holds(client, deserialize(args)?).map_err(ReadError::from);
         self.preconditions.push((name.to_owned(), Box::new(holds)));
         self
     }

@@ -6,11 +6,11 @@ use std::fmt::Display;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
-use serde::de::{DeserializeOwned, Error};
+use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use crate::base::Time;
 use crate::base::document::{self, ErrorKind, ReadError, Step, Value};
+use crate::base::{Diagnostic, Time};
 
 /// Reads a table. Its numbers and durations must be within the bounds of the type's schema:
 /// `#[schemars(range(min = 1, max = 100))]` for a number, and as [`Time`] describes for a duration.
@@ -22,7 +22,7 @@ pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Resu
     let table = document::with_span(table.into(), &(0..0));
     let typed = document::from_value(&table);
     // A type's own objection to a combination of values may only follow from one that is out of bounds.
-    if typed.as_ref().err().is_none_or(|error| matches!(*error.kind, ErrorKind::Custom { .. })) {
+    if typed.as_ref().err().is_none_or(|error| matches!(*error.kind, ErrorKind::Custom(_))) {
         check_schema(table.get_ref(), SchemaGenerator::subschema_for::<T>)?;
     }
     typed
@@ -98,7 +98,7 @@ fn out_of_bounds(min: Option<impl Display>, max: Option<impl Display>, found: im
         (None, Some(max)) => format!("{max} or less"),
         (None, None) => unreachable!("a value without bounds is within them"),
     };
-    ReadError::custom(format!("expected {expected}, found {found}"))
+    Diagnostic::error(format!("expected {expected}, found {found}")).into()
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use serde_spanned::de::{SpannedDeserializer, is_spanned};
 use toml::Spanned;
 
 use super::{ErrorKind, ReadError, Step, Table, Value};
+use crate::base::Diagnostic;
 
 type Result<T> = std::result::Result<T, ReadError>;
 
@@ -246,7 +247,8 @@ impl<'de> VariantAccess<'de> for Entry<'_> {
     type Error = ReadError;
 
     fn unit_variant(self) -> Result<()> {
-        Err(self.locate(Error::custom(format!("`{0}` takes no value\nhelp: write it as a string: \"{0}\"", self.key))))
+        let help = format!("write it as a string: \"{}\"", self.key);
+        Err(self.locate(Diagnostic::error(format!("`{}` takes no value", self.key)).help(help).into()))
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value> {

@@ -6,6 +6,7 @@ use std::ops::Range;
 use serde::de::{self, Expected, Unexpected};
 
 use super::Step;
+use crate::base::Diagnostic;
 
 /// A value of a scenario that does not fit its type, with the path to the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,9 +38,9 @@ pub(crate) enum ErrorKind {
     /// A variant with data is written as a string.
     #[error("expected a value for this name")]
     BareVariant,
-    /// The error of a hand-written `Deserialize`.
-    #[error("{title}")]
-    Custom { title: String, label: Option<String>, help: Option<String> },
+    /// The error of a hand-written `Deserialize`, or of a system's own validation.
+    #[error("{}", .0.title)]
+    Custom(Diagnostic),
 }
 
 impl ReadError {
@@ -67,6 +68,14 @@ impl From<ErrorKind> for ReadError {
     }
 }
 
+impl From<Diagnostic> for ReadError {
+    fn from(mut diagnostic: Diagnostic) -> ReadError {
+        let key = diagnostic.key.take();
+        let path = key.iter().flat_map(|path| path.split('.')).map(|key| Step::Key(key.into())).collect();
+        ReadError { path, is_conflict: key.is_some(), ..ErrorKind::Custom(diagnostic).into() }
+    }
+}
+
 impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let steps = self.path.iter().map(|step| match step {
@@ -83,14 +92,8 @@ impl fmt::Display for ReadError {
 impl std::error::Error for ReadError {}
 
 impl de::Error for ReadError {
-    /// Serde passes only one string, so a label and a help text follow the title as lines that begin with `label: ` and
-    /// `help: `. A line such as `key: roles.server` leads from the type's table to the wrong value.
     fn custom<T: fmt::Display>(message: T) -> ReadError {
-        let message = message.to_string();
-        let line = |prefix| message.lines().find_map(|line| line.strip_prefix(prefix)).map(str::to_owned);
-        let (title, label, help) = (line("").unwrap_or_default(), line("label: "), line("help: "));
-        let path = line("key: ").iter().flat_map(|path| path.split('.')).map(|key| Step::Key(key.into())).collect();
-        ReadError { path, is_conflict: line("key: ").is_some(), ..ErrorKind::Custom { title, label, help }.into() }
+        Diagnostic::from_serde(&message.to_string()).into()
     }
 
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> ReadError {

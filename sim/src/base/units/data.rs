@@ -5,6 +5,8 @@ use std::fmt;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::base::Diagnostic;
+
 /// An amount of data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Size(u64);
@@ -228,7 +230,10 @@ impl<'de> Deserialize<'de> for Iops {
 }
 
 fn wrong_iops<E: Error>(found: &dyn fmt::Display) -> E {
-    E::custom(format!("not a number of operations per second\nlabel: found {found}\nhelp: {EXPECTED_IOPS}"))
+    Diagnostic::error("not a number of operations per second")
+        .label(format!("found {found}"))
+        .help(EXPECTED_IOPS)
+        .into_serde()
 }
 
 /// Reads a text with a unit. Any other value, such as a number without a unit, gives an error that names the expected
@@ -241,7 +246,7 @@ struct Data {
 
 impl Data {
     fn error<E: Error>(&self, found: &dyn fmt::Display) -> E {
-        E::custom(format!("{}\nlabel: found {found}\nhelp: {}", self.what, self.help))
+        Diagnostic::error(self.what).label(format!("found {found}")).help(self.help).into_serde()
     }
 }
 

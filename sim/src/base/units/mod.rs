@@ -8,6 +8,8 @@ use std::time::Duration;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::Diagnostic;
+
 pub(super) use data::{BITS, SIZES};
 pub use data::{Capacity, Iops, Rate, Size};
 
@@ -176,9 +178,10 @@ impl<'de> Deserialize<'de> for Time {
 
 fn not_a_duration<E: Error>(found: &str) -> E {
     let units = UNITS.map(|(name, _)| name).join(", ");
-    E::custom(format!(
-        "not a duration\nlabel: {found}\nhelp: a duration is a number and a unit ({units}), such as {EXAMPLES}"
-    ))
+    Diagnostic::error("not a duration")
+        .label(found)
+        .help(format!("a duration is a number and a unit ({units}), such as {EXAMPLES}"))
+        .into_serde()
 }
 
 /// A signed duration, for clock offsets.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use sim::Time;
+use sim::scenario::Diagnostic;
 
 use crate::{CLOCK_DRIFT, Protocol};
 
@@ -87,22 +88,30 @@ impl Params {
     }
 
     /// Explains a parameter that another one leaves without effect, if there is one.
-    pub(super) fn conflict(&self) -> Option<String> {
+    pub(super) fn conflict(&self) -> Option<Diagnostic> {
         if let Some(key) = self.unused() {
-            return Some(format!("`{key}` has no effect with this `protocol`\nhelp: remove it, or set `protocol`"));
+            return Some(
+                Diagnostic::error(format!("`{key}` has no effect with this `protocol`"))
+                    .help("remove it, or set `protocol`"),
+            );
         }
         let conflict = if self.gutters == 0 && changed!(self, gutter_ttl).is_some() {
-            "`gutter_ttl` has no effect with `gutters = 0`\nhelp: remove one of them"
+            Diagnostic::error("`gutter_ttl` has no effect with `gutters = 0`").help("remove one of them")
         } else if self.clusters == 1 && self.warm_up > Time::ZERO && changed!(self, warm_up).is_some() {
-            "`warm_up` has no effect without a second cluster to copy from\nhelp: raise `clusters`, or remove it"
+            Diagnostic::error("`warm_up` has no effect without a second cluster to copy from")
+                .help("raise `clusters`, or remove it")
         } else if self.clusters > self.clients {
-            "a cluster without a client caches nothing\nhelp: have at least as many `clients` as `clusters`"
+            Diagnostic::error("a cluster without a client caches nothing")
+                .help("have at least as many `clients` as `clusters`")
         } else if self.protocol == Protocol::LookAside && !self.raft.noop {
-            "invalidations need `raft.noop = true`: a new leader sends none before it has an entry of its term"
+            Diagnostic::error(
+                "invalidations need `raft.noop = true`: a new leader sends none before it has an \
+                 entry of its term",
+            )
         } else {
             return None;
         };
-        Some(conflict.to_owned())
+        Some(conflict)
     }
 
     /// How long caches, and those that ask them, wait for a reply.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize};
 use sim::history::{Import, Op};
 use sim::models::{StoreOp, StoreRet};
+use sim::scenario::Diagnostic;
 use sim::{Client, Time, rand, time};
 
 use super::metrics;
@@ -72,12 +73,12 @@ kit::args! {
 }
 
 /// The last two digits of a value are the index of its client. The checks could not tell equal values apart.
-pub(super) fn has_unique_values(cx: &Client<Params>) -> Result<(), String> {
+pub(super) fn has_unique_values(cx: &Client<Params>) -> Result<(), Diagnostic> {
     match cx.count {
         ..=100 => Ok(()),
-        count => {
-            Err(format!("the written values are unique on at most 100 clients\nlabel: found {count}\nhelp: set `on`"))
-        }
+        count => Err(Diagnostic::error("the written values are unique on at most 100 clients")
+            .label(format!("found {count}"))
+            .help("set `on`")),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use sim::Time;
+use sim::scenario::Diagnostic;
 
 use crate::master::Policy;
 
@@ -76,41 +77,47 @@ impl Params {
     }
 
     /// The conflict between parameters, if there is one.
-    pub fn problem(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<Diagnostic> {
         match () {
-            () if !(1..=self.replicas).contains(&self.min_replicas) => {
-                Some(format!("`min_replicas` is {}, and `replicas` {}", self.min_replicas, self.replicas))
-            }
-            () if self.chunkservers < self.replicas => Some(format!(
-                "`replicas` is {}, and `chunkservers` only {}\nhelp: each replica needs a server of its own",
-                self.replicas, self.chunkservers
-            )),
-            () if self.chunkservers < self.zones.into() => Some(format!(
-                "`zones` is {}, and `chunkservers` only {}\nhelp: each zone needs a server",
-                self.zones, self.chunkservers
-            )),
-            () if self.zones > 1 && self.replicas == 1 => Some(format!(
-                "`zones` is {}, which has no effect with `replicas = 1`\nhelp: remove `zones`, or raise `replicas`",
-                self.zones
-            )),
-            () if self.space_bytes < self.chunk_bytes.into() => Some(format!(
+            () if !(1..=self.replicas).contains(&self.min_replicas) => Some(Diagnostic::error(format!(
+                "`min_replicas` is {}, and `replicas` {}",
+                self.min_replicas, self.replicas
+            ))),
+            () if self.chunkservers < self.replicas => Some(
+                Diagnostic::error(format!(
+                    "`replicas` is {}, and `chunkservers` only {}",
+                    self.replicas, self.chunkservers
+                ))
+                .help("each replica needs a server of its own"),
+            ),
+            () if self.chunkservers < self.zones.into() => Some(
+                Diagnostic::error(format!("`zones` is {}, and `chunkservers` only {}", self.zones, self.chunkservers))
+                    .help("each zone needs a server"),
+            ),
+            () if self.zones > 1 && self.replicas == 1 => Some(
+                Diagnostic::error(format!("`zones` is {}, which has no effect with `replicas = 1`", self.zones))
+                    .help("remove `zones`, or raise `replicas`"),
+            ),
+            () if self.space_bytes < self.chunk_bytes.into() => Some(Diagnostic::error(format!(
                 "`space_bytes` is {}, which is less than one chunk of {} bytes",
                 self.space_bytes, self.chunk_bytes
-            )),
-            () if self.heartbeat_timeout <= self.report_interval => Some(format!(
-                "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: \
-                 servers would time out between heartbeats",
+            ))),
+            () if self.heartbeat_timeout <= self.report_interval => Some(Diagnostic::error(format!(
+                "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: servers \
+                 would time out between heartbeats",
                 self.heartbeat_timeout, self.report_interval
-            )),
-            () if self.freeze_time.duration() < 4 * self.report_interval.duration() => Some(format!(
-                "`freeze_time` is {}, which is less than four times `report_interval`, {}",
-                self.freeze_time, self.report_interval
-            )),
+            ))),
+            () if self.freeze_time.duration() < 4 * self.report_interval.duration() => {
+                Some(Diagnostic::error(format!(
+                    "`freeze_time` is {}, which is less than four times `report_interval`, {}",
+                    self.freeze_time, self.report_interval
+                )))
+            }
             () if !self.chunk_bytes.is_multiple_of(self.block_bytes) || self.chunk_bytes < 4 * self.block_bytes => {
-                Some(format!(
+                Some(Diagnostic::error(format!(
                     "`chunk_bytes` is {}, and must be four or more whole blocks of {} bytes",
                     self.chunk_bytes, self.block_bytes
-                ))
+                )))
             }
             () => None,
         }

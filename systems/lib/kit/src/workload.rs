@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
+use sim::scenario::Diagnostic;
 use sim::{Client, Time, node, rand, time};
 
 /// The pace of a client. Arguments of a workload include it as three of their keys: see [`args!`](crate::args).
@@ -58,9 +59,11 @@ where
     T: Deserialize<'de> + PartialOrd + Display,
 {
     match <(T, T)>::deserialize(from)? {
-        (min, max) if min > max => Err(D::Error::custom(format!(
-            "expected a minimum and then a maximum, found {min} and {max}\nhelp: swap the two values"
-        ))),
+        (min, max) if min > max => {
+            Err(Diagnostic::error(format!("expected a minimum and then a maximum, found {min} and {max}"))
+                .help("swap the two values")
+                .into_serde())
+        }
         range => Ok(range),
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
+use sim::scenario::Diagnostic;
 use sim::{Time, planted};
 
 /// The configuration of a server. Times are in ticks. Every extension of the paper's basic algorithm can be switched
@@ -96,27 +96,26 @@ impl Config {
     /// Those of the format, and a [conflict](Config::conflict).
     pub fn deserialize_valid<'de, D: Deserializer<'de>>(from: D) -> Result<Config, D::Error> {
         let config = Config::deserialize(from)?;
-        config.conflict().map_or(Ok(config), |conflict| Err(D::Error::custom(conflict)))
+        config.conflict().map_or(Ok(config), |conflict| Err(conflict.into_serde()))
     }
 
     /// Explains a pair of settings of which one defeats the other, if there is one.
-    pub fn conflict(&self) -> Option<String> {
+    pub fn conflict(&self) -> Option<Diagnostic> {
         let Config { election_ticks, heartbeat_ticks, clock_drift, lease_reads, .. } = *self;
         Some(if heartbeat_ticks >= election_ticks {
-            format!(
-                "`heartbeat_ticks` must be below `election_ticks`\n\
-                 label: found {heartbeat_ticks} and {election_ticks}\n\
-                 help: otherwise followers start elections between two heartbeats"
-            )
+            Diagnostic::error("`heartbeat_ticks` must be below `election_ticks`")
+                .label(format!("found {heartbeat_ticks} and {election_ticks}"))
+                .help("otherwise followers start elections between two heartbeats")
         } else if lease_reads && !self.stickiness {
-            "leases need `stickiness = true`\nhelp: set it, or read without leases".into()
+            Diagnostic::error("leases need `stickiness = true`").help("set it, or read without leases")
         } else if lease_reads && self.lease_ticks() == 0 {
-            format!(
-                "`clock_drift = {clock_drift}` leaves no lease of `election_ticks = {election_ticks}`\n\
-                 help: lower the drift, raise the ticks, or read without leases"
-            )
+            Diagnostic::error(format!(
+                "`clock_drift = {clock_drift}` leaves no lease of `election_ticks = {election_ticks}`"
+            ))
+            .help("lower the drift, raise the ticks, or read without leases")
         } else if !lease_reads && clock_drift != Config::default().clock_drift {
-            "`clock_drift` has no effect without leases\nhelp: remove it; the fault `clock` makes clocks drift".into()
+            Diagnostic::error("`clock_drift` has no effect without leases")
+                .help("remove it; the fault `clock` makes clocks drift")
         } else {
             return None;
         })

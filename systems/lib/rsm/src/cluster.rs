@@ -76,7 +76,7 @@ macro_rules! params {
             fn deserialize<D: ::serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
                 let params = $name::deserialize(from)?;
                 let conflict = $crate::private::conflict(&params.raft, params.reads, params.snapshot_bytes);
-                conflict.map_or(Ok(params), |conflict| Err(::serde::de::Error::custom(conflict)))
+                conflict.map_or(Ok(params), |conflict| Err(conflict.into_serde()))
             }
         }
 

@@ -3,6 +3,7 @@
 use raft::membership::Membership;
 use raft::{Config, Id, driver};
 use schemars::JsonSchema;
+use sim::scenario::Diagnostic;
 use sim::{NodeId, group, node, planted};
 
 use crate::Limits;
@@ -23,17 +24,20 @@ pub enum Reads {
 }
 
 /// Explains a conflict between `[system.raft]` and the parameters of replicas, if there is one.
-pub fn conflict(raft: &Config, reads: Reads, snapshot_bytes: usize) -> Option<String> {
+pub fn conflict(raft: &Config, reads: Reads, snapshot_bytes: usize) -> Option<Diagnostic> {
     let conflict = if raft.forward {
-        "`raft.forward` is not for replicas: a client must learn where its command is\nhelp: remove it"
+        Diagnostic::error("`raft.forward` is not for replicas: a client must learn where its command is")
+            .help("remove it")
     } else if raft.lease_reads {
-        "`raft.lease_reads` is not for replicas, whose `reads` decides\nhelp: set `reads = \"lease\"` instead"
+        Diagnostic::error("`raft.lease_reads` is not for replicas, whose `reads` decides")
+            .help("set `reads = \"lease\"` instead")
     } else if snapshot_bytes == 0 && raft.snapshot_chunk != Config::default().snapshot_chunk {
-        "`raft.snapshot_chunk` has no effect, since `snapshot_bytes = 0` makes no snapshots\nhelp: remove one of them"
+        Diagnostic::error("`raft.snapshot_chunk` has no effect, since `snapshot_bytes = 0` makes no snapshots")
+            .help("remove one of them")
     } else {
         return Config { lease_reads: reads == Reads::Lease, ..raft.clone() }.conflict();
     };
-    Some(conflict.to_owned())
+    Some(conflict)
 }
 
 /// The options of a replica.

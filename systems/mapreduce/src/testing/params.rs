@@ -1,6 +1,7 @@
 //! The parameters of the system: the keys of `[system]` in a scenario.
 
 use sim::Time;
+use sim::scenario::Diagnostic;
 
 use crate::scheduler::Policy;
 
@@ -46,20 +47,23 @@ impl Params {
     }
 
     /// The conflict between parameters, if there is one.
-    pub fn problem(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<Diagnostic> {
         let (most, default) = (self.dfs.chunkservers.max(self.workers), Params::default());
         let has_delay = self.straggler_delay != default.straggler_delay;
         let has_percent = ![0, default.straggler_percent].contains(&self.straggler_percent);
-        let void = |key, cause| Some(format!("`{key}` has no effect with `{cause}`\nhelp: remove one of the two"));
+        let void = |key, cause| {
+            Some(Diagnostic::error(format!("`{key}` has no effect with `{cause}`")).help("remove one of the two"))
+        };
         self.dfs.problem().or_else(|| match () {
-            () if most > self.machines => {
-                Some(format!("{most} chunkservers or workers need as many machines, and there are {}", self.machines))
-            }
-            () if self.heartbeat_timeout <= self.report_interval => Some(format!(
-                "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: \
-                 workers would time out between heartbeats",
+            () if most > self.machines => Some(Diagnostic::error(format!(
+                "{most} chunkservers or workers need as many machines, and there are {}",
+                self.machines
+            ))),
+            () if self.heartbeat_timeout <= self.report_interval => Some(Diagnostic::error(format!(
+                "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: workers \
+                 would time out between heartbeats",
                 self.heartbeat_timeout, self.report_interval
-            )),
+            ))),
             () if has_delay && self.straggler_percent == 0 => void("straggler_delay", "straggler_percent = 0"),
             () if has_delay && self.workers == 1 => void("straggler_delay", "workers = 1"),
             () if has_percent && self.workers == 1 => void("straggler_percent", "workers = 1"),

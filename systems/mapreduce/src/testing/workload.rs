@@ -8,6 +8,7 @@ use dfs::namespace::NameError;
 use kit::workload::Zipf;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
+use sim::scenario::Diagnostic;
 use sim::{Client as Context, OpError, Time, always, rand, time};
 use twox_hash::XxHash3_64;
 
@@ -51,7 +52,7 @@ kit::args! {
 
 impl Jobs {
     /// Refuses an argument of `jobs` that is set although another setting leaves it without effect.
-    pub(super) fn suit_jobs(cx: &Context<Params>, args: Jobs) -> Result<(), String> {
+    pub(super) fn suit_jobs(cx: &Context<Params>, args: Jobs) -> Result<(), Diagnostic> {
         match args.same_output && cx.params.dfs.clients == 1 {
             true => Err(void("same_output", "with one client")),
             false => args.suit_each_other(),
@@ -59,7 +60,7 @@ impl Jobs {
     }
 
     /// As [`Jobs::suit_jobs`], for `last`.
-    pub(super) fn suit_last(_: &Context<Params>, args: Jobs) -> Result<(), String> {
+    pub(super) fn suit_last(_: &Context<Params>, args: Jobs) -> Result<(), Diagnostic> {
         let argument = match () {
             () if args.same_output => "same_output",
             () if args.ops > 1 => "ops",
@@ -69,7 +70,7 @@ impl Jobs {
         Err(void(argument, "in `last`, which runs one job on one client"))
     }
 
-    fn suit_each_other(&self) -> Result<(), String> {
+    fn suit_each_other(&self) -> Result<(), Diagnostic> {
         match () {
             () if self.empty < 1.0 => Ok(()),
             () if self.bad > 0.0 => Err(void("bad", "with `empty = 1.0`")),
@@ -80,8 +81,8 @@ impl Jobs {
     }
 }
 
-fn void(argument: &str, cause: &str) -> String {
-    format!("`{argument}` has no effect {cause}\nhelp: remove `{argument}`")
+fn void(argument: &str, cause: &str) -> Diagnostic {
+    Diagnostic::error(format!("`{argument}` has no effect {cause}")).help(format!("remove `{argument}`"))
 }
 
 /// Reads the name of a job, or an empty one.

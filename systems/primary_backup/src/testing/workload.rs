@@ -6,6 +6,7 @@ use std::time::Duration;
 use kit::retry::{Attempt, Backoff, Pause, never};
 use kit::workload::ReadAll;
 use sim::models::KvOp;
+use sim::scenario::Diagnostic;
 use sim::{NoArgs, Time, node, rand};
 
 use crate::Params;
@@ -32,14 +33,14 @@ kit::args! {
 
 impl Mixed {
     /// Refuses an argument of writes if there are none.
-    pub(super) fn is_consistent(_: &sim::Client<Params>, args: Mixed) -> Result<(), String> {
+    pub(super) fn is_consistent(_: &sim::Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
         let argument = match () {
             () if args.reads < 1.0 => return Ok(()),
             () if args.extremes > 0.0 => "extremes",
             () if args.appends > 0.0 && args.appends != Mixed::default().appends => "appends",
             () => return Ok(()),
         };
-        Err(format!("`{argument}` has no effect with `reads = 1.0`\nhelp: remove one of the two"))
+        Err(Diagnostic::error(format!("`{argument}` has no effect with `reads = 1.0`")).help("remove one of the two"))
     }
 }
 

@@ -3,6 +3,7 @@
 use raft::testing::checks::CertainOutcomes;
 use raft::testing::metrics::AppliedByAll;
 use raft::testing::operator::{MembershipArgs, TransferArgs};
+use sim::scenario::Diagnostic;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{AckedIsApplied, Ordered};
@@ -47,8 +48,10 @@ impl System for RaftLog {
         let tuning = |params: &Params| (params.snapshot_bytes, params.raft.snapshot_chunk);
         if params.snapshot_every == 0 && tuning(params) != tuning(&Params::default()) {
             cluster.refuse(
-                "`snapshot_bytes` and `raft.snapshot_chunk` have no effect with `snapshot_every = 0`\n\
-                 help: remove them, or make snapshots",
+                Diagnostic::error(
+                    "`snapshot_bytes` and `raft.snapshot_chunk` have no effect with `snapshot_every = 0`",
+                )
+                .help("remove them, or make snapshots"),
             );
         }
     }

@@ -12,6 +12,7 @@ use kit::retry::{Backoff, Pause};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::collections::Set;
+use sim::scenario::Diagnostic;
 use sim::{Client, NodeId, rand, time};
 
 use super::workload::{Settled, settled};
@@ -44,43 +45,41 @@ sim::node_local! {
 
 /// The precondition of all actions: the node exists, and the ring can have more nodes than a key has owners or than it
 /// has at first.
-fn can_change(params: &Params, args: &Which, can_grow: bool) -> Result<(), String> {
+fn can_change(params: &Params, args: &Which, can_grow: bool) -> Result<(), Diagnostic> {
     let (all, replicas) = (params.nodes + params.spares, params.replicas);
     match args.node {
-        Some(nth) if nth >= all => Err(format!(
-            "there is no node {nth} to act on\nlabel: expected a `node` from 0 to {}\nhelp: raise `nodes` or `spares`",
-            all - 1
-        )),
-        _ if all <= replicas && !can_grow => Err(format!(
-            "the members cannot change: all {all} nodes are needed for `replicas = {replicas}`\n\
-             help: raise `nodes` or `spares`"
-        )),
+        Some(nth) if nth >= all => Err(Diagnostic::error(format!("there is no node {nth} to act on"))
+            .label(format!("expected a `node` from 0 to {}", all - 1))
+            .help("raise `nodes` or `spares`")),
+        _ if all <= replicas && !can_grow => Err(Diagnostic::error(format!(
+            "the members cannot change: all {all} nodes are needed for `replicas = {replicas}`"
+        ))
+        .help("raise `nodes` or `spares`")),
         _ => Ok(()),
     }
 }
 
 /// The precondition of `ring.join`.
-pub(super) fn can_join(cx: &Client<Params>, args: Which) -> Result<(), String> {
+pub(super) fn can_join(cx: &Client<Params>, args: Which) -> Result<(), Diagnostic> {
     can_change(&cx.params, &args, cx.params.spares > 0)
 }
 
 /// The precondition of `ring.leave`.
-pub(super) fn can_leave(cx: &Client<Params>, args: Which) -> Result<(), String> {
+pub(super) fn can_leave(cx: &Client<Params>, args: Which) -> Result<(), Diagnostic> {
     can_change(&cx.params, &args, false)
 }
 
 /// The precondition of `ring.remove`: no quorum is the removed node alone.
-pub(super) fn can_remove(cx: &Client<Params>, args: Which) -> Result<(), String> {
+pub(super) fn can_remove(cx: &Client<Params>, args: Which) -> Result<(), Diagnostic> {
     can_change(&cx.params, &args, false)?;
     let (quorum, harm) = match &cx.params {
         params if params.write_quorum() == 1 => ("write_quorum", "have the only copy of a write"),
         params if params.is_strict() && params.read_quorum() == 1 => ("read_quorum", "go on with stale reads"),
         _ => return Ok(()),
     };
-    Err(format!(
-        "a removed node could {harm}\nlabel: expected a `{quorum}` of 2 or more, found 1\n\
-         help: raise `{quorum}` and `replicas`, or use `ring.leave`"
-    ))
+    Err(Diagnostic::error(format!("a removed node could {harm}"))
+        .label(format!("expected a `{quorum}` of 2 or more, found 1"))
+        .help(format!("raise `{quorum}` and `replicas`, or use `ring.leave`")))
 }
 
 /// A node joins the ring.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use sim::Time;
+use sim::scenario::Diagnostic;
 
 use crate::hashing::Layout;
 use crate::version::Conflicts;
@@ -101,23 +102,24 @@ impl Params {
     }
 
     /// What is wrong with the parameters, apart from numbers out of bounds.
-    pub(crate) fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<Diagnostic> {
         let Params { partitions, replicas, zones, load_bound, .. } = *self;
         let all = self.nodes + self.spares;
         let quorums = [("read_quorum", self.read_quorum()), ("write_quorum", self.write_quorum())];
         Some(if !partitions.is_power_of_two() {
-            format!("`partitions` must be a power of two, and is {partitions}")
+            Diagnostic::error(format!("`partitions` must be a power of two, and is {partitions}"))
         } else if replicas > all {
-            format!(
-                "`replicas` is {replicas}, and there are {all} nodes and spares\nhelp: set `replicas` to {all} or less"
-            )
+            Diagnostic::error(format!("`replicas` is {replicas}, and there are {all} nodes and spares"))
+                .help(format!("set `replicas` to {all} or less"))
         } else if let Some((name, quorum)) = quorums.into_iter().find(|(_, quorum)| *quorum > replicas) {
-            format!("`{name}` is {quorum}, and `replicas` is {replicas}\nhelp: lower `{name}`, or leave it out")
+            Diagnostic::error(format!("`{name}` is {quorum}, and `replicas` is {replicas}"))
+                .help(format!("lower `{name}`, or leave it out"))
         } else if zones > 1 && load_bound > 0.0 {
-            format!(
-                "`zones = {zones}` conflicts with `load_bound = {load_bound}`: the nodes of a small zone must own more \
-                 than others\nhelp: leave one of them out"
-            )
+            Diagnostic::error(format!(
+                "`zones = {zones}` conflicts with `load_bound = {load_bound}`: the nodes of a \
+                 small zone must own more than others"
+            ))
+            .help("leave one of them out")
         } else {
             return None;
         })

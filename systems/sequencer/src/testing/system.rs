@@ -3,6 +3,7 @@
 use rsm::testing::{ExecutedByAll, operator};
 use sim::check::Linearizable;
 use sim::models::{Counter, CounterOp};
+use sim::scenario::Diagnostic;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::workload::conformance;
@@ -37,10 +38,15 @@ impl System for Sequencer {
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
         if !params.raft.noop {
-            cluster.refuse("the sequencer needs `raft.noop = true`: a leader's task waits for an entry of its term");
+            cluster.refuse(Diagnostic::error(
+                "the sequencer needs `raft.noop = true`: a leader's task waits for an entry of its term",
+            ));
         }
         if params.snapshot_bytes == 0 && params.expansion_percent != Params::default().expansion_percent {
-            cluster.refuse("`expansion_percent` has no effect with `snapshot_bytes = 0`\nhelp: remove one of them");
+            cluster.refuse(
+                Diagnostic::error("`expansion_percent` has no effect with `snapshot_bytes = 0`")
+                    .help("remove one of them"),
+            );
         }
     }
 }

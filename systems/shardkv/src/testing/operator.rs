@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::collections::{Map, Set};
 use sim::event::note;
+use sim::scenario::Diagnostic;
 use sim::{Client, always, rand, reachable, time};
 
 use crate::config::Config;
@@ -51,39 +52,43 @@ pub(super) struct Weight {
 }
 
 impl Groups {
-    pub(super) fn fits(cx: &Client<Params>, args: Groups) -> Result<(), String> {
+    pub(super) fn fits(cx: &Client<Params>, args: Groups) -> Result<(), Diagnostic> {
         if args.groups.as_ref().is_some_and(Vec::is_empty) {
-            return Err("`groups` names no group\nhelp: name one, or leave it out to have groups drawn".into());
+            return Err(
+                Diagnostic::error("`groups` names no group").help("name one, or leave it out to have groups drawn")
+            );
         }
         can_act_on(&cx.params, args.groups.iter().flatten())
     }
 }
 
 impl Move {
-    pub(super) fn fits(cx: &Client<Params>, args: Move) -> Result<(), String> {
+    pub(super) fn fits(cx: &Client<Params>, args: Move) -> Result<(), Diagnostic> {
         let last = cx.params.shards - 1;
         match args.shard.filter(|shard| *shard > last) {
-            Some(shard) => Err(format!("there is no shard {shard} to move\nlabel: expected a shard from 0 to {last}")),
+            Some(shard) => Err(Diagnostic::error(format!("there is no shard {shard} to move"))
+                .label(format!("expected a shard from 0 to {last}"))),
             None => can_act_on(&cx.params, &args.to),
         }
     }
 }
 
 impl Weight {
-    pub(super) fn fits(cx: &Client<Params>, args: Weight) -> Result<(), String> {
+    pub(super) fn fits(cx: &Client<Params>, args: Weight) -> Result<(), Diagnostic> {
         match args.weight {
-            Some(0) => Err("a group cannot have the weight 0\nhelp: use `shardkv.leave`".into()),
+            Some(0) => Err(Diagnostic::error("a group cannot have the weight 0").help("use `shardkv.leave`")),
             _ => can_act_on(&cx.params, &args.group),
         }
     }
 }
 
 /// Whether the named groups exist, and a shard can change its owner at all.
-fn can_act_on<'a>(params: &Params, named: impl IntoIterator<Item = &'a Gid>) -> Result<(), String> {
+fn can_act_on<'a>(params: &Params, named: impl IntoIterator<Item = &'a Gid>) -> Result<(), Diagnostic> {
     let groups = params.groups;
     match named.into_iter().find(|gid| !(1..=groups).contains(gid)) {
-        Some(gid) => Err(format!("there is no group {gid} to act on\nlabel: expected a group from 1 to {groups}")),
-        None if groups == 1 => Err("the action has no effect with one group\nhelp: raise `groups`".into()),
+        Some(gid) => Err(Diagnostic::error(format!("there is no group {gid} to act on"))
+            .label(format!("expected a group from 1 to {groups}"))),
+        None if groups == 1 => Err(Diagnostic::error("the action has no effect with one group").help("raise `groups`")),
         None => Ok(()),
     }
 }

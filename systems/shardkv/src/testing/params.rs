@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kv::store;
 use sim::Time;
+use sim::scenario::Diagnostic;
 
 use crate::load::Policy;
 use crate::shard::Limits;
@@ -59,20 +60,27 @@ rsm::params! {
 
 impl Params {
     /// Explains a parameter that another one leaves without effect, if there is one.
-    pub(super) fn conflict(&self) -> Option<&'static str> {
+    pub(super) fn conflict(&self) -> Option<Diagnostic> {
         let (default, balances) = (Params::default(), self.moves_per_minute > 0);
         Some(if balances && self.report_interval == Time::ZERO {
-            "`moves_per_minute` has no effect, since `report_interval = \"0s\"` reports no load\nhelp: remove one of them"
+            Diagnostic::error("`moves_per_minute` has no effect, since `report_interval = \"0s\"` reports no load")
+                .help("remove one of them")
         } else if balances && self.groups == 1 {
-            "`moves_per_minute` has no effect with one group\nhelp: raise `groups`"
+            Diagnostic::error("`moves_per_minute` has no effect with one group").help("raise `groups`")
         } else if !balances && self.hysteresis_percent != default.hysteresis_percent {
-            "`hysteresis_percent` has no effect without moves by load\nhelp: set `moves_per_minute`, or remove it"
+            Diagnostic::error("`hysteresis_percent` has no effect without moves by load")
+                .help("set `moves_per_minute`, or remove it")
         } else if self.snapshot_bytes == 0 && self.expansion_percent != default.expansion_percent {
-            "`expansion_percent` has no effect, since `snapshot_bytes = 0` makes no snapshots\nhelp: remove one of them"
+            Diagnostic::error("`expansion_percent` has no effect, since `snapshot_bytes = 0` makes no snapshots")
+                .help("remove one of them")
         } else if self.max_value != default.max_value && self.max_value > self.max_bytes {
-            "`max_value` has no effect above `max_bytes`, which limits a whole shard\nhelp: lower it, or remove it"
+            Diagnostic::error("`max_value` has no effect above `max_bytes`, which limits a whole shard")
+                .help("lower it, or remove it")
         } else if !self.raft.noop {
-            "shards need `raft.noop = true`: a new leader adopts no configuration before it has an entry of its term"
+            Diagnostic::error(
+                "shards need `raft.noop = true`: a new leader adopts no configuration before it \
+                 has an entry of its term",
+            )
         } else {
             return None;
         })

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use sim::Time;
 use sim::check::transactions::{Isolation, Level, Order};
+use sim::scenario::Diagnostic;
 
 use crate::ShardId;
 use crate::variants::{Concurrency, Deadlock, Protocol, Timestamps};
@@ -54,25 +55,36 @@ impl Params {
     }
 
     /// Explains a parameter that another one excludes or leaves without effect, if there is one.
-    pub(super) fn conflict(&self) -> Option<&'static str> {
+    pub(super) fn conflict(&self) -> Option<Diagnostic> {
         let (default, is_three_phase) = (Params::default(), self.protocol == Protocol::ThreePhase);
         let sessions = |of: &Params| (of.session_timeout, of.max_sessions, of.client_session_timeout);
         Some(if is_three_phase && (self.concurrency, self.timestamps) != (Concurrency::Locking, Timestamps::Oracle) {
-            "three-phase commit needs `concurrency = \"locking\"` and `timestamps = \"oracle\"`"
+            Diagnostic::error("three-phase commit needs `concurrency = \"locking\"` and `timestamps = \"oracle\"`")
         } else if is_three_phase && self.replicas() > 1 {
-            "three-phase commit needs `servers = 1` without `spares`: its participants are single servers that crash"
+            Diagnostic::error(
+                "three-phase commit needs `servers = 1` without `spares`: its participants are \
+                 single servers that crash",
+            )
         } else if is_three_phase && !self.cooperative {
-            "`cooperative = false` has no effect on three-phase commit, whose participants always ask each other\n\
-             help: remove it"
+            Diagnostic::error(
+                "`cooperative = false` has no effect on three-phase commit, whose participants \
+                 always ask each other",
+            )
+            .help("remove it")
         } else if is_three_phase && self.version_retention != default.version_retention {
-            "`version_retention` has no effect on three-phase commit, which collects no garbage\nhelp: remove it"
+            Diagnostic::error("`version_retention` has no effect on three-phase commit, which collects no garbage")
+                .help("remove it")
         } else if self.timestamps == Timestamps::Oracle && self.clock_error != default.clock_error {
-            "`clock_error` has no effect with a timestamp oracle\nhelp: set `timestamps = \"clocks\"`, or remove it"
+            Diagnostic::error("`clock_error` has no effect with a timestamp oracle")
+                .help("set `timestamps = \"clocks\"`, or remove it")
         } else if sessions(self) != sessions(&default) {
-            "`session_timeout`, `max_sessions` and `client_session_timeout` have no effect: transactions open no sessions\n\
-             help: remove them; `idle_timeout` ends an idle transaction"
+            Diagnostic::error(
+                "`session_timeout`, `max_sessions` and `client_session_timeout` have no effect: \
+                 transactions open no sessions",
+            )
+            .help("remove them; `idle_timeout` ends an idle transaction")
         } else if !self.raft.noop {
-            "transactions need `raft.noop = true`: a new coordinator waits for an entry of its term"
+            Diagnostic::error("transactions need `raft.noop = true`: a new coordinator waits for an entry of its term")
         } else {
             return None;
         })

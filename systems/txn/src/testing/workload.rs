@@ -6,6 +6,7 @@ use kit::workload::Zipf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key, Txn as TxnOp};
+use sim::scenario::Diagnostic;
 use sim::{OpError, Time, group, rand, time};
 
 use super::checks::Bank;
@@ -61,23 +62,25 @@ kit::args! {
 
 impl Mixed {
     /// Whether each argument has an effect, and all values are unique on so many clients.
-    pub(super) fn fits(&self, clients: usize, are_lists: bool) -> Result<(), String> {
+    pub(super) fn fits(&self, clients: usize, are_lists: bool) -> Result<(), Diagnostic> {
         let (default, (fewest, most)) = (Mixed::default(), self.accesses);
         let (sets_reads, sets_scans) = (self.reads != default.reads, self.scans != default.scans && self.scans > 0.0);
         Err(if clients > 100 {
-            format!("the written values are unique on at most 100 clients\nlabel: found {clients}\nhelp: set `on`")
+            Diagnostic::error("the written values are unique on at most 100 clients")
+                .label(format!("found {clients}"))
+                .help("set `on`")
         } else if fewest < 1 || fewest > most || most > 15 {
-            format!("`accesses` must be a minimum and a maximum from 1 to 15\nlabel: found {fewest} and {most}")
+            Diagnostic::error("`accesses` must be a minimum and a maximum from 1 to 15")
+                .label(format!("found {fewest} and {most}"))
         } else if self.shape != Shape::Any && (sets_reads || sets_scans || self.accesses != default.accesses) {
-            "`accesses`, `reads` and `scans` have no effect, since `shape` decides the accesses\n\
-             help: remove them, or `shape`"
-                .into()
+            Diagnostic::error("`accesses`, `reads` and `scans` have no effect, since `shape` decides the accesses")
+                .help("remove them, or `shape`")
         } else if sets_scans && !are_lists {
-            "`scans` has no effect on registers\nhelp: remove it, or use the workload `lists`".into()
+            Diagnostic::error("`scans` has no effect on registers").help("remove it, or use the workload `lists`")
         } else if sets_scans && self.reads == 0.0 && self.only_reads == 0.0 {
-            "`scans` has no effect without reads\nhelp: raise `reads` or `only_reads`".into()
+            Diagnostic::error("`scans` has no effect without reads").help("raise `reads` or `only_reads`")
         } else if sets_reads && self.only_reads == 1.0 {
-            "`reads` has no effect, since all transactions are read-only\nhelp: lower `only_reads`".into()
+            Diagnostic::error("`reads` has no effect, since all transactions are read-only").help("lower `only_reads`")
         } else {
             return Ok(());
         })
@@ -167,9 +170,9 @@ kit::args! {
 }
 
 /// Only an audit shows the sum to [`Conserved`](super::checks::Conserved).
-pub(super) fn has_audits(_: &sim::Client<Params>, args: Accounts) -> Result<(), String> {
+pub(super) fn has_audits(_: &sim::Client<Params>, args: Accounts) -> Result<(), Diagnostic> {
     if args.audits == 0.0 {
-        return Err("without audits nothing checks the accounts\nhelp: set `audits` above 0".into());
+        return Err(Diagnostic::error("without audits nothing checks the accounts").help("set `audits` above 0"));
     }
     Ok(())
 }

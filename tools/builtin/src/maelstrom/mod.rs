@@ -25,6 +25,7 @@ use serde::Deserialize;
 use sim::check::transactions::Txn;
 use sim::check::{Isolated, Linearizable};
 use sim::models::{CounterOp, SetOp, Store, StoreOp};
+use sim::scenario::Diagnostic;
 use sim::{Cluster, Manifest, Phase, System};
 use toml::Value;
 
@@ -79,7 +80,7 @@ impl System for Maelstrom {
             cluster.refuse(mistake);
         } else if params.executable() != self.executable() {
             let help = "`command`, `bin` and `workspace` can be neither drawn nor changed by a fault";
-            cluster.refuse(format!("the executable is not the same in every run\nhelp: {help}"));
+            cluster.refuse(Diagnostic::error("the executable is not the same in every run").help(help));
         }
     }
 }

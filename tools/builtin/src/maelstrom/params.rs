@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Isolation, Level, Order};
 use sim::program::Executable;
-use sim::scenario::suggest;
+use sim::scenario::{Diagnostic, suggest};
 use sim::{NodeId, Time};
 
 use super::services::Services;
@@ -128,7 +128,7 @@ impl Params {
     }
 
     /// The first key that is wrong or has no effect, as a diagnostic.
-    pub(super) fn mistake(&self) -> Option<String> {
+    pub(super) fn mistake(&self) -> Option<Diagnostic> {
         let is_txn = matches!(self.workload, Workload::TxnListAppend | Workload::TxnRwRegister);
         let (is_kv, is_broadcast) = (self.workload == Workload::LinKv, self.workload == Workload::Broadcast);
         let txn = "it is for the workloads with transactions";
@@ -141,15 +141,17 @@ impl Params {
         ];
         let in_vain = in_vain.into_iter().find_map(|(key, is_in_vain, why)| is_in_vain.then_some((key, why)));
         if let Some((key, why)) = source_mistake(self.source()).or(in_vain) {
-            Some(format!("`{key}` has no effect here\nkey: {key}\nhelp: {why}"))
+            Some(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why))
         } else if let Some(name) = self.consistency_model.as_deref().filter(|name| Level::named(name).is_none()) {
             let names: Vec<String> = Level::all().map(Level::name).collect();
             let help = suggest(name, "models", names.iter().map(String::as_str));
-            Some(format!("unknown consistency model `{name}`\nkey: consistency_model\nhelp: {help}"))
+            Some(Diagnostic::error(format!("unknown consistency model `{name}`")).key("consistency_model").help(help))
         } else if let Some(path) = self.mounts.iter().find(|path| !path.starts_with('/')) {
-            Some(format!("expected an absolute path, found `{path}`\nkey: mounts"))
+            Some(Diagnostic::error(format!("expected an absolute path, found `{path}`")).key("mounts"))
         } else {
-            self.executable().is_none().then(|| "the node has no executable\nhelp: set `command` or `bin`".to_owned())
+            self.executable()
+                .is_none()
+                .then(|| Diagnostic::error("the node has no executable").help("set `command` or `bin`"))
         }
     }
 }

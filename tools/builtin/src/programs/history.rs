@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::check::{Check, Finished, Verdict};
 use sim::history::{Op, OpClass};
-use sim::scenario::suggest;
+use sim::scenario::{Diagnostic, suggest};
 
 /// The model of a client whose lines are no history.
 const NONE: &str = "none";
@@ -47,18 +47,18 @@ impl History {
         Options { model, level, independent, initial, allow_negative_balances, ..Options::default() }
     }
 
-    /// What is wrong with its keys, with a line of help.
-    pub(super) fn mistake(&self) -> Option<String> {
+    /// What is wrong with its keys.
+    pub(super) fn mistake(&self) -> Option<Diagnostic> {
         let options = self.options();
         if self.model == NONE {
-            return (options != Options::default()).then(|| "the model none has no settings".to_owned());
+            return (options != Options::default()).then(|| Diagnostic::error("the model none has no settings"));
         } else if options.model.is_none() {
             let help = suggest(&self.model, "models", Model::ALL.iter().map(|model| model.names()[0]).chain([NONE]));
-            return Some(format!("unknown model `{}`\nhelp: {help}", self.model));
+            return Some(Diagnostic::error(format!("unknown model `{}`", self.model)).help(help));
         }
         match jepsen::History::default().check(&options).err()? {
-            jepsen::Error::Options { mistake, help } => Some(format!("{mistake}\nhelp: {help}")),
-            error => Some(error.to_string()),
+            jepsen::Error::Options { mistake, help } => Some(Diagnostic::error(mistake).help(help)),
+            error => Some(Diagnostic::error(error.to_string())),
         }
     }
 

@@ -26,14 +26,14 @@ use serde::{Deserialize, Serialize};
 use sim::check::Linearizable;
 use sim::models::{Kv, KvOp};
 use sim::program::Executable;
-use sim::scenario::suggest;
+use sim::scenario::{Diagnostic, suggest};
 use sim::{Cluster, Manifest, Phase, System};
 use toml::{Table, Value};
 
 use folds::{Candidates, Invariant, Metrics, Selector};
 use history::Judged;
 use output::{Event, READY, event_name};
-use params::{CLIENT, Params, at};
+use params::{CLIENT, Params};
 pub(crate) use role::{executable, source_mistake};
 
 pub(crate) const NAME: &str = "programs";
@@ -152,7 +152,8 @@ impl System for Programs {
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         let help =
             "executables, events and what follows them can be neither drawn nor changed by a fault; see `versions`";
-        let changed = |key: String| at(&key, &format!("`{key}` is not the same in every run\nhelp: {help}"));
+        let changed =
+            |key: String| Diagnostic::error(format!("`{key}` is not the same in every run")).key(key).help(help);
         if let Some(mistake) = params.mistake().or_else(|| self.changed(params).map(changed)) {
             cluster.refuse(mistake);
             return;
@@ -163,8 +164,8 @@ impl System for Programs {
         let known: Vec<&str> = servers.iter().map(|(name, _)| name.as_str()).chain(nodes).collect();
         if let Some((key, server)) = params.roles[CLIENT].servers().filter(|(_, server)| !known.contains(server)) {
             let help = suggest(server, "servers", known);
-            let message = format!("expected a role or a node, found `{server}`\nhelp: {help}");
-            cluster.refuse(at(&format!("roles.client.{key}"), &message));
+            let problem = Diagnostic::error(format!("expected a role or a node, found `{server}`"));
+            cluster.refuse(problem.key(format!("roles.client.{key}")).help(help));
         }
     }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use regex_lite::Regex;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
+use sim::scenario::Diagnostic;
 use toml::{Table, Value};
 
 /// The event of a role's `ready`.
@@ -17,15 +18,15 @@ pub(super) fn event_name(key: &str) -> String {
 }
 
 /// A regular expression, which is searched in each line of standard output and standard error.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Serialize, JsonSchema)]
+#[serde(into = "String")]
 pub(super) struct Pattern(#[schemars(with = "String")] pub Regex);
 
-impl TryFrom<String> for Pattern {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Pattern, String> {
-        Regex::new(&text).map(Pattern).map_err(|error| format!("expected a regular expression\nlabel: {error}"))
+impl<'de> Deserialize<'de> for Pattern {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Pattern, D::Error> {
+        Regex::new(&String::deserialize(deserializer)?)
+            .map(Pattern)
+            .map_err(|error| Diagnostic::error("expected a regular expression").label(error.to_string()).into_serde())
     }
 }
 

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::NodeId;
-use sim::scenario::suggest;
+use sim::scenario::{Diagnostic, suggest};
 
 use super::folds::{Invariant, Metrics, Selector, Use};
 use super::history::Log;
@@ -52,20 +52,15 @@ fn base() -> String {
     BASE.to_owned()
 }
 
-/// A message for [`sim::Cluster::refuse`], with its caret on a key.
-pub(super) fn at(key: &str, message: &str) -> String {
-    format!("{message}\nkey: {key}")
-}
-
 impl Params {
     /// The first mistake.
-    pub(super) fn mistake(&self) -> Option<String> {
+    pub(super) fn mistake(&self) -> Option<Diagnostic> {
         (self.bad_name().or_else(|| self.bad_role()).or_else(|| self.bad_version()))
             .or_else(|| self.bad_event())
             .or_else(|| self.bad_fold())
     }
 
-    fn bad_name(&self) -> Option<String> {
+    fn bad_name(&self) -> Option<Diagnostic> {
         let tables: [(_, Vec<_>); 4] = [
             ("roles", self.roles.keys().collect()),
             ("events", self.events.keys().collect()),
@@ -78,59 +73,63 @@ impl Params {
         };
         tables.into_iter().find_map(|(table, names)| {
             let name = names.into_iter().find(|name| !is_plain(name))?;
-            let message = format!("expected a name of letters, digits, `-` and `_`, found {name:?}");
-            Some(at(&format!("{table}.{name}"), &message))
+            let title = format!("expected a name of letters, digits, `-` and `_`, found {name:?}");
+            Some(Diagnostic::error(title).key(format!("{table}.{name}")))
         })
     }
 
-    fn bad_role(&self) -> Option<String> {
+    fn bad_role(&self) -> Option<Diagnostic> {
         let mistake = self.roles.iter().find_map(|(name, role)| {
-            let (key, message) = role.mistake(name == CLIENT)?;
-            Some(at(&format!("roles.{name}.{key}"), &message))
+            let (key, problem) = role.mistake(name == CLIENT)?;
+            Some(problem.key(format!("roles.{name}.{key}")))
         });
         let help = "add [system.roles.client] with `command`, `bin`, `redis` or `connect`";
-        let missing = || at("roles", &format!("expected the role `client`, found none\nhelp: {help}"));
+        let missing = || Diagnostic::error("expected the role `client`, found none").key("roles").help(help);
         mistake.or_else(|| (!self.roles.contains_key(CLIENT)).then(missing))
     }
 
-    fn bad_version(&self) -> Option<String> {
+    fn bad_version(&self) -> Option<Diagnostic> {
         let known = || self.roles.values().flat_map(|role| role.versions.keys().map(String::as_str)).chain([BASE]);
-        let help = || suggest(&self.version, "versions", known());
-        let unknown = || at("version", &format!("no role has the version `{}`\nhelp: {}", self.version, help()));
-        known().all(|known| known != self.version).then(unknown)
+        if known().any(|known| known == self.version) {
+            return None;
+        }
+        let problem = Diagnostic::error(format!("no role has the version `{}`", self.version));
+        Some(problem.key("version").help(suggest(&self.version, "versions", known())))
     }
 
-    fn bad_event(&self) -> Option<String> {
+    fn bad_event(&self) -> Option<Diagnostic> {
         self.events.iter().find_map(|(name, event)| {
-            let message = match (&event.line, &event.json) {
-                _ if name == READY => "the event `ready` is built in\nhelp: give a role the key `ready`",
-                (None, None) => "expected `line` or `json`, found neither",
-                _ => return None,
+            let problem = if name == READY {
+                Diagnostic::error("the event `ready` is built in").help("give a role the key `ready`")
+            } else if event.line.is_none() && event.json.is_none() {
+                Diagnostic::error("expected `line` or `json`, found neither")
+            } else {
+                return None;
             };
-            Some(at(&format!("events.{name}"), message))
+            Some(problem.key(format!("events.{name}")))
         })
     }
 
-    fn bad_fold(&self) -> Option<String> {
+    fn bad_fold(&self) -> Option<Diagnostic> {
         let selectors = self.selectors.iter().map(|(name, it)| (format!("selectors.{name}"), it.uses(), None));
         let invariants =
             self.invariants.iter().map(|(name, it)| (format!("invariants.{name}"), it.uses(), it.mistake()));
         let metrics = self.metrics.iter().map(|it| ("metrics".to_owned(), it.uses(), None));
         selectors.chain(invariants).chain(metrics).find_map(|(table, uses, mistake)| {
-            let unknown = |used: &Use<'_>| Some(at(&format!("{table}.{}", used.key), &self.unknown(used)?));
-            mistake.map(|mistake| at(&table, &mistake)).or_else(|| uses.iter().find_map(unknown))
+            let unknown = |used: &Use<'_>| Some(self.unknown(used)?.key(format!("{table}.{}", used.key)));
+            mistake.map(|title| Diagnostic::error(title).key(table.as_str())).or_else(|| uses.iter().find_map(unknown))
         })
     }
 
-    /// The message for an event or a field that is not declared.
-    fn unknown(&self, &Use { event, field, .. }: &Use<'_>) -> Option<String> {
+    /// The error for an event or a field that is not declared.
+    fn unknown(&self, &Use { event, field, .. }: &Use<'_>) -> Option<Diagnostic> {
         let Some(declared) = self.events.get(event) else {
             let help = suggest(event, "those of [system.events]", self.events.keys().map(String::as_str));
-            return Some(format!("unknown event `{event}`\nhelp: {help}"));
+            return Some(Diagnostic::error(format!("unknown event `{event}`")).help(help));
         };
         let fields = declared.field_names();
         let field = field.filter(|field| fields.iter().all(|known| known != field))?;
         let help = suggest(field, "its fields", fields.iter().map(String::as_str));
-        Some(format!("the event `{event}` has no field `{field}`\nhelp: {help}"))
+        Some(Diagnostic::error(format!("the event `{event}` has no field `{field}`")).help(help))
     }
 }

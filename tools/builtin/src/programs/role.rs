@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::program::Executable;
+use sim::scenario::Diagnostic;
 
 use super::connect::Connect;
 use super::history::History;
@@ -134,20 +135,24 @@ impl Role {
         redis.or(self.connect.as_ref().map(|connect| ("connect.server", &*connect.server)))
     }
 
-    /// The first wrong key, with the message.
-    pub(super) fn mistake(&self, is_client: bool) -> Option<(String, String)> {
-        let in_vain = |(key, why): (&str, &str)| (key.to_owned(), format!("`{key}` has no effect here\nhelp: {why}"));
+    /// The first wrong key, with its error.
+    pub(super) fn mistake(&self, is_client: bool) -> Option<(String, Diagnostic)> {
+        let in_vain = |(key, why): (&str, &str)| {
+            (key.to_owned(), Diagnostic::error(format!("`{key}` has no effect here")).help(why))
+        };
         let in_version = |(name, version): (&String, &Version)| match source_mistake(version.source()).map(in_vain) {
             None if version.executable().is_none() && version.args.is_none() => {
-                Some((format!("versions.{name}"), "expected `command`, `bin` or `args`, found none".to_owned()))
+                Some((format!("versions.{name}"), Diagnostic::error("expected `command`, `bin` or `args`, found none")))
             }
-            mistake => mistake.map(|(key, message)| (format!("versions.{name}.{key}"), message)),
+            mistake => mistake.map(|(key, problem)| (format!("versions.{name}.{key}"), problem)),
         };
         let relative = self.files.keys().find(|path| !path.starts_with('/'));
         let nothing_runs = self.executable().is_none() && self.servers().is_none();
         (self.key_in_vain(is_client).or(source_mistake(self.source())).map(in_vain))
-            .or(nothing_runs.then(|| (String::new(), "expected `command` or `bin`, found neither".to_owned())))
-            .or(relative.map(|path| ("files".to_owned(), format!("expected an absolute path, found `{path}`"))))
+            .or(nothing_runs.then(|| (String::new(), Diagnostic::error("expected `command` or `bin`, found neither"))))
+            .or(relative.map(|path| {
+                ("files".to_owned(), Diagnostic::error(format!("expected an absolute path, found `{path}`")))
+            }))
             .or_else(|| self.versions.iter().find_map(in_version))
             .or_else(|| Some(("history".to_owned(), self.history.as_ref()?.mistake()?)))
     }

@@ -1,8 +1,8 @@
 //! Texts with placeholders for a node.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use sim::scenario::suggest;
+use serde::{Deserialize, Deserializer, Serialize};
+use sim::scenario::{Diagnostic, suggest};
 use sim::{NodeId, group, node};
 use toml::Value;
 
@@ -13,19 +13,24 @@ const PLACEHOLDERS: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "serve
 /// A text in which {index}, {name}, {ip}, {nodes} and {peers} stand for the node and its role, and {servers} for all
 /// nodes but the clients. {peers:7000} adds a port to each name, and {{ is a brace. A number or a boolean stands for its
 /// text, so that it can be drawn.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "Value")]
-#[schemars(!try_from, extend("type" = ["string", "number", "boolean"]))]
+#[derive(Clone, Serialize, JsonSchema)]
+#[schemars(extend("type" = ["string", "number", "boolean"]))]
 pub(super) struct Template(String);
 
-impl TryFrom<Value> for Template {
-    type Error = String;
+impl<'de> Deserialize<'de> for Template {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Template, D::Error> {
+        Template::try_from(Value::deserialize(deserializer)?).map_err(Diagnostic::into_serde)
+    }
+}
 
-    fn try_from(value: Value) -> Result<Template, String> {
+impl TryFrom<Value> for Template {
+    type Error = Diagnostic;
+
+    fn try_from(value: Value) -> Result<Template, Diagnostic> {
         let text = match value {
             Value::String(text) => text,
             Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => value.to_string(),
-            _ => return Err(format!("expected a string, a number or a boolean, found {value}")),
+            _ => return Err(Diagnostic::error(format!("expected a string, a number or a boolean, found {value}"))),
         };
         let mut unknown = None;
         replace(&text, |word, _| {
@@ -34,7 +39,9 @@ impl TryFrom<Value> for Template {
         });
         let Some(word) = unknown else { return Ok(Template(text)) };
         let help = suggest(&word, "placeholders", PLACEHOLDERS);
-        Err(format!("unknown placeholder `{word}`\nlabel: a plain brace before a word is `{{{{`\nhelp: {help}"))
+        Err(Diagnostic::error(format!("unknown placeholder `{word}`"))
+            .label("a plain brace before a word is `{{`")
+            .help(help))
     }
 }
 

@@ -13,6 +13,7 @@ use sim::check::{Invariant, Violation};
 use sim::event::{self, On};
 use sim::history::{self, Op};
 use sim::program::{Executable, Program};
+use sim::scenario::Diagnostic;
 use sim::{Client, Cluster, Manifest, NoArgs, Phase, System};
 
 pub(crate) const NAME: &str = "test";
@@ -75,11 +76,12 @@ impl System for Test {
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         if (&self.folder, &self.flags, &self.target) != (&params.folder, &params.flags, &params.target) {
-            cluster.refuse("`folder`, `flags` and `target` cannot be drawn");
+            cluster.refuse(Diagnostic::error("`folder`, `flags` and `target` cannot be drawn"));
         }
         if let Some(name) = params.pass_env.iter().find(|name| variables::get(name).is_none()) {
-            cluster
-                .refuse(format!("`pass_env` names the variable `{name}`, which is not set: set it for this command"));
+            cluster.refuse(Diagnostic::error(format!(
+                "`pass_env` names the variable `{name}`, which is not set: set it for this command"
+            )));
         }
         cluster.nodes(NAME, 1);
     }

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use recorded::Recorded;
+use sim::scenario::Diagnostic;
 use sim::{Client as Context, OpError, Time, always, event, node, observe, rand, time};
 
 use super::checks::{Audit, NameOp, NameRet};
@@ -48,7 +49,7 @@ kit::args! {
 
 impl Mixed {
     /// Refuses an argument that is set although another setting leaves it without effect.
-    pub(super) fn is_consistent(cx: &Context<Params>, args: Mixed) -> Result<(), String> {
+    pub(super) fn is_consistent(cx: &Context<Params>, args: Mixed) -> Result<(), Diagnostic> {
         let default = Mixed::default();
         let is_set = |share: f64, default: f64| share > 0.0 && share != default;
         let (argument, cause) = match () {
@@ -63,7 +64,7 @@ impl Mixed {
             () if args.snapshots == 1.0 => ("record_bytes", "snapshots = 1.0"),
             () => return Ok(()),
         };
-        Err(format!("`{argument}` has no effect with `{cause}`\nhelp: remove one of the two"))
+        Err(Diagnostic::error(format!("`{argument}` has no effect with `{cause}`")).help("remove one of the two"))
     }
 }
 

@@ -6,6 +6,7 @@
 
 use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
+use sim::scenario::Diagnostic;
 use sim::{OpError, Time, always, rand, sometimes, time};
 
 use crate::Params;
@@ -100,17 +101,17 @@ fn text(bytes: usize) -> String {
 }
 
 /// The model knows only the writes of its own client, and not the limit of a log entry, which may hold two values.
-pub(in crate::testing) fn fits_the_model(cx: &sim::Client<Params>, _: Boundaries) -> Result<(), String> {
+pub(in crate::testing) fn fits_the_model(cx: &sim::Client<Params>, _: Boundaries) -> Result<(), Diagnostic> {
     const LONGEST: usize = 500_000;
     match cx.count {
-        1 if cx.params.max_value.min(cx.params.max_bytes) > LONGEST => Err(format!(
-            "`boundaries` writes the longest values, which must fit a log entry\n\
-             help: set `max_value` to {LONGEST} or less"
-        )),
+        1 if cx.params.max_value.min(cx.params.max_bytes) > LONGEST => {
+            Err(Diagnostic::error("`boundaries` writes the longest values, which must fit a log entry")
+                .help(format!("set `max_value` to {LONGEST} or less")))
+        }
         1 => Ok(()),
-        count => Err(format!(
-            "`boundaries` must be the only writer\nlabel: expected 1 client, found {count}\nhelp: add `on = \"client-0\"`"
-        )),
+        count => Err(Diagnostic::error("`boundaries` must be the only writer")
+            .label(format!("expected 1 client, found {count}"))
+            .help("add `on = \"client-0\"`")),
     }
 }
 

@@ -11,6 +11,7 @@ use kit::retry::{Attempt, Backoff, Pause, never};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::collections::{Map, Set};
+use sim::scenario::Diagnostic;
 use sim::{GroupId, group, rand};
 
 use crate::Index;
@@ -61,11 +62,14 @@ impl MembershipArgs {
     /// # Errors
     ///
     /// If no leader would make the change as it is named.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), Diagnostic> {
         let Some(voters) = &self.voters else { return Ok(()) };
         match self.learners.iter().flatten().find(|learner| voters.contains(learner)) {
-            Some(both) => Err(format!("server {both} is both a voter and a learner\nhelp: remove it from one list")),
-            None if voters.is_empty() => Err("a membership needs a voter\nhelp: omit `voters` to draw them".into()),
+            Some(both) => Err(Diagnostic::error(format!("server {both} is both a voter and a learner"))
+                .help("remove it from one list")),
+            None if voters.is_empty() => {
+                Err(Diagnostic::error("a membership needs a voter").help("omit `voters` to draw them"))
+            }
             None => Ok(()),
         }
     }

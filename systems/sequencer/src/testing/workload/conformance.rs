@@ -7,6 +7,7 @@ use raft::Index;
 use raft::testing::operator::{any, servers};
 use rsm::service::{Admin, Reply, Service};
 use rsm::{Outcome, PORT, Reads, Request, service};
+use sim::scenario::Diagnostic;
 use sim::{Client, NoArgs, NodeId, Time, always, rand, rpc, time};
 
 use crate::Params;
@@ -27,7 +28,7 @@ macro_rules! expect {
 }
 
 /// The expected replies name indexes and members, so nothing else may write, and the session must last.
-pub(crate) fn is_undisturbed(cx: &Client<Params>, _: NoArgs) -> Result<(), String> {
+pub(crate) fn is_undisturbed(cx: &Client<Params>, _: NoArgs) -> Result<(), Diagnostic> {
     let params = &cx.params;
     let needs = [
         (cx.count == 1, "exactly one client"),
@@ -37,7 +38,10 @@ pub(crate) fn is_undisturbed(cx: &Client<Params>, _: NoArgs) -> Result<(), Strin
         (params.session_timeout >= Time::from_secs(1), "a `session_timeout` of at least 1s"),
     ];
     match needs.iter().find(|(holds, _)| !holds) {
-        Some((_, need)) => Err(format!("`conformance` needs {need}\nhelp: it expects the replies of an idle cluster")),
+        Some((_, need)) => {
+            Err(Diagnostic::error(format!("`conformance` needs {need}"))
+                .help("it expects the replies of an idle cluster"))
+        }
         None => Ok(()),
     }
 }

@@ -9,6 +9,7 @@ use rsm::testing::operator;
 use sim::collections::Map;
 use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
+use sim::scenario::Diagnostic;
 use sim::{OpError, Time, always, observe, rand, time};
 
 use crate::client::Client;
@@ -57,7 +58,7 @@ type Share = fn(&Mixed) -> f64;
 
 impl Mixed {
     /// Whether each argument has an effect. A share that is 0 asks for none.
-    pub(super) fn fits(cx: &sim::Client<Params>, args: Mixed) -> Result<(), String> {
+    pub(super) fn fits(cx: &sim::Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
         let default = Mixed::default();
         let is_set = |of: Share| of(&args) != of(&default) && of(&args) > 0.0;
         // Each of these shares is drawn only if those before it are not.
@@ -70,22 +71,22 @@ impl Mixed {
         let mut rest = shares.iter().skip_while(|(_, of)| of(&args) < 1.0);
         let most = cx.params.max_value.min(cx.params.max_bytes);
         Err(if let (Some((all, _)), Some((idle, _))) = (rest.next(), rest.find(|(_, of)| is_set(*of))) {
-            format!("`{idle}` has no effect, since `{all} = 1.0` leaves no other operations\nhelp: lower `{all}`")
+            Diagnostic::error(format!("`{idle}` has no effect, since `{all} = 1.0` leaves no other operations"))
+                .help(format!("lower `{all}`"))
         } else if args.reads == 0.0 && is_set(|of| of.anywhere) {
-            "`anywhere` has no effect without reads\nhelp: raise `reads`".into()
+            Diagnostic::error("`anywhere` has no effect without reads").help("raise `reads`")
         } else if (args.value_bytes > 0 || args.empty_every > 0)
             && (args.reads == 1.0 || args.swaps == 0.0 && args.deletes == 1.0)
         {
-            "`value_bytes` and `empty_every` have no effect, since no value is written\nhelp: remove them".into()
+            Diagnostic::error("`value_bytes` and `empty_every` have no effect, since no value is written")
+                .help("remove them")
         } else if args.value_bytes > 0 && args.empty_every == 1 {
-            "`value_bytes` has no effect, since `empty_every = 1` makes all values empty\nhelp: remove one of them"
-                .into()
+            Diagnostic::error("`value_bytes` has no effect, since `empty_every = 1` makes all values empty")
+                .help("remove one of them")
         } else if args.value_bytes > 0 && args.value_bytes >= most {
-            format!(
-                "no value of {} bytes fits, so nothing is written\nlabel: expected fewer than {most} bytes\n\
-                 help: raise `max_value` and `max_bytes`",
-                args.value_bytes
-            )
+            Diagnostic::error(format!("no value of {} bytes fits, so nothing is written", args.value_bytes))
+                .label(format!("expected fewer than {most} bytes"))
+                .help("raise `max_value` and `max_bytes`")
         } else {
             return Ok(());
         })
@@ -178,12 +179,14 @@ impl Steady {
     }
 
     /// Whether the shard that moves exists, and another one has a key.
-    pub(super) fn fits(cx: &sim::Client<Params>, args: Steady) -> Result<(), String> {
+    pub(super) fn fits(cx: &sim::Client<Params>, args: Steady) -> Result<(), Diagnostic> {
         let (shard, last) = (args.without, cx.params.shards - 1);
         Err(if shard > last {
-            format!("there is no shard {shard} to leave out\nlabel: expected a shard from 0 to {last}")
+            Diagnostic::error(format!("there is no shard {shard} to leave out"))
+                .label(format!("expected a shard from 0 to {last}"))
         } else if args.staying(&cx.params).is_empty() {
-            format!("all keys are in shard {shard}, which `without` leaves out\nhelp: raise `keys` or `shards`")
+            Diagnostic::error(format!("all keys are in shard {shard}, which `without` leaves out"))
+                .help("raise `keys` or `shards`")
         } else {
             return Ok(());
         })

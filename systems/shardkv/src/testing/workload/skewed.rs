@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use kit::workload::Zipf;
 use sim::models::StoreOp;
+use sim::scenario::Diagnostic;
 use sim::time::Instant;
 use sim::{Time, always, observe, rand, time};
 
@@ -38,17 +39,18 @@ kit::args! {
 
 impl Skewed {
     /// Whether there are moves to judge, and the load on which the oracle relies.
-    pub(in crate::testing) fn fits(cx: &sim::Client<Params>, args: Skewed) -> Result<(), String> {
+    pub(in crate::testing) fn fits(cx: &sim::Client<Params>, args: Skewed) -> Result<(), Diagnostic> {
         let why = if cx.params.moves_per_minute == 0 {
-            "`skewed` judges moves by load, and there are none\nhelp: set `moves_per_minute`"
+            Diagnostic::error("`skewed` judges moves by load, and there are none").help("set `moves_per_minute`")
         } else if cx.count < 2 {
-            "`skewed` makes no load on one client, since its first client only judges\nhelp: run it on more clients"
+            Diagnostic::error("`skewed` makes no load on one client, since its first client only judges")
+                .help("run it on more clients")
         } else if args.ops > 0 {
-            "`skewed` judges a load that lasts, and `ops` ends it\nhelp: remove `ops`"
+            Diagnostic::error("`skewed` judges a load that lasts, and `ops` ends it").help("remove `ops`")
         } else {
             return Ok(());
         };
-        Err(why.into())
+        Err(why)
     }
 
     /// The number of the key that is the hottest now.
