@@ -5,20 +5,17 @@ use std::borrow::Cow;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
-use super::units::{BITS, SIZES, UNITS};
+use super::units::{SIZES, UNITS};
 use super::{Capacity, Iops, Offset, Rate, Size, Time};
 
-/// A pattern that matches any unit of `table`.
-fn units(table: &[(&str, u64)]) -> String {
-    table.iter().map(|(name, _)| *name).collect::<Vec<_>>().join("|")
-}
+// The patterns allow the documented units. The parsers also know other spellings.
 
 fn amount() -> String {
-    format!(r"\s*\d+\s*({})\s*", units(&SIZES))
+    format!(r"\s*\d+(\.\d+)?\s*({})\s*", SIZES.map(|(name, _)| name).join("|"))
 }
 
 fn duration() -> String {
-    format!(r"\s*(\d+(\.\d+)?\s*({})\s*)+", units(&UNITS))
+    format!(r"\s*(\d+(\.\d+)?\s*({})\s*)+", UNITS.join("|"))
 }
 
 macro_rules! schemas {
@@ -47,7 +44,7 @@ schemas! {
     Capacity, "An amount of data, such as \"64MiB\", or \"unlimited\"",
         json_schema!({ "type": "string", "pattern": format!("^({}|unlimited)$", amount()) });
     Rate, "A bandwidth, such as \"10Mbit/s\" or \"100MB/s\", or \"unlimited\"",
-        json_schema!({ "type": "string", "pattern": format!(r"^(\s*\d+\s*({}|({})/s)\s*|unlimited)$", units(&BITS), units(&SIZES)) });
+        json_schema!({ "type": "string", "pattern": format!(r"^(({}|\s*\d+(\.\d+)?\s*[kMG]bit)/s\s*|unlimited)$", amount()) });
     Iops, "Operations per second, such as 200, or \"unlimited\"",
         json_schema!({ "anyOf": [{ "type": "integer", "minimum": 1 }, { "enum": ["unlimited"] }] });
 }

@@ -1,4 +1,7 @@
 //! A generational slab: slots are reused, ids are not.
+//!
+//! Wakers, queued timers and socket handles outlive their values, so a stale id must find nothing. The crate `slab` has
+//! no generations. `slotmap` has them, but its keys are opaque, and a waker must pack an id into 48 bits.
 
 use std::fmt;
 use std::marker::PhantomData;

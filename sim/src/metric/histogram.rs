@@ -2,8 +2,9 @@
 //!
 //! Values below 128 have a bucket each; above, each power of two is split into 64 buckets of equal width. A percentile
 //! is the middle of its bucket, so its relative error is at most 1/128. This is the layout of HdrHistogram, but only
-//! nonempty buckets are stored: each run has several histograms of few values, and all are serialized. (The crate
-//! `hdrhistogram` has dense arrays and a format of its own, `sketches-ddsketch` counts in floats.)
+//! nonempty buckets are stored: each run has several histograms of few values, and all are serialized. The crates
+//! `hdrhistogram` and `histogram` record only into dense arrays, which take 30 kB at this precision, and keep no exact
+//! maximum. `sketches-ddsketch` counts in floats.
 
 use serde::{Deserialize, Serialize};
 

@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytesize::ByteSize;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use sim::{Stream, Time};
+use sim::{Size, Stream, Time};
 
 use crate::commands::console::Console;
 use crate::runner::batch::Batch;
@@ -90,7 +89,7 @@ fn memory(text: &str) -> Result<Memory, String> {
     let expected = "expected a size such as 512MiB or 16GiB, or `none`";
     match text.trim() {
         "none" | "0" => Ok(Memory(0)),
-        text => match text.parse::<ByteSize>().map_err(|error| format!("{expected}: {error}"))?.as_u64() {
+        text => match text.parse::<Size>().map_err(|_| expected)?.bytes() {
             bytes if bytes < LEAST_MEMORY => Err("must be at least 256MiB, which a worker needs for itself".to_owned()),
             bytes => Ok(Memory(bytes)),
         },

@@ -1,7 +1,9 @@
 //! Units of data as text: `"64KiB"`, `"10Mbit/s"`, `"unlimited"`.
 
 use std::fmt;
+use std::str::FromStr;
 
+use bytesize::ByteSize;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -97,9 +99,6 @@ pub(crate) const SIZES: [(&str, u64); 7] = [
     ("B", 1),
 ];
 
-/// Units of bandwidth in bits per second.
-pub(crate) const BITS: [(&str, u64); 3] = [("Gbit/s", 125_000_000), ("Mbit/s", 125_000), ("kbit/s", 125)];
-
 const EXPECTED_SIZE: &str =
     "an amount of data is a number and a unit (B, kB, KiB, MB, MiB, GB, GiB), such as \"64KiB\"";
 const EXPECTED_RATE: &str = "a bandwidth is a number and a unit (kbit/s, Mbit/s, Gbit/s, B/s, kB/s, KiB/s, MB/s, MiB/s), \
@@ -114,15 +113,13 @@ fn parse_capacity(text: &str) -> Option<u64> {
     if text.trim() == "unlimited" {
         return Some(u64::MAX);
     }
-    amount(text, &SIZES).filter(|bytes| *bytes > 0)
+    parse_size(text).filter(|bytes| *bytes > 0)
 }
 
-fn amount(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let text = text.trim();
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let (_, size) = units.iter().find(|(name, _)| *name == unit.trim())?;
-    number.parse::<u64>().ok()?.checked_mul(*size)
+fn parse_size(text: &str) -> Option<u64> {
+    // bytesize also takes a number without a unit, reads `Mb` as megabytes, and saturates.
+    let text = Some(text.trim()).filter(|text| !text.ends_with(|c: char| c.is_ascii_digit() || c == 'b'))?;
+    text.parse::<ByteSize>().ok().map(|size| size.as_u64()).filter(|bytes| *bytes < u64::MAX)
 }
 
 fn parse_rate(text: &str) -> Option<u64> {
@@ -130,8 +127,20 @@ fn parse_rate(text: &str) -> Option<u64> {
     if text == "unlimited" {
         return Some(u64::MAX);
     }
-    let rate = amount(text, &BITS).or_else(|| amount(text.strip_suffix("/s")?, &SIZES));
-    rate.filter(|rate| *rate > 0)
+    let bytes = match text.strip_suffix("bit/s") {
+        Some(bits) => parse_size(&format!("{bits}B"))? / 8,
+        None => parse_size(text.strip_suffix("/s")?)?,
+    };
+    (bytes > 0).then_some(bytes)
+}
+
+impl FromStr for Size {
+    type Err = String;
+
+    /// As in a scenario: `"64KiB"`, `"1.5GB"`.
+    fn from_str(text: &str) -> Result<Size, String> {
+        parse_size(text).map(Size).ok_or_else(|| EXPECTED_SIZE.to_owned())
+    }
 }
 
 impl fmt::Display for Size {
@@ -181,11 +190,7 @@ impl Serialize for Rate {
 impl<'de> Deserialize<'de> for Size {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer
-            .deserialize_any(Data {
-                what: "not an amount of data",
-                help: EXPECTED_SIZE,
-                read: |text| amount(text, &SIZES),
-            })
+            .deserialize_any(Data { what: "not an amount of data", help: EXPECTED_SIZE, read: parse_size })
             .map(Size)
     }
 }
@@ -273,17 +278,17 @@ mod tests {
 
     #[test]
     fn amounts_of_data_have_units() {
-        for (text, bytes) in [("512B", 512), ("64KiB", 65_536), ("1 MB", 1_000_000), ("2GiB", 2 << 30), ("0B", 0)] {
-            assert_eq!(amount(text, &SIZES), Some(bytes), "{text}");
+        for (text, bytes) in [("512B", 512), ("64KiB", 65_536), ("1.5 MB", 1_500_000), ("2GiB", 2 << 30), ("0B", 0)] {
+            assert_eq!(parse_size(text), Some(bytes), "{text}");
         }
-        for text in ["", "12", "B", "1.5MB", "-1B", "1mb", "99999999999GiB"] {
-            assert_eq!(amount(text, &SIZES), None, "{text:?}");
+        for text in ["", "12", "B", "-1B", "1mb", "99999999999GiB"] {
+            assert_eq!(parse_size(text), None, "{text:?}");
         }
         for (text, rate) in [("10Mbit/s", 1_250_000), ("1MB/s", 1_000_000), ("unlimited", u64::MAX), ("8kbit/s", 1_000)]
         {
             assert_eq!(parse_rate(text), Some(rate), "{text}");
         }
-        for text in ["10", "10Mbit", "0B/s", "fast"] {
+        for text in ["10", "10Mbit", "10Mb/s", "0B/s", "fast"] {
             assert_eq!(parse_rate(text), None, "{text:?}");
         }
     }
@@ -294,7 +299,7 @@ mod tests {
         #[test]
         fn reads_back_data_as_it_prints_it(bytes in any::<u64>(), zeros in 0u32..50) {
             let bytes = bytes >> zeros << (zeros / 2);
-            prop_assert_eq!(amount(&Size(bytes).to_string(), &SIZES), Some(bytes));
+            prop_assert_eq!(parse_size(&Size(bytes).to_string()), Some(bytes));
             prop_assume!(bytes > 0);
             prop_assert_eq!(parse_rate(&Rate(bytes).to_string()), Some(bytes));
         }
