@@ -12,6 +12,8 @@ use shell::{Batch, Contents, Engine, Isolation, Result, Snapshot};
 struct Settings {
     /// A bug: a transaction reads before it takes the lock.
     stale_reads: bool,
+    /// A bug: a flush does not sync the directory after its rename.
+    skip_dir_sync: bool,
 }
 
 struct Store {
@@ -26,7 +28,9 @@ impl Store {
         fs::write(&next, Batch::checkpoint(contents.clone()))?;
         File::open(&next)?.sync_all()?;
         fs::rename(&next, &self.path)?;
-        File::open(Path::new(".").join(&self.path).with_file_name(""))?.sync_all()?;
+        if !self.settings.skip_dir_sync {
+            File::open(Path::new(".").join(&self.path).with_file_name(""))?.sync_all()?;
+        }
         shell::event("flush");
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Makes an ordinary program of a storage engine: you write `open`, `commit` and `snapshot`, and the
-//! [storage kit](../../../storage/kit/src/lib.rs) brings the workload and the checks.
+//! [storage kit](../../../storage/src/main.rs) brings the workload and the checks. Its documentation explains
+//! each failure.
 //!
 //! The program knows nothing of the simulator. It may have threads, tokio and mapped files.
 //!
@@ -20,9 +21,13 @@
 //! | `independent` | whether each writer has a log of its own. Otherwise a commit implies all that were acknowledged before it began, also those of other writers |
 //! | `unsynced_survive` | what an acknowledged commit without a sync survives: `"nothing"`, `"close"`, or also a `"kill"` |
 //! | `settings` | a table for [`Engine::Settings`] |
+//! | `version` | the release of the engine, which the fault `restart_as` changes. The program receives it as the setting `version`, as in `redb-upgrade` |
 //!
 //! `cargo dst list` shows the arguments of the workload `mixed`. Two are off by default, since not every engine can do
 //! them. `snapshot` reads the keys of all writers while they go on, and `counted` asks for [`Batch::count`].
+//!
+//! If the first transactions are lost, or a new database does not open, the crate does not create its files durably.
+//! [`create_once`] works around that defect, as in the adapter of Persy.
 //!
 //! # A log
 //!

@@ -1,0 +1,121 @@
+//! The node with the program. It passes the requests of each client to one of the program's threads.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use shell::protocol::{Call, Found, Outcome};
+use shell::transaction::WRITERS;
+use sim::sync::{Mutex, RwLock};
+use sim::{fs, observe, rand, task};
+
+use crate::Params;
+use crate::checks::{Attempt, Committed, Failed, Opening, Read, Reading, SyncFailed};
+use crate::client::{self, Request};
+use crate::process::Process;
+
+/// The code of the role `database`.
+pub async fn serve(params: Rc<Params>) {
+    let mut calls = client::listen();
+    let server = Rc::new(Server {
+        process: Process::spawn(&params),
+        params,
+        is_open: RwLock::new(false),
+        newest: Default::default(),
+        failed_before: Cell::new(0),
+        failed_syncs: Rc::new(Cell::new(fs::failed_syncs())),
+    });
+    loop {
+        let (call, server) = (calls.recv().await, server.clone());
+        task::spawn(async move {
+            call.responder.send(&server.handle(client::writer(call.from.node), call.request).await.is_some());
+        });
+    }
+}
+
+struct Server {
+    params: Rc<Params>,
+    process: Process,
+    /// Calls share the lock. Closing and opening take it alone.
+    is_open: RwLock<bool>,
+    /// The number of the last transaction of each writer. The lock is held during a request.
+    newest: [Mutex<u64>; WRITERS as usize],
+    /// The number of failed disk operations before the open. An engine may refuse all work after a later one.
+    failed_before: Cell<u64>,
+    /// The number of failed syncs that have been reported.
+    failed_syncs: Rc<Cell<u64>>,
+}
+
+impl Server {
+    /// Returns none after an error. The database stays open then: the client decides whether to reopen it.
+    async fn handle(&self, writer: u64, request: Request) -> Option<()> {
+        let mut newest = self.newest[writer as usize].lock().await;
+        let mut is_open = self.is_open.read().await;
+        if request == Request::Reopen || !*is_open {
+            drop(is_open);
+            let mut alone = self.is_open.write().await;
+            if request == Request::Reopen && std::mem::take(&mut *alone) {
+                self.call(writer, Call::Close).await;
+            }
+            *alone = *alone || self.open(writer).await.is_some();
+            is_open = alone.downgrade();
+        }
+        match request {
+            _ if !*is_open => None,
+            // The network has delayed or duplicated the request.
+            Request::Commit(transaction) if transaction.number <= *newest => None,
+            Request::Commit(transaction) => {
+                *newest = transaction.number;
+                observe!(Attempt { number: transaction.number, independent: self.params.independent });
+                self.call(writer, Call::Commit(transaction)).await
+            }
+            Request::Maintain => self.call(writer, Call::Maintain(rand::below(u64::MAX))).await,
+            Request::Read => self.read(writer, false, 0).await,
+            Request::Snapshot(hold_us) => self.read(writer, true, hold_us).await,
+            Request::Reopen => Some(()),
+        }
+    }
+
+    async fn open(&self, writer: u64) -> Option<()> {
+        observe!(Opening { unsynced_survive: self.params.unsynced_survive });
+        self.failed_before.set(fs::failed_operations());
+        self.call(writer, Call::Open).await?;
+        let read = self.read(writer, true, 0).await;
+        if read.is_none() {
+            self.call(writer, Call::Close).await;
+        }
+        read
+    }
+
+    async fn read(&self, writer: u64, all: bool, hold_us: u64) -> Option<()> {
+        observe!(Reading { by: writer });
+        self.call(writer, Call::Read { all, hold_us, choice: rand::below(u64::MAX) }).await
+    }
+
+    /// Makes a call, and reports its outcome together with the errors of the disk.
+    async fn call(&self, writer: u64, call: Call) -> Option<()> {
+        let (name, all) = (call.name(), matches!(call, Call::Read { all: true, .. }));
+        let committed = match &call {
+            Call::Commit(transaction) => Some(Committed { number: transaction.number, sync: transaction.sync }),
+            _ => None,
+        };
+        let (failed_before, failed_syncs) = (self.failed_before.get(), self.failed_syncs.clone());
+        let report = move |outcome: &Outcome| {
+            match outcome {
+                Ok(None) => committed.into_iter().for_each(sim::event::observe),
+                Ok(Some(found)) => sim::event::observe(event(writer, all, found)),
+                Err(text) => {
+                    let injected = fs::failed_operations() > failed_before;
+                    observe!(Failed { call: name.to_owned(), text: text.clone(), injected });
+                }
+            }
+            if failed_syncs.replace(fs::failed_syncs()) < failed_syncs.get() {
+                observe!(SyncFailed {});
+            }
+        };
+        self.process.call(writer, &call, report).await.ok().map(drop)
+    }
+}
+
+pub fn event(by: u64, all: bool, found: &Found) -> Read {
+    Read { by, all, numbers: found.numbers.clone(), mismatch: found.mismatch.clone(), anomaly: found.anomaly.clone() }
+}
