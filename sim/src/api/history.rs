@@ -10,7 +10,7 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 
 use crate::observation::history::{AnyOp, OpError, Value};
-pub use crate::observation::history::{Ended, Entry, History, Import, Line, Op, OpClass};
+pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpClass};
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::{Kind, Payload};
 use crate::world;

@@ -9,8 +9,7 @@ use check::lines::NO_MODEL;
 pub use check::lines::{Ended, Line};
 use check::transactions::Level;
 use check::{Operation, Outcome};
-use serde::de::DeserializeOwned;
-use serde::{Deserializer, Serialize};
+use serde::Serialize;
 
 use crate::base::collections::Map;
 use crate::base::{NodeId, Stamp};
@@ -32,8 +31,8 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
         OpClass::of_kind(self.kind())
     }
     /// The [model](check::jepsen::Model::names) that `dst check-history` checks an export of the operation against.
-    /// `Debug` of the operation and its result must then give what the model reads. Without a model, the system's
-    /// own checks can judge an export: see [`Import`]. With neither, the verdict is unknown.
+    /// `Debug` of the operation and its result must then give what the model reads. Without a model, the verdict
+    /// on an export is unknown.
     fn model(&self) -> Option<&'static str> {
         None
     }
@@ -62,26 +61,6 @@ impl OpClass {
     /// The kinds `get`, `read`, `scan`, `list` and `contains` are reads, and all others are writes.
     pub fn of_kind(kind: &str) -> OpClass {
         if matches!(kind, "get" | "read" | "scan" | "list" | "contains") { OpClass::Read } else { OpClass::Write }
-    }
-}
-
-/// An operation without a [model](Op::model) that can be read back from an export. `dst check-history` then applies the
-/// checks that are declared with [`Manifest::check_of`](crate::Manifest::check_of).
-///
-/// An export has `Debug` of the operation and of its result as [data](check::lines::parse_debug), without the names of
-/// variants. If the type has several kinds, each must be the name of its variant for serde, as with
-/// `#[serde(rename_all = "snake_case")]`. Two such types of one system must not share a kind.
-pub trait Import: Op + DeserializeOwned {
-    /// Reads the result of this operation from the `:value` of its completion.
-    ///
-    /// # Errors
-    ///
-    /// If the value is no result of this operation.
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error>;
-
-    /// Whether the checks judge this result. The verdict on an export without such a result is unknown.
-    fn is_checked(&self, _ret: &Self::Ret) -> bool {
-        true
     }
 }
 
@@ -218,18 +197,6 @@ impl History {
     /// Adds an invoked operation, and returns its index.
     pub(crate) fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
         let process = self.process_of(node);
-        self.push(process, node, kind, invoked, op)
-    }
-
-    /// As [`History::begin`], for a given process.
-    pub(crate) fn push(
-        &mut self,
-        process: u32,
-        node: NodeId,
-        kind: &'static str,
-        invoked: u64,
-        op: Rc<dyn AnyOp>,
-    ) -> usize {
         self.entries.push(Entry { process, node, kind, invoked, ended: None, op, ret: None });
         self.entries.len() - 1
     }

@@ -8,8 +8,6 @@
 //!
 //! The first failure ends the run early.
 
-use ::check::lines::{NO_MODEL, Run};
-
 use super::clients::{Clients, Running};
 use super::images::PowerLoss;
 use super::liveness::{await_progress, await_workloads};
@@ -41,17 +39,9 @@ pub(super) struct Ended<'a> {
 }
 
 impl Ended<'_> {
-    /// The client operations as text. Those that the system's own checks can judge in an export name the run.
+    /// The client operations, without their types.
     pub(super) fn history(&self) -> Vec<history::Line> {
-        let Finished { healed_ns, end_ns, .. } = self.finished;
-        let run = Run { system: self.prepared.run.description.name.clone(), healed_ns, end_ns };
-        let readers = self.prepared.instance.checks().into_iter().filter_map(|check| check.reader);
-        let kinds: Vec<&str> = readers.flat_map(|reader| reader.kinds).copied().collect();
-        let mut lines = self.finished.history.lines(|node| self.finished.name_of(node));
-        for line in lines.iter_mut().filter(|line| line.model.as_deref() == Some(NO_MODEL)) {
-            line.run = kinds.contains(&&*line.kind).then(|| run.clone());
-        }
-        lines
+        self.finished.history.lines(|node| self.finished.name_of(node))
     }
 }
 

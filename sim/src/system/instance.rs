@@ -2,15 +2,13 @@
 
 use std::rc::Rc;
 
-use ::check::ParseError;
-use ::check::jepsen::{Export, Findings};
 use schemars::{Schema, SchemaGenerator};
 
 use super::images::Snapshot;
 use super::manifest::{Manifest, NamedCheck, Task};
 use super::read::read;
 use super::shared::{NamedSelector, Protections};
-use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, import, names};
+use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, names};
 use crate::base::Diagnostic;
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
@@ -23,13 +21,6 @@ pub trait DynSystem: sealed::Sealed + Send + Sync {
 
     /// The system's settings, with types, defaults and documentation.
     fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas;
-
-    /// Applies the checks that are declared with [`Manifest::check_of`] to an export. Each may take `budget` steps.
-    ///
-    /// # Errors
-    ///
-    /// At the first event that is no operation or result of the system.
-    fn check_export(&self, export: &Export, budget: u64) -> Result<Findings, ParseError>;
 
     /// See [`System::for_scenario`].
     #[doc(hidden)]
@@ -121,10 +112,6 @@ impl<S: System> DynSystem for S {
         };
         let (workloads, actions) = (of(&manifest.workloads), of(&manifest.actions));
         Schemas { params: generator.subschema_for::<S::Params>(), workloads, actions }
-    }
-
-    fn check_export(&self, export: &Export, budget: u64) -> Result<Findings, ParseError> {
-        import::judge(&Manifest::of(self).checks, export, budget)
     }
 
     fn declared_by(&self, text: &str) -> Option<Box<dyn DynSystem>> {

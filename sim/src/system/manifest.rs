@@ -9,13 +9,12 @@ use serde::de::DeserializeOwned;
 
 use super::description::Suggested;
 use super::images::{self, InstallImageCheck};
-use super::import::Reader;
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
 use super::shared::{Install, PerGroup, Shared};
 use super::{Client, OPERATOR, Protect, ReadError, Selector, System};
 use crate::api::event::{Event, Scope};
-use crate::api::history::{Import, Op};
+use crate::api::history::Op;
 use crate::base::Diagnostic;
 use crate::base::Phase;
 use crate::check::{Check, Finished, ImageCheck, Invariant, Verdict};
@@ -51,8 +50,6 @@ pub struct NamedCheck {
     pub(crate) check: fn(&Finished) -> Result<Verdict, String>,
     /// [`Check::IS_SAFETY`].
     pub(crate) is_safety: bool,
-    /// Reads the check's operations from an export.
-    pub(crate) reader: Option<Reader>,
 }
 
 /// Collects the roles, workloads, events, selectors, oracles and planted bugs of a system.
@@ -303,23 +300,8 @@ impl<S: System> Manifest<S> {
 
     /// Declares a check, which runs after the run.
     pub fn check<C: Check>(&mut self) -> &mut Self {
-        self.add_check(NamedCheck { name: C::NAME, check: C::check, is_safety: C::IS_SAFETY, reader: None })
-    }
-
-    /// As [`Manifest::check`], for a check that reads only the operations `O`. `dst check-history` applies it to an
-    /// export too. There [`Finished::nodes`] has only the names of the nodes that invoked operations.
-    pub fn check_of<O: Import, C: Check>(&mut self) -> &mut Self {
-        self.add_check(NamedCheck {
-            name: C::NAME,
-            check: C::check,
-            is_safety: C::IS_SAFETY,
-            reader: Some(Reader::of::<O>()),
-        })
-    }
-
-    fn add_check(&mut self, check: NamedCheck) -> &mut Self {
-        self.shared.description.checks.push(check.name.to_owned());
-        self.checks.push(check);
+        self.shared.description.checks.push(C::NAME.to_owned());
+        self.checks.push(NamedCheck { name: C::NAME, check: C::check, is_safety: C::IS_SAFETY });
         self
     }
 

@@ -12,7 +12,6 @@ pub(crate) mod client;
 pub(crate) mod cluster;
 mod description;
 mod images;
-mod import;
 pub(crate) mod instance;
 pub(crate) mod manifest;
 mod named;

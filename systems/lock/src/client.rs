@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use sim::time::Instant;
 use sim::{OpError, observe, planted, reachable, time};
 
@@ -10,7 +9,7 @@ use crate::events::{Acquired, Released};
 use crate::table::{CLOCK_DRIFT, Command, Table, Token};
 
 /// A lock that the client holds.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Held {
     /// The name of the lock.
     pub name: String,

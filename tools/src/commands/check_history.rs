@@ -5,16 +5,14 @@ use std::{fs, io};
 
 use anyhow::Result;
 use check::ParseError;
-use check::jepsen::{Error, Export, History, Model, Options, Value, Verdict};
+use check::jepsen::{Error, History, Model, Options, Value, Verdict};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use sim::Stamp;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::{files, text};
 use crate::commands::console::Console;
 use crate::report::explain::page;
-use crate::runner::registry::Registry;
 
 /// `dst check-history`
 #[derive(Debug, Args)]
@@ -75,9 +73,7 @@ Examples:
 The order of a history is that of its file; `:time` is only shown. At the level `eventual` nothing may be lost in the end, as \
 in Jepsen's set-full and total-queue, and Maelstrom's g-set and pn-counter. The level `bounds` is Jepsen's counter.
 
-Exported operations that fit no general model name their system in `:run`. That system's checks of histories judge their \
-`:value`s. These checks read `:time`, which must ascend. Invariants on events and the scenario's `[expect]` are not part of a \
-history.
+An export names its own model. If its operations fit no general model, the verdict is unknown.
 
 The exit code is 0 if the history passes. It is 1 if it fails, or if the verdict is unknown: no operation succeeded, or the \
 search was incomplete. It is 2 if the history is malformed.";
@@ -87,7 +83,7 @@ search was incomplete. It is 2 if the history is malformed.";
 /// # Errors
 ///
 /// If the history is unreadable or does not fit the model, or the page cannot be written.
-pub(crate) fn run(args: &CheckHistoryArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     let is_stdin = args.file == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
     // A generated page can be generated again, so replacing it loses nothing.
@@ -109,16 +105,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, registry: &Registry<'_>, console: &Co
         allow_negative_balances: args.allow_negative_balances,
         budget: args.budget,
     };
-    let system = |export: &Export| match registry.get(&export.run.system) {
-        Some(entry) => entry.system.check_export(export, args.budget),
-        None => {
-            let name = &export.run.system;
-            let known = registry.names().collect::<Vec<_>>().join(", ");
-            let message = format!("expected a system of this program ({known}) in `:run`, found `{name}`");
-            Err(export.operations[0].invocation.error(message))
-        }
-    };
-    let judgement = history.check_export(&options, &system).map_err(|error| match error {
+    let judgement = history.check(&options).map_err(|error| match error {
         Error::Event(error) => malformed(error),
         Error::Options { mistake, help } => BadInput::error(mistake, format!("{help}; see `dst check-history --help`")),
     })?;
@@ -128,7 +115,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, registry: &Registry<'_>, console: &Co
         console.print(&format!("{judgement}\n"))?;
     }
     if let Some((file, force)) = output.filter(|_| judgement.verdict == Verdict::Fail) {
-        let place = |at| if judgement.has_times { Stamp(at).to_string() } else { history.place(at) };
+        let place = |at| history.place(at);
         let page = page::of_history(&name, &judgement.to_string(), judgement.details.as_deref(), &place);
         files::create(file, page, force, "the page")?;
         console.say(&format!("page: {}\n", text::quoted(&file.display().to_string())));

@@ -7,7 +7,7 @@ use std::mem::take;
 use serde::Serialize;
 
 use super::syntax::{self, Place};
-use super::{Value, system, write};
+use super::{Value, write};
 use crate::hash::FixedMap;
 use crate::lines::{self, Ended, Line};
 use crate::violation::Stamp;
@@ -116,11 +116,6 @@ impl<'h> Call<'h> {
             Some((Ended::Failed, event)) => Outcome::Failed { at: event.position },
             _ => Outcome::Unknown,
         }
-    }
-
-    /// How the operation ended, and the position of that event.
-    pub(super) fn completion(&self) -> Option<(Ended, u64)> {
-        self.pair.completion.as_ref().map(|(ended, event)| (*ended, event.position))
     }
 
     /// The position of an `:ok`.
@@ -358,7 +353,6 @@ impl History {
                 kind: call.f().to_owned(),
                 model: text("model"),
                 level: text("level"),
-                run: system::run_of(call).ok()?,
                 input: text("input")?,
                 outcome: completion.as_ref().map(|(ended, _)| *ended),
                 output: text("output"),
@@ -401,20 +395,6 @@ impl History {
     /// The number of the last event at or before a position.
     pub(super) fn index(&self, position: u64) -> Option<usize> {
         self.marks.partition_point(|mark| mark.position <= position).checked_sub(1)
-    }
-
-    /// The position of the last event with this `:time`.
-    pub(super) fn last_at(&self, time: u64) -> Option<u64> {
-        self.marks.iter().rfind(|mark| mark.time == Some(time)).map(|mark| mark.position)
-    }
-
-    /// Requires a `:time` in each event, and that they agree with the order of the file.
-    pub(super) fn check_times(&self) -> Result<(), Misfit> {
-        let next = |last: u64, mark: &Mark| {
-            let misfit = || Misfit(mark.position, format!("expected a `:time` of at least {last}, in ascending order"));
-            mark.time.filter(|time| *time >= last).ok_or_else(misfit)
-        };
-        self.marks.iter().try_fold(0, next).map(drop)
     }
 
     /// The position of the first event whose `:time` is less than that of the event before it.

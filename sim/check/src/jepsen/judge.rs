@@ -33,12 +33,6 @@ pub struct Judgement {
     pub verdict: Verdict,
     /// The name of the model; `None` for exported operations that have none.
     pub model: Option<&'static str>,
-    /// The system whose own checks judged an export: see [`History::check_export`].
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub system: Option<String>,
-    /// The names of those checks.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub checks: Vec<&'static str>,
     /// How the operations ended.
     #[serde(flatten)]
     pub counts: Counts,
@@ -55,9 +49,6 @@ pub struct Judgement {
     /// The violation as data, for a picture. Its times are positions: [`History::place`] names them.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
-    /// Whether `details` has times in nanoseconds in place of positions, as the checks of a system give them.
-    #[serde(skip)]
-    pub has_times: bool,
     /// The violation of a model, without its details. Its time is a position.
     #[serde(skip)]
     pub(super) violation: Option<Violation>,
@@ -80,7 +71,6 @@ impl Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Counts { operations, ok, failed, unknown, skipped } = self.counts;
         let is_transactional = self.model.and_then(Model::named).is_some_and(Model::is_transactional);
-        let is_transactional = is_transactional && self.system.is_none();
         let operations = counted(operations, if is_transactional { "transaction" } else { "operation" });
         writeln!(
             f,
@@ -102,7 +92,7 @@ fn counted(count: usize, one: &str) -> String {
 const NOTHING_SUCCEEDED: &str = "no operation succeeded, so nothing was checked";
 
 /// The `:model` of an exported operation; `Some(None)` if it says that it has none.
-pub(super) fn exported_model(call: &Call<'_>) -> Option<Option<Model>> {
+fn exported_model(call: &Call<'_>) -> Option<Option<Model>> {
     let name = call.field("model")?.name()?;
     if name == NO_MODEL { Some(None) } else { Model::named(name).map(Some) }
 }
@@ -119,12 +109,9 @@ impl History {
     ///
     /// If an event does not fit the model, or an option does not apply to it.
     pub fn check(&self, options: &Options) -> Result<Judgement, Error> {
-        self.check_calls(self.calls(), options)
-    }
-
-    pub(super) fn check_calls(&self, mut calls: Vec<Call<'_>>, options: &Options) -> Result<Judgement, Error> {
+        let mut calls = self.calls();
         let Some(model) = choose_model(&calls, options.model)? else {
-            let explanation = "these exported operations have no model: only the checks of their system can judge them";
+            let explanation = "these exported operations have no model: only the checks of their own run judge them";
             return Ok(Judgement {
                 counts: self.counts(&calls, 0),
                 explanation: explanation.into(),

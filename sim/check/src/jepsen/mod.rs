@@ -11,7 +11,6 @@
 //! | `:key` | the object of the operation. Each key is checked by itself; transactions name their keys in `:value` |
 //! | `:time` | nanoseconds, only for display |
 //! | `:model`, `:level` | in an exported history, how the operation is to be checked |
-//! | `:run` | in an exported history, the system whose own checks judge it: see [`History::check_export`] |
 //!
 //! The order of the events is that of the file. A completion belongs to the open invocation of its process, and an
 //! invocation without a completion has an unknown outcome. A file may have only completions, as Elle's examples do.
@@ -40,7 +39,7 @@
 //! | `options`, `judge` | the choice of a check, and the verdict |
 //! | `unused` | notes on the fields that a check ignores |
 //! | `recorder` | a history that grows while its clients run |
-//! | `write`, `system` | the export of a simulated run, and its operations that have no general model |
+//! | `write` | the export of a simulated run |
 
 mod bank;
 mod counter;
@@ -55,7 +54,6 @@ mod queue;
 mod recorder;
 mod set;
 mod syntax;
-mod system;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -67,7 +65,6 @@ pub use history::{Counts, History};
 pub use judge::{Anomaly, Judgement, Verdict};
 pub use options::{Error, Model, Options};
 pub use recorder::{Recorder, Rejected};
-pub use system::{Event, Export, Exported, Findings};
 pub use transactions::Workload;
 pub use value::Value;
 pub use write::{renumbered, write};

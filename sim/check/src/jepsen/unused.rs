@@ -20,7 +20,7 @@ pub(super) fn fields(calls: &[Call<'_>], model: Model, is_split: bool) -> Option
         Some("final?") => matches!(model, Model::Set | Model::Counter),
         // Jepsen and the export say where an operation ran, and an export repeats its values as text.
         Some("node") => true,
-        Some("input" | "output" | "run") => call.field("input").is_some() && call.field("node").is_some(),
+        Some("input" | "output") => call.field("input").is_some() && call.field("node").is_some(),
         _ => false,
     };
     let mut names = BTreeSet::new();

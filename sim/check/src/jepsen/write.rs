@@ -95,7 +95,6 @@ fn event(line: &Line, index: usize, is_end: bool) -> String {
         ("value", Some(transaction(&value).unwrap_or_else(|| edn_of(&value)))),
         ("model", line.model.as_deref().filter(|_| !is_end).map(keyword)),
         ("level", line.level.as_deref().filter(|_| !is_end).map(keyword)),
-        ("run", line.run.as_ref().filter(|_| !is_end).map(|run| edn_of(&serde_json::json!(run)))),
         ("node", Some(quoted(&line.node))),
         ("input", (!is_end).then(|| quoted(&line.input))),
         ("output", output.map(quoted)),
@@ -105,13 +104,8 @@ fn event(line: &Line, index: usize, is_end: bool) -> String {
     format!("{{{}}}\n", fields.join(", "))
 }
 
-/// The field `key` of an operation, and the rest of it: nothing, one value, a pair or a map. An operation that
-/// its own system reads back stays whole.
+/// The field `key` of an operation, and the rest of it: nothing, one value, a pair or a map.
 fn argument(line: &Line) -> (Option<Value>, Value) {
-    if line.run.is_some() {
-        let is_unit = line.input.eq_ignore_ascii_case(&line.kind.replace(['_', '-'], ""));
-        return (None, if is_unit { Value::Null } else { parse_debug(&line.input) });
-    }
     let mut fields = match parse_debug(&line.input) {
         Value::Object(fields) => fields,
         Value::String(name) if name.eq_ignore_ascii_case(&line.kind) => return (None, Value::Null),

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::ParseError;
 pub use debug::parse_debug;
 
-/// The [`Line::model`] of an operation that only the checks of its own system can judge.
+/// The [`Line::model`] of an operation that fits no general model.
 pub const NO_MODEL: &str = "none";
 
 /// One operation as text, for tools that do not know its type.
@@ -26,8 +26,6 @@ pub struct Line {
     pub model: Option<String>,
     /// The [name](crate::transactions::Level::name) of the isolation level that a transaction asked for.
     pub level: Option<String>,
-    /// The run, if the checks of its system can judge the operation in an export.
-    pub run: Option<Run>,
     /// The operation, as `Debug` shows it.
     pub input: String,
     /// How it ended; none if it never did.
@@ -38,18 +36,6 @@ pub struct Line {
     pub invoked_ns: u64,
     /// The time of the completion, in nanoseconds.
     pub ended_ns: Option<u64>,
-}
-
-/// What the checks of a system know of a run, beside its history.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Run {
-    /// The name of the system.
-    pub system: String,
-    /// When all faults were healed, in nanoseconds; absent if the run did not get so far.
-    pub healed_ns: Option<u64>,
-    /// The end of the run, in nanoseconds.
-    pub end_ns: u64,
 }
 
 /// How an operation ended.

@@ -54,7 +54,7 @@ impl System for Caches {
         operator::declare(m, "cache", &[LOCKS, STORAGE, DATABASE]);
         rsm::testing::checks::declare(m);
         m.check::<Linearizable<models::Store>>()
-            .check_of::<CacheOp, ValidReads>()
+            .check::<ValidReads>()
             .invariant::<LatestValue>()
             .invariant::<SingleWriter>()
             .invariant::<ReplayedOnce>()

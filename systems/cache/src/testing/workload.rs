@@ -3,8 +3,8 @@
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize};
-use sim::history::{Import, Op};
+use serde::{Deserialize, Serialize};
+use sim::history::Op;
 use sim::models::{StoreOp, StoreRet};
 use sim::scenario::Diagnostic;
 use sim::{Client, Time, rand, time};
@@ -14,8 +14,7 @@ use crate::client::Cache;
 use crate::{CLOCK_DRIFT, LineId, Params, Protocol};
 
 /// An operation of a client. Where reads and writes are linearizable, they are in the history as [`StoreOp`]s.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum CacheOp {
     /// Reads a line.
     Read(LineId, MaxAge),
@@ -50,16 +49,6 @@ impl Op for CacheOp {
             CacheOp::Read(..) => "read",
             CacheOp::Write(..) => "write",
         }
-    }
-}
-
-impl Import for CacheOp {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        Deserialize::deserialize(value)
-    }
-
-    fn is_checked(&self, _: &Self::Ret) -> bool {
-        matches!(self, CacheOp::Read(..))
     }
 }
 

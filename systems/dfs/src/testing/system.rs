@@ -44,9 +44,9 @@ impl System for Dfs {
             .suggest(Phase::Final, "settle");
         operator::declare(m, "dfs", &[MASTER]);
         rsm::testing::checks::declare(m);
-        m.check_of::<FileOp, RegularReads>()
-            .check_of::<FileOp, RecordsStay>()
-            .check_of::<NameOp, Linearizable<Names>>()
+        m.check::<RegularReads>()
+            .check::<RecordsStay>()
+            .check::<Linearizable<Names>>()
             .invariant::<OnAllMembers>()
             .invariant::<OnePrimary>()
             .invariant::<NothingStaleServed>()

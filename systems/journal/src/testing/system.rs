@@ -33,10 +33,7 @@ impl System for Journal {
             .suggest(Phase::Final, "read-all");
         m.events_in_module_of::<Asked>().event::<storage::BackingOff>();
         m.protected::<OnlyDisk>();
-        m.check_of::<JournalOp, Ordered>()
-            .invariant::<Durable>()
-            .invariant::<ReadBack>()
-            .invariant::<SnapshotRedundancy>();
+        m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<SnapshotRedundancy>();
         m.invariant::<Model>()
             .invariant::<DamageClassified>()
             .invariant::<MarksDurable>()

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize};
-use sim::history::{Import, Op};
+use serde::Serialize;
+use sim::history::Op;
 use sim::{OpError, Time, always, observe, rand, time};
 
 use crate::Params;
@@ -11,8 +11,7 @@ use crate::client::Client;
 use crate::events::{Answered, Asked, Audited, Contents, Listed, Reading};
 
 /// What a client asks of the journal, as the history has it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum JournalOp {
     /// Keep a record.
     Append {
@@ -49,15 +48,6 @@ impl Op for JournalOp {
             JournalRet::Contents(Contents { records, lost }) => {
                 format!("Contents {{ records: {records:?}, lost: {lost:?} }}")
             }
-        }
-    }
-}
-
-impl Import for JournalOp {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        match self {
-            JournalOp::Append { .. } => Deserialize::deserialize(value).map(JournalRet::Appended),
-            JournalOp::Read => Deserialize::deserialize(value).map(JournalRet::Contents),
         }
     }
 }

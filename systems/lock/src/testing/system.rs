@@ -28,7 +28,7 @@ impl System for Lock {
         m.workload("each", workload::each).suggest(Phase::Final, "each");
         operator::declare(m, "lock", &[rsm::SERVER]);
         rsm::testing::declare(m, |params| (params.options("lock"), Table::default()));
-        m.invariant::<MutualExclusion>().check_of::<Acquire, TokensAscend>();
+        m.invariant::<MutualExclusion>().check::<TokensAscend>();
         bugs::declare(m);
     }
 

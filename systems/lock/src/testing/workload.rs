@@ -2,31 +2,21 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize};
-use sim::history::{Import, Op};
+use serde::Serialize;
+use sim::history::Op;
 use sim::{Client, Time, rand, time};
 
 use crate::Params;
 use crate::client::{Held, acquire, release};
 
 /// A client operation: to acquire the lock of that name.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Acquire(pub String);
 
 impl Op for Acquire {
     /// The grant, if there was one.
     type Ret = Option<Held>;
     const KINDS: &'static [&'static str] = &["acquire"];
-}
-
-impl Import for Acquire {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        Deserialize::deserialize(value)
-    }
-
-    fn is_checked(&self, ret: &Self::Ret) -> bool {
-        ret.is_some()
-    }
 }
 
 kit::args! {

@@ -1,11 +1,11 @@
 //! The checks, judged from what clients get, and from what servers report.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::{Check, Finished, Invariant, Verdict, Violation};
 use sim::collections::{Map, Set};
 use sim::event::{Crashed, On};
-use sim::history::{Import, Op};
+use sim::history::Op;
 use sim::{NodeId, ensure, fs};
 
 use crate::JobId;
@@ -13,8 +13,7 @@ use crate::events::{self, Committed, Fetched, Renamed, Started};
 use crate::notes::{Hosts, Opened, Written};
 
 /// A client operation: to run a job.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Run {
     /// The name of the job.
     pub job: String,
@@ -25,8 +24,7 @@ pub struct Run {
 }
 
 /// What a job has done.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JobResult {
     /// A hash of each file of the output, in order.
     pub output: Vec<u64>,
@@ -37,12 +35,6 @@ pub struct JobResult {
 impl Op for Run {
     type Ret = JobResult;
     const KINDS: &'static [&'static str] = &["run"];
-}
-
-impl Import for Run {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        Deserialize::deserialize(value)
-    }
 }
 
 /// The output and the counters of a job equal those of a sequential execution.

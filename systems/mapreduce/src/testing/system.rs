@@ -60,7 +60,7 @@ impl System for MapReduce {
             .suggest(Phase::Final, "last");
         operator::declare(m, "mapreduce", &[MASTER, SCHEDULER]);
         rsm::testing::checks::declare(m);
-        m.check_of::<Run, SameAsSequential>()
+        m.check::<SameAsSequential>()
             .invariant::<CommittedOnce>()
             .invariant::<Locality>()
             .invariant::<OutputsStay>()

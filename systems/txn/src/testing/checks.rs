@@ -1,13 +1,13 @@
 //! The checks, judged from what the servers apply and what clients saw.
 
 use rsm::testing::FirstApply;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::Serialize;
 use sim::check::linearizable::Outcome;
 use sim::check::transactions::{Access, Key};
 use sim::check::{Check, Finished, Invariant, Verdict, Violation};
 use sim::collections::{Map, Set};
 use sim::event::{Crashed, Moment, On};
-use sim::history::{Import, Op, OpClass};
+use sim::history::{Op, OpClass};
 use sim::{NodeId, ensure};
 
 use crate::events::{
@@ -367,8 +367,7 @@ impl Invariant for LocksHeld {
 }
 
 /// An operation on accounts.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum Bank {
     /// Move money from one account to another, if there is enough.
     Transfer {
@@ -397,16 +396,6 @@ impl Op for Bank {
 
     fn class(&self) -> OpClass {
         if matches!(self, Bank::Audit) { OpClass::Read } else { OpClass::Write }
-    }
-}
-
-impl Import for Bank {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        Deserialize::deserialize(value)
-    }
-
-    fn is_checked(&self, ret: &Self::Ret) -> bool {
-        ret.is_some()
     }
 }
 

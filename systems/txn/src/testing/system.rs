@@ -42,7 +42,7 @@ impl System for Txns {
         operator::declare(m, "txn", &[groups::COORDINATOR, groups::PARTICIPANT]);
         rsm::testing::checks::declare(m);
         m.check::<Isolated>()
-            .check_of::<Bank, Conserved>()
+            .check::<Conserved>()
             .invariant::<AtomicCommit>()
             .invariant::<LocksHeld>()
             .invariant::<Placement>()

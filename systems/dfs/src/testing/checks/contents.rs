@@ -1,14 +1,13 @@
 //! The checks of file contents, judged from the history of clients.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::{Check, Finished, Verdict, Violation};
 use sim::collections::{Map, Set};
-use sim::history::{Import, Op, OpClass};
+use sim::history::{Op, OpClass};
 
 /// An operation on the content of a file.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum FileOp {
     /// Fills a part of a file with a value, which no other write has.
     Write {
@@ -78,21 +77,6 @@ impl Op for FileOp {
 
     fn class(&self) -> OpClass {
         if matches!(self, FileOp::Read { .. } | FileOp::Records { .. }) { OpClass::Read } else { OpClass::Write }
-    }
-}
-
-impl Import for FileOp {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        match self {
-            FileOp::Write { .. } | FileOp::Snapshot { .. } => Ok(FileRet::Done),
-            FileOp::Read { .. } => Deserialize::deserialize(value).map(FileRet::Values),
-            FileOp::Append { .. } => Deserialize::deserialize(value).map(FileRet::At),
-            FileOp::Records { .. } => Deserialize::deserialize(value).map(FileRet::Records),
-        }
-    }
-
-    fn is_checked(&self, _: &Self::Ret) -> bool {
-        matches!(self, FileOp::Read { .. } | FileOp::Records { .. })
     }
 }
 

@@ -1,15 +1,14 @@
 //! The sequential specification of the namespace, for the check of linearizability: a set of paths.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::Serialize;
 use sim::check::linearizable::{Keys, Model};
 use sim::collections::Set;
-use sim::history::{Import, Op};
+use sim::history::Op;
 
 use crate::namespace::NameError;
 
 /// An operation on names. All its paths are below the same top directory.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum NameOp {
     /// Makes a file.
     Create(String),
@@ -40,15 +39,6 @@ impl Op for NameOp {
             NameOp::Delete(_) => "delete",
             NameOp::Rename(..) => "rename",
             NameOp::List(_) => "list",
-        }
-    }
-}
-
-impl Import for NameOp {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        match self {
-            NameOp::List(_) => Deserialize::deserialize(value).map(NameRet::Names),
-            _ => Option::deserialize(value).map(|error| NameRet::Done(error.map_or(Ok(()), Err))),
         }
     }
 }

@@ -1,15 +1,14 @@
 //! The checks of what clients did and saw.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::sessions::{self, Access, Write};
 use sim::check::{Check, Finished, Verdict, Violation};
 use sim::collections::{Map, Set};
-use sim::history::{Import, Op, OpClass};
+use sim::history::{Op, OpClass};
 
 /// An operation of a client.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum RingOp {
     /// Reads a key.
     Get {
@@ -58,16 +57,6 @@ impl Op for RingOp {
 
     fn class(&self) -> OpClass {
         if matches!(self, RingOp::Get { .. } | RingOp::Last) { OpClass::Read } else { OpClass::Write }
-    }
-}
-
-impl Import for RingOp {
-    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
-        Deserialize::deserialize(value)
-    }
-
-    fn is_checked(&self, _: &Self::Ret) -> bool {
-        matches!(self, RingOp::Get { .. } | RingOp::Last)
     }
 }
 
