@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Check, Details, Finished, Verdict, Violation};
 use crate::api::history::{Op, OpClass};
+use crate::base::data::Data;
 
 /// A client operation: a transaction whose accesses are known in advance. It returns the same accesses with the results
 /// of the reads.
@@ -42,6 +43,26 @@ impl Op for Txn {
     fn level(&self) -> Option<Level> {
         Some(self.level)
     }
+
+    fn export(&self) -> Data {
+        micro_operations(&self.accesses)
+    }
+
+    fn export_result(ret: &Vec<Access>) -> Option<Data> {
+        Some(micro_operations(ret))
+    }
+}
+
+/// Accesses in the notation of Elle: `[["append", 3, 1], ["r", 4, [1, 2]]]`.
+fn micro_operations(accesses: &[Access]) -> Data {
+    let micro_operation = |access: &Access| match access {
+        Access::Append { key, value } => Data::of(&("append", key, value)),
+        Access::Write { key, value } => Data::of(&("w", key, value)),
+        Access::List { key, found } => Data::of(&("r", key, found)),
+        Access::Read { key, found } => Data::of(&("r", key, found)),
+        Access::Scan { from, to, found } => Data::of(&("scan", (from, to), found)),
+    };
+    Data::List(accesses.iter().map(micro_operation).collect())
 }
 
 /// Each transaction has the isolation level that its client requested. If clients ask for different levels, the history

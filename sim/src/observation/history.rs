@@ -11,13 +11,15 @@ use check::transactions::Level;
 use check::{Operation, Outcome};
 use serde::Serialize;
 
+use super::export;
 use crate::base::collections::Map;
+use crate::base::data::Data;
 use crate::base::{NodeId, Stamp};
 
 /// A client operation.
 pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     /// The type of the result.
-    type Ret: Clone + Debug + Hash + 'static;
+    type Ret: Clone + Debug + Hash + Serialize + 'static;
     /// All kinds, for `when = { op = .. }` and reports.
     const KINDS: &'static [&'static str];
     /// The operation's kind, among [`Op::KINDS`]. A type with several kinds must implement this method.
@@ -31,8 +33,8 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
         OpClass::of_kind(self.kind())
     }
     /// The [model](check::jepsen::Model::names) that `dst check-history` checks an export of the operation against.
-    /// `Debug` of the operation and its result must then give what the model reads. Without a model, the verdict
-    /// on an export is unknown.
+    /// [`Op::export`] and [`Op::export_result`] must then give what the model reads. Without a model, the verdict on an
+    /// export is unknown.
     fn model(&self) -> Option<&'static str> {
         None
     }
@@ -40,9 +42,17 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     fn level(&self) -> Option<Level> {
         None
     }
-    /// A result in an export, in the syntax of `Debug`. Implement it if `Debug` of the result is only a summary.
-    fn export(ret: &Self::Ret) -> String {
-        format!("{ret:?}")
+    /// The operation in an export. The default is what serde makes of it.
+    ///
+    /// The export leaves out the names of variants, and a field `key` becomes Jepsen's `:key`. If the operation has a
+    /// model, a single other field is its `:value`, and so is the pair of `expected` and `new`, or of `at` and `value`.
+    fn export(&self) -> Data {
+        Data::of(self)
+    }
+    /// A result in an export, where the names of variants are left out as well. Return `None` for a result that only
+    /// acknowledges the operation: the export then repeats the argument, as Jepsen does.
+    fn export_result(ret: &Self::Ret) -> Option<Data> {
+        Some(Data::of(ret))
     }
 }
 
@@ -100,6 +110,33 @@ impl Entry {
     pub(crate) fn class(&self) -> OpClass {
         self.op.op_class()
     }
+
+    fn line(&self, node: String) -> Line {
+        let (model, level) = self.op.checked_as();
+        let (key, mut argument) = export::split_key(self.op.exported(), self.kind);
+        if model.is_some() {
+            argument = export::for_model(argument);
+        }
+        let result = self
+            .ret
+            .as_deref()
+            .map(|ret| self.op.exported_result(ret as &dyn Any).map_or_else(|| argument.clone(), export::untagged));
+        Line {
+            process: self.process,
+            node,
+            kind: self.kind.to_owned(),
+            model: Some(model.unwrap_or(NO_MODEL).to_owned()),
+            level: level.map(Level::name),
+            key,
+            argument,
+            input: format!("{:?}", self.op),
+            outcome: self.ended.map(|(_, how)| how),
+            result: result.unwrap_or_default(),
+            output: self.ret.as_ref().map(|ret| format!("{ret:?}")),
+            invoked_ns: self.invoked,
+            ended_ns: self.ended.map(|(at, _)| at),
+        }
+    }
 }
 
 /// A type-erased operation.
@@ -108,8 +145,10 @@ pub(crate) trait AnyOp: Value {
     fn checked_as(&self) -> (Option<&'static str>, Option<Level>);
     /// [`Op::class`].
     fn op_class(&self) -> OpClass;
-    /// [`Op::export`] of a result of this operation.
-    fn exported(&self, ret: &dyn Any) -> Option<String>;
+    /// [`Op::export`].
+    fn exported(&self) -> Data;
+    /// [`Op::export_result`] of a result of this operation.
+    fn exported_result(&self, ret: &dyn Any) -> Option<Data>;
 }
 
 impl<O: Op> AnyOp for O {
@@ -121,8 +160,12 @@ impl<O: Op> AnyOp for O {
         self.class()
     }
 
-    fn exported(&self, ret: &dyn Any) -> Option<String> {
-        ret.downcast_ref().map(O::export)
+    fn exported(&self) -> Data {
+        self.export()
+    }
+
+    fn exported_result(&self, ret: &dyn Any) -> Option<Data> {
+        ret.downcast_ref().and_then(O::export_result)
     }
 }
 
@@ -230,22 +273,9 @@ impl History {
         self.entries.iter().find(|entry| entry.process == process).map(|entry| entry.node)
     }
 
-    /// All operations as text. `name_of` gives the name of a node.
+    /// All operations, without their types. `name_of` gives the name of a node.
     pub fn lines(&self, name_of: impl Fn(NodeId) -> String) -> Vec<Line> {
-        let line = |entry: &Entry| Line {
-            process: entry.process,
-            node: name_of(entry.node),
-            kind: entry.kind.to_owned(),
-            model: Some(entry.op.checked_as().0.unwrap_or(NO_MODEL).to_owned()),
-            level: entry.op.checked_as().1.map(Level::name),
-            run: None,
-            input: format!("{:?}", entry.op),
-            outcome: entry.ended.map(|(_, how)| how),
-            output: entry.ret.as_deref().and_then(|ret| entry.op.exported(ret as &dyn Any)),
-            invoked_ns: entry.invoked,
-            ended_ns: entry.ended.map(|(at, _)| at),
-        };
-        self.entries.iter().map(line).collect()
+        self.entries.iter().map(|entry| entry.line(name_of(entry.node))).collect()
     }
 
     /// How many operations ended with a result.

@@ -4,6 +4,7 @@
 pub(crate) mod assertion;
 pub(crate) mod coverage;
 pub(crate) mod event;
+mod export;
 pub(crate) mod history;
 pub(crate) mod listeners;
 pub(crate) mod probe;

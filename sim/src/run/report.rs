@@ -113,7 +113,7 @@ pub struct Report {
     pub declined: BTreeSet<String>,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
-    /// The client operations, if they were requested.
+    /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
     pub history: Option<Vec<history::Line>>,
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
 use sim::time::Instant;
 use sim::{OpError, observe, planted, reachable, time};
 
@@ -9,7 +10,7 @@ use crate::events::{Acquired, Released};
 use crate::table::{CLOCK_DRIFT, Command, Table, Token};
 
 /// A lock that the client holds.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Held {
     /// The name of the lock.
     pub name: String,

@@ -335,7 +335,7 @@ impl History {
             .map_err(|misfit| self.error(misfit))
     }
 
-    /// The operations as text: the inverse of [`write()`].
+    /// The operations of an export: the inverse of [`write()`].
     ///
     /// # Errors
     ///
@@ -353,8 +353,11 @@ impl History {
                 kind: call.f().to_owned(),
                 model: text("model"),
                 level: text("level"),
+                key: call.key().map(Value::to_json),
+                argument: call.input.to_json(),
                 input: text("input")?,
                 outcome: completion.as_ref().map(|(ended, _)| *ended),
+                result: call.ok().map(|_| call.output.to_json()).unwrap_or_default(),
                 output: text("output"),
                 invoked_ns: self.mark(*invoked)?.time?,
                 ended_ns: completion.as_ref().and_then(|(_, event)| self.mark(event.position)?.time),

@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Display};
 
+use serde_json::Value as Json;
+
 /// A value of a history. It is shown as EDN, and parsed from EDN or JSON.
 ///
 /// Values are equal as in Clojure. `1` and `1N` are equal, and so are `[1 2]` and `(1 2)`. `1`, `1.0` and `"1"` all
@@ -54,6 +56,25 @@ impl Value {
     pub fn field(&self, name: &str) -> Option<&Value> {
         let Value::Map(fields) = self else { return None };
         fields.iter().find(|(key, _)| key.name() == Some(name)).map(|(_, value)| value)
+    }
+
+    /// The value as JSON. Anything that JSON lacks is a string, and so are the keys of maps.
+    pub fn to_json(&self) -> Json {
+        let text = |value: &Value| match value {
+            Value::String(text) | Value::Keyword(text) => text.to_string(),
+            other => other.to_string(),
+        };
+        match self {
+            Value::Nil => Json::Null,
+            Value::Bool(yes) => Json::Bool(*yes),
+            Value::Int(number) => Json::from(*number),
+            Value::Number(number) => number.parse().map_or_else(|_| Json::String(text(self)), Json::Number),
+            Value::Seq(items) | Value::Set(items) => items.iter().map(Value::to_json).collect(),
+            Value::Map(fields) => {
+                Json::Object(fields.iter().map(|(key, value)| (text(key), value.to_json())).collect())
+            }
+            _ => Json::String(text(self)),
+        }
     }
 
     pub(super) fn is_nil(&self) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::lines::{Ended, Line, parse_debug};
+use crate::lines::{Ended, Line};
 use crate::sort;
 
 /// Numbers the processes as Jepsen does: each has one operation at a time, and none after an unknown outcome. Client
@@ -43,9 +43,8 @@ pub fn renumbered(lines: &[Line]) -> Vec<Line> {
 /// If a completion comes before an invocation in the file, it did in the run, also where their times are equal. For
 /// that, `lines` with equal times must be in the order of their invocations.
 ///
-/// `:value` is the argument or the result as [data](parse_debug), in the form that the [models](super::Model) read.
-/// The fields `:input` and `:output` keep the original text, so that [`History::lines`](super::History::lines) loses
-/// nothing.
+/// `:value` is the [argument](Line::argument) or the [result](Line::result). The fields `:input` and `:output` keep their
+/// text, so that [`History::lines`](super::History::lines) loses nothing.
 pub fn write(lines: &[Line]) -> String {
     let lines = renumbered(lines);
     order(&lines).into_iter().enumerate().map(|(index, (op, is_end))| event(&lines[op], index, is_end)).collect()
@@ -80,10 +79,9 @@ fn event(line: &Line, index: usize, is_end: bool) -> String {
         (true, Some(Ended::Failed)) => ("fail", line.ended_ns),
         (true, _) => ("info", line.ended_ns),
     };
-    let (key, argument) = argument(line);
-    let output = line.output.as_deref().filter(|_| what == "ok");
-    // Where there is no result to report, Jepsen repeats the argument.
-    let value = output.filter(|output| !matches!(*output, "Done" | "Swapped(true)")).map_or(argument, parse_debug);
+    let is_ok = is_end && line.outcome == Some(Ended::Ok);
+    let output = line.output.as_deref().filter(|_| is_ok);
+    let value = if is_ok { &line.result } else { &line.argument };
     let quoted = |text: &str| Value::from(text).to_string();
     let fields = [
         ("index", Some(index.to_string())),
@@ -91,8 +89,8 @@ fn event(line: &Line, index: usize, is_end: bool) -> String {
         ("type", Some(keyword(what))),
         ("process", Some(line.process.to_string())),
         ("f", Some(keyword(&line.kind))),
-        ("key", key.as_ref().map(edn_of)),
-        ("value", Some(transaction(&value).unwrap_or_else(|| edn_of(&value)))),
+        ("key", line.key.as_ref().map(edn_of)),
+        ("value", Some(transaction(value).unwrap_or_else(|| edn_of(value)))),
         ("model", line.model.as_deref().filter(|_| !is_end).map(keyword)),
         ("level", line.level.as_deref().filter(|_| !is_end).map(keyword)),
         ("node", Some(quoted(&line.node))),
@@ -102,23 +100,6 @@ fn event(line: &Line, index: usize, is_end: bool) -> String {
     let fields: Vec<String> =
         fields.into_iter().filter_map(|(name, value)| Some(format!(":{name} {}", value?))).collect();
     format!("{{{}}}\n", fields.join(", "))
-}
-
-/// The field `key` of an operation, and the rest of it: nothing, one value, a pair or a map.
-fn argument(line: &Line) -> (Option<Value>, Value) {
-    let mut fields = match parse_debug(&line.input) {
-        Value::Object(fields) => fields,
-        Value::String(name) if name.eq_ignore_ascii_case(&line.kind) => return (None, Value::Null),
-        other => return (None, other),
-    };
-    let key = fields.remove("key");
-    let pair = [["expected", "new"], ["at", "value"]].into_iter().find_map(|[one, other]| {
-        (fields.len() == 2).then_some(Value::Array(vec![fields.get(one)?.clone(), fields.get(other)?.clone()]))
-    });
-    match fields.len() {
-        0 | 1 => (key, fields.into_values().next().unwrap_or_default()),
-        _ => (key, pair.unwrap_or(Value::Object(fields))),
-    }
 }
 
 /// A name as a keyword, or as a string if it has other characters.

@@ -23,7 +23,7 @@ pub enum JournalOp {
 }
 
 /// What it gets.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum JournalRet {
     /// The record's number.
     Appended(u64),
@@ -39,15 +39,6 @@ impl Op for JournalOp {
         match self {
             JournalOp::Append { .. } => "append",
             JournalOp::Read => "read",
-        }
-    }
-
-    fn export(ret: &JournalRet) -> String {
-        match ret {
-            JournalRet::Appended(_) => format!("{ret:?}"),
-            JournalRet::Contents(Contents { records, lost }) => {
-                format!("Contents {{ records: {records:?}, lost: {lost:?} }}")
-            }
         }
     }
 }

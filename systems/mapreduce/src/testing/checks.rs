@@ -24,7 +24,7 @@ pub struct Run {
 }
 
 /// What a job has done.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct JobResult {
     /// A hash of each file of the output, in order.
     pub output: Vec<u64>,

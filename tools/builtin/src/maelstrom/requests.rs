@@ -73,6 +73,12 @@ impl Any {
     }
 }
 
+impl Serialize for Any {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serde_json::from_str::<Json>(&self.0).unwrap_or_default().serialize(serializer)
+    }
+}
+
 impl std::fmt::Debug for Any {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.0)

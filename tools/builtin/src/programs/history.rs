@@ -8,10 +8,11 @@ use std::rc::Rc;
 use check::jepsen::{self, Model, Options, Recorder, Rejected, Value};
 use check::transactions::Level;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use sim::check::{Check, Finished, Verdict};
 use sim::history::{Op, OpClass};
 use sim::scenario::{Diagnostic, suggest};
+use sim::trace::Data;
 
 /// The model of a client whose lines are no history.
 const NONE: &str = "none";
@@ -99,13 +100,13 @@ impl Log {
 }
 
 /// An operation of a client program. The checker reads the log, and this stands for it in traces and reports.
-#[derive(Clone, Serialize)]
+#[derive(Clone)]
 pub(super) struct Printed {
     kind: &'static str,
+    /// The fields `key` and `value` of the invocation, unless they are nil.
+    fields: Rc<[(&'static str, Value)]>,
     text: String,
-    #[serde(skip)]
     class: OpClass,
-    #[serde(skip)]
     log: Rc<Log>,
 }
 
@@ -113,15 +114,22 @@ impl Printed {
     pub(super) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
         let f = invocation.field("f").and_then(Value::name).unwrap_or("txn");
         let kind = Printed::KINDS.iter().find(|kind| **kind == f).unwrap_or(&"other");
-        let field = |name| Some((name, invocation.field(name).filter(|value| **value != Value::Nil)?));
-        let fields = ["key", "value"].into_iter().filter_map(field);
-        let fields: Vec<String> = fields.map(|(name, value)| format!("{name}: {:?}", AsRust(value))).collect();
-        let text = if fields.is_empty() { f.to_owned() } else { format!("{f} {{ {} }}", fields.join(", ")) };
-        Printed { kind, text, class: class(f, invocation), log: log.clone() }
+        let field = |name| Some((name, invocation.field(name).filter(|value| **value != Value::Nil)?.clone()));
+        let fields: Rc<[_]> = ["key", "value"].into_iter().filter_map(field).collect();
+        let shown: Vec<String> = fields.iter().map(|(name, value)| format!("{name}: {:?}", AsRust(value))).collect();
+        let text = if shown.is_empty() { f.to_owned() } else { format!("{f} {{ {} }}", shown.join(", ")) };
+        Printed { kind, fields, text, class: class(f, invocation), log: log.clone() }
     }
 
     pub(super) fn line(log: &Rc<Log>, line: &str) -> Printed {
-        Printed { kind: "line", text: format!("{line:?}"), class: OpClass::Other, log: log.clone() }
+        let fields = Rc::new([("value", Value::String(line.into()))]);
+        Printed { kind: "line", fields, text: format!("{line:?}"), class: OpClass::Other, log: log.clone() }
+    }
+}
+
+impl Serialize for Printed {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.fields.iter().map(|(name, value)| (name, value.to_json())))
     }
 }
 
@@ -173,11 +181,21 @@ impl Op for Printed {
     fn level(&self) -> Option<Level> {
         Level::named(self.log.settings.level.as_ref()?)
     }
+
+    fn export_result(ret: &Answer) -> Option<Data> {
+        ret.0.is_some().then(|| Data::of(ret))
+    }
 }
 
 /// The `value` of an `ok`, if it has one.
 #[derive(Clone, Hash)]
 pub(super) struct Answer(pub Option<Value>);
+
+impl Serialize for Answer {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.as_ref().map(Value::to_json).serialize(serializer)
+    }
+}
 
 impl Debug for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -188,7 +206,7 @@ impl Debug for Answer {
     }
 }
 
-/// A value in the syntax of `Debug`, from which exports read it back.
+/// A value in the syntax of `Debug`, in which traces show the operations of native systems too.
 struct AsRust<'v>(&'v Value);
 
 impl Debug for AsRust<'_> {

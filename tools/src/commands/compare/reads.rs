@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check::lines::parse_debug;
 use serde_json::Value;
 use sim::history::{Ended, Line};
 
@@ -38,21 +37,29 @@ struct Key {
 
 /// The key of a single-key read or write.
 pub(crate) fn key(line: &Line) -> Option<String> {
-    Some(text(parse_debug(&line.input).get("key")?))
+    line.key.as_ref().map(text)
+}
+
+/// The value that an operation writes: its only argument besides the key, or the one that is called `value`.
+fn written(line: &Line) -> Option<&Value> {
+    match &line.argument {
+        Value::Null | Value::Array(_) => None,
+        Value::Object(fields) => fields.get("value"),
+        value => Some(value),
+    }
 }
 
 /// Judges a history.
 pub(crate) fn wrong(history: &[Line]) -> Anomalies {
     let mut keys: BTreeMap<String, Key> = BTreeMap::new();
     for (place, line) in history.iter().enumerate() {
-        let op = parse_debug(&line.input);
-        let Some(key) = op.get("key") else { continue };
-        let key = keys.entry(text(key)).or_default();
+        let Some(key) = key(line) else { continue };
+        let key = keys.entry(key).or_default();
         let ended = line.ended_ns.filter(|_| line.outcome == Some(Ended::Ok));
-        if let Some(value) = op.get("value") {
+        if let Some(value) = written(line) {
             key.writes.insert(text(value), Write { place, invoked: line.invoked_ns, ended });
-        } else if let (Some(_), Some(output)) = (ended, &line.output) {
-            key.reads.push((place, line.invoked_ns, values(&parse_debug(output))));
+        } else if ended.is_some() {
+            key.reads.push((place, line.invoked_ns, values(&line.result)));
         }
     }
     let mut wrong = Anomalies::default();
@@ -97,12 +104,15 @@ fn text(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
-    fn line(invoked_ns: u64, input: &str, output: &str) -> Line {
+    fn line(invoked_ns: u64, argument: Value, result: Value) -> Line {
         Line {
-            input: input.to_owned(),
-            output: Some(output.to_owned()),
+            key: Some(json!("x")),
+            argument,
+            result,
             outcome: Some(Ended::Ok),
             invoked_ns,
             ended_ns: Some(invoked_ns + 5),
@@ -112,31 +122,29 @@ mod tests {
 
     #[test]
     fn what_is_older_than_an_acknowledged_write_is_stale() {
-        let put = |at, value: u64| line(at, &format!("Put {{ key: \"x\", value: {value} }}"), "[]");
-        let get = |at, found: &str| line(at, "Get { key: \"x\" }", found);
+        let put = |at, value: u64| line(at, json!({ "value": value }), json!([]));
+        let get = |at, found: &[u64]| line(at, Value::Null, json!(found));
         let stale = |history: &[Line]| Vec::from_iter(wrong(history).stale);
-        assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, "[1]"), get(30, "[2]")]), [2]);
+        assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, &[1]), get(30, &[2])]), [2]);
         // A read is fresh if one of its values is new, or was written concurrently.
-        assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, "[1, 2]"), get(30, "[2]")]), [0; 0]);
-        assert_eq!(stale(&[put(0, 1), put(3, 2), get(20, "[1]")]), [0; 0]);
-        assert_eq!(stale(&[put(0, 1), get(3, "[]"), get(20, "[]")]), [2]);
-        let unknown = Line { outcome: Some(Ended::Unknown), output: None, ..put(10, 2) };
-        assert_eq!(stale(&[put(0, 1), unknown, get(20, "[1]")]), [0; 0]);
+        assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, &[1, 2]), get(30, &[2])]), [0; 0]);
+        assert_eq!(stale(&[put(0, 1), put(3, 2), get(20, &[1])]), [0; 0]);
+        assert_eq!(stale(&[put(0, 1), get(3, &[]), get(20, &[])]), [2]);
+        let unknown = Line { outcome: Some(Ended::Unknown), result: Value::Null, ..put(10, 2) };
+        assert_eq!(stale(&[put(0, 1), unknown, get(20, &[1])]), [0; 0]);
         // The format of a single-value store.
-        let put = |at, value: &str| line(at, &format!("Put {{ key: \"x\", value: {value:?} }}"), "Done");
-        assert_eq!(
-            stale(&[put(0, "1"), put(10, "2"), get(20, "Value(Some(\"1\"))"), get(30, "Value(Some(\"2\"))")]),
-            [2]
-        );
+        let put = |at, value: &str| line(at, json!(value), json!(value));
+        let get = |at, found: &str| line(at, Value::Null, json!(found));
+        assert_eq!(stale(&[put(0, "1"), put(10, "2"), get(20, "1"), get(30, "2")]), [2]);
     }
 
     #[test]
     fn a_write_is_lost_if_the_last_read_is_older() {
-        let put = |at, value: u64| line(at, &format!("Put {{ key: \"x\", value: {value} }}"), "[]");
-        let get = |at, found: &str| line(at, "Get { key: \"x\" }", found);
+        let put = |at, value: u64| line(at, json!({ "value": value }), json!([]));
+        let get = |at, found: &[u64]| line(at, Value::Null, json!(found));
         let lost = |history: &[Line]| Vec::from_iter(wrong(history).lost);
-        assert_eq!(lost(&[put(0, 1), put(10, 2), get(20, "[1]")]), [1]);
-        assert_eq!(lost(&[put(0, 1), put(10, 2), get(20, "[1]"), get(30, "[2]")]), [0; 0]);
-        assert_eq!(lost(&[put(0, 1), get(20, "[]")]), [0]);
+        assert_eq!(lost(&[put(0, 1), put(10, 2), get(20, &[1])]), [1]);
+        assert_eq!(lost(&[put(0, 1), put(10, 2), get(20, &[1]), get(30, &[2])]), [0; 0]);
+        assert_eq!(lost(&[put(0, 1), get(20, &[])]), [0]);
     }
 }

@@ -111,22 +111,20 @@ fn mistakes_are_shown_with_their_line() {
 fn an_exported_history_is_judged() {
     let folder = tempfile::tempdir().unwrap();
     let (lines, edn) = (folder.path().join("run.jsonl"), folder.path().join("run.edn"));
-    let line = |process: u32, input: &str, output: &str, from: u64, to: u64| {
+    let line = |process: u32, argument: &Value, result: &Value, from: u64, to: u64| {
         json!({
-            "process": process, "node": format!("client-{process}"), "kind": "transaction", "input": input,
-            "outcome": "ok", "output": output, "invoked_ns": from, "ended_ns": to,
+            "process": process, "node": format!("client-{process}"), "kind": "transaction", "argument": argument,
+            "input": "", "outcome": "ok", "result": result, "invoked_ns": from, "ended_ns": to,
         })
-        .to_string()
     };
-    let append = "[[\"append\", 3, 1]]";
-    for (input, output, written) in [
-        ("[[\"r\", 3, None]]", "[[\"r\", 3, Some([])]]", ":value [[:r 3 []]]"),
-        ("[[\"scan\", [3, 5], None]]", "[[\"scan\", [3, 5], Some([])]]", ":value [[:scan [3 5] []]]"),
+    let append = json!([["append", 3, 1]]);
+    for (argument, result, written) in [
+        (json!([["r", 3, null]]), json!([["r", 3, []]]), ":value [[:r 3 []]]"),
+        (json!([["scan", [3, 5], null]]), json!([["scan", [3, 5], []]]), ":value [[:scan [3 5] []]]"),
     ] {
-        let stale = line(1, input, output, 20, 30);
-        let newest = "[[\"scan\", [1, 9], Some([(3, [1])])]]";
-        let newest = line(2, "[[\"scan\", [1, 9], None]]", newest, 40, 50);
-        fs::write(&lines, format!("{}\n{stale}\n{newest}\n", line(0, append, append, 0, 10))).unwrap();
+        let stale = line(1, &argument, &result, 20, 30);
+        let newest = line(2, &json!([["scan", [1, 9], null]]), &json!([["scan", [1, 9], [[3, [1]]]]]), 40, 50);
+        fs::write(&lines, format!("{}\n{stale}\n{newest}\n", line(0, &append, &append, 0, 10))).unwrap();
         dst(&format!("export {} --history {} --force", lines.display(), edn.display())).expect(Exit::Passed);
         assert!(fs::read_to_string(&edn).unwrap().contains(written));
         let judged = dst(&format!("check-history {} --model list-append", edn.display())).expect(Exit::BugFound);

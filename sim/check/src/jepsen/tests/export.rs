@@ -1,36 +1,37 @@
 //! Histories that are written and read back.
 
-use std::fmt::Debug;
-
 use proptest::prelude::*;
+use serde_json::json;
 
 use super::*;
 use crate::lines::{Ended, Line, NO_MODEL, from_json, to_json};
-use crate::models::*;
 
 fn line(client: u32, input: &str, invoked_ns: u64, ended: Option<(u64, Ended)>, output: Option<&str>) -> Line {
     Line {
         process: client,
         node: format!("client-{client}"),
-        kind: input.split([' ', '(']).next().unwrap().to_lowercase().replace("fetchadd", "fetch_add"),
+        kind: input.split([' ', '(']).next().unwrap().to_lowercase(),
         model: Some("store".to_owned()),
-        level: None,
         input: input.to_owned(),
         outcome: ended.map(|(_, how)| how),
         output: output.map(str::to_owned),
         invoked_ns,
         ended_ns: ended.map(|(at, _)| at),
+        ..Line::default()
     }
 }
 
 fn history() -> Vec<Line> {
-    vec![
-        line(0, r#"Put { key: "k", value: "1" }"#, 5, Some((10, Ended::Ok)), Some("Done")),
-        line(1, r#"Cas { key: "k", expected: None, new: "\"" }"#, 5, Some((12, Ended::Unknown)), None),
+    let put = line(0, r#"Put { key: "k", value: "1" }"#, 5, Some((10, Ended::Ok)), Some("Done"));
+    let cas = line(1, r#"Cas { key: "k", expected: None, new: "\"" }"#, 5, Some((12, Ended::Unknown)), None);
+    let lines = [
+        Line { argument: json!("1"), result: json!("1"), ..put },
+        Line { argument: json!([null, "\""]), ..cas },
         line(0, r#"Get { key: "k" }"#, 10, Some((20, Ended::Failed)), None),
         line(1, r#"Get { key: "k" }"#, 13, None, None),
         line(1, r#"Get { key: "k" }"#, 14, Some((15, Ended::Ok)), Some("Value(None)")),
-    ]
+    ];
+    lines.map(|line| Line { key: Some(json!("k")), ..line }).into()
 }
 
 #[test]
@@ -48,59 +49,6 @@ fn both_formats_are_read_as_they_were_written() {
     assert!(said.contains("get(k) -> nothing  [line 5 at 0.000000014s .. line 5 at 0.000000015s]"), "{said}");
     let backwards = to_json(&[line(0, "Read", 5, Some((4, Ended::Failed)), None)]);
     assert!(History::parse(&backwards).unwrap_err().message.contains("no end before `invoked_ns`"));
-}
-
-/// The verdict on the export of one client's operations.
-fn read_back<O: Debug, R: Debug>(model: &str, calls: &[(O, R)]) -> Verdict {
-    let line = |(n, (op, ret)): (u64, &(O, R))| Line {
-        model: Some(model.to_owned()),
-        ..line(0, &format!("{op:?}"), n, Some((n + 1, Ended::Ok)), Some(&format!("{ret:?}")))
-    };
-    judged(&write(&(0..).zip(calls).map(line).collect::<Vec<_>>()), Options::default()).unwrap().verdict
-}
-
-/// The calls are right, and without the first they are wrong.
-#[track_caller]
-fn is_read_back<O: Debug, R: Debug>(model: &str, calls: &[(O, R)]) {
-    assert_eq!((read_back(model, calls), read_back(model, &calls[1..])), (Pass, Fail));
-}
-
-#[test]
-fn the_operations_of_each_model_are_read_back() {
-    let cas = |expected, swapped| (RegisterOp::Cas { expected, new: 2 }, RegisterRet::Swapped(swapped));
-    let read = (RegisterOp::Read, RegisterRet::Value(Some(2)));
-    is_read_back("register", &[(RegisterOp::Write { value: 1 }, RegisterRet::Done), cas(3, false), cas(1, true), read]);
-    is_read_back(
-        "counter",
-        &[(CounterOp::Add { by: 2 }, CounterRet::Done), (CounterOp::FetchAdd { by: 1 }, CounterRet::Value(2))],
-    );
-    let set = |values: &[i64]| (SetOp::Read, SetRet::Values(values.iter().copied().collect()));
-    is_read_back(
-        "set",
-        &[
-            (SetOp::Add { value: 1 }, SetRet::WasPresent(false)),
-            set(&[1]),
-            (SetOp::Remove { value: 1 }, SetRet::Done),
-            set(&[]),
-        ],
-    );
-    is_read_back(
-        "list",
-        &[(ListOp::Insert { at: 0, value: 7 }, ListRet::Done), (ListOp::Pop, ListRet::Popped(Some(7)))],
-    );
-    is_read_back(
-        "queue",
-        &[(QueueOp::Enqueue { value: 1 }, QueueRet::Done), (QueueOp::Dequeue, QueueRet::Value(Some(1)))],
-    );
-    is_read_back(
-        "mutex",
-        &[(LockOp::Acquire { owner: 1 }, LockRet::Done), (LockOp::Release { owner: 1 }, LockRet::Succeeded(true))],
-    );
-    let (key, value) = (String::from("\u{7}é"), String::from("Done"));
-    let put = (StoreOp::Put { key: key.clone(), value: value.clone() }, StoreRet::Done);
-    let get = (StoreOp::Get { key: key.clone() }, StoreRet::Value(Some(value.clone())));
-    let scan = StoreOp::Scan { from: String::new(), to: "z".into(), limit: usize::MAX };
-    is_read_back("store", &[put, get, (scan, StoreRet::Pairs(vec![(key, value)]))]);
 }
 
 #[test]

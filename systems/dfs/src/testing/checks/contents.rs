@@ -49,7 +49,7 @@ pub enum FileOp {
 }
 
 /// What an operation on the content of a file returns.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum FileRet {
     /// Done.
     Done,

@@ -21,7 +21,7 @@ pub enum NameOp {
 }
 
 /// What an operation on names returns.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum NameRet {
     /// Done, or why not.
     Done(Result<(), NameError>),

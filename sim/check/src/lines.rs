@@ -1,19 +1,17 @@
-//! Histories without types: each operation and each result is its `Debug` text.
+//! Histories without types: each operation and each result is JSON for checkers, and text for people.
 //!
 //! A program can record any operation this way. A file of such a history has one JSON object for each [`Line`]
 //! ([`to_json`], [`from_json`]). [`jepsen`](crate::jepsen) converts it to and from Jepsen's format.
 
-mod debug;
-
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::ParseError;
-pub use debug::parse_debug;
 
 /// The [`Line::model`] of an operation that fits no general model.
 pub const NO_MODEL: &str = "none";
 
-/// One operation as text, for tools that do not know its type.
+/// One operation, for tools that do not know its type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
     /// The process that invoked it.
@@ -26,10 +24,17 @@ pub struct Line {
     pub model: Option<String>,
     /// The [name](crate::transactions::Level::name) of the isolation level that a transaction asked for.
     pub level: Option<String>,
+    /// The object that the operation acts on, if it names one: Jepsen's `:key`.
+    pub key: Option<Value>,
+    /// The `:value` of the invocation, in the form that the [model](crate::jepsen::Model::reads) reads.
+    pub argument: Value,
     /// The operation, as `Debug` shows it.
     pub input: String,
     /// How it ended; none if it never did.
     pub outcome: Option<Ended>,
+    /// The `:value` of a successful completion, and otherwise null. As in Jepsen, an operation that has nothing to
+    /// report repeats its argument.
+    pub result: Value,
     /// The result of a successful operation, as `Debug` shows it.
     pub output: Option<String>,
     /// The time of the invocation, in nanoseconds.
