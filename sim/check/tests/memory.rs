@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use check::linearizable::{Model, Operation, Outcome, Verdict, check};
+use check::linearizable::{Linearizability, Model, Operation, Outcome, check};
 use check::models::{
     Counter, CounterOp, CounterRet, List, ListOp, ListRet, Queue, QueueOp, QueueRet, Set, SetOp, SetRet,
 };
@@ -34,7 +34,7 @@ fn costs_memory_by_length<M: Model>(operation: impl FnMut(u64) -> (M::Op, M::Ret
     let history: Vec<_> = (0..).zip((0..OPERATIONS).map(operation)).map(at).collect();
     let before = peak();
     let verdict = check::<M>(&history, 10_000_000);
-    assert!(matches!(verdict, Verdict::Linearizable { .. }), "{}: {verdict:?}", M::NAME);
+    assert!(matches!(verdict, Linearizability::Linearizable { .. }), "{}: {verdict:?}", M::NAME);
     let grown = peak() - before;
     println!("{}: {grown} bytes", M::NAME);
     // A million operations: less than 500 MB.

@@ -39,16 +39,16 @@ impl From<Result<(), Violation>> for Verdict {
     }
 }
 
-impl From<linearizable::Verdict> for Verdict {
-    fn from(verdict: linearizable::Verdict) -> Verdict {
+impl From<linearizable::Linearizability> for Verdict {
+    fn from(verdict: linearizable::Linearizability) -> Verdict {
         match verdict {
-            linearizable::Verdict::Linearizable { .. } => Verdict::Pass,
-            linearizable::Verdict::Violation(found) => {
+            linearizable::Linearizability::Linearizable { .. } => Verdict::Pass,
+            linearizable::Linearizability::Violation(found) => {
                 let details = Some(Box::new(Details::Linearization(found.data)));
                 Verdict::Fail(Violation { details, ..Violation::new(found.explanation).at(found.at) })
             }
-            linearizable::Verdict::Exhausted { .. } => Verdict::Unknown(verdict.to_string()),
-            linearizable::Verdict::Unchecked { why } => Verdict::Unknown(why),
+            linearizable::Linearizability::Exhausted { .. } => Verdict::Unknown(verdict.to_string()),
+            linearizable::Linearizability::Unchecked { why } => Verdict::Unknown(why),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use raft::driver::{Applies, Apply, EmptyDisk, Options, Raft, StartError};
 use raft::leader::ProposeError;
-use raft::membership::{Membership, Target};
+use raft::membership::{Membership, NewMembers};
 use raft::notes::Settled;
 use raft::waiting::{Decided, Waiting};
 use raft::{Id, Index, Term, events};
@@ -285,7 +285,7 @@ impl Host {
             }
             Request::Members(voters, learners) => {
                 let ids = |ids: Vec<u64>| ids.into_iter().map(Id).collect();
-                let result = self.raft.change_membership(&Target { voters: ids(voters), learners: ids(learners) });
+                let result = self.raft.change_membership(&NewMembers { voters: ids(voters), learners: ids(learners) });
                 responder.send(&match result {
                     Ok(_) => Reply::Accepted,
                     Err(_) => Reply::Refused(self.raft.leader().map(|id| id.0)),

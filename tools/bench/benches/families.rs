@@ -15,7 +15,7 @@ mod families;
 use std::marker::PhantomData;
 use std::time::{Duration, Instant};
 
-use check::linearizable::{Model, Operation, Outcome, Verdict, check};
+use check::linearizable::{Linearizability, Model, Operation, Outcome, check};
 use check::models;
 use families::{Family, MODELS, Visit, visit};
 use porcupine_rs::model::CheckResult;
@@ -91,9 +91,9 @@ impl Visit for Both {
         is_true: bool,
     ) {
         let ours = self.ours.judge(|| match check::<M>(history, BUDGET) {
-            Verdict::Linearizable { .. } => Some(true),
-            Verdict::Violation(_) => Some(false),
-            Verdict::Exhausted { .. } | Verdict::Unchecked { .. } => None,
+            Linearizability::Linearizable { .. } => Some(true),
+            Linearizability::Violation(_) => Some(false),
+            Linearizability::Exhausted { .. } | Linearizability::Unchecked { .. } => None,
         });
         let operations: Vec<_> = history.iter().map(for_them::<M>).collect();
         let theirs = self.theirs.judge(|| match porcupine_rs::check_operations_timeout(&operations, WITHIN) {
@@ -111,7 +111,7 @@ struct Decided(u64);
 
 impl Visit for Decided {
     fn visit<M: Model>(&mut self, history: &[Operation<M::Op, M::Ret>], _: bool) {
-        self.0 += u64::from(!matches!(check::<M>(history, DEFAULT_BUDGET), Verdict::Exhausted { .. }));
+        self.0 += u64::from(!matches!(check::<M>(history, DEFAULT_BUDGET), Linearizability::Exhausted { .. }));
     }
 }
 

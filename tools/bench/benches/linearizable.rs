@@ -13,7 +13,7 @@ mod scans;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use check::linearizable::{Model, Operation, Outcome, Verdict, check};
+use check::linearizable::{Linearizability, Model, Operation, Outcome, check};
 use check::models::{Kv, KvMap, Register, Store, StoreRet};
 use recorded::Row;
 
@@ -93,9 +93,9 @@ fn time<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> (Option<bool>, f64) {
         let verdict = check::<M>(black_box(history), BUDGET);
         times.push(start.elapsed());
         accepted = match verdict {
-            Verdict::Linearizable { .. } => Some(true),
-            Verdict::Violation(_) => Some(false),
-            Verdict::Exhausted { .. } | Verdict::Unchecked { .. } => None,
+            Linearizability::Linearizable { .. } => Some(true),
+            Linearizability::Violation(_) => Some(false),
+            Linearizability::Exhausted { .. } | Linearizability::Unchecked { .. } => None,
         };
         if began.elapsed() > 100 * WHILE {
             break;

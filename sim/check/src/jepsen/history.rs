@@ -173,10 +173,10 @@ pub(super) fn operations<'h, O, R>(
 #[derive(Default)]
 pub(super) struct Pairing {
     pub history: History,
-    current: FixedMap<Value, Process>,
+    current: FixedMap<Value, ProcessState>,
 }
 
-struct Process {
+struct ProcessState {
     number: u32,
     /// The index of its open operation.
     open: Option<usize>,
@@ -220,7 +220,7 @@ impl Pairing {
         let event = Event { position, value, rest: Value::Map(rest.into()) };
         let process = current.entry(name.clone()).or_insert_with(|| {
             history.processes.push(name.clone());
-            Process { number: history.processes.len() as u32 - 1, open: None, idle_from: START - 1 }
+            ProcessState { number: history.processes.len() as u32 - 1, open: None, idle_from: START - 1 }
         });
         match (ended, take(&mut process.open)) {
             (None, Some(open)) => {

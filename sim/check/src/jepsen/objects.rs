@@ -3,7 +3,7 @@
 use super::history::{Call, Misfit, operations};
 use super::legend::Legend;
 use super::{Model, Options, Value};
-use crate::linearizable::{self, Verdict};
+use crate::linearizable::{self, Linearizability};
 use crate::models::*;
 use crate::{Details, Operation, Violation, ordered};
 
@@ -54,13 +54,13 @@ impl<'h> Object<'_, 'h> {
 
     pub(super) fn search<M: linearizable::Model>(&self, operations: &Operations<M>, budget: u64) -> Finding {
         match linearizable::check_named::<M>(operations, &|process| self.legend.history.process(process), budget) {
-            Verdict::Linearizable { .. } => Finding::Pass,
-            Verdict::Violation(found) => {
+            Linearizability::Linearizable { .. } => Finding::Pass,
+            Linearizability::Violation(found) => {
                 let details = Some(Box::new(Details::Linearization(found.data)));
                 Finding::Fail(Violation { details, ..Violation::new(found.explanation).at(found.at) })
             }
-            undecided @ Verdict::Exhausted { .. } => Finding::Unknown(format!("{undecided}: raise the budget")),
-            Verdict::Unchecked { why } => Finding::Unknown(why),
+            undecided @ Linearizability::Exhausted { .. } => Finding::Unknown(format!("{undecided}: raise the budget")),
+            Linearizability::Unchecked { why } => Finding::Unknown(why),
         }
     }
 

@@ -164,7 +164,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::linearizable::{Verdict, check};
+    use crate::linearizable::{Linearizability, check};
 
     fn operation() -> impl Strategy<Value = Operation<SetOp, SetRet>> {
         (0..8_u8, 0..3_i64, prop::collection::btree_set(0..3_i64, 0..3), 0..12_u64, 0..9_u64).prop_map(
@@ -181,7 +181,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 5_000, failure_persistence: None, ..ProptestConfig::default() })]
         #[test]
         fn the_search_agrees_and_finds_the_violation_among_the_witnesses(mut all in prop::collection::vec(operation(), 1..9)) {
-            let is_violated = |all: &Operations| matches!(check::<Set>(all, 100_000), Verdict::Violation(_));
+            let is_violated = |all: &Operations| matches!(check::<Set>(all, 100_000), Linearizability::Violation(_));
             let decided = linearize(&all);
             prop_assert_eq!(decided.is_err(), is_violated(&all));
             if let Err(witnesses) = decided {

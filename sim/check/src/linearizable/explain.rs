@@ -286,7 +286,7 @@ fn shorten(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Outcome, Verdict, check};
+    use super::super::{Linearizability, Outcome, check};
     use super::*;
     use crate::models::{Register, RegisterOp, RegisterRet};
 
@@ -312,7 +312,7 @@ mod tests {
             operation(swap, 10, 100, RegisterRet::Swapped(false)),
             operation(RegisterOp::Write { value: 1 }, 0, 5, RegisterRet::Done),
         ];
-        let Verdict::Violation(violation) = check::<Register>(&history, 1_000) else {
+        let Linearizability::Violation(violation) = check::<Register>(&history, 1_000) else {
             panic!("accepted");
         };
         assert_eq!((violation.at, &violation.prefix[..]), (100, &[3][..]));

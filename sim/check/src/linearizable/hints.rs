@@ -88,7 +88,7 @@ pub(crate) fn with_lookahead<M: Lookahead>(task: &Task<'_, M>) -> (u64, Conclusi
 /// verdicts, or none within the budget, so tests can compare the two.
 ///
 /// ```
-/// use check::linearizable::{Lookahead, Hints, Keys, Model, Operation, Outcome, Verdict, check};
+/// use check::linearizable::{Lookahead, Hints, Keys, Model, Operation, Outcome, Linearizability, check};
 ///
 /// /// An auction: the highest bid counts.
 /// struct Auction;
@@ -135,7 +135,7 @@ pub(crate) fn with_lookahead<M: Lookahead>(task: &Task<'_, M>) -> (u64, Conclusi
 /// let bid = |n| Operation { process: n as u32, op: Op::Bid(n), invoked: n, outcome: Outcome::Unknown };
 /// let read = Operation { process: 0, op: Op::Highest, invoked: 100, outcome: Outcome::Ok { at: 110, ret: 99 } };
 /// let history: Vec<_> = (1..=40).map(bid).chain([read]).collect();
-/// assert!(matches!(check::<Auction>(&history, 10_000), Verdict::Violation(_)));
+/// assert!(matches!(check::<Auction>(&history, 10_000), Linearizability::Violation(_)));
 /// ```
 pub trait Lookahead: Model {
     /// Whether [`may_return`](Lookahead::may_return) applies to `op`. By default it applies to operations that

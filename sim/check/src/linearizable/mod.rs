@@ -57,7 +57,7 @@ use typed::{DynHistory, Pruning, Typed};
 /// A sequential specification: the effect and the result of each operation without concurrency.
 ///
 /// ```
-/// use check::linearizable::{Keys, Model, Operation, Verdict, check};
+/// use check::linearizable::{Keys, Model, Operation, Linearizability, check};
 ///
 /// /// A sequence of tickets: each one is given out once, in order.
 /// struct Tickets;
@@ -101,9 +101,9 @@ use typed::{DynHistory, Pruning, Typed};
 ///
 /// let take = |process, invoked, at, ret| Operation::ok(process, invoked..at, Op::Take, ret);
 /// // Two clients at the same time get one ticket each.
-/// assert!(matches!(check::<Tickets>(&[take(0, 0, 10, 1), take(1, 5, 15, 0)], 1_000), Verdict::Linearizable { .. }));
+/// assert!(matches!(check::<Tickets>(&[take(0, 0, 10, 1), take(1, 5, 15, 0)], 1_000), Linearizability::Linearizable { .. }));
 /// // Two clients one after the other get the same ticket.
-/// let Verdict::Violation(found) = check::<Tickets>(&[take(0, 0, 10, 0), take(1, 20, 30, 0)], 1_000) else { panic!() };
+/// let Linearizability::Violation(found) = check::<Tickets>(&[take(0, 0, 10, 0), take(1, 20, 30, 0)], 1_000) else { panic!() };
 /// assert_eq!(found.at, 30);
 /// ```
 pub trait Model: Sized + 'static {
@@ -164,7 +164,7 @@ pub enum Keys<K> {
 
 /// The result of [`check`]. A violation of one part takes precedence over an exhausted budget of another part.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Linearizability {
     /// Every part has a linearization.
     Linearizable {
         /// Steps taken over all parts.
@@ -186,21 +186,23 @@ pub enum Verdict {
     },
 }
 
-impl Verdict {
+impl Linearizability {
     /// Whether the history is linearizable. An exhausted budget is not a pass, nor is an unchecked history.
     pub fn is_linearizable(&self) -> bool {
-        matches!(self, Verdict::Linearizable { .. })
+        matches!(self, Linearizability::Linearizable { .. })
     }
 }
 
 /// The verdict in words; for a violation, its explanation.
-impl Display for Verdict {
+impl Display for Linearizability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Verdict::Linearizable { .. } => f.write_str("linearizable"),
-            Verdict::Violation(violation) => f.write_str(&violation.explanation),
-            Verdict::Exhausted { part, steps } => write!(f, "{steps} steps on {part} were not enough to decide"),
-            Verdict::Unchecked { why } => f.write_str(why),
+            Linearizability::Linearizable { .. } => f.write_str("linearizable"),
+            Linearizability::Violation(violation) => f.write_str(&violation.explanation),
+            Linearizability::Exhausted { part, steps } => {
+                write!(f, "{steps} steps on {part} were not enough to decide")
+            }
+            Linearizability::Unchecked { why } => f.write_str(why),
         }
     }
 }
@@ -213,7 +215,7 @@ impl Display for Verdict {
 /// ten seconds. A history without concurrency needs memory linear in its length.
 ///
 /// Only the times of the operations matter, not their order in `history`.
-pub fn check<M: Model>(history: &[Operation<M::Op, M::Ret>], budget: u64) -> Verdict {
+pub fn check<M: Model>(history: &[Operation<M::Op, M::Ret>], budget: u64) -> Linearizability {
     check_named::<M>(history, &|process| format!("p{process}"), budget)
 }
 
@@ -222,13 +224,13 @@ pub fn check_named<M: Model>(
     history: &[Operation<M::Op, M::Ret>],
     client: &dyn Fn(u32) -> String,
     budget: u64,
-) -> Verdict {
+) -> Linearizability {
     check_dyn(&mut Typed::<M>::new(history), client, budget)
 }
 
-fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budget: u64) -> Verdict {
+fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budget: u64) -> Linearizability {
     if let Some(why) = why_unchecked(history) {
-        return Verdict::Unchecked { why };
+        return Linearizability::Unchecked { why };
     }
     let mut found = Found { steps: 0, exhausted: None, earliest: None };
     for part in partition::partition(history) {
@@ -242,9 +244,9 @@ fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budge
     }
     let Found { steps, exhausted, earliest } = found;
     match (earliest, exhausted) {
-        (Some(earliest), _) => Verdict::Violation(Box::new(earliest.explain(history, client, steps))),
-        (None, Some(part)) => Verdict::Exhausted { part, steps },
-        (None, None) => Verdict::Linearizable { steps },
+        (Some(earliest), _) => Linearizability::Violation(Box::new(earliest.explain(history, client, steps))),
+        (None, Some(part)) => Linearizability::Exhausted { part, steps },
+        (None, None) => Linearizability::Linearizable { steps },
     }
 }
 

@@ -14,7 +14,7 @@ fn ok<R>(at: u64, ret: R) -> Outcome<R> {
 #[track_caller]
 fn is_violation<M: Model>(history: &[Operation<M::Op, M::Ret>], budget: u64) {
     let verdict = check::<M>(history, budget);
-    assert!(matches!(verdict, Verdict::Violation(_)), "{verdict:?}");
+    assert!(matches!(verdict, Linearizability::Violation(_)), "{verdict:?}");
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn a_counter_that_goes_back_is_wrong_however_many_increments_are_unknown() {
         let history: Vec<_> = (0..unknown).map(add).chain([read(5, 1_000), read(3, 1_010)]).collect();
         is_violation::<Counter>(&history, 1_000);
         let forth: Vec<_> = (0..unknown).map(add).chain([read(3, 1_000), read(5, 1_010)]).collect();
-        assert!(matches!(check::<Counter>(&forth, 1_000), Verdict::Linearizable { .. }));
+        assert!(matches!(check::<Counter>(&forth, 1_000), Linearizability::Linearizable { .. }));
     }
 }
 
@@ -58,6 +58,8 @@ fn compare_and_sets_of_unknown_outcome_are_decided() {
 
 #[test]
 fn comparing_with_what_is_remembered_counts_against_the_budget() {
-    let Verdict::Exhausted { steps, .. } = check::<Register>(&pending_swaps(300), 2_000_000) else { panic!("decided") };
+    let Linearizability::Exhausted { steps, .. } = check::<Register>(&pending_swaps(300), 2_000_000) else {
+        panic!("decided")
+    };
     assert!(steps < 1_900_000, "{steps}");
 }

@@ -29,12 +29,12 @@ fn done(at: u64) -> Outcome<KvRet> {
 
 fn accept(history: &[KvOperation]) {
     let verdict = check::<Kv>(history, BUDGET);
-    assert!(matches!(verdict, Verdict::Linearizable { .. }), "{verdict:#?}");
+    assert!(matches!(verdict, Linearizability::Linearizable { .. }), "{verdict:#?}");
 }
 
 /// The violation that `history` must have at `at`.
 fn reject(history: &[KvOperation], at: u64) -> Violation {
-    let Verdict::Violation(violation) = check::<Kv>(history, BUDGET) else {
+    let Linearizability::Violation(violation) = check::<Kv>(history, BUDGET) else {
         panic!("accepted: {history:#?}");
     };
     assert_eq!((violation.at, violation.at_is_exact), (at, true));
@@ -45,7 +45,7 @@ fn reject(history: &[KvOperation], at: u64) -> Violation {
 fn sequential_histories_are_accepted() {
     let history =
         [get(0, "x", 0, 1, ""), put(0, "x", "a", 2, done(3)), append("x", "b", 4, done(5)), get(0, "x", 6, 7, "ab")];
-    assert_eq!(check::<Kv>(&history, BUDGET), Verdict::Linearizable { steps: 4 });
+    assert_eq!(check::<Kv>(&history, BUDGET), Linearizability::Linearizable { steps: 4 });
 }
 
 #[test]
@@ -100,9 +100,9 @@ fn a_lost_update_is_rejected() {
         outcome: Outcome::Ok { at: 5, ret: RegisterRet::Done },
     };
     let verdict = check::<Register>(&[write.clone(), swap(1, 20), swap(2, 30)], BUDGET);
-    assert!(matches!(&verdict, Verdict::Violation(v) if v.at == 30), "{verdict:#?}");
+    assert!(matches!(&verdict, Linearizability::Violation(v) if v.at == 30), "{verdict:#?}");
     let verdict = check::<Register>(&[write, swap(1, 20)], BUDGET);
-    assert!(matches!(verdict, Verdict::Linearizable { .. }));
+    assert!(matches!(verdict, Linearizability::Linearizable { .. }));
 }
 
 #[test]
@@ -185,14 +185,14 @@ fn the_budget_ends_the_search() {
         .map(|i| append("hard", &i.to_string(), 0, done(100)))
         .chain([get(0, "hard", 200, 300, "876543210?")])
         .collect();
-    let exhausted = Verdict::Exhausted { part: "key hard".into(), steps: 20 };
+    let exhausted = Linearizability::Exhausted { part: "key hard".into(), steps: 20 };
     assert_eq!(check::<Kv>(&history, 20), exhausted);
-    assert!(matches!(check::<Kv>(&history, 10_000_000), Verdict::Violation(_)));
-    assert!(matches!(check::<Kv>(&history[..1], 0), Verdict::Exhausted { steps: 0, .. }));
+    assert!(matches!(check::<Kv>(&history, 10_000_000), Linearizability::Violation(_)));
+    assert!(matches!(check::<Kv>(&history[..1], 0), Linearizability::Exhausted { steps: 0, .. }));
 
     // A violation in another part outweighs an undecided part.
     let with = |at| match check::<Kv>(&[&history[..], &[get(0, "z", 0, at, "?")]].concat(), 20) {
-        Verdict::Violation(violation) => violation,
+        Linearizability::Violation(violation) => violation,
         other => panic!("the violation of z was missed: {other:?}"),
     };
     let violation = with(400);
@@ -207,7 +207,7 @@ fn the_budget_ends_the_search() {
 /// How many steps it takes to reject the history.
 fn steps_to_reject<M: Model<Op = KvOp, Ret = KvRet>>(history: &[KvOperation]) -> u64 {
     match check::<M>(history, 10_000_000) {
-        Verdict::Violation(violation) => violation.steps,
+        Linearizability::Violation(violation) => violation.steps,
         other => panic!("{other:?}"),
     }
 }
@@ -229,7 +229,7 @@ fn pending_operations_are_tried_last_and_not_where_they_change_nothing() {
     let pending =
         |value: &str| (0..20).map(|process| put(process, "x", value, 0, Outcome::Unknown)).collect::<Vec<_>>();
     let done = [append("x", "a", 10, done(20)), get(1, "x", 30, 40, "a")];
-    assert_eq!(check::<Kv>(&[&pending("b")[..], &done].concat(), BUDGET), Verdict::Linearizable { steps: 2 });
+    assert_eq!(check::<Kv>(&[&pending("b")[..], &done].concat(), BUDGET), Linearizability::Linearizable { steps: 2 });
     // Otherwise all subsets would be tried.
     assert!(steps_to_reject::<Kv>(&and_nonsense(pending(""))) < 200);
 }
@@ -259,8 +259,8 @@ fn keys_that_scans_connect_cost_little_more_than_apart() {
         history.push(Operation { process: 8, op: scan, invoked: at + 96, outcome });
     }
     let steps = |history: &[Operation<StoreOp, StoreRet>]| match check::<Store>(history, 1_000_000) {
-        Verdict::Linearizable { steps } => steps,
-        Verdict::Violation(violation) => violation.steps,
+        Linearizability::Linearizable { steps } => steps,
+        Linearizability::Violation(violation) => violation.steps,
         undecided => panic!("{undecided}"),
     };
     assert!(steps(&history) < 10 * history.len() as u64, "{}", steps(&history));
@@ -273,7 +273,7 @@ fn keys_that_scans_connect_cost_little_more_than_apart() {
 fn a_search_far_longer_than_any_call_stack_ends() {
     let history: Vec<_> = (0..20_000).map(|i| put(0, "x", "a", 2 * i, done(2 * i + 1))).collect();
     let steps = 20_000;
-    assert_eq!(check::<Kv>(&history, BUDGET * 2), Verdict::Linearizable { steps });
+    assert_eq!(check::<Kv>(&history, BUDGET * 2), Linearizability::Linearizable { steps });
 }
 
 #[test]
@@ -319,7 +319,7 @@ fn the_readme_shows_what_its_example_prints() {
 #[test]
 fn nothing_checked_is_no_pass() {
     let why = |history: &[_]| match check::<Kv>(history, BUDGET) {
-        Verdict::Unchecked { why } => why,
+        Linearizability::Unchecked { why } => why,
         verdict => panic!("{verdict:?}"),
     };
     assert!(why(&[get(0, "x", 10, 9, "")]).ends_with("completed at 9 ns, before its invocation at 10 ns"));

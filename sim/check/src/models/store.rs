@@ -252,7 +252,7 @@ fn shown(value: Option<&str>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::linearizable::{Operation, Outcome, Verdict, check};
+    use crate::linearizable::{Linearizability, Operation, Outcome, check};
 
     fn text(text: &str) -> String {
         text.to_owned()
@@ -293,8 +293,8 @@ mod tests {
     /// The part of which the history is illegal, if it is.
     fn illegal(history: &[Operation<StoreOp, StoreRet>]) -> Option<String> {
         match check::<Store>(history, 10_000) {
-            Verdict::Linearizable { .. } => None,
-            Verdict::Violation(violation) => Some(violation.part),
+            Linearizability::Linearizable { .. } => None,
+            Linearizability::Violation(violation) => Some(violation.part),
             undecided => panic!("{undecided}"),
         }
     }

@@ -3,12 +3,12 @@
 use std::fmt::Write;
 
 use super::*;
-use crate::linearizable::{Model, Operation, Outcome, Verdict, check};
+use crate::linearizable::{Linearizability, Model, Operation, Outcome, check};
 
 /// An operation with its result: invoked, completed (0 if that is unknown).
 type Line<M> = (<M as Model>::Op, <M as Model>::Ret, u64, u64);
 
-fn verdict<M: Model>(lines: &[Line<M>]) -> Verdict {
+fn verdict<M: Model>(lines: &[Line<M>]) -> Linearizability {
     let operation = |(process, (op, ret, invoked, at)): (u32, &Line<M>)| Operation {
         process,
         op: op.clone(),
@@ -20,8 +20,8 @@ fn verdict<M: Model>(lines: &[Line<M>]) -> Verdict {
 
 /// Asserts that the first history is accepted and the second rejected. Returns the explanation.
 fn judged<M: Model>(right: &[Line<M>], wrong: &[Line<M>]) -> String {
-    assert!(matches!(verdict::<M>(right), Verdict::Linearizable { .. }), "{:#?}", verdict::<M>(right));
-    let Verdict::Violation(violation) = verdict::<M>(wrong) else { panic!("{}: accepted", M::NAME) };
+    assert!(matches!(verdict::<M>(right), Linearizability::Linearizable { .. }), "{:#?}", verdict::<M>(right));
+    let Linearizability::Violation(violation) = verdict::<M>(wrong) else { panic!("{}: accepted", M::NAME) };
     violation.explanation
 }
 

@@ -6,7 +6,7 @@ mod files;
 
 use std::path::Path;
 
-use check::linearizable::{Model, Operation, Verdict, check};
+use check::linearizable::{Linearizability, Model, Operation, check};
 use check::models::{Kv, KvMap, Register};
 
 const BUDGET: u64 = 20_000_000;
@@ -37,13 +37,13 @@ fn every_verdict_is_right<M: Model>(mode: &str, read: impl Fn(&Path) -> Vec<Oper
         let verdict = check::<M>(&history, BUDGET);
         println!("{}: {} operations, {} ms by the reference", row.file, history.len(), row.reference_ms);
         match &verdict {
-            Verdict::Linearizable { steps } => println!("  linearizable, {steps} steps"),
-            Verdict::Violation(v) => println!("  {} steps\n{}", v.steps, v.explanation),
+            Linearizability::Linearizable { steps } => println!("  linearizable, {steps} steps"),
+            Linearizability::Violation(v) => println!("  {} steps\n{}", v.steps, v.explanation),
             undecided => panic!("{}: {undecided}", row.file),
         }
-        let accepted = matches!(verdict, Verdict::Linearizable { .. });
+        let accepted = matches!(verdict, Linearizability::Linearizable { .. });
         assert_eq!(accepted, row.legal, "{}: the table says otherwise", row.file);
-        if let Verdict::Violation(violation) = verdict {
+        if let Linearizability::Violation(violation) = verdict {
             assert!(violation.at_is_exact, "{}: {violation:?}", row.file);
         }
         checked += 1;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use sim::{buggify, planted, reachable, sometimes};
 
 use crate::core::{ChunkWanted, Core, Role};
-use crate::membership::{ChangeError, Membership, Target};
+use crate::membership::{ChangeError, Membership, NewMembers};
 use crate::messages::{Body, Conflict, Entry, Id, Index, Payload, Term};
 use crate::progress::{Progress, ProgressMap, ReplicationState};
 use crate::quorum::Majority;
@@ -84,7 +84,7 @@ impl Core {
 
     /// Starts a membership change by joint consensus (section 6): the leader appends the joint membership, and appends
     /// the target membership once the joint membership is committed. Returns the index of the first entry.
-    pub fn change_membership(&mut self, target: &Target) -> Result<Index, ChangeError> {
+    pub fn change_membership(&mut self, target: &NewMembers) -> Result<Index, ChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(ChangeError::NotLeader) };
         if self.log.membership_index() > self.log.commit_index() {
             return Err(ChangeError::InProgress);

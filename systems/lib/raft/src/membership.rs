@@ -72,7 +72,7 @@ impl Membership {
     /// The first membership on the way to `target`: the joint one, in which decisions need a majority of both voter
     /// sets. A server that is in neither set of the target stays until the joint membership is left. A change of
     /// learners alone takes one step.
-    pub fn enter_joint(&self, target: &Target) -> Result<Membership, ChangeError> {
+    pub fn enter_joint(&self, target: &NewMembers) -> Result<Membership, ChangeError> {
         if self.is_joint() {
             return Err(ChangeError::InProgress);
         }
@@ -103,7 +103,7 @@ impl Membership {
 
 /// The target of a membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Target {
+pub struct NewMembers {
     /// The new voters; not empty.
     pub voters: Set<Id>,
     /// The new learners. Ids that are voters too are ignored.
@@ -118,8 +118,8 @@ mod tests {
         ids.iter().copied().map(Id).collect()
     }
 
-    fn target(voters: &[u64], learners: &[u64]) -> Target {
-        Target { voters: ids(voters), learners: ids(learners) }
+    fn target(voters: &[u64], learners: &[u64]) -> NewMembers {
+        NewMembers { voters: ids(voters), learners: ids(learners) }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 use std::pin::pin;
 
 use raft::driver::{Raft, StartError};
-use raft::membership::Target;
+use raft::membership::NewMembers;
 use raft::{Id, Index, events};
 use serde::{Deserialize, Serialize};
 use sim::event::note_of;
@@ -127,7 +127,7 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
         }
         Request::Admin(Admin::Members { voters, learners }) => {
             let ids = |ids: Vec<u64>| ids.into_iter().map(Id).collect();
-            let target = Target { voters: ids(voters), learners: ids(learners) };
+            let target = NewMembers { voters: ids(voters), learners: ids(learners) };
             return responder.send(&begun(raft, raft.change_membership(&target).is_ok()));
         }
         Request::Admin(Admin::Status) => {

@@ -7,7 +7,7 @@ use sim::check::Invariant;
 use sim::time;
 
 /// A sequence of events, each with the index of its server.
-pub type History = Vec<(usize, Box<dyn Fn() + Send>)>;
+pub type EventSequence = Vec<(usize, Box<dyn Fn() + Send>)>;
 
 /// The next event of a history, on that server.
 pub fn at(server: usize, what: impl Fn() + Send + 'static) -> (usize, Box<dyn Fn() + Send>) {
@@ -15,7 +15,7 @@ pub fn at(server: usize, what: impl Fn() + Send + 'static) -> (usize, Box<dyn Fn
 }
 
 /// The signatures of the violations that an invariant finds in a history.
-pub fn violations_of<I: Invariant>(history: History) -> Vec<String> {
+pub fn violations_of<I: Invariant>(history: EventSequence) -> Vec<String> {
     let run = sim::simulate(1, move |sim| {
         sim.watch::<I>();
         let servers = history.iter().map(|(server, _)| *server).max().unwrap_or(0);

@@ -58,7 +58,7 @@ fn judge(history: &[Operation<LogOp, Index>]) -> Result<(), Violation> {
 mod tests {
     use sim::check::linearizable::Outcome;
     use sim::observe;
-    use testkit::invariants::{History, at, violations_of};
+    use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;
 
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn an_acknowledged_command_is_the_one_applied() {
-        let history = |index, hash| -> History {
+        let history = |index, hash| -> EventSequence {
             vec![
                 at(0, || observe!(Applied { index: 3, term: 1, hash: 9 })),
                 at(0, move || observe!(Acked { index, hash })),

@@ -8,7 +8,7 @@ use shardkv::client::Client;
 use shardkv::controller::Change;
 use shardkv::group::{Command, NotServed, Reply};
 use shardkv::{Gid, Params, groups, shard_of};
-use sim::check::linearizable::{Operation, Outcome, Verdict, check};
+use sim::check::linearizable::{Linearizability, Operation, Outcome, check};
 use sim::collections::Map;
 use sim::models::{Store, StoreOp};
 use sim::net::LinkConfig;
@@ -260,7 +260,7 @@ fn ten_clients_on_random_keys_are_linearizable() {
             (0..10).map(|process| lab.client(async move |client| operate(client, process).await)).collect();
         comings_and_goings(lab, 300)?;
         let histories: Option<Vec<_>> = jobs.into_iter().map(|job| lab.wait(job, PATIENCE)?).collect();
-        Some(matches!(check::<Store>(&histories?.concat(), 1_000_000), Verdict::Linearizable { .. }))
+        Some(matches!(check::<Store>(&histories?.concat(), 1_000_000), Linearizability::Linearizable { .. }))
     };
     assert_holds(unreliable(), &with_snapshots(3, 100), &Some(true), experiment);
     assert_detects("shardkv.reads-after-giving-up", unreliable(), &with_snapshots(3, 100), &false, |lab| {

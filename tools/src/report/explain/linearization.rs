@@ -193,7 +193,7 @@ pub(crate) fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use sim::check::linearizable::{Operation, Outcome, Verdict, check};
+    use sim::check::linearizable::{Linearizability, Operation, Outcome, check};
     use sim::models::{Kv, KvOp, KvRet};
 
     use super::*;
@@ -212,7 +212,7 @@ mod tests {
             operation(4, get(), 7_000, 8_000, KvRet::Value("a".into())),
         ];
         match check::<Kv>(&history, 1_000) {
-            Verdict::Violation(violation) => violation.data,
+            Linearizability::Violation(violation) => violation.data,
             other => panic!("{other:?}"),
         }
     }

@@ -4,7 +4,7 @@ use super::super::cut::cut;
 use super::super::partition::partition;
 use super::super::search::Conclusion;
 use super::super::typed::{DynHistory, Pruning, Typed};
-use super::super::{Model, Operation, Verdict, check};
+use super::super::{Linearizability, Model, Operation, check};
 
 use super::families::{Family, MODELS, Visit, visit};
 
@@ -66,9 +66,9 @@ struct Decide {
 impl Visit for Decide {
     fn visit<M: Model>(&mut self, history: &[Operation<M::Op, M::Ret>], is_true: bool) {
         let is_right = match check::<M>(history, 500_000) {
-            Verdict::Linearizable { .. } => Some(true),
-            Verdict::Violation(_) => Some(false),
-            Verdict::Exhausted { .. } | Verdict::Unchecked { .. } => None,
+            Linearizability::Linearizable { .. } => Some(true),
+            Linearizability::Violation(_) => Some(false),
+            Linearizability::Exhausted { .. } | Linearizability::Unchecked { .. } => None,
         };
         assert!(!is_true || is_right != Some(false), "a true {}: {history:#?}", M::NAME);
         *if is_right.is_some() { &mut self.decided } else { &mut self.undecided } += 1;

@@ -90,16 +90,18 @@ fn agree_on<M: Object>(cases: u32, histories: impl Strategy<Value = History<M>>)
             let verdict = check::<M>(&history, 1_000_000);
             let expected = is_linearizable::<M>(&history, u64::MAX);
             match verdict {
-                Verdict::Linearizable { .. } => {
+                Linearizability::Linearizable { .. } => {
                     prop_assert!(expected, "accepted");
                     legal.set(legal.get() + 1);
                 }
-                Verdict::Violation(violation) => {
+                Linearizability::Violation(violation) => {
                     prop_assert!(!expected, "rejected: {violation:#?}");
                     verify::<M>(&history, &violation)?;
                 }
-                Verdict::Exhausted { .. } => prop_assert!(false, "exhausted"),
-                Verdict::Unchecked { .. } => prop_assert!(history.iter().all(|one| one.outcome.ret().is_none())),
+                Linearizability::Exhausted { .. } => prop_assert!(false, "exhausted"),
+                Linearizability::Unchecked { .. } => {
+                    prop_assert!(history.iter().all(|one| one.outcome.ret().is_none()))
+                }
             }
             Ok(())
         })

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use super::super::{Keys, Model, Verdict, check};
+use super::super::{Keys, Linearizability, Model, check};
 use super::{CASES, Object, agree, planned, simulate};
 use crate::models::*;
 
@@ -211,9 +211,9 @@ fn backjumping_changes_no_verdict() {
     TestRunner::new_with_rng(config, rng)
         .run(&planned(store(), 8..=20), |plan| {
             let (history, _) = simulate(&plan, real_store());
-            let is_legal = |verdict| matches!(verdict, Verdict::Linearizable { .. });
+            let is_legal = |verdict| matches!(verdict, Linearizability::Linearizable { .. });
             let (together, apart) = (check::<Whole>(&history, 5_000_000), check::<Store>(&history, 5_000_000));
-            prop_assert!(!matches!(together, Verdict::Exhausted { .. }), "exhausted");
+            prop_assert!(!matches!(together, Linearizability::Exhausted { .. }), "exhausted");
             let is_legal = (is_legal(together), is_legal(apart));
             prop_assert_eq!(is_legal.0, is_legal.1);
             counted.borrow_mut()[usize::from(is_legal.0)] += 1;

@@ -207,7 +207,7 @@ impl Invariant for BoundedStaleness {
 #[cfg(test)]
 mod tests {
     use sim::observe;
-    use testkit::invariants::{History, at, violations_of};
+    use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;
 
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn a_read_returns_the_latest_write() {
         let violations = |read: u64| {
-            let history: History = vec![
+            let history: EventSequence = vec![
                 at(0, || observe!(Wrote { line: 1, value: 10 })),
                 at(1, || observe!(Wrote { line: 1, value: 11 })),
                 at(0, move || observe!(Read { line: 1, value: read })),
@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn a_write_is_lost_only_after_the_lease() {
         let violations = |left_ms: u64| {
-            let history: History = vec![
+            let history: EventSequence = vec![
                 holds(0, left_ms),
                 at(0, || observe!(Wrote { line: 1, value: 10 })),
                 at(1, || observe!(Recovered { line: 1, value: 0, owner: NodeId::new(0) })),
@@ -269,7 +269,7 @@ mod tests {
         // Every 10 ms: two changes, server 1 hears of one of them, and answers with the first value.
         let violations = |heard: u64, within_ms: u64| {
             let change = |index| at(0, move || observe!(RowChanged { line: 1, value: 10 * index, index }));
-            let history: History = vec![
+            let history: EventSequence = vec![
                 change(1),
                 change(2),
                 at(1, move || observe!(Invalidated { lines: vec![(1, heard)] })),

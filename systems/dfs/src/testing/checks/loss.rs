@@ -217,7 +217,7 @@ fn subsets(nodes: &[NodeId], count: usize) -> Vec<Vec<NodeId>> {
 mod tests {
     use sim::event::note;
     use sim::observe;
-    use testkit::invariants::{History, at, violations_of};
+    use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;
 
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn the_last_replica_that_is_up_to_date_must_stay() {
         // Server 0 has a stale replica of chunk 7. Servers 1 and 2 are up to date, and server 1 drops its replica.
-        let violations = |then: History| {
+        let violations = |then: EventSequence| {
             let mut history = vec![
                 at(0, || note(Stored(7, Some(replica(1))))),
                 at(1, || note(Stored(7, Some(replica(2))))),

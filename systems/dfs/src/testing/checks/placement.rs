@@ -142,7 +142,7 @@ impl Invariant for Placement {
 mod tests {
     use sim::event::note;
     use sim::observe;
-    use testkit::invariants::{History, at, violations_of};
+    use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;
 
@@ -151,7 +151,7 @@ mod tests {
         let stored = |&(server, version): &(usize, Version)| {
             at(server, move || note(Stored(7, Some(Metadata { version, serial: 1, len: 9, sums: 0, file: 1 }))))
         };
-        let mut history: History = holders.iter().map(stored).collect();
+        let mut history: EventSequence = holders.iter().map(stored).collect();
         history.push(at(0, || observe!(Acked { handle: 7, version: 2, serial: 1 })));
         history.push(at(0, then));
         history.push(at(5, move || {

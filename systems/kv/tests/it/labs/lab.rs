@@ -10,7 +10,7 @@ use kv::{Params, server};
 use raft::testing::checks::SameState;
 use raft::{Config, Term};
 use rsm::{PORT, Reads, Replica, service};
-use sim::check::linearizable::{Operation, Outcome, Verdict, check};
+use sim::check::linearizable::{Linearizability, Operation, Outcome, check};
 use sim::models::{self, StoreOp, StoreRet};
 use sim::net::LinkConfig;
 use sim::seed::{Seed, Sequence};
@@ -272,10 +272,10 @@ impl<'a> Lab<'a> {
 fn judge(history: &[Operation<StoreOp, StoreRet>]) -> Result {
     ensure(history.iter().any(|op| matches!(op.outcome, Outcome::Ok { .. })), || "nothing was done".to_owned())?;
     match check::<models::Store>(history, STEPS) {
-        Verdict::Linearizable { .. } => Ok(()),
-        Verdict::Violation(violation) => Err(format!("not linearizable: {}", violation.explanation)),
-        Verdict::Exhausted { part, steps } => Err(format!("no verdict on {part} after {steps} steps")),
-        Verdict::Unchecked { why } => Err(why),
+        Linearizability::Linearizable { .. } => Ok(()),
+        Linearizability::Violation(violation) => Err(format!("not linearizable: {}", violation.explanation)),
+        Linearizability::Exhausted { part, steps } => Err(format!("no verdict on {part} after {steps} steps")),
+        Linearizability::Unchecked { why } => Err(why),
     }
 }
 

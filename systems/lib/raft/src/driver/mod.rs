@@ -39,7 +39,7 @@ use crate::config::Config;
 use crate::core::{Core, Output};
 use crate::events;
 use crate::leader::ProposeError;
-use crate::membership::{ChangeError, Membership, Target};
+use crate::membership::{ChangeError, Membership, NewMembers};
 use crate::messages::{Id, Index, Position, SnapshotMeta, Term};
 
 /// The options of a server.
@@ -271,7 +271,7 @@ impl Raft {
     }
 
     /// Changes the membership: see [`Core::change_membership`].
-    pub fn change_membership(&self, target: &Target) -> Result<Index, ChangeError> {
+    pub fn change_membership(&self, target: &NewMembers) -> Result<Index, ChangeError> {
         self.with(|core| requests::change_membership(core, target))
     }
 

@@ -5,7 +5,7 @@ use sim::{always, sometimes};
 
 use crate::core::Core;
 use crate::leader::ProposeError;
-use crate::membership::{ChangeError, Target};
+use crate::membership::{ChangeError, NewMembers};
 use crate::messages::{Entry, Payload};
 use crate::{Id, Index, Term};
 
@@ -31,7 +31,7 @@ pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), 
 }
 
 /// [`Core::change_membership`]: an accepted change is the only one, promotes no lagging server, and leads to the requested membership.
-pub(crate) fn change_membership(core: &mut Core, target: &Target) -> Result<Index, ChangeError> {
+pub(crate) fn change_membership(core: &mut Core, target: &NewMembers) -> Result<Index, ChangeError> {
     let (log, old) = (core.log(), core.membership());
     let is_settled = log.membership_index() <= log.commit_index() && log.term(log.commit_index()) == Some(core.term());
     let mut promoted = target.voters.iter().filter(|&&id| !old.voters.has(id) && id != core.id());

@@ -3,7 +3,7 @@
 use super::*;
 use crate::Config;
 use crate::core::Restored;
-use crate::membership::{Membership, Target};
+use crate::membership::{Membership, NewMembers};
 use crate::messages::{Entry, Payload, SnapshotMeta};
 
 const ELECTION: u64 = 10;
@@ -166,7 +166,7 @@ breaks! {
         core.log.commit(index);
     });
     a_joint_membership_that_stays: "leaves-joint-membership", leader_does(|core, _| {
-        let joint = core.membership().enter_joint(&Target { voters: [Id(0)].into(), learners: [].into() });
+        let joint = core.membership().enter_joint(&NewMembers { voters: [Id(0)].into(), learners: [].into() });
         let index = change(core, joint.unwrap());
         core.log.commit(index);
     });

@@ -96,14 +96,14 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, at, committed, violations_of};
+    use crate::testing::checks::histories::{EventSequence, at, committed, violations_of};
 
     #[test]
     fn committed_entries_must_be_on_disk_or_in_snapshots() {
         let members =
             || observe!(Members { index: 0, base: true, incoming: vec![0, 1, 2], outgoing: vec![], learners: vec![] });
         let wrote = || observe!(Wrote { index: 3, term: 1, path: "log".into(), offset: 0, len: 4 });
-        let history = |snapshots: usize| -> History {
+        let history = |snapshots: usize| -> EventSequence {
             let mut history = vec![at(0, members), at(0, wrote), at(1, wrote)];
             history.extend((0..snapshots).map(|server| at(server, || observe!(Compacted { index: 3, applied: 3 }))));
             history.push(at(0, committed(3, 1)));

@@ -213,7 +213,7 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, appended, at, committed, violations_of};
+    use crate::testing::checks::histories::{EventSequence, appended, at, committed, violations_of};
 
     fn voted(term: u64, candidate: u64) -> impl Fn() + Send + 'static {
         move || observe!(Voted { term, candidate })
@@ -252,14 +252,14 @@ mod tests {
 
     #[test]
     fn indexes_are_in_order() {
-        let of = |snapshot, applied, index, last| -> History {
+        let of = |snapshot, applied, index, last| -> EventSequence {
             vec![at(0, move || observe!(Committed { index, term: 1, leads: 0, snapshot, applied, last }))]
         };
         assert!(violations_of::<Ordering>(of(1, 2, 2, 3)).is_empty());
         for wrong in [of(3, 2, 2, 3), of(1, 3, 2, 3), of(1, 2, 4, 3)] {
             assert_eq!(violations_of::<Ordering>(wrong), ["ordering"]);
         }
-        let compacted = |index| -> History { vec![at(0, move || observe!(Compacted { index, applied: 4 }))] };
+        let compacted = |index| -> EventSequence { vec![at(0, move || observe!(Compacted { index, applied: 4 }))] };
         assert!(violations_of::<Ordering>(compacted(4)).is_empty());
         assert_eq!(violations_of::<Ordering>(compacted(5)), ["ordering"]);
     }

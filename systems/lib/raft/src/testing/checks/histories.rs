@@ -1,7 +1,7 @@
 //! Events for the tests of the checks.
 
 use sim::observe;
-pub(super) use testkit::invariants::{History, at, violations_of};
+pub(super) use testkit::invariants::{EventSequence, at, violations_of};
 
 use crate::events::{Appended, Committed};
 

@@ -108,7 +108,7 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, appended, at, committed, violations_of};
+    use crate::testing::checks::histories::{EventSequence, appended, at, committed, violations_of};
 
     fn leads(term: u64) -> impl Fn() + Send + 'static {
         move || observe!(BecameLeader { term })
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_leader_has_all_entries_committed_in_earlier_terms() {
-        let history = |entry: u64| -> History {
+        let history = |entry: u64| -> EventSequence {
             vec![
                 at(0, appended(1, (0, 1), 7, 1)),
                 at(1, appended(1, (0, entry), 7, 0)),

@@ -76,7 +76,7 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, at, violations_of};
+    use crate::testing::checks::histories::{EventSequence, at, violations_of};
 
     #[test]
     fn no_term_is_probed_twice_in_a_row() {
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn only_a_server_with_the_whole_log_receives_timeout_now() {
-        let history = |index| -> History {
+        let history = |index| -> EventSequence {
             vec![
                 at(1, move || observe!(Wrote { index, term: 1, path: "log".into(), offset: 0, len: 1 })),
                 at(0, || observe!(TimeoutNowSent { to: 1, last: 7 })),

@@ -118,7 +118,7 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, appended, at, violations_of};
+    use crate::testing::checks::histories::{EventSequence, appended, at, violations_of};
 
     #[test]
     fn a_leader_only_appends() {
@@ -139,8 +139,9 @@ mod tests {
     #[test]
     fn all_servers_apply_the_same_entries_in_order() {
         let applied = |index, hash| move || observe!(Applied { index, term: 1, hash });
-        let history =
-            |index, hash| -> History { vec![at(0, applied(1, 9)), at(0, applied(2, 9)), at(1, applied(index, hash))] };
+        let history = |index, hash| -> EventSequence {
+            vec![at(0, applied(1, 9)), at(0, applied(2, 9)), at(1, applied(index, hash))]
+        };
         assert!(violations_of::<StateMachineSafety>(history(1, 9)).is_empty());
         assert_eq!(violations_of::<StateMachineSafety>(history(1, 8)), ["state-machine-safety"]);
         assert_eq!(violations_of::<StateMachineSafety>(history(2, 9)), ["state-machine-safety:order"]);

@@ -79,7 +79,7 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, at, violations_of};
+    use crate::testing::checks::histories::{EventSequence, at, violations_of};
 
     fn members(index: u64, base: bool, incoming: &[u64]) -> impl Fn() + Send + 'static {
         let incoming = incoming.to_vec();
@@ -113,7 +113,7 @@ mod tests {
     fn a_snapshot_has_the_committed_membership() {
         let applied =
             || observe!(MembersApplied { index: 5, incoming: vec![0, 1], outgoing: vec![], learners: vec![] });
-        let history = |later: &[u64]| -> History {
+        let history = |later: &[u64]| -> EventSequence {
             vec![at(0, members(0, true, &[0, 1, 2])), at(0, applied), at(1, members(9, true, later))]
         };
         assert!(violations_of::<Quorums>(history(&[0, 1])).is_empty());

@@ -41,11 +41,11 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, at, committed, violations_of};
+    use crate::testing::checks::histories::{EventSequence, at, committed, violations_of};
 
     #[test]
     fn a_read_covers_entries_committed_before_it_and_need_not_cover_more() {
-        let history = |index| -> History {
+        let history = |index| -> EventSequence {
             vec![
                 at(0, committed(4, 1)),
                 at(1, || observe!(ReadIndexRequested { request: 7 })),

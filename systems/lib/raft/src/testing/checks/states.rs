@@ -49,12 +49,12 @@ mod tests {
     use sim::observe;
 
     use super::*;
-    use crate::testing::checks::histories::{History, at, violations_of};
+    use crate::testing::checks::histories::{EventSequence, at, violations_of};
 
     #[test]
     fn the_same_index_is_the_same_state() {
         let state = |count| move || observe!(State { index: 3, count, hash: 9 });
-        let history = |count| -> History { vec![at(0, state(2)), at(1, state(count))] };
+        let history = |count| -> EventSequence { vec![at(0, state(2)), at(1, state(count))] };
         assert!(violations_of::<SameState>(history(2)).is_empty());
         assert_eq!(violations_of::<SameState>(history(3)), ["same-state"]);
     }
@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn a_snapshot_gives_the_state_that_was_written() {
         let state = |hash, is_loaded| move || sim::event::note(SnapshotState { index: 3, hash, is_loaded });
-        let history = |hash| -> History { vec![at(0, state(7, false)), at(1, state(hash, true))] };
+        let history = |hash| -> EventSequence { vec![at(0, state(7, false)), at(1, state(hash, true))] };
         assert!(violations_of::<SameState>(history(7)).is_empty());
         assert_eq!(violations_of::<SameState>(history(8)), ["same-state:loaded"]);
     }

@@ -3,7 +3,7 @@
 mod cluster;
 
 use bytes::Bytes;
-use raft::membership::Target;
+use raft::membership::NewMembers;
 use raft::{Config, Id};
 
 use self::cluster::{Cluster, Rng};
@@ -65,7 +65,7 @@ fn chaos(seed: u64) -> Cluster {
             7 if up => {
                 let voters = ids.iter().copied().filter(|_| rng.chance(70)).collect();
                 let learners = ids.iter().copied().filter(|_| rng.chance(30)).collect();
-                let _ = cluster.core(id).change_membership(&Target { voters, learners });
+                let _ = cluster.core(id).change_membership(&NewMembers { voters, learners });
             }
             8 if up => {
                 cluster.core(id).transfer_leadership(ids[rng.below(n) as usize]);

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use raft::driver::{Apply, EmptyDisk, Options, Raft};
-use raft::membership::{Membership, Target};
+use raft::membership::{Membership, NewMembers};
 use raft::{Config, Id, Index, Term};
 use serde::{Deserialize, Serialize};
 use sim::rpc::{Server, Service};
@@ -150,7 +150,7 @@ fn answer(raft: &Raft, request: Request) -> Reply {
         },
         Request::Members(voters, learners) => {
             let ids = |ids: Vec<u64>| ids.into_iter().map(Id).collect();
-            let target = Target { voters: ids(voters), learners: ids(learners) };
+            let target = NewMembers { voters: ids(voters), learners: ids(learners) };
             match raft.change_membership(&target) {
                 Ok(index) => Reply::Started(index, raft.status().0),
                 Err(_) => Reply::Refused,
