@@ -94,11 +94,14 @@ impl Namespace {
     /// `Exists`, `NotADirectory`, `Invalid`.
     pub fn check_free(&self, path: &str) -> Result<(), NameError> {
         let mut above = path.match_indices('/').map(|(at, _)| &path[..at]);
-        match () {
-            () if !is_valid(path) => Err(NameError::Invalid),
-            () if self.tree(path).is_ok() => Err(NameError::Exists),
-            () if above.any(|above| self.0.contains_key(above)) => Err(NameError::NotADirectory),
-            () => Ok(()),
+        if !is_valid(path) {
+            Err(NameError::Invalid)
+        } else if self.tree(path).is_ok() {
+            Err(NameError::Exists)
+        } else if above.any(|above| self.0.contains_key(above)) {
+            Err(NameError::NotADirectory)
+        } else {
+            Ok(())
         }
     }
 

@@ -41,10 +41,12 @@ async fn mixed<P, C: Connection>(cx: Client<P>, args: Mixed, open: fn() -> C) {
     for number in (0..).take_while(|_| cx.running()) {
         let key = format!("k{}", rand::below(args.keys));
         let value = format!("{}.{}.{number};", cx.index, sim::node::incarnation());
-        let op = match () {
-            () if rand::chance(args.reads) => KvOp::Get { key },
-            () if rand::chance(0.8) => KvOp::Append { key, value },
-            () => KvOp::Put { key, value },
+        let op = if rand::chance(args.reads) {
+            KvOp::Get { key }
+        } else if rand::chance(0.8) {
+            KvOp::Append { key, value }
+        } else {
+            KvOp::Put { key, value }
         };
         let _ = cx.record(op.clone(), execute(&mut connection, &op)).await;
         time::sleep(rand::duration(Duration::ZERO, args.think.duration())).await;

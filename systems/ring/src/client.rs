@@ -85,7 +85,8 @@ impl Client {
     }
 
     async fn read(&mut self, key: &str, deadline: Instant) -> Option<Vec<u64>> {
-        let Some(Reply::Found(versions, owners, is_complete)) = self.ask(Request::Get(key.to_owned()), deadline).await
+        let Some(Reply::Found { versions, owners, is_complete }) =
+            self.ask(Request::Get(key.to_owned()), deadline).await
         else {
             return None;
         };

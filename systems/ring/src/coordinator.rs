@@ -51,7 +51,7 @@ impl Node {
             observe!(ReadRepaired { owner });
             self.tell(owner, &Request::Merge(Entries::from([(key.to_owned(), all.clone())])));
         }
-        Reply::Found(all, self.alive(&owners), found.len() == owners.len())
+        Reply::Found { versions: all, owners: self.alive(&owners), is_complete: found.len() == owners.len() }
     }
 
     /// The other nodes worth asking: one that is known to be down costs a timeout. A strict quorum asks it anyway.

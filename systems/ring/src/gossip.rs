@@ -20,7 +20,8 @@ pub(super) const INDIRECT_PROBES: usize = 2;
 impl Node {
     /// Probes one node in each protocol period.
     pub(super) async fn gossip(self) {
-        let (mut round, mut suspects): (Vec<NodeId>, Map<NodeId, (Member, Instant)>) = Default::default();
+        let mut round: Vec<NodeId> = Default::default();
+        let mut suspects: Map<NodeId, (Member, Instant)> = Default::default();
         // The saved table may say that this node is dead. If all others have the same table, no merge refutes that.
         if self.refute() {
             reachable!("ring: a node starts with a table in which it is not alive");

@@ -74,8 +74,15 @@ pub enum Request {
 /// The reply to a request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Reply {
-    /// What is known of a key, those of its owners that are up, and whether all of them were asked and have answered.
-    Found(Versions, Vec<NodeId>, bool),
+    /// The result of a read.
+    Found {
+        /// What is known of the key.
+        versions: Versions,
+        /// Those of its owners that are up.
+        owners: Vec<NodeId>,
+        /// Whether all owners were asked and have answered.
+        is_complete: bool,
+    },
     /// What this node has of a key.
     Versions(Versions),
     /// The versions of a key after a write, and whether the write quorum was reached.

@@ -126,7 +126,8 @@ impl Node {
             Status::Leaving => (Some(changing), Status::Draining),
             _ => (rings.members.with(&[Status::Up]).first().copied(), Status::Left),
         };
-        let (mut by_node, mut partitions): (Map<NodeId, Vec<u32>>, u64) = Default::default();
+        let mut by_node: Map<NodeId, Vec<u32>> = Default::default();
+        let mut partitions: u64 = Default::default();
         for partition in 0..self.params.partitions {
             let [now, next] = rings.owners(partition);
             let is_due = changing == self.me || !planted!("ring.only-the-changing-node-transfers");

@@ -127,8 +127,14 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
-        let (model, level, independent, initial) = (None, None, None, None);
-        Options { model, level, independent, initial, allow_negative_balances: false, budget: crate::BUDGET }
+        Options {
+            model: None,
+            level: None,
+            independent: None,
+            initial: None,
+            allow_negative_balances: false,
+            budget: crate::BUDGET,
+        }
     }
 }
 

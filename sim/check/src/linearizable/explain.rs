@@ -191,8 +191,18 @@ impl Illegal {
             let (input, whole) = (history.describe(index, false), history.describe(index, ended_ns.is_some()));
             let output = whole.strip_prefix(&input).and_then(|rest| rest.strip_prefix(" -> ")).map(shorten);
             let (invoked_ns, input) = (invoked, shorten(&input));
-            let (place, state, why, needs) = (None, None, None, None);
-            Step { process, client: client(process), invoked_ns, ended_ns, input, output, place, state, why, needs }
+            Step {
+                process,
+                client: client(process),
+                invoked_ns,
+                ended_ns,
+                input,
+                output,
+                place: None,
+                state: None,
+                why: None,
+                needs: None,
+            }
         };
         let is_concerned = |index: &usize| self.concerned.binary_search(index).is_ok();
         let placed = self.placed.iter().filter(|placed| is_concerned(&placed.index));

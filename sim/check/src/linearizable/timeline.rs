@@ -249,11 +249,14 @@ impl Timeline {
                         (true, _) => conflict,
                         _ => entry.keys,
                     };
-                    conflict = match () {
-                        () if conflicting_keys == KeySet::default() => conflict.with(entry.keys),
-                        () if !is_read => conflict.with(conflicting_keys),
-                        () if conflicting_keys.intersects(conflict) => conflict,
-                        () => conflict.with(conflicting_keys.first()),
+                    conflict = if conflicting_keys == KeySet::default() {
+                        conflict.with(entry.keys)
+                    } else if !is_read {
+                        conflict.with(conflicting_keys)
+                    } else if conflicting_keys.intersects(conflict) {
+                        conflict
+                    } else {
+                        conflict.with(conflicting_keys.first())
                     };
                 }
                 cursor = self.after(cursor);

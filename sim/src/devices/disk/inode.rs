@@ -60,8 +60,17 @@ impl Drop for Handle {
 impl Inode {
     pub(super) fn new(number: u64, space: &Rc<Space>, attributes: Attributes, target: Option<Rc<str>>) -> Rc<Inode> {
         let (content, attributes) = (RefCell::new(Content::new(space.clone())), Cell::new(attributes));
-        let (is_linkable, syncs, links, handles, errors) = Default::default();
-        Rc::new(Inode { number, content, attributes, target, is_linkable, syncs, links, handles, errors })
+        Rc::new(Inode {
+            number,
+            content,
+            attributes,
+            target,
+            is_linkable: Default::default(),
+            syncs: Default::default(),
+            links: Default::default(),
+            handles: Default::default(),
+            errors: Default::default(),
+        })
     }
 
     /// Gives the space back after the last name and the last handle. The bytes stay, since a crash may bring a name

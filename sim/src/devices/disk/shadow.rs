@@ -53,8 +53,17 @@ pub(super) struct Shadow {
 impl Shadow {
     /// The shadow of a durable sector that is about to be written.
     pub(super) fn dirty(durable: Option<Block>, tainted: bool, seq: u64) -> Shadow {
-        let (overwritten, older, forgotten, pending) = Default::default();
-        Shadow { durable, dirty: true, seq, tainted, overwritten, older, forgotten, pending, is_truncated: false }
+        Shadow {
+            durable,
+            dirty: true,
+            seq,
+            tainted,
+            overwritten: Default::default(),
+            older: Default::default(),
+            forgotten: Default::default(),
+            pending: Default::default(),
+            is_truncated: false,
+        }
     }
 
     /// The shadow of a sector that was just truncated.

@@ -76,8 +76,13 @@ impl StateMachine for Master {
 impl Master {
     /// A master without files.
     pub fn new(policy: Policy) -> Master {
-        let (names, chunks, servers) = Default::default();
-        Master { policy, names, chunks, servers, now: Duration::ZERO }
+        Master {
+            policy,
+            names: Default::default(),
+            chunks: Default::default(),
+            servers: Default::default(),
+            now: Duration::ZERO,
+        }
     }
 
     fn collect_garbage(&mut self, at: &At) {

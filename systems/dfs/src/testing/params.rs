@@ -78,48 +78,52 @@ impl Params {
 
     /// The conflict between parameters, if there is one.
     pub fn problem(&self) -> Option<Diagnostic> {
-        match () {
-            () if !(1..=self.replicas).contains(&self.min_replicas) => Some(Diagnostic::error(format!(
+        if !(1..=self.replicas).contains(&self.min_replicas) {
+            Some(Diagnostic::error(format!(
                 "`min_replicas` is {}, and `replicas` {}",
                 self.min_replicas, self.replicas
-            ))),
-            () if self.chunkservers < self.replicas => Some(
+            )))
+        } else if self.chunkservers < self.replicas {
+            Some(
                 Diagnostic::error(format!(
                     "`replicas` is {}, and `chunkservers` only {}",
                     self.replicas, self.chunkservers
                 ))
                 .help("each replica needs a server of its own"),
-            ),
-            () if self.chunkservers < self.zones.into() => Some(
+            )
+        } else if self.chunkservers < self.zones.into() {
+            Some(
                 Diagnostic::error(format!("`zones` is {}, and `chunkservers` only {}", self.zones, self.chunkservers))
                     .help("each zone needs a server"),
-            ),
-            () if self.zones > 1 && self.replicas == 1 => Some(
+            )
+        } else if self.zones > 1 && self.replicas == 1 {
+            Some(
                 Diagnostic::error(format!("`zones` is {}, which has no effect with `replicas = 1`", self.zones))
                     .help("remove `zones`, or raise `replicas`"),
-            ),
-            () if self.space_bytes < self.chunk_bytes.into() => Some(Diagnostic::error(format!(
+            )
+        } else if self.space_bytes < self.chunk_bytes.into() {
+            Some(Diagnostic::error(format!(
                 "`space_bytes` is {}, which is less than one chunk of {} bytes",
                 self.space_bytes, self.chunk_bytes
-            ))),
-            () if self.heartbeat_timeout <= self.report_interval => Some(Diagnostic::error(format!(
+            )))
+        } else if self.heartbeat_timeout <= self.report_interval {
+            Some(Diagnostic::error(format!(
                 "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: servers \
                  would time out between heartbeats",
                 self.heartbeat_timeout, self.report_interval
-            ))),
-            () if self.freeze_time.duration() < 4 * self.report_interval.duration() => {
-                Some(Diagnostic::error(format!(
-                    "`freeze_time` is {}, which is less than four times `report_interval`, {}",
-                    self.freeze_time, self.report_interval
-                )))
-            }
-            () if !self.chunk_bytes.is_multiple_of(self.block_bytes) || self.chunk_bytes < 4 * self.block_bytes => {
-                Some(Diagnostic::error(format!(
-                    "`chunk_bytes` is {}, and must be four or more whole blocks of {} bytes",
-                    self.chunk_bytes, self.block_bytes
-                )))
-            }
-            () => None,
+            )))
+        } else if self.freeze_time.duration() < 4 * self.report_interval.duration() {
+            Some(Diagnostic::error(format!(
+                "`freeze_time` is {}, which is less than four times `report_interval`, {}",
+                self.freeze_time, self.report_interval
+            )))
+        } else if !self.chunk_bytes.is_multiple_of(self.block_bytes) || self.chunk_bytes < 4 * self.block_bytes {
+            Some(Diagnostic::error(format!(
+                "`chunk_bytes` is {}, and must be four or more whole blocks of {} bytes",
+                self.chunk_bytes, self.block_bytes
+            )))
+        } else {
+            None
         }
     }
 

@@ -54,20 +54,27 @@ impl Params {
         let void = |key, cause| {
             Some(Diagnostic::error(format!("`{key}` has no effect with `{cause}`")).help("remove one of the two"))
         };
-        self.dfs.problem().or_else(|| match () {
-            () if most > self.machines => Some(Diagnostic::error(format!(
-                "{most} chunkservers or workers need as many machines, and there are {}",
-                self.machines
-            ))),
-            () if self.heartbeat_timeout <= self.report_interval => Some(Diagnostic::error(format!(
-                "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: workers \
+        self.dfs.problem().or_else(|| {
+            if most > self.machines {
+                Some(Diagnostic::error(format!(
+                    "{most} chunkservers or workers need as many machines, and there are {}",
+                    self.machines
+                )))
+            } else if self.heartbeat_timeout <= self.report_interval {
+                Some(Diagnostic::error(format!(
+                    "`heartbeat_timeout` is {}, and must be more than `report_interval`, {}: workers \
                  would time out between heartbeats",
-                self.heartbeat_timeout, self.report_interval
-            ))),
-            () if has_delay && self.straggler_percent == 0 => void("straggler_delay", "straggler_percent = 0"),
-            () if has_delay && self.workers == 1 => void("straggler_delay", "workers = 1"),
-            () if has_percent && self.workers == 1 => void("straggler_percent", "workers = 1"),
-            () => None,
+                    self.heartbeat_timeout, self.report_interval
+                )))
+            } else if has_delay && self.straggler_percent == 0 {
+                void("straggler_delay", "straggler_percent = 0")
+            } else if has_delay && self.workers == 1 {
+                void("straggler_delay", "workers = 1")
+            } else if has_percent && self.workers == 1 {
+                void("straggler_percent", "workers = 1")
+            } else {
+                None
+            }
         })
     }
 }

@@ -61,22 +61,29 @@ impl Jobs {
 
     /// As [`Jobs::suit_jobs`], for `last`.
     pub(super) fn suit_last(_: &Context<Params>, args: Jobs) -> Result<(), Diagnostic> {
-        let argument = match () {
-            () if args.same_output => "same_output",
-            () if args.ops > 1 => "ops",
-            () if args.think != Jobs::default().think => "think",
-            () => return args.suit_each_other(),
+        let argument = if args.same_output {
+            "same_output"
+        } else if args.ops > 1 {
+            "ops"
+        } else if args.think != Jobs::default().think {
+            "think"
+        } else {
+            return args.suit_each_other();
         };
         Err(void(argument, "in `last`, which runs one job on one client"))
     }
 
     fn suit_each_other(&self) -> Result<(), Diagnostic> {
-        match () {
-            () if self.empty < 1.0 => Ok(()),
-            () if self.bad > 0.0 => Err(void("bad", "with `empty = 1.0`")),
-            () if self.word_bytes > 0 => Err(void("word_bytes", "with `empty = 1.0`")),
-            () if self.chunks != Jobs::default().chunks => Err(void("chunks", "with `empty = 1.0`")),
-            () => Ok(()),
+        if self.empty < 1.0 {
+            Ok(())
+        } else if self.bad > 0.0 {
+            Err(void("bad", "with `empty = 1.0`"))
+        } else if self.word_bytes > 0 {
+            Err(void("word_bytes", "with `empty = 1.0`"))
+        } else if self.chunks != Jobs::default().chunks {
+            Err(void("chunks", "with `empty = 1.0`"))
+        } else {
+            Ok(())
         }
     }
 }
@@ -156,10 +163,12 @@ fn text(job: &dyn Job, bytes: usize, word: usize, bad: f64) -> String {
             text += &format!("{line}{}\n", "_".repeat(word.saturating_sub(last)));
             continue;
         }
-        let count = match () {
-            () if is_bad => 0,
-            () if text.len() + 400 < bytes && rand::chance(0.03) => 80,
-            () => rand::between(2, 9),
+        let count = if is_bad {
+            0
+        } else if text.len() + 400 < bytes && rand::chance(0.03) {
+            80
+        } else {
+            rand::between(2, 9)
         };
         // Some words have letters of two bytes.
         let name = |nth: u64| format!("w{nth}{}", if nth % 5 == 4 { "é" } else { "" });

@@ -34,11 +34,14 @@ kit::args! {
 impl Mixed {
     /// Refuses an argument of writes if there are none.
     pub(super) fn is_consistent(_: &sim::Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
-        let argument = match () {
-            () if args.reads < 1.0 => return Ok(()),
-            () if args.extremes > 0.0 => "extremes",
-            () if args.appends > 0.0 && args.appends != Mixed::default().appends => "appends",
-            () => return Ok(()),
+        let argument = if args.reads < 1.0 {
+            return Ok(());
+        } else if args.extremes > 0.0 {
+            "extremes"
+        } else if args.appends > 0.0 && args.appends != Mixed::default().appends {
+            "appends"
+        } else {
+            return Ok(());
         };
         Err(Diagnostic::error(format!("`{argument}` has no effect with `reads = 1.0`")).help("remove one of the two"))
     }
@@ -53,10 +56,12 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
         if args.extremes > 0.0 && rand::chance(args.extremes) {
             value = if rand::chance(0.8) { String::new() } else { format!("{value:_>1024}") };
         }
-        let op = match () {
-            () if rand::chance(args.reads) => KvOp::Get { key },
-            () if rand::chance(args.appends) => KvOp::Append { key, value },
-            () => KvOp::Put { key, value },
+        let op = if rand::chance(args.reads) {
+            KvOp::Get { key }
+        } else if rand::chance(args.appends) {
+            KvOp::Append { key, value }
+        } else {
+            KvOp::Put { key, value }
         };
         let _ = cx.record(op.clone(), client.execute(op, pace.deadline())).await;
     };

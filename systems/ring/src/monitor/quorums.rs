@@ -29,7 +29,7 @@ pub(super) fn read(node: &Node, key: &str, own: &Versions, reply: &Reply) {
     answers.retain(|from, _| owners.contains(from));
     let missing = |of: &[NodeId]| of.iter().filter(|owner| !answers.contains_key(*owner)).count();
     let has_quorum = rings.iter().all(|of| missing(of) <= of.len().saturating_sub(node.params.read_quorum()));
-    let Reply::Found(all, _, is_complete) = reply else {
+    let Reply::Found { versions: all, is_complete, .. } = reply else {
         return always!(!has_quorum || reads.is_empty(), "ring.read-with-quorum-succeeds", "{key}: {answers:?}");
     };
     coordinates(node, &owners, &reads);

@@ -112,7 +112,8 @@ pub(super) struct Settled {
 
 /// The ring, if all nodes answer and have one view, none joins or leaves, and each owns all keys that it has.
 pub(super) async fn settled(params: &Params) -> Option<Settled> {
-    let (mut tables, mut all): (Vec<Members>, Map<NodeId, Set<String>>) = Default::default();
+    let mut tables: Vec<Members> = Default::default();
+    let mut all: Map<NodeId, Set<String>> = Default::default();
     for node in nodes().nodes() {
         let Reply::Status { members, keys } = ask(params, node, Request::Status).await? else { return None };
         if !members.is_settled() || tables.first().is_some_and(|first| !members.has_view_of(first)) {

@@ -35,8 +35,13 @@ pub(super) struct History {
 
 impl Default for History {
     fn default() -> History {
-        let (level, independent, initial) = (None, None, None);
-        History { model: "kv".to_owned(), level, independent, initial, allow_negative_balances: false }
+        History {
+            model: "kv".to_owned(),
+            level: None,
+            independent: None,
+            initial: None,
+            allow_negative_balances: false,
+        }
     }
 }
 

@@ -64,10 +64,12 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
     for number in (0..).take_while(|number| cx.running() && (args.ops == 0 || *number < args.ops)) {
         let key = format!("k{}", rand::below(connection.redis.keys));
         let value = format!("{}.{}.{number};", cx.index, node::incarnation());
-        let op = match () {
-            () if rand::chance(args.reads) => KvOp::Get { key },
-            () if connection.redis.append && rand::chance(0.8) => KvOp::Append { key, value },
-            () => KvOp::Put { key, value },
+        let op = if rand::chance(args.reads) {
+            KvOp::Get { key }
+        } else if connection.redis.append && rand::chance(0.8) {
+            KvOp::Append { key, value }
+        } else {
+            KvOp::Put { key, value }
         };
         connection.record(&cx, &op).await;
         time::sleep(rand::duration(Duration::ZERO, args.think.duration())).await;

@@ -97,12 +97,16 @@ impl Bytes {
             }
             match self.judge_at(moment, found, rules) {
                 Ok(mut kinds) => {
-                    kinds.extend(match () {
-                        () if is_within => Some("the length is between"),
-                        () if last == 0 || self.len(0) == self.len(last) && found.len() == self.len(0) => None,
-                        () if moment == last || found.len() == self.len(last) => Some("the length is kept"),
-                        () if moment == 0 || found.len() == self.len(0) => Some("the length is lost"),
-                        () => Some("the length is from the middle"),
+                    kinds.extend(if is_within {
+                        Some("the length is between")
+                    } else if last == 0 || self.len(0) == self.len(last) && found.len() == self.len(0) {
+                        None
+                    } else if moment == last || found.len() == self.len(last) {
+                        Some("the length is kept")
+                    } else if moment == 0 || found.len() == self.len(0) {
+                        Some("the length is lost")
+                    } else {
+                        Some("the length is from the middle")
                     });
                     return Ok(kinds);
                 }

@@ -119,7 +119,8 @@ impl Check for RegularReads {
 }
 
 fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation> {
-    let (mut writes, mut snapshots): (Writes, Map<&str, (&str, Span)>) = Default::default();
+    let mut writes: Writes = Default::default();
+    let mut snapshots: Map<&str, (&str, Span)> = Default::default();
     for operation in history {
         let Some(span) = Span::of(operation) else { continue };
         match &operation.op {

@@ -53,10 +53,12 @@ fn is_in(path: &str, of: &str) -> bool {
 
 /// Whether nothing has that name, and nothing above it is a file.
 fn is_free(files: &Set<String>, path: &str) -> Result<(), NameError> {
-    match () {
-        () if files.iter().any(|file| is_in(file, path)) => Err(NameError::Exists),
-        () if files.iter().any(|file| is_in(path, file)) => Err(NameError::NotADirectory),
-        () => Ok(()),
+    if files.iter().any(|file| is_in(file, path)) {
+        Err(NameError::Exists)
+    } else if files.iter().any(|file| is_in(path, file)) {
+        Err(NameError::NotADirectory)
+    } else {
+        Ok(())
     }
 }
 

@@ -52,17 +52,22 @@ impl Mixed {
     pub(super) fn is_consistent(cx: &Context<Params>, args: Mixed) -> Result<(), Diagnostic> {
         let default = Mixed::default();
         let is_set = |share: f64, default: f64| share > 0.0 && share != default;
-        let (argument, cause) = match () {
-            () if args.reads == 1.0 && is_set(args.snapshots, default.snapshots) => ("snapshots", "reads = 1.0"),
-            () if args.reads == 0.0 && is_set(args.fresh, default.fresh) => ("fresh", "reads = 0.0"),
-            () if cx.params.location_ttl == Time::ZERO && args.fresh != default.fresh => {
-                ("fresh", "location_ttl = \"0s\"")
-            }
-            () if args.record_bytes == default.record_bytes => return Ok(()),
-            () if args.appends == 0.0 => ("record_bytes", "appends = 0.0"),
-            () if args.reads == 1.0 => ("record_bytes", "reads = 1.0"),
-            () if args.snapshots == 1.0 => ("record_bytes", "snapshots = 1.0"),
-            () => return Ok(()),
+        let (argument, cause) = if args.reads == 1.0 && is_set(args.snapshots, default.snapshots) {
+            ("snapshots", "reads = 1.0")
+        } else if args.reads == 0.0 && is_set(args.fresh, default.fresh) {
+            ("fresh", "reads = 0.0")
+        } else if cx.params.location_ttl == Time::ZERO && args.fresh != default.fresh {
+            ("fresh", "location_ttl = \"0s\"")
+        } else if args.record_bytes == default.record_bytes {
+            return Ok(());
+        } else if args.appends == 0.0 {
+            ("record_bytes", "appends = 0.0")
+        } else if args.reads == 1.0 {
+            ("record_bytes", "reads = 1.0")
+        } else if args.snapshots == 1.0 {
+            ("record_bytes", "snapshots = 1.0")
+        } else {
+            return Ok(());
         };
         Err(Diagnostic::error(format!("`{argument}` has no effect with `{cause}`")).help("remove one of the two"))
     }
@@ -84,19 +89,21 @@ pub async fn mixed(cx: Context<Params>, args: Mixed) {
         let (file, log) = (format!("file-{nth}"), format!("log-{nth}"));
         let slot = rand::below(args.slots.into()) as u32;
         let is_record = rand::chance(args.appends);
-        let _ = match () {
-            () if rand::chance(args.reads) && is_record => files.records(&log).await,
-            () if rand::chance(args.reads) => files.read(&file, slot, rand::chance(args.fresh)).await,
-            () if rand::chance(args.snapshots) => {
-                let (from, to) = copies.next(file, cx.index, value);
-                let copied = files.snapshot(&from, &to).await;
-                while let Some(old) = copies.take_old() {
-                    let _ = files.client.delete(&old, within).await;
-                }
-                copied
+        let _ = if rand::chance(args.reads) && is_record {
+            files.records(&log).await
+        } else if rand::chance(args.reads) {
+            files.read(&file, slot, rand::chance(args.fresh)).await
+        } else if rand::chance(args.snapshots) {
+            let (from, to) = copies.next(file, cx.index, value);
+            let copied = files.snapshot(&from, &to).await;
+            while let Some(old) = copies.take_old() {
+                let _ = files.client.delete(&old, within).await;
             }
-            () if is_record => files.append(&log, value, rand::between(1, (args.record_bytes / 8).max(1))).await,
-            () => files.write(&file, slot, value).await,
+            copied
+        } else if is_record {
+            files.append(&log, value, rand::between(1, (args.record_bytes / 8).max(1))).await
+        } else {
+            files.write(&file, slot, value).await
         };
     };
     pace.run(&cx, once).await;

@@ -51,15 +51,18 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
     let one = async |number| {
         let key = key(rand::below(args.keys));
         let value = format!("{}.{number};", cx.index) + &" ".repeat(args.padding);
-        let op = match () {
-            () if rand::chance(args.reads) => StoreOp::Get { key },
-            () if rand::chance(args.scans) => {
-                StoreOp::Scan { from: key, to: END.to_owned(), limit: 1 + rand::below(args.keys) as usize }
-            }
-            () if rand::chance(args.swaps) => StoreOp::Cas { key, expected: seen.take(), new: value },
-            () if rand::chance(args.deletes) => StoreOp::Delete { key },
-            () if rand::chance(args.appends) => StoreOp::Append { key, value },
-            () => StoreOp::Put { key, value },
+        let op = if rand::chance(args.reads) {
+            StoreOp::Get { key }
+        } else if rand::chance(args.scans) {
+            StoreOp::Scan { from: key, to: END.to_owned(), limit: 1 + rand::below(args.keys) as usize }
+        } else if rand::chance(args.swaps) {
+            StoreOp::Cas { key, expected: seen.take(), new: value }
+        } else if rand::chance(args.deletes) {
+            StoreOp::Delete { key }
+        } else if rand::chance(args.appends) {
+            StoreOp::Append { key, value }
+        } else {
+            StoreOp::Put { key, value }
         };
         let anywhere = rand::chance(args.anywhere);
         let done = cx.record(op.clone(), client.perform(op, anywhere, pace.deadline())).await;

@@ -56,18 +56,17 @@ pub(crate) async fn client(handle: &mut ClientHandle, me: u64, generic: Generic,
     while !done.get() {
         let of = if generic.any_key { rand::below(generic.clients) } else { me };
         let value = format!("x {me} {writes} y");
-        match () {
-            () if rand::chance(0.5) => {
-                handle.append(&key(of), &value).await?;
-                expected += &value;
-                writes += 1;
-            }
-            () if generic.any_key && rand::chance(0.1) => {
-                handle.put(&key(of), &value).await?;
-                writes += 1;
-            }
-            () if generic.any_key => drop(handle.get(&key(of)).await?),
-            () => handle.expect(&key(of), &expected).await?,
+        if rand::chance(0.5) {
+            handle.append(&key(of), &value).await?;
+            expected += &value;
+            writes += 1;
+        } else if generic.any_key && rand::chance(0.1) {
+            handle.put(&key(of), &value).await?;
+            writes += 1;
+        } else if generic.any_key {
+            drop(handle.get(&key(of)).await?)
+        } else {
+            handle.expect(&key(of), &expected).await?
         }
         // As many operations with many clients as with few.
         time::sleep(rand::duration(ms(0), ms(8 * generic.clients))).await;

@@ -110,15 +110,17 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
         };
         let is_empty = u64::is_multiple_of(number, args.empty_every);
         let value = if is_empty { String::new() } else { format!("{}.{number}{filler};", cx.index) };
-        let op = match () {
-            () if rand::chance(args.reads) => StoreOp::Get { key },
-            () if rand::chance(args.swaps) => {
-                let (key, expected) = seen.take().unwrap_or((key, None));
-                StoreOp::Cas { key, expected, new: value }
-            }
-            () if rand::chance(args.deletes) => StoreOp::Delete { key },
-            () if rand::chance(args.appends) => StoreOp::Append { key, value },
-            () => StoreOp::Put { key, value },
+        let op = if rand::chance(args.reads) {
+            StoreOp::Get { key }
+        } else if rand::chance(args.swaps) {
+            let (key, expected) = seen.take().unwrap_or((key, None));
+            StoreOp::Cas { key, expected, new: value }
+        } else if rand::chance(args.deletes) {
+            StoreOp::Delete { key }
+        } else if rand::chance(args.appends) {
+            StoreOp::Append { key, value }
+        } else {
+            StoreOp::Put { key, value }
         };
         let anywhere = rand::chance(args.anywhere);
         let began = time::now();
