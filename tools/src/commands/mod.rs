@@ -24,6 +24,8 @@ mod replay;
 mod reports;
 mod schema;
 mod shrink;
+#[cfg(test)]
+mod surface;
 mod sweep;
 mod test;
 mod wrap;
@@ -195,26 +197,5 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),
         Command::Worker => serve::run(&registry, &Writers { bundle: bundle::write, partial: partial::write }),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_flags_go_together() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn each_command_is_in_one_group() {
-        let cli = Cli::command();
-        let shown = cli.get_subcommands().filter(|command| !command.is_hide_set());
-        let mut all: Vec<&str> = shown.map(clap::Command::get_name).collect();
-        let mut grouped = GROUPS.map(|(_, names)| names).concat();
-        all.sort_unstable();
-        grouped.sort_unstable();
-        assert_eq!(grouped, all);
     }
 }
