@@ -18,24 +18,38 @@ pub(crate) enum Written {
     Taken,
 }
 
-/// Writes a file atomically. An existing file is replaced only with `force`.
+/// Writes a file atomically, and replaces an existing one.
 ///
 /// # Errors
 ///
-/// If the folder does not exist or cannot be written to.
-pub(crate) fn write(file: &Path, content: impl AsRef<[u8]>, force: bool) -> io::Result<Written> {
-    let mut whole = beside(file)?;
-    whole.write_all(content.as_ref())?;
-    whole.as_file().sync_all()?;
-    let persisted = if force { whole.persist(file) } else { whole.persist_noclobber(file) };
-    match persisted {
+/// If the directory does not exist or cannot be written to.
+pub(crate) fn replace(file: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
+    staged(file, content.as_ref())?.persist(file)?;
+    Ok(())
+}
+
+/// Writes a file atomically, unless it exists.
+///
+/// # Errors
+///
+/// If the directory does not exist or cannot be written to.
+pub(crate) fn write_new(file: &Path, content: impl AsRef<[u8]>) -> io::Result<Written> {
+    match staged(file, content.as_ref())?.persist_noclobber(file) {
         Ok(_) => Ok(Written::Whole),
         Err(error) if error.error.kind() == ErrorKind::AlreadyExists => Ok(Written::Taken),
         Err(error) => Err(error.error),
     }
 }
 
-/// Refuses to replace a file, before anything runs.
+/// A synced temporary file with the content, ready to be renamed to `file`.
+fn staged(file: &Path, content: &[u8]) -> io::Result<NamedTempFile> {
+    let mut staged = beside(file)?;
+    staged.write_all(content)?;
+    staged.as_file().sync_all()?;
+    Ok(staged)
+}
+
+/// Checks the output file of a command before anything runs. `force` is the flag `--force`.
 ///
 /// # Errors
 ///
@@ -59,7 +73,10 @@ pub(crate) fn check_free(file: &Path, force: bool) -> Result<()> {
 /// If the file has appeared since the check, or cannot be written.
 pub(crate) fn create(file: &Path, content: impl AsRef<[u8]>, force: bool, what: &str) -> Result<()> {
     let cannot = || format!("cannot write {what} to `{}`", file.display());
-    match write(file, content, force).with_context(cannot)? {
+    if force {
+        return replace(file, content).with_context(cannot);
+    }
+    match write_new(file, content).with_context(cannot)? {
         Written::Whole => Ok(()),
         Written::Taken => Err(taken(file)),
     }
@@ -120,12 +137,12 @@ impl Destination {
         }
     }
 
-    /// Writes the file atomically. Only `force` replaces an existing file.
+    /// Writes the file atomically, and replaces an existing one.
     ///
     /// # Errors
     ///
     /// If that is not possible any more.
-    pub(crate) fn write(&self, text: &str, force: bool) -> Result<Written> {
-        write(&self.0, text, force).with_context(|| format!("cannot write `{}`", self.0.display()))
+    pub(crate) fn write(&self, text: &str) -> Result<()> {
+        replace(&self.0, text).with_context(|| format!("cannot write `{}`", self.0.display()))
     }
 }

@@ -302,7 +302,7 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
     let mut sweep = sweep.and_then(|flags| SweepArgs::from_arg_matches(&flags)).map_err(super::error::Usage)?;
     let folder = files::folder(&file);
     fs::create_dir_all(folder).with_context(|| format!("cannot create `{}`", folder.display()))?;
-    files::create(&file, text, true, "the scenario")?;
+    files::replace(&file, text).with_context(|| format!("cannot write `{}`", file.display()))?;
     console.say(&format!("the scenario is {}\n", file.display()));
     sweep.scenarios = vec![file];
     sweep.parallel = parallel;

@@ -56,7 +56,7 @@ pub(crate) fn record_digest(file: &Path, digest: &str) -> Result<()> {
     let mut source = fs::read_to_string(file).with_context(|| format!("cannot read `{}`", file.display()))?;
     let span = digest_span(&source).with_context(|| format!("`{}` no longer has a digest", file.display()))?;
     source.replace_range(span, &format!("\"{digest}\""));
-    files::create(file, source, true, "the digest")
+    files::replace(file, source).with_context(|| format!("cannot write `{}`", file.display()))
 }
 
 fn digest_span(source: &str) -> Option<Range<usize>> {

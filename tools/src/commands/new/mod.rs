@@ -124,7 +124,7 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     };
     let cannot = || format!("cannot write `{path}`");
     fs::create_dir_all(files::folder(&file)).with_context(cannot)?;
-    if files::write(&file, &text, false).with_context(cannot)? == Written::Taken {
+    if files::write_new(&file, &text).with_context(cannot)? == Written::Taken {
         return Err(BadInput::error(format!("`{path}` already exists"), "choose another name"));
     }
     let path = text::quoted(&path);

@@ -25,9 +25,9 @@ pub(super) fn run(results: &Path, file: &Path, reports: &Reports, console: &Cons
     let page_file = Destination::check(file)?;
     let markdown_file = reports.markdown.as_deref().map(Destination::check).transpose()?;
     let trends = records::load(results)?;
-    page_file.write(&page::html(&trends), true)?;
+    page_file.write(&page::html(&trends))?;
     if let Some(markdown_file) = markdown_file {
-        markdown_file.write(&markdown::page(&trends), true)?;
+        markdown_file.write(&markdown::page(&trends))?;
     }
     if reports.json {
         console.json(&json::line(&trends))?;

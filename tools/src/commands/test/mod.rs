@@ -129,7 +129,7 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     let mut all = Vec::new();
     let exit = run_suites(args, &libtest, &trial, console, &mut all);
     if let Some(junit) = junit {
-        junit.write(&report::junit(&all, exit.as_ref().err())?, true)?;
+        junit.write(&report::junit(&all, exit.as_ref().err())?)?;
     }
     exit
 }

@@ -67,8 +67,8 @@ impl Files {
     }
 
     fn write_both(&self, junit: impl FnOnce() -> Result<String>, markdown: impl FnOnce() -> String) -> Result<()> {
-        let junit = self.junit.as_ref().map(|place| place.write(&junit()?, true)).transpose();
-        let markdown = self.markdown.as_ref().map(|place| place.write(&markdown(), true)).transpose();
+        let junit = self.junit.as_ref().map(|place| place.write(&junit()?)).transpose();
+        let markdown = self.markdown.as_ref().map(|place| place.write(&markdown())).transpose();
         junit.and(markdown).map(drop)
     }
 }

@@ -88,7 +88,7 @@ impl SweepFolder {
         }
         let stored = Stored { format: FORMAT, revision: Revision::here(), definition };
         let (path, text) = (results.join(SWEEPS).join(stored.name()), serde_json::to_string(&stored)? + "\n");
-        match fs::create_dir_all(&path).and_then(|()| files::write(&path.join(DEFINITION), text, true)) {
+        match fs::create_dir_all(&path).and_then(|()| files::replace(&path.join(DEFINITION), text)) {
             Ok(_) => Ok(stored.at(path)),
             Err(error) => {
                 let title = format!("cannot write results to `{}`: {error}", results.display());

@@ -36,7 +36,7 @@ impl SweepFolder {
         let kept = read(&file).ok().filter(|old| *old == record || !record.replaces(old));
         let write = || {
             fs::create_dir_all(&folder)?;
-            files::write(&file, serde_json::to_string(&record)? + "\n", true)
+            files::replace(&file, serde_json::to_string(&record)? + "\n")
         };
         if kept.is_none()
             && let Err(error) = write()

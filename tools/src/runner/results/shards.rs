@@ -83,7 +83,7 @@ impl SweepFolder {
         let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
         gzip.write_all(&bincode::options().serialize(&(head, totals))?)?;
         let file = if has_ended { &done } else { &part };
-        files::write(file, gzip.finish()?, true)
+        files::replace(file, gzip.finish()?)
             .with_context(|| format!("cannot write the results to `{}`", file.display()))?;
         if has_ended {
             // If it stays, the final file takes precedence.

@@ -211,7 +211,7 @@ impl Trial<'_> {
         }
         let path = Path::new(task.scenario.path());
         fs::create_dir_all(files::folder(path))?;
-        files::create(path, task.scenario.source(), true, "the scenario")?;
+        files::replace(path, task.scenario.source()).with_context(|| format!("cannot write `{}`", path.display()))?;
         if !death::is_death(&report) || failure.identity == death::HANG {
             let run = Run { scenario: 0, seed: report.seed };
             let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
