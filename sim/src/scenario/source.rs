@@ -26,7 +26,7 @@ impl Source {
             Ok(text) => (Source::new(&name, &text), Vec::new()),
             Err(error) => {
                 let problem = Diagnostic::error(format!("cannot read the scenario: {error}"))
-                    .help("give the path of a scenario file; `cargo dst list` shows all there are");
+                    .help("give the path of a scenario file; `cargo dst list scenarios` lists them");
                 (Source::new(&name, ""), vec![problem])
             }
         }

@@ -10,7 +10,8 @@
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
 //! | `trends` | many sweeps across commits: bugs by state, and the page of `merge --trends` |
-//! | `sweep`, `test`, `shrink`, `likelihood` | the results of these commands |
+//! | `sweep`, `test`, `shrink` | the results of these commands |
+//! | `likelihood` | the chart of `explain --likelihood` |
 
 pub(crate) mod bundle;
 pub(crate) mod explain;
