@@ -67,6 +67,11 @@ const TABLES_OF_SETTINGS: [&str; 5] = ["system", "args", "with", "raft", "dfs"];
 
 /// The error for a former name, if its present name is among the `valid` ones.
 pub(super) fn error<'a>(name: &str, valid: impl IntoIterator<Item = &'a str>) -> Option<Diagnostic> {
+    if name == "stop_at_known" {
+        let help = "remove it: a known failure ends its run, unless its entry is `{ continue_after = SIGNATURE }`";
+        let error = Diagnostic::error("`stop_at_known` has been removed").label("a former key").help(help);
+        return valid.into_iter().any(|valid| valid == "known").then_some(error);
+    }
     let (_, new) = [FAULTS, BOUNDS, SETTINGS].into_iter().flatten().find(|(former, _)| *former == name)?;
     valid.into_iter().find(|valid| valid == new)?;
     let help = match name.rsplit_once('_') {

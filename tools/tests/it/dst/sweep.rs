@@ -294,20 +294,22 @@ fn a_sweep_says_when_more_seeds_reach_nothing_new() {
 #[test]
 fn known_failures_are_counted() {
     let calm = std::fs::read_to_string("tests/scenarios/calm.toml").unwrap();
-    let knowing = |known: &str, line: &str| {
+    let knowing = |keys: &str, line: &str| {
         let directory = Results::new();
-        std::fs::write(directory.0.path().join("s.toml"), format!("{calm}[expect]\nknown = [{known}]")).unwrap();
+        std::fs::write(directory.0.path().join("s.toml"), format!("{calm}[expect]\n{keys}")).unwrap();
         directory.dst(&format!("{line} --planted forgetful.stale"))
     };
-    for known in ["'linearizable'", "{ continue_after = 'linearizable' }"] {
+    for known in ["known = ['linearizable']", "known = [{ continue_after = 'linearizable' }]"] {
         let sweep = knowing(known, "sweep @ --seeds 4").expect(Exit::Passed);
         assert!(sweep.out.contains("with the known linearizable"), "{}", sweep.out);
         let replay = knowing(known, "replay @/s.toml 0").expect(Exit::Passed);
         assert!(replay.out.contains("known linearizable"), "{}", replay.out);
     }
-    knowing("'panic'", "sweep @ --seeds 4").expect(Exit::BugFound);
-    let wrong = knowing("{ continue = 'panic' }", "sweep @").expect(Exit::BadInput);
+    knowing("known = ['panic']", "sweep @ --seeds 4").expect(Exit::BugFound);
+    let wrong = knowing("known = [{ continue = 'panic' }]", "sweep @").expect(Exit::BadInput);
     assert!(wrong.err.contains("{ continue_after = SIGNATURE }"), "{}", wrong.err);
+    let former = knowing("stop_at_known = true", "sweep @").expect(Exit::BadInput);
+    assert!(former.err.contains("`stop_at_known` has been removed"), "{}", former.err);
 }
 
 #[test]

@@ -103,8 +103,7 @@ fn a_shard_that_fails_shows_its_error() {
 #[ignore = "needs a cluster"]
 fn a_printed_job_has_shards_beyond_the_highest_index() {
     let project = project();
-    let mut print =
-        project.submit(r"scenarios/lock/expiry.toml --seeds 1002 --tasks 1002 --print -- --comment=#it's\");
+    let mut print = project.submit(r"scenarios/lock/expiry.toml --seeds 1002 --tasks 1002 --print -- --comment=#it's\");
     print.end(0);
     let further = print.read("out").lines().find_map(|line| line.strip_prefix("# Also submit: ").map(str::to_owned));
     let file = print.output.path().join("out");
