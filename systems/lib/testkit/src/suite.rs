@@ -30,7 +30,7 @@ const CORNERS: u64 = 100;
 /// The number of random values of each replicated state.
 const STATES: u64 = 256;
 
-/// The `main` of a system's `tests/scenarios.rs`, which has `harness = false`. It takes the arguments of libtest.
+/// The tests that every system has. The name of each begins with that of the system, as in `lock::scenario::expiry`.
 ///
 /// | test | shows |
 /// |---|---|
@@ -42,6 +42,8 @@ const STATES: u64 = 256;
 /// | `frozen` | a frozen run has the same world digest and failure |
 /// | `snapshot::TYPE` | any value of a [replicated state](Suite::state) survives a snapshot |
 pub struct Suite {
+    /// The name of the system.
+    name: String,
     scenarios: Scenarios,
     rare: &'static [&'static str],
     trials: Vec<Trial>,
@@ -50,7 +52,7 @@ pub struct Suite {
 impl Suite {
     /// The tests of a system with the scenarios in `scenarios/NAME`, one of which is `swarm`.
     pub fn of(system: fn() -> Box<dyn DynSystem>) -> Suite {
-        Suite { scenarios: Scenarios::of(system), rare: &[], trials: Vec::new() }
+        Suite { name: system().description().name, scenarios: Scenarios::of(system), rare: &[], trials: Vec::new() }
     }
 
     /// Names the events that happen only in a scenario of `scenarios/large`.
@@ -65,13 +67,19 @@ impl Suite {
         self
     }
 
-    /// Runs the tests that the arguments of the process select.
-    pub fn run(mut self) -> ExitCode {
+    /// The `main` of a test program with `harness = false`. It takes the arguments of libtest.
+    pub fn run_all(suites: impl IntoIterator<Item = Suite>) -> ExitCode {
+        let trials = suites.into_iter().flat_map(Suite::into_trials).collect();
+        libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    }
+
+    fn into_trials(mut self) -> Vec<Trial> {
         let (scenarios, rare) = (self.scenarios, self.rare);
         let description = scenarios.0().description();
         for name in scenarios.names() {
             let (test, file) = (format!("scenario::{name}"), format!("scenarios/{}/{name}.toml", description.name));
-            self.add(test.clone(), move |of| Test::new(test, SEEDS).scenario(&[&*of.0()], &root(), &file));
+            let runner = Test::new(format!("{}::{test}", self.name), SEEDS);
+            self.add(test, move |of| runner.scenario(&[&*of.0()], &root(), &file));
         }
         for name in scenarios.names().into_iter().filter(|name| name.ends_with("swarm")) {
             let trial = self.trial(format!("corners::{name}"), move |of| corners_pass(of, &name));
@@ -90,7 +98,7 @@ impl Suite {
         self.add("declarations".into(), declarations_are_complete);
         self.add("events".into(), move |of| every_event_happens(of, rare));
         self.add("frozen".into(), frozen_runs_are_the_same);
-        libtest_mimic::run(&Arguments::from_args(), self.trials).exit_code()
+        self.trials
     }
 
     fn add(&mut self, name: String, test: impl FnOnce(Scenarios) + Send + 'static) {
@@ -99,7 +107,7 @@ impl Suite {
 
     fn trial(&self, name: String, test: impl FnOnce(Scenarios) + Send + 'static) -> Trial {
         let scenarios = self.scenarios;
-        Trial::test(name, move || {
+        Trial::test(format!("{}::{name}", self.name), move || {
             test(scenarios);
             Ok(())
         })

@@ -1,5 +1,0 @@
-//! The tests that every system has: see [`testkit::Suite`].
-
-fn main() -> std::process::ExitCode {
-    testkit::Suite::of(mapreduce::system).state::<mapreduce::scheduler::Scheduler>().run()
-}

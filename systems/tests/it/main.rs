@@ -1,0 +1,13 @@
+//! The integration tests of the systems and of their libraries, with a module for each. They are one program, so that
+//! the code that they share is compiled and linked once.
+
+mod cache;
+mod journal;
+mod kv;
+mod mapreduce;
+mod primary_backup;
+mod raft;
+mod rsm;
+mod shardkv;
+mod storage;
+mod txn;
