@@ -1,7 +1,7 @@
 //! A headless Chromium, driven over its debugging pipe: JSON messages of the DevTools protocol, each with a zero byte
 //! behind it.
 
-use std::io::{BufRead, BufReader, Write, stderr};
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -17,12 +17,6 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 const PROGRAMS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
 
-/// Says that a test needs a program that is not installed. Not by `eprintln`, which a test that passes does not show.
-#[allow(clippy::explicit_write)]
-pub(crate) fn skipped(test: &str, program: &str) {
-    writeln!(stderr(), "{test}: skipped, because no {program} is installed").unwrap();
-}
-
 /// A browser with one page. It ends when it is dropped.
 pub(crate) struct Browser {
     process: Child,
@@ -36,15 +30,12 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Starts one, or says on stderr why not: there may be none on this machine.
-    pub(crate) fn start(test: &str) -> Option<Browser> {
+    /// Starts a browser. Panics if none is installed.
+    pub(crate) fn start() -> Browser {
         let is_there = |program: &&&str| {
             Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
         };
-        let Some(program) = PROGRAMS.iter().find(is_there) else {
-            skipped(test, "Chromium");
-            return None;
-        };
+        let program = PROGRAMS.iter().find(is_there).expect("Chromium is installed");
         let profile = tempfile::tempdir().unwrap();
         // Chromium's sandbox refuses root.
         let sandbox =
@@ -74,7 +65,7 @@ impl Browser {
         for domain in ["Runtime", "Log", "Page"] {
             browser.ask(&format!("{domain}.enable"), json!({}));
         }
-        Some(browser)
+        browser
     }
 
     /// Calls a method of the protocol.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
 //! | the same, if it begins with `cargo install` | is run only by an ignored test, with the installed programs in `PATH` |
+//! | a `gdb` command in it | is run only by an ignored test |
 //! | `toml` | is written to the file that its first line names, for later commands |
 //! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
 //! | `yaml` | is an excerpt of its nightly workflow |
@@ -12,7 +13,6 @@
 //! A line `...` stands for omitted lines, and a final `…` for the rest of a line.
 
 use std::fs;
-use std::io::{Write, stderr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -45,7 +45,21 @@ fn the_blocks_of_an_installed_dst_are_real() {
     assert!(commands >= 9, "{commands}");
 }
 
+#[test]
+#[ignore = "needs gdb: .ci/run gdb"]
+fn gdb_prints_what_the_guide_shows() {
+    let mut sessions = 0;
+    for text in pages().iter().map(|page| fs::read_to_string(page).unwrap()) {
+        for (command, shown) in text.split("```").flat_map(steps).filter(|(command, _)| command.starts_with(GDB)) {
+            check_command(scratch().path(), command, shown);
+            sessions += 1;
+        }
+    }
+    assert!(sessions > 0);
+}
+
 const INSTALLED: &str = "console\n$ cargo install ";
+const GDB: &str = "gdb ";
 
 /// Each command of a block, with the output that is shown.
 fn steps(block: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -60,7 +74,7 @@ fn check_page(text: &str) -> usize {
         match block.split_once('\n').unwrap() {
             ("console", _) if block.starts_with(INSTALLED) => {}
             ("console", _) => {
-                for (command, shown) in steps(block) {
+                for (command, shown) in steps(block).filter(|(command, _)| !command.starts_with(GDB)) {
                     check_command(folder.path(), command, shown);
                     commands += 1;
                 }
@@ -99,11 +113,6 @@ fn check_command(folder: &Path, command: &str, shown: &str) {
     if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/suite ") {
         return;
     }
-    let is_gdb = command.starts_with("gdb ");
-    if is_gdb && Command::new("gdb").arg("--version").output().is_err() {
-        // The test harness would capture `eprintln`.
-        return stderr().write_all(b"the guide's debugger session: skipped, because no gdb is installed\n").unwrap();
-    }
     let script = command.replace("cargo dst", "\"$0\"").replace("target/debug/dst", "\"$0\"") + " 2>&1";
     let output =
         Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_dst")]).current_dir(folder).output().unwrap();
@@ -111,7 +120,7 @@ fn check_command(folder: &Path, command: &str, shown: &str) {
     // A story is no verdict.
     let fails = shown.lines().any(|line| line.starts_with("FAIL")) && !command.contains("dst explain ");
     assert_eq!(output.status.code(), Some(i32::from(fails)), "the exit code of `{command}`\n{printed}");
-    if is_gdb {
+    if command.starts_with(GDB) {
         // Line numbers change with every edit of the system, and the alignment changes with them.
         assert_shows(command, &printed, shown, |line| line.replace(|c: char| c.is_ascii_digit() || c == ' ', ""));
     } else {

@@ -9,7 +9,7 @@ use tools::Exit;
 
 use super::dst;
 use super::replay::failing;
-use crate::browser::{Browser, skipped};
+use crate::browser::Browser;
 
 /// The page of a run, in a folder.
 fn page(folder: &Path, run: &str) -> PathBuf {
@@ -73,8 +73,9 @@ fn what_is_no_run_is_bad_input() {
 }
 
 #[test]
+#[ignore = "needs Chromium: .ci/run browser"]
 fn the_page_works_in_a_browser() {
-    let Some(mut browser) = Browser::start("the_page_works_in_a_browser") else { return };
+    let mut browser = Browser::start();
     let folder = tempfile::tempdir().unwrap();
     let url = format!("file://{}", page(folder.path(), &crash()).display());
     for (scheme, ground) in [("light", "rgb(255, 255, 255)"), ("dark", "rgb(20, 24, 31)")] {
@@ -125,10 +126,9 @@ fn the_page_works_in_a_browser() {
 }
 
 #[test]
-fn a_frame_draws_what_fits_the_window_however_long_the_run_is() {
-    let Some(mut browser) = Browser::start("a_frame_draws_what_fits_the_window_however_long_the_run_is") else {
-        return;
-    };
+#[ignore = "needs Chromium: .ci/run browser"]
+fn a_frame_of_a_long_run_draws_only_what_fits_the_window_of_a_browser() {
+    let mut browser = Browser::start();
     let folder = tempfile::tempdir().unwrap();
     let url = format!("file://{}", page(folder.path(), "tests/others/long.toml 1").display());
     browser.ask("Performance.enable", json!({ "timeDomain": "threadTicks" }));
@@ -158,6 +158,7 @@ fn a_frame_draws_what_fits_the_window_however_long_the_run_is() {
 /// The page's script without a page: filters, causes, the scale of time. Node is not needed to build or to use the
 /// page.
 #[test]
+#[ignore = "needs Node.js: .ci/run browser"]
 fn the_logic_of_the_page_holds_without_a_browser() {
     let script =
         ["run.js", "timeline.js"].map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
@@ -185,10 +186,7 @@ fn the_logic_of_the_page_holds_without_a_browser() {
             stamp: stamp(8225684904), rows: stacked([{ from: 0, to: 5 }, { from: 1, to: 2 }, { from: 3, to: 4 }]).map((of) => of.row),
         }));
     "##;
-    let Ok(ended) = Command::new("node").args(["-e", &(script.concat() + test)]).output() else {
-        skipped("the_logic_of_the_page_holds_without_a_browser", "Node");
-        return;
-    };
+    let ended = Command::new("node").args(["-e", &(script.concat() + test)]).output().expect("Node.js is installed");
     assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
     let found: serde_json::Value = serde_json::from_slice(&ended.stdout).unwrap();
     let expected = json!({
@@ -225,8 +223,9 @@ fn the_chart_of_the_page_has_the_samples_of_likelihood() {
 }
 
 #[test]
-fn lanes_show_pauses_and_refused_faults_have_no_band() {
-    let Some(mut browser) = Browser::start("lanes_show_pauses_and_refused_faults_have_no_band") else { return };
+#[ignore = "needs Chromium: .ci/run browser"]
+fn lanes_show_pauses_and_no_refused_faults_in_a_browser() {
+    let mut browser = Browser::start();
     let folder = tempfile::tempdir().unwrap();
     let scenario = folder.path().join("paused.toml");
     let text = r#"

@@ -8,20 +8,27 @@ use tools::Exit;
 
 use super::dst;
 use super::replay::failing;
-use crate::browser::skipped;
 
 fn crash() -> String {
     format!("tests/scenarios/crash.toml {}", failing())
 }
 
 #[test]
-fn packets_are_read_by_tshark() {
+fn a_capture_is_the_same_each_time() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.pcapng");
     dst(&format!("export {} --pcap {}", crash(), file.display())).expect(Exit::Passed);
     let bytes = fs::read(&file).unwrap();
     dst(&format!("export {} --force --pcap {}", crash(), file.display())).expect(Exit::Passed);
     assert_eq!(fs::read(&file).unwrap(), bytes);
+}
+
+#[test]
+#[ignore = "needs tshark: .ci/run tshark"]
+fn packets_are_read_by_tshark() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.pcapng");
+    dst(&format!("export {} --pcap {}", crash(), file.display())).expect(Exit::Passed);
     let fields = [
         "frame.time_epoch",
         "frame.interface_name",
@@ -36,10 +43,7 @@ fn packets_are_read_by_tshark() {
     for field in fields {
         tshark.args(["-e", field]);
     }
-    let Ok(shown) = tshark.output() else {
-        skipped("packets_are_read_by_tshark", "tshark");
-        return;
-    };
+    let shown = tshark.output().expect("tshark is installed");
     assert!(shown.status.success(), "{}", String::from_utf8_lossy(&shown.stderr));
     let shown = String::from_utf8(shown.stdout).unwrap();
     let packets: Vec<Vec<&str>> = shown.lines().map(|line| line.split('\t').collect()).collect();

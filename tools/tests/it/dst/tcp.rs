@@ -12,7 +12,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tools::Exit;
 
 use super::{Ended, dst_of};
-use crate::browser::skipped;
 
 /// Answers one request with a value that nobody wrote, and much else.
 struct Web;
@@ -70,22 +69,20 @@ fn a_story_names_the_segments_that_begin_a_request_and_a_reply() {
 }
 
 #[test]
+#[ignore = "needs tshark: .ci/run tshark"]
 fn tshark_follows_a_stream() {
     let folder = tempfile::tempdir().unwrap();
     dst(&folder, "export @/s.toml 1 --pcap @/run.pcapng");
     let tshark = |args: &str| {
         let output =
             Command::new("tshark").arg("-r").arg(folder.path().join("run.pcapng")).args(args.split(' ')).output();
-        output.ok().map(|output| String::from_utf8(output.stdout).unwrap())
+        String::from_utf8(output.expect("tshark is installed").stdout).unwrap()
     };
-    let Some(packets) = tshark("-o tcp.check_checksum:TRUE -T fields -e tcp.checksum.status -e frame.comment") else {
-        skipped("tshark_follows_a_stream", "tshark");
-        return;
-    };
+    let packets = tshark("-o tcp.check_checksum:TRUE -T fields -e tcp.checksum.status -e frame.comment");
     assert!(packets.lines().all(|packet| packet.starts_with("1\t")), "a checksum is wrong: {packets}");
     assert!(packets.contains("LOST") && packets.contains(" ACK,"), "{packets}");
     // Lines of hexadecimal digits; those of the server are indented.
-    let followed = tshark("-q -z follow,tcp,raw,0").unwrap();
+    let followed = tshark("-q -z follow,tcp,raw,0");
     let bytes_of = |is_server: bool| -> String {
         let lines = followed.lines().filter(|line| line.starts_with('\t') == is_server).map(str::trim);
         lines.filter(|line| line.bytes().all(|byte| byte.is_ascii_hexdigit())).collect()

@@ -87,7 +87,9 @@ fn a_file_system_without_execution_is_named() {
         command
     };
     if !unshare().arg("true").status().is_ok_and(|status| status.success()) {
-        return crate::browser::skipped("a program on a noexec mount", "user namespaces");
+        // The test harness would capture `eprintln`.
+        let note = b"a program on a noexec mount: skipped, because user namespaces are not available\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
     }
     for (path, file) in [("client", "/client as code"), ("lib", "/libcode.so as code")] {
         let mut command = unshare();

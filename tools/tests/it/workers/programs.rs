@@ -9,7 +9,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{Ended, example, launch};
-use crate::browser::{Browser, skipped};
+use crate::browser::Browser;
 
 const SOURCE: &str = include_str!("../../program/ticker.rs");
 const BUILDING: &str = "building ticker with counted atomics";
@@ -206,7 +206,7 @@ fn shards_need_no_build_and_are_not_mixed_with_those_of_another_program() {
 }
 
 #[test]
-fn the_trace_the_story_and_the_page_show_output_and_terminate() {
+fn the_trace_and_the_story_show_output_and_terminate() {
     let project = Project::new();
     let trace = project.dst("replay stopped.toml 1 --trace").expect(1).prints("server-1  log      stdout: tick 1");
     assert!(!trace.out.contains("syscall"));
@@ -215,9 +215,14 @@ fn the_trace_the_story_and_the_page_show_output_and_terminate() {
     story.prints("server-0 prints to stderr: the lock is taken").prints("server-1 prints to stdout: tick");
     let small = project.dst("shrink stopped.toml 1").expect(0).prints("do = { terminate = ");
     assert!(!small.out.contains("pause") && !small.out.contains("pct"), "{}", small.out);
+}
 
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_page_shows_output_in_a_browser() {
+    let project = Project::new();
     project.dst("explain stopped.toml 1").expect(0);
-    let Some(mut browser) = Browser::start("the page of a program") else { return };
+    let mut browser = Browser::start();
     browser.open(&format!("file://{}", project.path("run.html").display()), (1280, 800), "light");
     browser.value("[...document.querySelectorAll('nav button')].find((tab) => tab.textContent == 'Output').click()");
     browser.value("document.querySelectorAll('.pane:not([hidden]) li')[3].click()");
@@ -238,13 +243,17 @@ fn a_loop_that_never_yields_is_named_by_its_place() {
 }
 
 #[test]
-fn a_breakpoint_shows_the_frames_of_the_program_and_gdb_stops_there() {
+fn a_breakpoint_shows_the_frames_of_the_program() {
+    let stopped = Project::new().dst("replay calm.toml 1 --break-at 250ms").expect(0);
+    stopped.says("stdout: tick 3").says(&place("tick {number}"));
+}
+
+#[test]
+#[ignore = "needs gdb: .ci/run gdb"]
+fn gdb_stops_at_a_breakpoint_in_the_program() {
     let project = Project::new();
     let printing = place("tick {number}");
-    let stopped = project.dst("replay calm.toml 1 --break-at 250ms").expect(0).says("stdout: tick 3").says(&printing);
-    if Command::new("gdb").arg("--version").output().is_err() {
-        return skipped("a breakpoint in a program", "gdb");
-    }
+    let stopped = project.dst("replay calm.toml 1 --break-at 250ms").expect(0);
     let command = stopped.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
     let more = "-batch -nx -ex bt -ex 'break ticker::tick' -ex continue -ex delete -ex continue --args";
     let mut shell = Command::new("sh");

@@ -81,6 +81,17 @@ fn says(text: &str, part: &str) {
 
 #[test]
 fn a_bug_appears_is_fixed_and_returns() {
+    follow_a_bug(None);
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_course_of_a_bug_is_shown_in_a_browser() {
+    follow_a_bug(Some(Browser::start()));
+}
+
+/// Follows a bug through five commits. With a browser, it also checks the page of the report.
+fn follow_a_bug(browser: Option<Browser>) {
     let mut repository = Repository::new();
     repository.commit("");
     repository.sweep("0..20", 0);
@@ -116,7 +127,7 @@ fn a_bug_appears_is_fixed_and_returns() {
     says(&repository.sweep("47..48", 1), &format!("; ongoing since {}\n", repository.short(2)));
     repository.expect("back", 2, 5);
 
-    let Some(mut browser) = Browser::start("the page of five commits") else { return };
+    let Some(mut browser) = browser else { return };
     let mut grounds = Vec::new();
     for (size, scheme) in [((1280, 800), "light"), ((400, 800), "dark")] {
         browser.open(&repository.url(), size, scheme);
@@ -138,6 +149,17 @@ fn a_bug_appears_is_fixed_and_returns() {
 
 #[test]
 fn text_from_the_code_under_test_stays_text() {
+    report_hostile_text(None);
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn text_from_the_code_under_test_stays_text_in_a_browser() {
+    report_hostile_text(Some(Browser::start()));
+}
+
+/// Checks the text and the Markdown of a report whose records contain markup. With a browser, it also checks the page.
+fn report_hostile_text(mut browser: Option<Browser>) {
     let mut repository = Repository::new();
     repository.commit("markup = [0, 1]");
     repository.sweep("2", 1);
@@ -155,7 +177,6 @@ fn text_from_the_code_under_test_stays_text() {
     changed["never"] = json!({ hostile: hostile });
     changed["began_ms"] = json!(u64::MAX);
     fs::write(record.path(), changed.to_string()).unwrap();
-    let mut browser = Browser::start("the page with hostile text");
     for _ in ["one commit", "two commits, with charts"] {
         let ended = dst(&repository.folder, "merge results --trends report.html --markdown report.md").end().expect(0);
         let markdown = fs::read_to_string(repository.folder.path().join("report.md")).unwrap();

@@ -88,6 +88,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
 fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     let mut github = new_crate_from_git();
     github.night(&[], &[]);
@@ -117,6 +118,7 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
 }
 
 #[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
 fn a_sweep_without_all_shards_is_red_until_a_rerun_has_finished_them() {
     let mut github = new_crate_from_git();
     github.night(&[("shard 1", Fault::Lost), ("shard 2", Fault::Lost)], &["merge", "shard 1", "shard 2"]);
@@ -135,6 +137,7 @@ fn a_sweep_without_all_shards_is_red_until_a_rerun_has_finished_them() {
 }
 
 #[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
 fn the_crate_may_be_in_a_folder_of_the_repository() {
     let mut github = new_crate_from_git();
     fs::create_dir(github.repository.path().join("simulation")).unwrap();
@@ -146,6 +149,7 @@ fn the_crate_may_be_in_a_folder_of_the_repository() {
 }
 
 #[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
 fn bad_input_is_red_and_says_why() {
     let mut github = new_crate(&[]);
     github.night(&[], &["build"]);
@@ -163,6 +167,7 @@ fn bad_input_is_red_and_says_why() {
 }
 
 #[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
 fn the_nightly_sweep_of_this_repository_finds_its_canary() {
     let mut github = GitHub::new(tempfile::tempdir().unwrap(), DST.into());
     let files = [NIGHTLY, ".github/workflows/sweep.yml", ".cargo/config.toml", "Cargo.toml"];
