@@ -7,6 +7,7 @@
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
 //! | [`minimal`] | shrinking of the planted bugs |
+//! | [`repository`] | every step of CI and every unit test is run |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`template`] | the tests of the crate that `dst new system` writes |
 //! | [`examples`] | the commands in help texts, READMEs and docs |
@@ -24,6 +25,7 @@ mod github;
 mod guide;
 mod minimal;
 mod new;
+mod repository;
 mod schema;
 mod seeds;
 #[allow(dead_code, reason = "it has a `main`")]

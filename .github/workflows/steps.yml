@@ -1,0 +1,73 @@
+# Each night: every step of `.ci/run`, in a job of its own. A test checks that the matrix is complete.
+name: steps
+
+on:
+  schedule:
+    - cron: 47 1 * * *
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  step:
+    name: ${{ matrix.step }}
+    strategy:
+      fail-fast: false
+      matrix:
+        step:
+          - format
+          - deny
+          - lint
+          - docs
+          - test
+          - browser
+          - gdb
+          - tshark
+          - github
+          - scenarios
+          - corners
+          - programs
+          - programs_lint
+          - programs_tonic
+          - programs_udp
+          - programs_sqlite
+          - programs_disk
+          - programs_redis
+          - programs_assertions
+          - programs_panics
+          - programs_maelstrom
+          - programs_digests
+          - existing_tests
+          - workflows
+          - peers
+          - slurm
+          - kubernetes
+          - differential
+          - filesystems
+          - template
+          - installed
+          - adapters
+          - adapters_programs
+          - release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # Each step installs what it needs, with `apt-get` as root or with micromamba. The clusters run in namespaces, and
+    # the real file systems on loop devices, which appear in the host's `/dev`. Tests leave orphans to `init`.
+    container:
+      image: rust:1-bookworm
+      options: --init --privileged
+      volumes:
+        - /dev:/dev
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - name: Let git read the checkout, which belongs to another user
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run "$STEP"
+        env:
+          STEP: ${{ matrix.step }}
