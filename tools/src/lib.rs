@@ -79,6 +79,7 @@ use sim::DynSystem;
 pub use base::build::set_commit;
 pub use base::exit::Exit;
 pub use commands::console::Console;
+pub use runner::registry::set_omitted_systems;
 
 /// Runs the whole program with the process's arguments and terminal.
 pub fn main(systems: Vec<Box<dyn DynSystem>>) -> ExitCode {

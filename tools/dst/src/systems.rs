@@ -1,6 +1,26 @@
-//! The systems of this repository.
+//! The systems of this repository, which the feature `systems` includes.
 
-pub(crate) fn all() -> Vec<Box<dyn sim::DynSystem>> {
+use sim::DynSystem;
+
+/// The names by which scenarios refer to the systems.
+#[cfg(any(test, not(feature = "systems")))]
+pub(crate) const NAMES: &[&str] = &[
+    "primary_backup",
+    "journal",
+    "raft",
+    "kv",
+    "shardkv",
+    "txn",
+    "ring",
+    "cache",
+    "dfs",
+    "mapreduce",
+    "lock",
+    "sequencer",
+];
+
+#[cfg(feature = "systems")]
+pub(crate) fn all() -> Vec<Box<dyn DynSystem>> {
     vec![
         primary_backup::system(),
         journal::system(),
@@ -15,4 +35,12 @@ pub(crate) fn all() -> Vec<Box<dyn sim::DynSystem>> {
         lock::system(),
         sequencer::system(),
     ]
+}
+
+#[cfg(not(feature = "systems"))]
+pub(crate) fn all() -> Vec<Box<dyn DynSystem>> {
+    let help = "in a clone of Seedbed, use `cargo dst`, or install a `dst` with all systems: \
+                `cargo install --locked --path tools/dst`";
+    tools::set_omitted_systems(NAMES, help);
+    Vec::new()
 }

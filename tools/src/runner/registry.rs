@@ -1,13 +1,35 @@
 //! The systems, by name.
 
 use std::collections::BTreeMap;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
 use sim::scenario::{Draft, suggest};
 use sim::system::{Description, PlantedInfo};
 use sim::{DynSystem, Mutation};
 
 use crate::base::exit::BadInput;
+
+/// The systems that were left out of this build, and how to get them.
+struct Omitted {
+    names: &'static [&'static str],
+    help: &'static str,
+}
+
+static OMITTED: OnceLock<Omitted> = OnceLock::new();
+
+/// Names the systems that were left out of this build, for example by a Cargo feature.
+///
+/// The error for one of these names shows `help`, which should say how to build the system. This is optional, and only
+/// the first call counts.
+pub fn set_omitted_systems(names: &'static [&'static str], help: &'static str) {
+    OMITTED.get_or_init(|| Omitted { names, help });
+}
+
+/// The help for an unknown system, if it is one that was left out of this build.
+pub(crate) fn help_for_omitted(name: &str) -> Option<String> {
+    let omitted = OMITTED.get().filter(|omitted| omitted.names.contains(&name))?;
+    Some(format!("this program was built without `{name}`; {}", omitted.help))
+}
 
 /// All systems with their descriptions.
 pub(crate) struct Registry<'a> {

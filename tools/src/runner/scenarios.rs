@@ -13,7 +13,7 @@ use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::runner::kept;
-use crate::runner::registry::{Entry, Registry};
+use crate::runner::registry::{Entry, Registry, help_for_omitted};
 
 /// The default folder of scenarios.
 pub(crate) const FOLDER: &str = "scenarios";
@@ -247,11 +247,8 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
     if let (Some((name, place)), None) = (system, entry)
         && !name.is_empty()
     {
-        let known = suggest(
-            &name,
-            "systems",
-            registry.names().chain(registry.built_in().map(|entry| &*entry.description.name)),
-        );
+        let names = registry.names().chain(registry.built_in().map(|entry| &*entry.description.name));
+        let known = help_for_omitted(&name).unwrap_or_else(|| suggest(&name, "systems", names));
         let problem = Diagnostic::error(format!("unknown system `{name}`")).at(place);
         let all = findings.diagnostics().iter().cloned().chain([problem.label("no system has this name").help(known)]);
         findings = ScenarioError::new(draft.source().clone(), all.collect());

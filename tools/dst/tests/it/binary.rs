@@ -14,6 +14,13 @@ fn it_lists_the_systems_of_this_workspace() {
     assert!(!listing["systems"].as_array().unwrap().is_empty());
 }
 
+/// A `dst` without the feature `systems` knows only their names.
+#[test]
+fn the_names_of_the_systems_are_complete() {
+    let names: Vec<String> = crate::systems::all().iter().map(|system| system.description().name).collect();
+    assert_eq!(names, crate::systems::NAMES);
+}
+
 #[test]
 fn the_overview_of_all_systems_fits_one_screen() {
     let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(crate::root()).arg("list").output().unwrap();

@@ -28,6 +28,8 @@ mod new;
 mod repository;
 mod schema;
 mod seeds;
+#[path = "../../src/systems.rs"]
+mod systems;
 #[allow(dead_code, reason = "it has a `main`")]
 #[path = "../../../template/main.rs"]
 mod template;

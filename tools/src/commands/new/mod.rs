@@ -17,7 +17,7 @@ use crate::base::exit::{BadInput, Exit};
 use crate::base::files::{self, Written};
 use crate::base::text;
 use crate::commands::console::Console;
-use crate::runner::registry::Registry;
+use crate::runner::registry::{Registry, help_for_omitted};
 use crate::runner::scenarios;
 
 /// `dst new`
@@ -105,7 +105,8 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
         let help = "`cargo dst maelstrom --output FILE` writes one from Maelstrom's flags";
         return Err(BadInput::error("the system `maelstrom` has no scenario to start from", help));
     } else if entry.is_none() && args.system != programs::SYSTEM {
-        let help = suggest(&args.system, "systems", registry.names().chain([programs::SYSTEM]));
+        let help = help_for_omitted(&args.system)
+            .unwrap_or_else(|| suggest(&args.system, "systems", registry.names().chain([programs::SYSTEM])));
         return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
     } else if entry.is_some() && !args.server.command.is_empty() {
         return Err(BadInput::error(format!("`{}` runs no given command", args.system), "name the system `programs`"));

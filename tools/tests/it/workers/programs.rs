@@ -232,6 +232,15 @@ fn the_page_shows_output_in_a_browser() {
 }
 
 #[test]
+fn the_error_for_an_omitted_system_says_how_to_build_it() {
+    let project = Project::new();
+    project.write("omitted.toml", "[system]\nname = \"tocking\"\n");
+    project.dst("sweep omitted.toml").expect(2).says("built without `tocking`; build it with `make tocking`");
+    project.write("misspelt.toml", "[system]\nname = \"tickng\"\n");
+    project.dst("sweep misspelt.toml").expect(2).says("did you mean `ticking`?");
+}
+
+#[test]
 fn a_loop_that_never_yields_is_named_by_its_place() {
     let project = Project::new();
     let summary = project.dst("sweep spin.toml --seeds 1 --timeout 2s --json").expect(1).summary();
