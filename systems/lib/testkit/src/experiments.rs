@@ -1,13 +1,18 @@
-//! Helpers for experiments: black-box tests that start servers and clients, inject crashes and partitions, and check
-//! the replies to clients.
+//! The harness of experiments: black-box tests that start servers and clients, inject crashes and partitions, and
+//! check the replies to clients.
+//!
+//! The lab of a system wraps a [`Driver`], and adds the servers and the operations of that system. [`run`] makes one
+//! run of an experiment, and [`assert_holds`] and [`assert_detects`] repeat it with several seeds.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt::Debug;
-use std::ops::Range;
 use std::time::Duration;
 
 use sim::net::LinkConfig;
-use sim::{Job, Sim, Simulated, Simulation};
+use sim::seed::{Seed, Sequence};
+use sim::{Injected, Job, NodeId, Sim, Simulated, Simulation, SimulationBuilder};
+
+use crate::transcript::{self, Transcript};
 
 /// The result of a step of an experiment, or what is wrong with it.
 pub type Result<T = (), E = String> = std::result::Result<T, E>;
@@ -27,59 +32,109 @@ pub fn unreliable() -> LinkConfig {
     LinkConfig { loss: 0.1, duplicate: 0.1, reorder: 0.1, ..LinkConfig::default() }
 }
 
-/// Starts clients, each on a node of its own.
-pub struct Clients<'a> {
-    sim: &'a Sim,
-    started: Cell<u32>,
+/// What every experiment can do from outside the simulated world, whatever its system.
+pub struct Driver<'a> {
+    /// The simulation.
+    pub sim: &'a Sim,
+    /// Where the experiment notes its steps, in a run by [`transcribe`].
+    pub transcript: Option<Transcript>,
+    clients: Cell<u32>,
+    partition: RefCell<Option<Injected>>,
+    draws: RefCell<Sequence>,
 }
 
-impl<'a> Clients<'a> {
-    /// No clients yet.
-    pub fn new(sim: &'a Sim) -> Clients<'a> {
-        Clients { sim, started: Cell::new(0) }
+impl<'a> Driver<'a> {
+    fn new(sim: &'a Sim) -> Driver<'a> {
+        let draws = RefCell::new(Sequence::of(Seed(sim.seed())));
+        Driver { sim, transcript: None, clients: Cell::new(0), partition: RefCell::default(), draws }
     }
 
-    /// Starts a client's script.
-    pub fn start<T: 'static>(&self, script: impl Future<Output = T> + 'static) -> Job<T> {
-        let number = self.started.replace(self.started.get() + 1);
-        self.sim.client(&format!("client-{number}"), script)
+    /// The virtual time since the start of the run.
+    pub fn now(&self) -> Duration {
+        Duration::from_nanos(self.sim.now_ns())
     }
 
-    /// The value of a script. `None` if it takes too long or the run has failed.
-    pub fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
-        self.sim.wait(job, most).ok()
+    /// A random number below `n`, drawn from the seed of the run.
+    pub fn below(&self, n: u64) -> u64 {
+        self.draws.borrow_mut().draw().below(n)
+    }
+
+    /// Notes a step of the experiment in the transcript, if there is one.
+    pub fn say(&self, what: &str) {
+        if let Some(transcript) = &self.transcript {
+            transcript.note(self.sim.now_ns(), what);
+        }
+    }
+
+    /// Starts a client on a node of its own. The script is given the number of the client.
+    pub fn start_client<T: 'static>(&self, script: impl AsyncFnOnce(u32) -> T + 'static) -> Job<T> {
+        let number = self.clients.replace(self.clients.get() + 1);
+        self.sim.client(&format!("client-{number}"), async move { script(number).await })
+    }
+
+    /// Waits for the value of a script. Returns `None` if it takes longer than `limit`, or if the run has failed.
+    pub fn wait<T>(&self, job: Job<T>, limit: Duration) -> Option<T> {
+        self.sim.wait(job, limit).ok()
+    }
+
+    /// Partitions the network, and ends the previous partition. Nodes that are on no side reach all others.
+    pub fn partition(&self, sides: Vec<Vec<NodeId>>) {
+        self.heal();
+        *self.partition.borrow_mut() = Some(self.sim.partition(sides));
+    }
+
+    /// Ends the partition, if there is one.
+    pub fn heal(&self) {
+        drop(self.partition.take());
     }
 }
 
-/// Runs an experiment, with a planted bug or without.
-pub fn run<R: Send>(
-    seed: u64,
-    bug: Option<&str>,
-    network: LinkConfig,
-    experiment: impl FnOnce(&Sim) -> R + Send,
-) -> Simulated<R> {
-    let simulation = Simulation::builder().seed(seed).plant(bug).network(network).build().unwrap();
-    simulation.run(experiment).unwrap_or_else(|error| panic!("{error}"))
+/// A simulation for an experiment, with a planted bug or without.
+pub fn simulation(seed: u64, bug: Option<&str>, network: LinkConfig) -> SimulationBuilder {
+    Simulation::builder().seed(seed).plant(bug).network(network)
 }
 
-/// Asserts that an experiment has the expected result and no failure, with every seed.
-pub fn assert_holds<R: PartialEq + Debug>(seeds: Range<u64>, expected: &R, run: impl Fn(u64) -> Simulated<R>) {
-    for seed in seeds {
-        let run = run(seed);
-        assert_eq!(run.failures, [], "seed {seed}");
-        assert_eq!(run.value, *expected, "seed {seed}");
+/// Makes one run of an experiment.
+pub fn run<R: Send>(simulation: SimulationBuilder, experiment: impl FnOnce(Driver) -> R + Send) -> Simulated<R> {
+    let simulation = simulation.build().unwrap();
+    simulation.run(|sim| experiment(Driver::new(sim))).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// Runs an experiment with [fixed latencies](transcript::fixed_1ms), and returns its transcript. It must succeed.
+pub fn transcribe(experiment: impl FnOnce(Driver) -> Result + Send) -> String {
+    let transcript = Transcript::default();
+    let run = run(transcript::fixed_1ms().recorder(transcript.recorder()), |driver| {
+        let sim = driver.sim;
+        experiment(Driver { transcript: Some(transcript.clone()), ..driver })?;
+        transcript.note(sim.now_ns(), "the end");
+        Ok(())
+    });
+    assert_eq!(value_of(run).flatten(), Ok::<_, String>(()), "{}", transcript.text());
+    transcript.text()
+}
+
+/// The value of a run, or its first failure.
+pub fn value_of<R>(run: Simulated<R>) -> Result<R> {
+    match run.failures.first() {
+        Some(failure) => Err(format!("{failure:?}")),
+        None => Ok(run.value),
     }
 }
 
-/// Asserts that an experiment detects a planted bug: with some seed it fails, or has another result than `expected`.
-pub fn assert_detects<R: PartialEq + Debug>(
-    bug: &str,
-    seeds: Range<u64>,
-    expected: &R,
-    run: impl Fn(u64, Option<&str>) -> Simulated<R>,
-) {
-    let mut runs = seeds.map(|seed| (seed, run(seed, Some(bug))));
-    let found = runs.find(|(_, run)| run.value != *expected || !run.failures.is_empty());
-    let (seed, run) = found.unwrap_or_else(|| panic!("{bug} went unnoticed"));
-    println!("{bug}, seed {seed}: {:?} {:?}", run.value, run.failures);
+/// Succeeds if a run has no failure and the expected value.
+pub fn has_value<R: PartialEq + Debug>(run: Simulated<R>, expected: &R) -> Result {
+    let found = value_of(run)?;
+    ensure(found == *expected, || format!("expected {expected:?}, found {found:?}"))
+}
+
+/// Asserts that an experiment succeeds in every case, and returns its values. A case is usually a seed.
+pub fn assert_holds<C: Debug + Copy, R>(cases: impl IntoIterator<Item = C>, run: impl Fn(C) -> Result<R>) -> Vec<R> {
+    cases.into_iter().map(|case| run(case).unwrap_or_else(|error| panic!("case {case:?}: {error}"))).collect()
+}
+
+/// Asserts that an experiment detects a planted bug: it fails in at least one case.
+pub fn assert_detects<C: Debug + Copy, R>(bug: &str, cases: impl IntoIterator<Item = C>, run: impl Fn(C) -> Result<R>) {
+    let found = cases.into_iter().find_map(|case| Some((case, run(case).err()?)));
+    let (case, error) = found.unwrap_or_else(|| panic!("{bug} went unnoticed"));
+    println!("{bug}, case {case:?}: {error}");
 }

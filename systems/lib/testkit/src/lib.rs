@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`Suite`] | the tests that every system has: one for each scenario, and one for each search for a planted bug |
 //! | [`Scenarios`] | runs the scenarios of a system, for the tests that only this system has |
-//! | [`experiments`] | tests that drive a world from outside |
+//! | [`experiments`] | the harness of the tests that drive a world from outside, such as the labs |
 //! | [`invariants`] | runs an invariant on a written history of events |
 //! | [`transcript`] | a run of Raft servers as text, for golden tests |
 //! | [`latency`] | faults and percentiles for the tests of consistency latency |

@@ -4,6 +4,7 @@
 //! the answers to clients. An experiment returns `None` if a step timed out.
 
 use std::cell::Cell;
+use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -16,9 +17,9 @@ use primary_backup::{server, view_service};
 use sim::fault::{Fault, InFlight};
 use sim::models::{KvOp, KvRet};
 use sim::net::LinkConfig;
-use sim::{Job, NodeId, Sim, Simulated, node, rand, rpc, time};
+use sim::{Job, NodeId, Simulated, node, rand, rpc, time};
 use testkit::experiments;
-use testkit::experiments::{Clients, ms, unreliable};
+use testkit::experiments::{Driver, has_value, ms, simulation, unreliable};
 
 /// How long a client tries before it gives up: longer than any single fault here takes to be repaired.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -27,16 +28,24 @@ const SEEDS: std::ops::Range<u64> = 0..8;
 
 /// A view service and servers.
 struct Lab<'a> {
-    sim: &'a Sim,
+    driver: Driver<'a>,
     view: NodeId,
     servers: Vec<NodeId>,
-    clients: Clients<'a>,
+}
+
+impl<'a> Deref for Lab<'a> {
+    type Target = Driver<'a>;
+
+    fn deref(&self) -> &Driver<'a> {
+        &self.driver
+    }
 }
 
 impl<'a> Lab<'a> {
-    fn new(sim: &'a Sim, servers: usize) -> Lab<'a> {
+    fn new(driver: Driver<'a>, servers: usize) -> Lab<'a> {
+        let sim = driver.sim;
         let view = sim.node("view-0", || view_service::boot(Rc::default()));
-        let mut lab = Lab { sim, view, servers: Vec::new(), clients: Clients::new(sim) };
+        let mut lab = Lab { driver, view, servers: Vec::new() };
         (0..servers).for_each(|_| {
             lab.add_server();
         });
@@ -49,17 +58,9 @@ impl<'a> Lab<'a> {
         *self.servers.last().expect("one was added")
     }
 
-    fn now(&self) -> Duration {
-        Duration::from_nanos(self.sim.now_ns())
-    }
-
     /// Starts a client on a node of its own.
     fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Client) -> T + 'static) -> Job<T> {
-        self.clients.start(async move { script(&mut Client::default()).await })
-    }
-
-    fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
-        self.clients.wait(job, most)
+        self.start_client(async move |_| script(&mut Client::default()).await)
     }
 
     fn get(&self, key: &str) -> Option<String> {
@@ -116,7 +117,7 @@ fn run<R: Send>(
     servers: usize,
     experiment: impl FnOnce(&mut Lab) -> R + Send,
 ) -> Simulated<R> {
-    experiments::run(seed, bug, network, |sim| experiment(&mut Lab::new(sim, servers)))
+    experiments::run(simulation(seed, bug, network), |driver| experiment(&mut Lab::new(driver, servers)))
 }
 
 /// Asserts that an experiment ends as it should, with every seed.
@@ -126,7 +127,7 @@ fn assert_holds<R: Send + PartialEq + std::fmt::Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_holds(SEEDS, expected, |seed| run(seed, None, network, servers, &experiment));
+    experiments::assert_holds(SEEDS, |seed| has_value(run(seed, None, network, servers, &experiment), expected));
 }
 
 /// Asserts that an experiment detects a planted bug: with some seed it does not end as it should.
@@ -137,7 +138,9 @@ fn assert_detects<R: Send + PartialEq + std::fmt::Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_detects(bug, SEEDS, expected, |seed, bug| run(seed, bug, network, servers, &experiment));
+    experiments::assert_detects(bug, SEEDS, |seed| {
+        has_value(run(seed, Some(bug), network, servers, &experiment), expected)
+    });
 }
 
 fn some(text: &str) -> Option<String> {

@@ -2,15 +2,16 @@
 //! restart.
 
 use std::cell::RefCell;
+use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
 use raft::Config;
 use rsm::{Client, Options, Reads, Replica, Request, SubmitError, Timeouts, service};
 use sim::net::LinkConfig;
-use sim::{Job, NodeId, OpError, Sim, Simulated, time};
+use sim::{Job, NodeId, OpError, Simulated, time};
 use testkit::experiments;
-use testkit::experiments::{Clients, ms};
+use testkit::experiments::{Driver, has_value, ms, simulation};
 
 use super::counter::Counter;
 
@@ -25,15 +26,23 @@ const SNAPSHOT_BYTES: usize = 1_000;
 type Replicas = Rc<RefCell<Vec<Option<Replica<Counter>>>>>;
 
 struct Lab<'a> {
-    sim: &'a Sim,
+    driver: Driver<'a>,
     servers: Vec<NodeId>,
     /// The replicas as of their last start.
     replicas: Replicas,
-    clients: Clients<'a>,
+}
+
+impl<'a> Deref for Lab<'a> {
+    type Target = Driver<'a>;
+
+    fn deref(&self) -> &Driver<'a> {
+        &self.driver
+    }
 }
 
 impl<'a> Lab<'a> {
-    fn new(sim: &'a Sim, reads: Reads) -> Lab<'a> {
+    fn new(driver: Driver<'a>, reads: Reads) -> Lab<'a> {
+        let sim = driver.sim;
         let replicas: Replicas = Rc::new(RefCell::new(vec![None; SERVERS as usize]));
         let servers = (0..SERVERS).map(|id| {
             let replicas = replicas.clone();
@@ -48,20 +57,12 @@ impl<'a> Lab<'a> {
             })
         });
         let servers = servers.collect();
-        Lab { sim, servers, replicas, clients: Clients::new(sim) }
-    }
-
-    fn now(&self) -> Duration {
-        Duration::from_nanos(self.sim.now_ns())
+        Lab { driver, servers, replicas }
     }
 
     /// Starts a client on a node of its own.
     fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Client<Counter>) -> T + 'static) -> Job<T> {
-        self.clients.start(async move { script(&mut Client::new(rsm::servers(), Timeouts::default())).await })
-    }
-
-    fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
-        self.clients.wait(job, most)
+        self.start_client(async move |_| script(&mut Client::new(rsm::servers(), Timeouts::default())).await)
     }
 
     fn add(&self, times: u64) -> Option<u64> {
@@ -139,7 +140,7 @@ fn run<R: Send>(
     reads: Reads,
     experiment: impl FnOnce(&Lab) -> R + Send,
 ) -> Simulated<R> {
-    experiments::run(seed, None, network, |sim| experiment(&Lab::new(sim, reads)))
+    experiments::run(simulation(seed, None, network), |driver| experiment(&Lab::new(driver, reads)))
 }
 
 /// Asserts that an experiment ends as it should, with every seed and every way to read.
@@ -149,7 +150,7 @@ fn assert_holds<R: Send + PartialEq + std::fmt::Debug>(
     experiment: impl Fn(&Lab) -> R + Sync,
 ) {
     let reads = |seed: u64| [Reads::Log, Reads::Index, Reads::Lease][seed as usize % 3];
-    experiments::assert_holds(SEEDS, expected, |seed| run(seed, network, reads(seed), &experiment));
+    experiments::assert_holds(SEEDS, |seed| has_value(run(seed, network, reads(seed), &experiment), expected));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::fmt::Debug;
+use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,9 +16,9 @@ use shardkv::{Gid, Params, groups, server, shard_of};
 use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
 use sim::net::LinkConfig;
-use sim::{Job, NodeId, Sim, Simulated, Time, fs, time};
+use sim::{Job, NodeId, Simulated, Time, fs, time};
 use testkit::experiments;
-use testkit::experiments::Clients;
+use testkit::experiments::{Driver, has_value, simulation};
 pub(crate) use testkit::experiments::{ms, unreliable};
 
 /// How long a client tries before it gives up: longer than any single fault here takes to be repaired.
@@ -40,17 +41,25 @@ pub(crate) fn params(groups: Gid) -> Params {
 
 /// A controller and groups.
 pub(crate) struct Lab<'a> {
-    pub sim: &'a Sim,
+    driver: Driver<'a>,
     pub params: Params,
     pub controller: Vec<NodeId>,
     groups: Map<Gid, Vec<NodeId>>,
     /// The replica that each server of a group started last.
     pub replicas: Rc<RefCell<Map<NodeId, Replica<Group>>>>,
-    clients: Clients<'a>,
+}
+
+impl<'a> Deref for Lab<'a> {
+    type Target = Driver<'a>;
+
+    fn deref(&self) -> &Driver<'a> {
+        &self.driver
+    }
 }
 
 impl<'a> Lab<'a> {
-    fn new(sim: &'a Sim, params: Params) -> Lab<'a> {
+    fn new(driver: Driver<'a>, params: Params) -> Lab<'a> {
+        let sim = driver.sim;
         let replicas: Rc<RefCell<Map<NodeId, Replica<Group>>>> = Rc::default();
         let shared = Rc::new(params.clone());
         let controller = (0..params.servers).map(|i| {
@@ -74,7 +83,7 @@ impl<'a> Lab<'a> {
             (gid, nodes.collect())
         });
         let groups = groups.collect();
-        Lab { sim, params, controller, groups, replicas, clients: Clients::new(sim) }
+        Lab { driver, params, controller, groups, replicas }
     }
 
     /// The servers of the controller but one.
@@ -98,16 +107,12 @@ impl<'a> Lab<'a> {
     /// Starts a script on a node of its own.
     pub(crate) fn start<T: 'static>(&self, script: impl AsyncFnOnce(Rc<Params>) -> T + 'static) -> Job<T> {
         let params = self.params.clone();
-        self.clients.start(async move { script(Rc::new(params)).await })
+        self.start_client(async move |_| script(Rc::new(params)).await)
     }
 
     /// Starts a client's script.
     pub(crate) fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Client) -> T + 'static) -> Job<T> {
         self.start(async move |params| script(&mut Client::new(params)).await)
-    }
-
-    pub(crate) fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
-        self.clients.wait(job, most)
     }
 
     /// Has a change made by an operator of its own.
@@ -246,7 +251,7 @@ pub(crate) fn run<R: Send>(
     params: &Params,
     experiment: impl FnOnce(&mut Lab) -> R + Send,
 ) -> Simulated<R> {
-    experiments::run(seed, bug, network, |sim| experiment(&mut Lab::new(sim, params.clone())))
+    experiments::run(simulation(seed, bug, network), |driver| experiment(&mut Lab::new(driver, params.clone())))
 }
 
 /// Asserts that an experiment ends as it should, with every seed.
@@ -256,7 +261,7 @@ pub(crate) fn assert_holds<R: Send + PartialEq + Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_holds(SEEDS, expected, |seed| run(seed, None, network, params, &experiment));
+    experiments::assert_holds(SEEDS, |seed| has_value(run(seed, None, network, params, &experiment), expected));
 }
 
 /// Asserts that an experiment detects a planted bug: with some seed it does not end as it should.
@@ -267,5 +272,7 @@ pub(crate) fn assert_detects<R: Send + PartialEq + Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_detects(bug, SEEDS, expected, |seed, bug| run(seed, bug, network, params, &experiment));
+    experiments::assert_detects(bug, SEEDS, |seed| {
+        has_value(run(seed, Some(bug), network, params, &experiment), expected)
+    });
 }

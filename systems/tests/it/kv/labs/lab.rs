@@ -1,6 +1,7 @@
 //! What an experiment can do: run servers and clients, crash servers, cut them off from each other, and look at them.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,10 +14,9 @@ use rsm::{PORT, Reads, Replica, service};
 use sim::check::linearizable::{Linearizability, Operation, Outcome, check};
 use sim::models::{self, StoreOp, StoreRet};
 use sim::net::LinkConfig;
-use sim::seed::{Seed, Sequence};
-use sim::{Injected, Job, Latency, NodeId, Sim, Simulation, Time};
+use sim::{Job, Latency, NodeId, Time};
+use testkit::experiments::{self, Driver, simulation, value_of};
 pub(crate) use testkit::experiments::{Result, ensure, ms};
-use testkit::transcript::Transcript;
 
 use super::handle::{ClientHandle, History};
 
@@ -68,23 +68,27 @@ type Replicas = Rc<RefCell<Vec<Option<Replica<Store>>>>>;
 
 /// A host's handle on servers and clients.
 pub(crate) struct Lab<'a> {
-    pub sim: &'a Sim,
+    driver: Driver<'a>,
     pub params: Rc<Params>,
     pub servers: Vec<NodeId>,
     pub history: History,
-    /// Where the experiment writes down what it does.
-    pub transcript: RefCell<Option<Transcript>>,
     /// The replicas as of their last start.
     replicas: Replicas,
-    clients: Cell<u32>,
-    cut: RefCell<Option<Injected>>,
     /// The most bytes that a log has had, and the most that a snapshot has had.
     largest: Cell<(usize, usize)>,
-    draws: RefCell<Sequence>,
+}
+
+impl<'a> Deref for Lab<'a> {
+    type Target = Driver<'a>;
+
+    fn deref(&self) -> &Driver<'a> {
+        &self.driver
+    }
 }
 
 impl<'a> Lab<'a> {
-    pub(crate) fn new(sim: &'a Sim, params: Params, seed: u64) -> Lab<'a> {
+    pub(crate) fn new(driver: Driver<'a>, params: Params) -> Lab<'a> {
+        let sim = driver.sim;
         let params = Rc::new(params);
         let replicas: Replicas = Rc::new(RefCell::new(vec![None; params.servers + params.spares]));
         let boot = |at: usize| {
@@ -99,34 +103,7 @@ impl<'a> Lab<'a> {
             })
         };
         let servers = (0..params.servers + params.spares).map(boot).collect();
-        Lab {
-            sim,
-            params,
-            servers,
-            history: History::default(),
-            transcript: RefCell::default(),
-            replicas,
-            clients: Cell::new(0),
-            cut: RefCell::default(),
-            largest: Cell::default(),
-            draws: RefCell::new(Sequence::of(Seed(seed))),
-        }
-    }
-
-    pub(crate) fn now(&self) -> Duration {
-        Duration::from_nanos(self.sim.now_ns())
-    }
-
-    /// A number below `n`: what the experiment does at random.
-    pub(crate) fn below(&self, n: u64) -> u64 {
-        self.draws.borrow_mut().draw().below(n)
-    }
-
-    /// Says what the experiment does, where that is told.
-    pub(crate) fn say(&self, what: &str) {
-        if let Some(transcript) = &*self.transcript.borrow() {
-            transcript.note(self.sim.now_ns(), what);
-        }
+        Lab { driver, params, servers, history: History::default(), replicas, largest: Cell::default() }
     }
 
     // ---- clients ----------------------------------------------------------------------------------------------
@@ -142,9 +119,8 @@ impl<'a> Lab<'a> {
         with: Params,
         script: impl AsyncFnOnce(&mut ClientHandle) -> T + 'static,
     ) -> Job<T> {
-        let number = self.clients.replace(self.clients.get() + 1);
-        let (history, transcript) = (self.history.clone(), self.transcript.borrow().clone());
-        self.sim.client(&format!("client-{number}"), async move {
+        let (history, transcript) = (self.history.clone(), self.transcript.clone());
+        self.start_client(async move |number| {
             script(&mut ClientHandle::new(Client::new(&with), number, history, transcript)).await
         })
     }
@@ -229,12 +205,6 @@ impl<'a> Lab<'a> {
 
     // ---- what is done to servers ------------------------------------------------------------------------------
 
-    /// Cuts machines into sides, in place of the partition before. Machines on no side reach all.
-    pub(crate) fn partition(&self, sides: Vec<Vec<NodeId>>) {
-        self.heal();
-        *self.cut.borrow_mut() = Some(self.sim.partition(sides));
-    }
-
     /// Each server goes to one of two sides, at random. Clients reach both. Whether the leader is in a minority.
     pub(crate) fn partition_at_random(&self) -> bool {
         let leader = self.latest_leader();
@@ -243,10 +213,6 @@ impl<'a> Lab<'a> {
             |side: bool| self.servers.iter().zip(&sides).filter(move |(_, of)| **of == side).map(|(node, _)| *node);
         self.partition(vec![of(true).collect(), of(false).collect()]);
         leader.is_some_and(|leader| 2 * of(sides[leader]).count() < self.servers.len())
-    }
-
-    pub(crate) fn heal(&self) {
-        drop(self.cut.take());
     }
 
     pub(crate) fn crash(&self, server: usize) {
@@ -287,24 +253,13 @@ fn run<R: Send>(
     experiment: &(impl Fn(&Lab) -> Result<R> + Sync),
 ) -> Result<R> {
     let reads = [Reads::Index, Reads::Log, Reads::Lease][seed as usize % 3];
-    let run = Simulation::builder()
-        .seed(seed)
-        .plant(bug)
-        .network(config.network)
-        .build()
-        .unwrap()
-        .run(|sim| {
-            sim.watch::<SameState>();
-            let lab = Lab::new(sim, Params { reads, ..config.params.clone() }, seed);
-            let value = experiment(&lab);
-            (value, lab.history.take())
-        })
-        .unwrap_or_else(|error| panic!("{error}"));
-    if let Some(failure) = run.failures.first() {
-        return Err(format!("{failure:?}"));
-    }
+    let run = experiments::run(simulation(seed, bug, config.network), |driver| {
+        driver.sim.watch::<SameState>();
+        let lab = Lab::new(driver, Params { reads, ..config.params.clone() });
+        (experiment(&lab), lab.history.take())
+    });
     let lasted = Duration::from_nanos(run.virtual_ns);
-    let (value, history) = run.value;
+    let (value, history) = value_of(run)?;
     let value = value?;
     ensure(lasted <= LONGEST, || format!("it lasted {lasted:?}"))?;
     judge(&history)?;
@@ -313,17 +268,10 @@ fn run<R: Send>(
 
 /// Asserts that an experiment ends as it should, with every seed. What it came to.
 pub(crate) fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) -> Vec<R> {
-    SEEDS
-        .map(|seed| run(seed, None, config, &experiment).unwrap_or_else(|error| panic!("seed {seed}: {error}")))
-        .collect()
+    experiments::assert_holds(SEEDS, |seed| run(seed, None, config, &experiment))
 }
 
 /// Asserts that an experiment detects a planted bug: with some seed it does not end as it should.
 pub(crate) fn assert_detects<R: Send>(bug: &str, config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) {
-    for seed in SEEDS {
-        if let Err(error) = run(seed, Some(bug), config, &experiment) {
-            return println!("{bug}: seed {seed}: {error}");
-        }
-    }
-    panic!("{bug} went unnoticed");
+    experiments::assert_detects(bug, SEEDS, |seed| run(seed, Some(bug), config, &experiment));
 }

@@ -5,36 +5,15 @@
 
 use sim::fault::{Fault, InFlight};
 use sim::time;
-use testkit::transcript;
-use testkit::transcript::Transcript;
+use testkit::experiments::transcribe;
 
 use super::generic::agree;
-use super::lab::{Lab, Result, ensure, ms, servers};
-
-/// Runs an experiment and tells it.
-fn tell(experiment: impl FnOnce(&Lab) -> Result + Send) -> String {
-    let transcript = Transcript::default();
-    let (recorder, told) = (transcript.recorder(), transcript.clone());
-    let run = transcript::fixed_1ms()
-        .recorder(recorder)
-        .build()
-        .unwrap()
-        .run(move |sim| {
-            let lab = Lab::new(sim, servers(3).params, 1);
-            *lab.transcript.borrow_mut() = Some(told);
-            let result = experiment(&lab);
-            lab.say("the end");
-            result
-        })
-        .unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(run.failures, []);
-    assert_eq!(run.value, Ok(()), "{}", transcript.text());
-    transcript.text()
-}
+use super::lab::{Lab, ensure, ms, servers};
 
 #[test]
 fn an_append_is_sent_again_and_executed_once() {
-    let text = tell(|lab| {
+    let text = transcribe(|driver| {
+        let lab = &Lab::new(driver, servers(3).params);
         let leader = lab.leader()?;
         let job = lab.client(async |handle| {
             handle.append("k", "a;").await?;

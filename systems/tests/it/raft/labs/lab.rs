@@ -1,6 +1,7 @@
 //! What an experiment can do: have the tester ask the servers, crash them, and cut them off.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,9 +9,8 @@ use raft::{Config, Index, Term};
 use sim::fault::Fault;
 use sim::fs::DiskConfig;
 use sim::net::{LinkConfig, LinkPatch};
-use sim::seed::{Seed, Sequence};
-use sim::{Injected, Job, Latency, NodeId, Sim, Simulated, Simulation, Time};
-use testkit::transcript::Transcript;
+use sim::{Injected, Job, Latency, NodeId, Simulated, Time};
+use testkit::experiments::{self, Driver, simulation, value_of};
 
 use super::record::Record;
 use super::server;
@@ -37,6 +37,8 @@ pub(crate) enum Kind {
     /// leader, and an empty entry at the beginning of each term.
     Thesis,
 }
+
+const KINDS: [Kind; 2] = [Kind::Paper, Kind::Thesis];
 
 impl Kind {
     fn config(self, heartbeat_ticks: u64) -> Config {
@@ -83,20 +85,25 @@ pub(crate) fn servers(servers: usize) -> LabConfig {
 
 /// A host's handle on servers and tester.
 pub(crate) struct Lab<'a> {
-    pub sim: &'a Sim,
+    driver: Driver<'a>,
     pub kind: Kind,
     pub servers: Rc<Servers>,
-    /// Where the experiment writes down what it does.
-    pub transcript: RefCell<Option<Transcript>>,
     /// The node on which the tester's code runs.
     tester: NodeId,
-    cut: RefCell<Option<Injected>>,
     unreliable: RefCell<Vec<Injected>>,
-    draws: RefCell<Sequence>,
+}
+
+impl<'a> Deref for Lab<'a> {
+    type Target = Driver<'a>;
+
+    fn deref(&self) -> &Driver<'a> {
+        &self.driver
+    }
 }
 
 impl<'a> Lab<'a> {
-    pub(crate) fn new(sim: &'a Sim, kind: Kind, config: &LabConfig, seed: u64) -> Lab<'a> {
+    pub(crate) fn new(driver: Driver<'a>, kind: Kind, config: &LabConfig) -> Lab<'a> {
+        let sim = driver.sim;
         let n = config.servers;
         let record = Rc::new(RefCell::new(Record::new(n)));
         let raft = kind.config(config.heartbeat_ticks);
@@ -116,37 +123,11 @@ impl<'a> Lab<'a> {
             commands: Cell::new(0),
             only_commands,
         });
-        let (cut, unreliable) = (RefCell::default(), RefCell::default());
-        Lab {
-            sim,
-            kind,
-            servers,
-            transcript: RefCell::default(),
-            tester,
-            cut,
-            unreliable,
-            draws: RefCell::new(Sequence::of(Seed(seed))),
-        }
-    }
-
-    pub(crate) fn now(&self) -> Duration {
-        Duration::from_nanos(self.sim.now_ns())
-    }
-
-    /// Says what the experiment does, where that is told.
-    pub(crate) fn say(&self, what: &str) {
-        if let Some(transcript) = &*self.transcript.borrow() {
-            transcript.note(self.sim.now_ns(), what);
-        }
+        Lab { driver, kind, servers, tester, unreliable: RefCell::default() }
     }
 
     pub(crate) fn sleep(&self, duration: Duration) {
         self.sim.run_for(duration);
-    }
-
-    /// A number below `n`: what the experiment does at random.
-    pub(crate) fn below(&self, n: u64) -> u64 {
-        self.draws.borrow_mut().draw().below(n)
     }
 
     pub(crate) fn any(&self) -> usize {
@@ -280,10 +261,7 @@ impl<'a> Lab<'a> {
             groups.iter().map(|group| group.iter().map(|node| node.name()).collect::<Vec<_>>().join(", ")).collect();
         self.say(&format!("network: {}", sides.join(" | ")));
         *self.servers.connected.borrow_mut() = connected;
-        drop(self.cut.take());
-        if groups.len() > 1 {
-            *self.cut.borrow_mut() = Some(self.sim.partition(groups));
-        }
+        if groups.len() > 1 { self.partition(groups) } else { self.heal() }
     }
 
     pub(crate) fn crash(&self, server: usize) {
@@ -341,7 +319,7 @@ impl<'a> Lab<'a> {
     }
 }
 
-/// One run of an experiment, with its result, or what is wrong with the run.
+/// One run of an experiment.
 fn run<R: Send>(
     kind: Kind,
     seed: u64,
@@ -349,19 +327,8 @@ fn run<R: Send>(
     config: &LabConfig,
     experiment: &(impl Fn(&Lab) -> Result<R> + Sync),
 ) -> Simulated<Result<R>> {
-    let mut run = Simulation::builder()
-        .seed(seed)
-        .plant(bug)
-        .network(config.network)
-        .disks(config.disks)
-        .build()
-        .unwrap()
-        .run(|sim| experiment(&Lab::new(sim, kind, config, seed)))
-        .unwrap_or_else(|error| panic!("{error}"));
-    if let Some(failure) = run.failures.first() {
-        run.value = Err(format!("{failure:?}"));
-    }
-    run
+    let simulation = simulation(seed, bug, config.network).disks(config.disks);
+    experiments::run(simulation, |driver| experiment(&Lab::new(driver, kind, config)))
 }
 
 /// One run, with the first seed, by one kind of server, with a planted bug or without.
@@ -371,32 +338,23 @@ pub(crate) fn run_kind<R: Send>(
     config: &LabConfig,
     experiment: impl Fn(&Lab) -> Result<R> + Sync,
 ) -> Result<R> {
-    run(kind, SEEDS.start, bug, config, &experiment).value
+    value_of(run(kind, SEEDS.start, bug, config, &experiment))?
 }
 
 /// Asserts that an experiment ends as it should, by both kinds of servers, with every seed. What it came to.
 pub(crate) fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) -> Vec<R> {
-    let mut values = Vec::new();
-    for kind in [Kind::Paper, Kind::Thesis] {
-        for seed in SEEDS {
-            let run = run(kind, seed, None, config, &experiment);
-            let lasted = Duration::from_nanos(run.virtual_ns);
-            assert!(lasted <= LONGEST, "{kind:?}, seed {seed}: it lasted {lasted:?}");
-            values.push(run.value.unwrap_or_else(|error| panic!("{kind:?}, seed {seed}: {error}")));
-        }
-    }
-    values
+    let cases = KINDS.into_iter().flat_map(|kind| SEEDS.map(move |seed| (kind, seed)));
+    experiments::assert_holds(cases, |(kind, seed)| {
+        let run = run(kind, seed, None, config, &experiment);
+        let lasted = Duration::from_nanos(run.virtual_ns);
+        ensure(lasted <= LONGEST, || format!("it lasted {lasted:?}"))?;
+        value_of(run)?
+    })
 }
 
 /// Asserts that an experiment detects a planted bug: with some kind of server and one of a few dozen seeds it does not
 /// end as it should.
 pub(crate) fn assert_detects<R: Send>(bug: &str, config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) {
-    for seed in SEEDS.start..SEEDS.start + SEARCHED {
-        for kind in [Kind::Paper, Kind::Thesis] {
-            if let Err(error) = run(kind, seed, Some(bug), config, &experiment).value {
-                return println!("{bug}: {kind:?}, seed {seed}: {error}");
-            }
-        }
-    }
-    panic!("{bug} went unnoticed");
+    let cases = (SEEDS.start..SEEDS.start + SEARCHED).flat_map(|seed| KINDS.map(|kind| (kind, seed)));
+    experiments::assert_detects(bug, cases, |(kind, seed)| value_of(run(kind, seed, Some(bug), config, &experiment))?);
 }

@@ -5,8 +5,7 @@
 use std::rc::Rc;
 
 use sim::task;
-use testkit::transcript;
-use testkit::transcript::Transcript;
+use testkit::experiments::transcribe;
 
 use super::figure_8::{Then, figure_8};
 use super::lab::{Kind, Lab, LabConfig, servers};
@@ -15,23 +14,7 @@ use super::tester::{Result, Servers, ensure, ms};
 
 /// Runs an experiment and tells it.
 fn tell(kind: Kind, config: LabConfig, experiment: impl FnOnce(&Lab) -> Result + Send) -> String {
-    let transcript = Transcript::default();
-    let (recorder, told) = (transcript.recorder(), transcript.clone());
-    let run = transcript::fixed_1ms()
-        .recorder(recorder)
-        .build()
-        .unwrap()
-        .run(move |sim| {
-            let lab = Lab::new(sim, kind, &config, 1);
-            *lab.transcript.borrow_mut() = Some(told);
-            let result = experiment(&lab);
-            lab.say("the end");
-            result
-        })
-        .unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(run.failures, []);
-    assert_eq!(run.value, Ok(()), "{}", transcript.text());
-    transcript.text()
+    transcribe(|driver| experiment(&Lab::new(driver, kind, &config)))
 }
 
 #[test]
