@@ -8,9 +8,6 @@
 //!
 //! The scenarios are left in `target/tmp/minimal`.
 
-#[path = "../../src/systems.rs"]
-mod systems;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -54,7 +51,8 @@ fn shrink(bug: &Bug, jobs: &str) -> Result<Json, String> {
 
 /// The faults and nodes without which the result still fails in the same way.
 fn removable(shrunk: &Json) -> Vec<String> {
-    let system = systems::all().into_iter().find(|system| shrunk["system"] == system.description().name).unwrap();
+    let system =
+        crate::systems::all().into_iter().find(|system| shrunk["system"] == system.description().name).unwrap();
     // `None` unless the run has the identity and is no larger than the original; otherwise whether the run is vacuous too.
     let run = |table: &Table| {
         let scenario = Scenario::parse("minimal.toml", &table.to_string()).ok()?;
