@@ -168,9 +168,9 @@ fn the_logic_of_the_page_holds_without_a_browser() {
         const run = unpack({
             nodes: ["a", "b"], kinds, end: 1002000, failure: null, ops: [], spans: [],
             at: [0, 500, 10, 1000000, 500], node: [0, 1, 1, 0, 0], kind: [0, 1, 2, 0, 3], text: [-1, -1, 2, -1, 3], message: [1, 1, 0, 2, 2],
-            causes: [0, 1, 1, 1, 1, 1, 3, 1, 1],
+            name: [-1, -1, 4, -1, -1], causes: [0, 1, 1, 1, 1, 1, 3, 1, 1],
             messages: { number: [1, 2], from: [0, 0], to: [1, 1], port: [7, 7], name: [0, 0], content: [1, 1] },
-            strings: ["Put", "Put { key: \"K\" }", "db.stored { key: \"k\" }", "node down"],
+            strings: ["Put", "Put { key: \"K\" }", "db.stored { key: \"k\" }", "node down", "db.stored"],
         });
         const found = (query) => { const test = matcher(run, query); return [0, 1, 2, 3, 4].filter(test); };
         const inside = (event, direction, order) => [...cone(run, event, direction, order)].join("");
