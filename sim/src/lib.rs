@@ -55,30 +55,15 @@
 //! `tools::main` to get a `dst` command with sweep, replay and the rest. One more line in `describe` measures the
 //! consistency latency: see [`metric`].
 //!
-//! # Put your crate under test
+//! # Existing code
 //!
-//! A crate that reads and writes files need not be changed: a storage engine, a log, a cache on disk, in Rust or in C.
-//! Call it in [`task::blocking`]. There `std::fs` and the C library's file calls go to the node's simulated disk, which
-//! loses power, slows down, fills up and returns errors as the scenario says, also in the middle of a call.
-//! [`task::block_on`] waits there for any future. The table in [`boundary`] lists the simulated calls, and those that
-//! fail the run.
-//!
-//! 1. Write a system around the crate: a role that opens it in [`task::blocking`] and serves requests, and clients that
-//!    send them.
-//! 2. Check that it recovers after every crash, and loses no acknowledged write. Here a linearizability check does
-//!    that.
-//! 3. Write a scenario that crashes the node (`sim/examples/number.toml`), and run it with many seeds.
-//!
-//! ```
-#![doc = include_str!("../examples/number.rs")]
-//! ```
-//!
-//! `systems/adapters` does the same for SQLite, redb and others, with a kit that has the node, the workload and the
-//! checks for any storage crate. Code with threads, sockets or tokio runs as a [`program`] instead.
+//! Code that uses `std::fs`, threads, sockets or tokio needs no changes: it runs as a [`program`], whose system calls go
+//! to the simulated disk, network and clocks of its node. `systems/adapters` tests SQLite, redb and others in this way,
+//! with a kit that has the workload and the checks for any storage engine.
 //!
 //! # Rules for code under test
 //!
-//! Other code under test is ordinary async Rust. It uses `sim::time`, `sim::task`, `sim::net`, `sim::rpc`, `sim::fs`,
+//! Native code under test is ordinary async Rust. It uses `sim::time`, `sim::task`, `sim::net`, `sim::rpc`, `sim::fs`,
 //! `sim::rand`, `sim::sync`, [`select!`] and [`node_local!`] in place of tokio and std. std's `Instant::now`,
 //! `SystemTime::now` and `HashMap` order are deterministic inside a run, but show the simulator's clock instead of the
 //! node's. A call that would reach the real machine (files, sockets, threads, child processes, a sleep in real time)

@@ -43,12 +43,12 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// The memory of the simulator itself, for calls of code that is linked into it. Only null pointers are noticed.
+    /// The memory of the simulator itself, for a handler that has interrupted it. Only null pointers are noticed.
     ///
     /// # Safety
     ///
     /// Each other address that is used with the result must be valid for its access.
-    pub unsafe fn of_simulator() -> Memory {
+    pub(crate) unsafe fn of_simulator() -> Memory {
         Memory { start: PAGE, end: usize::MAX, unprotect: |_, _| false }
     }
 

@@ -117,12 +117,6 @@ pub struct SystemTime(i64);
 /// The true wall-clock time at the start of a run: 2026-01-01T00:00:00Z.
 const EPOCH_NS: i64 = 1_767_225_600_000_000_000;
 
-/// How many nanoseconds std's `SystemTime` is ahead of the true wall-clock time. It begins at another date in each run.
-pub(crate) fn std_offset() -> i64 {
-    let shown = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as i64;
-    shown - EPOCH_NS.saturating_add(world::with(|world| world.kernel.now) as i64)
-}
-
 /// What the wall clock of the running node shows, in nanoseconds since 1970.
 #[inline]
 pub(crate) fn wall_clock(world: &mut world::World) -> i64 {

@@ -2,8 +2,8 @@
 //!
 //! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the real
 //! machine. Most such calls go through the C library, so the program interposes its own versions of these functions:
-//! madsim defines some, `intercept` the others. They act on the threads of runs only. Code that needs threads or
-//! sockets runs as a [program](crate::program) instead, which has a C library of its own.
+//! madsim defines some, `intercept` the others. They act on the threads of runs only. Code that needs files, threads
+//! or sockets runs as a [program](crate::program) instead, which has a C library of its own.
 //!
 //! | call | behaviour in a run |
 //! |---|---|
@@ -13,15 +13,12 @@
 //! | the keys of std's `HashMap` | virtual: from the seed |
 //! | `std::process::id`, `gettid`, the host name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
 //! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
-//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` at first | virtual: the node's disk. The code is root there. See [files](crate::program#files) for what differs from Linux |
-//! | `mmap` of such a file, io_uring, `fflush(NULL)`, `shm_open`, `utimes`, extended attributes; stdin | refused |
-//! | files, in other code | calls on a file that blocking code has opened are virtual, unless they have to wait; all others are refused |
+//! | files and directories, the working directory, stdin | refused |
 //! | system calls by number: through `syscall`, and raw ones (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; those on the memory and the signals of the process pass through; all others are refused |
 //! | sockets, pipes, `poll`, `select`, name resolution, network interfaces | refused |
 //! | threads | refused |
 //! | child processes, `exec`, `syslog`, signals to processes, and inter-process communication | refused |
-//! | `std::thread::sleep` in [`crate::task::blocking`] | virtual |
-//! | blocking in real time: `std::thread::sleep` elsewhere, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the timed waits of pthreads and semaphores | refused |
+//! | blocking in real time: `std::thread::sleep`, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the timed waits of pthreads and semaphores | refused |
 //! | `std::process::exit` and `abort` | the end of the run, as a failure that names the caller |
 //! | `std::panic::set_hook` and `take_hook` | a hook that replaces the simulator's is dropped; one that wraps it lasts until the next run |
 //! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed through |

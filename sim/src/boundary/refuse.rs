@@ -1,6 +1,5 @@
 //! The refusal of calls that a run must not make.
 
-use crate::api::task;
 use crate::base::{Failure, NodeId};
 use crate::trace::record::Kind as Line;
 use crate::world::caller::caller;
@@ -23,13 +22,7 @@ impl Kind {
     /// The reason for the refusal, and the replacement.
     fn help(self) -> &'static str {
         match self {
-            Kind::Files if task::is_blocking() => {
-                "the simulated disk does not have this call: look for a setting of the crate that uses plain reads and writes"
-            }
-            Kind::Files => {
-                "real files are not part of a run: use `sim::fs`, or call the blocking code in \
-                 `sim::task::blocking`, where files are on the node's disk"
-            }
+            Kind::Files => "real files are not part of a run: use `sim::fs`, or run the code as a `sim::program`",
             Kind::Sockets => {
                 "real sockets and pipes are not part of a run: use `sim::net`, `sim::rpc` or `sim::program`"
             }
@@ -56,12 +49,6 @@ pub(super) fn is_inside() -> bool {
 /// except for threads.
 #[cold]
 pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
-    is_refused_because(kind, call, about, kind.help())
-}
-
-/// As [`is_refused`], with another reason than that of the kind.
-#[cold]
-pub(super) fn is_refused_because(kind: Kind, call: &str, about: Option<&str>, why: &str) -> bool {
     let _passthrough = Passthrough::begin();
     let ask = |world: &mut World| {
         if world.kernel.current.node == NodeId::HOST && kind != Kind::Threads {
@@ -82,7 +69,7 @@ pub(super) fn is_refused_because(kind: Kind, call: &str, about: Option<&str>, wh
         }
         let whose = world.describe_running();
         let about = about.map(|about| format!("{about:?}")).unwrap_or_default();
-        let text = format!("{whose} called {call}({about}) {caller}: {why}");
+        let text = format!("{whose} called {call}({about}) {caller}: {}", kind.help());
         world.record(world.kernel.current.node, Line::Failure, |_| text.clone());
         world.fail(Failure::new(caller.signature(call), world.kernel.now, text).refined(caller.line()));
         true

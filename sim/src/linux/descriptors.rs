@@ -11,18 +11,8 @@ use super::files::{Directory, Owner, ReadOnly, Regular};
 use super::streams::Stream;
 use super::{Result, Thread, require};
 
-/// The first descriptor of blocking code, which shares its numbers with the real files of the simulator. No process has
-/// that many of those.
-pub(crate) const FIRST_OF_BLOCKING: i32 = 1 << 20;
-
 /// The most descriptors of a process.
 pub(super) const MAX_DESCRIPTORS: i32 = 1 << 16;
-
-/// The first descriptor of the blocking code of an incarnation. A `File` may outlive its incarnation, and must not
-/// reach the files of a later one.
-pub(super) fn first_of_blocking(node: usize, incarnation: u32) -> i32 {
-    FIRST_OF_BLOCKING + ((incarnation as usize * 251 + node) % (1 << 14)) as i32 * MAX_DESCRIPTORS
-}
 
 /// What is open.
 pub(crate) enum Object {
@@ -76,19 +66,15 @@ impl OpenFile {
 }
 
 /// The descriptors of a process.
+#[derive(Default)]
 pub(crate) struct Descriptors {
-    first: i32,
-    /// From `first` on: the open file, and whether it has `FD_CLOEXEC`.
+    /// By number: the open file, and whether the descriptor has `FD_CLOEXEC`.
     entries: Vec<Option<(Rc<OpenFile>, bool)>>,
 }
 
 impl Descriptors {
-    pub(super) fn beginning_at(first: i32) -> Descriptors {
-        Descriptors { first, entries: Vec::new() }
-    }
-
     fn entry(&mut self, number: i32) -> Result<&mut Option<(Rc<OpenFile>, bool)>> {
-        self.entries.get_mut(number.wrapping_sub(self.first) as usize).filter(|entry| entry.is_some()).ok_or(EBADF)
+        self.entries.get_mut(number as usize).filter(|entry| entry.is_some()).ok_or(EBADF)
     }
 
     /// Sets a descriptor, and returns the file that it had.
@@ -98,7 +84,7 @@ impl Descriptors {
     }
 
     pub(super) fn files(&self) -> impl Iterator<Item = (i32, &OpenFile)> {
-        (self.first..).zip(&self.entries).filter_map(|(number, entry)| Some((number, &*entry.as_ref()?.0)))
+        (0..).zip(&self.entries).filter_map(|(number, entry)| Some((number, &*entry.as_ref()?.0)))
     }
 }
 
@@ -107,17 +93,6 @@ impl Thread {
     #[inline]
     pub(super) fn file(&self, number: i32) -> Result<Rc<OpenFile>> {
         self.process.descriptors.borrow_mut().entry(number)?.as_ref().map(|(file, _)| file.clone()).ok_or(EBADF)
-    }
-
-    /// Whether a number is among those that the descriptors of its process may have.
-    pub(crate) fn owns(&self, number: i32) -> bool {
-        (0..MAX_DESCRIPTORS).contains(&number.wrapping_sub(self.process.descriptors.borrow().first))
-    }
-
-    /// The path by which a regular file was opened.
-    pub(crate) fn opened_as(&self, number: i32) -> Option<String> {
-        let open = self.file(number).ok()?;
-        if let Object::Regular(regular) = &open.object { Some(regular.file.path().to_owned()) } else { None }
     }
 
     /// Opens an object under the lowest free descriptor.
@@ -130,7 +105,7 @@ impl Thread {
         let free = (lowest..self.max_descriptors()).find(|&index| table.entries.get(index).is_none_or(Option::is_none));
         let index = free.ok_or(EMFILE)?;
         table.set(index, file, flags);
-        Ok(table.first as usize + index)
+        Ok(index)
     }
 
     pub(super) fn close(&self, number: i32) -> Result {
@@ -142,10 +117,7 @@ impl Thread {
     pub(super) fn dup3(&self, old: i32, new: i32, flags: i32) -> Result {
         require(old != new && flags & !O_CLOEXEC == 0, EINVAL)?;
         let (file, mut table) = (self.file(old)?, self.process.descriptors.borrow_mut());
-        if table.first > new && new >= 0 {
-            return Err(self.refuse("a simulated file cannot take the descriptor of a real one"));
-        }
-        let index = new.wrapping_sub(table.first) as usize;
+        let index = new as usize;
         require(index < self.max_descriptors(), EBADF)?;
         let closed = table.set(index, file, flags);
         drop(table);

@@ -1,4 +1,4 @@
-//! Linux's system calls on the devices of a node, for programs and for the code in [`blocking`](crate::task::blocking).
+//! Linux's system calls on the devices of a node.
 //!
 //! | file | contents |
 //! |---|---|
@@ -21,8 +21,6 @@ mod streams;
 mod table;
 mod transfer;
 
-pub(crate) use descriptors::FIRST_OF_BLOCKING;
-pub(crate) use files::descriptor_in;
 pub(crate) use files::machine::Root;
 pub(crate) use process::{End, Process, Spawn, Thread, assertions};
 pub(crate) use syscalls::x86_64::Sysno;

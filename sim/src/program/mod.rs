@@ -43,15 +43,15 @@
 //!
 //! # Files
 //!
-//! Programs and the code in [`task::blocking`](crate::task::blocking) use the node's disk through the same calls.
-//! [`fs`](crate::fs) says what a crash leaves. Random scripts of these calls give the same results on Linux 7.3.
+//! The root directory of a program is the disk of its node, and [`fs`](crate::fs) describes what a crash leaves of it.
+//! Random scripts of file system calls give the same results here and on Linux 7.3.
 //!
 //! | subject | behaviour |
 //! |---|---|
 //! | hard and symbolic links, `renameat2`, `O_TMPFILE` with `linkat` | Each is a change of names, which a crash may lose until its directory is synced. An exchange is atomic. |
 //! | the order of a listing | It is drawn from the seed, and stays for the run, as an order of hashes does. |
-//! | modes | A program is the user 1000 and owns all files, so the owner's bits bind it. Blocking code is root. `chown` does nothing. |
-//! | times | They follow the node's wall clock, to the nanosecond; for blocking code they are shifted to the date of std's clock. Reads do not change the access time, as with `noatime`. |
+//! | modes | A program is the user 1000 and owns all files, so the owner's bits bind it. `chown` does nothing. |
+//! | times | They follow the node's wall clock, to the nanosecond. Reads do not change the access time, as with `noatime`. |
 //! | modes and times in a crash | They stay as they were, although Linux may lose an unsynced `chmod`. |
 //! | `fallocate` | It reserves space, punches holes and zeroes ranges. It cannot collapse or insert them. |
 //! | `O_DIRECT` | Offsets, lengths and addresses must be multiples of 512, or the call gives `EINVAL`. A write still needs a sync. |
@@ -59,7 +59,7 @@
 //! | `statfs`, `statvfs` | They follow `capacity` and the fault `disk_full`; an unlimited disk shows 1 TiB. The type is that of `model`, and a number of its own for `posix`. |
 //! | `syncfs`, `sync` | They sync each dirty file and then all names, one after the other. |
 //! | `/proc/self/fd/N` | It is a link to an open file or directory, for `linkat` and for `Debug` of a `File`. |
-//! | `/tmp` | It appears, durably, when an absolute path first names it. Blocking code sees the machine's `TMPDIR`, if that is set. |
+//! | `/tmp` | It appears, durably, when an absolute path first names it. |
 //!
 //! # Shared mappings
 //!

@@ -26,7 +26,7 @@ pub(crate) struct Caller {
 }
 
 /// The files that report a call. They are never its caller.
-const REPORTERS: [&str; 3] = ["sim/src/boundary/", "sim/src/world/fatal.rs", "sim/src/api/task/overflow.rs"];
+const REPORTERS: [&str; 2] = ["sim/src/boundary/", "sim/src/world/fatal.rs"];
 
 /// The file that polls and drops the code under test. No frame above it belongs to a task.
 const DRIVER: &str = "sim/src/world/drive.rs";
@@ -78,8 +78,7 @@ pub(super) fn awaiting() -> Option<String> {
 pub(super) struct Backtrace(Vec<(String, Site)>);
 
 /// Crates whose frames lie between the simulator and any code under test.
-const PLUMBING: [&str; 7] =
-    ["sim/src/", "/backtrace-0", "/corosensei-", "/madsim-", "/async-task-", "/tokio-1", "/futures-"];
+const PLUMBING: [&str; 6] = ["sim/src/", "/backtrace-0", "/madsim-", "/async-task-", "/tokio-1", "/futures-"];
 
 const MAX_FRAMES: usize = 24;
 

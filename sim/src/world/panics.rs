@@ -176,17 +176,6 @@ pub(super) fn in_destructor(current: Current, panic: &Panic) {
     });
 }
 
-/// Blocking code was abandoned while its panic unwound, so no `catch_unwind` will see that panic.
-pub(crate) fn interrupted() {
-    let Some(panic) = context(|context| context.last_panic.take()) else { return };
-    with(|world| {
-        let node = world.kernel.current.node;
-        if node == NodeId::HOST || !world.node(node).is_supervised {
-            world.fail(panic.failure("panic", world.kernel.now, &world.name_of(node)));
-        }
-    });
-}
-
 fn after_crash(world: &mut World, current: Current, panic: &Panic) {
     world.effects.panics_on_dead_nodes += 1;
     world.record(current.node, Kind::Panic, |_| format!("after its crash: {}", panic.text));

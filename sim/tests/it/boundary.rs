@@ -145,6 +145,29 @@ fn variadic_calls_and_vfork_are_refused_in_a_run_and_keep_their_arguments_outsid
     assert_eq!(unsafe { Command::new("/bin/false").pre_exec(echo).output() }.unwrap().stdout, b"1 2 3 4 5 6\n");
 }
 
+/// A system call without the C library.
+#[cfg(target_arch = "x86_64")]
+#[allow(unsafe_code)]
+fn raw(number: i64) -> i64 {
+    let result;
+    // SAFETY: the calls of these tests take null pointers.
+    unsafe {
+        std::arch::asm!("syscall", inlateout("rax") number => result, in("rdi") 0, in("rsi") 0, in("rdx") 0,
+            out("rcx") _, out("r11") _);
+    }
+    result
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn raw_system_calls_are_refused_with_their_caller() {
+    refused("io_uring_setup", "use `sim::fs`", || _ = raw(libc::SYS_io_uring_setup));
+    refused("sync", "use `sim::fs`", || _ = raw(libc::SYS_sync));
+    refused("socket", "use `sim::net`", || _ = raw(libc::SYS_socket));
+    refused("setxattr", "is not simulated", || _ = raw(libc::SYS_setxattr));
+    refused("syscall-9999", "is not simulated", || _ = raw(9999));
+}
+
 /// Outside of a run, the functions are the C library's.
 #[test]
 #[allow(unsafe_code)]

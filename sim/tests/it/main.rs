@@ -13,7 +13,6 @@
 
 #![allow(clippy::disallowed_methods, reason = "std's clocks, threads and files are what some of the tests are about")]
 
-mod blocking;
 mod boundary;
 mod causes;
 mod connections;

@@ -46,12 +46,11 @@
 //! | `sync_all`, `sync_data` of a directory that was opened | [`sync_dir`]: directories cannot be opened |
 //! | `read_dir` returns entries in any order | it returns all names, in an order that the seed draws |
 //! | `try_clone` | `clone` |
-//! | `read_to_string`, `copy`, `remove_dir_all`, `canonicalize`; permissions, times | none: `std::fs` has them in [`task::blocking`](crate::task::blocking) |
+//! | `read_to_string`, `copy`, `remove_dir_all`, `canonicalize`; permissions, times | none: a [program](crate::program) has all of `std::fs` |
 //!
 //! Paths are `/`-separated and relative to the node's own disk. The directory `""` is the disk's root and always
 //! exists. Paths that are not UTF-8 are not supported (`InvalidInput`).
 
-pub mod blocking;
 mod failed;
 mod file;
 mod image;

@@ -11,10 +11,7 @@
 //! | `abort_handle`, `AbortHandle` | the same |
 //! | `JoinSet` | none: keep handles in a `Vec` |
 //! | `yield_now` lets other tasks run | the same, of the node |
-//! | `spawn_blocking` runs code on a thread, and `Handle::block_on` waits there | [`blocking`] runs it in the calling task, on a stack of its own, and [`block_on`] waits there |
-
-mod blocking;
-mod overflow;
+//! | `spawn_blocking` runs code on a thread, and `Handle::block_on` waits there | none: code that blocks runs as a [program](crate::program) |
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -28,9 +25,6 @@ use std::task::{Context, Poll, Waker};
 /// The body of a plain `async fn` is compiled in every crate that awaits it, with all that it awaits in turn. A boxed
 /// one is compiled once, in its own crate. So libraries box their large entry points, for one allocation in each call.
 pub use async_recursion::async_recursion as boxed;
-pub(crate) use blocking::is_blocking;
-pub use blocking::{block_on, blocking};
-pub(crate) use overflow::report_overflows;
 
 use crate::kernel::TaskId;
 use crate::world;

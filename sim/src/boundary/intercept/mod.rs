@@ -3,19 +3,15 @@
 //! Symbol interposition: a function that the program defines overrides the C library's function of the same name, for
 //! all code in the program. Each function here checks whether its thread is in a run, and otherwise calls the original.
 //! The C library's internal calls are not intercepted. `raw` catches the system calls that bypass the C library.
-//!
-//! The crate's other unsafe code is in `hang`, `world::{fatal, waker}` and `task::{blocking, overflow}`. That of
-//! programs is in the crate `loader`.
 
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
-use std::time::Duration;
+
+use syscalls::x86_64::Sysno;
 
 use super::refuse::{End, Kind, is_inside, is_refused, report_end};
-use crate::api::{task, time};
-use crate::linux::Sysno;
 
 /// One register: a number, a pointer or a size.
 type Word = c_long;
@@ -107,13 +103,7 @@ use files::on_path;
 
 /// Makes the linker keep the intercepting functions, and catches the raw system calls of this thread.
 pub(super) fn install() {
-    std::hint::black_box([
-        LINKED,
-        files::table::LINKED,
-        files::table::plain::LINKED,
-        refused::LINKED,
-        refused::paths::LINKED,
-    ]);
+    std::hint::black_box([LINKED, files::LINKED, refused::LINKED, refused::paths::LINKED]);
     #[cfg(target_arch = "x86_64")]
     std::hint::black_box(trampolines::LINKED);
     #[cfg(target_arch = "x86_64")]
@@ -230,19 +220,11 @@ calls! {
     };
 
     // Sleeps and clocks.
-    nanosleep(time: *const libc::timespec, left: *mut c_void) -> c_int, {
-        // SAFETY: the caller passes a valid `timespec`.
-        virtual_sleep(|| unsafe { duration(time) }).or_else(|| refused!(Sleeps, "nanosleep", 0))
-    };
-    clock_nanosleep(clock: c_int, flags: c_int, time: *const libc::timespec, left: *mut c_void) -> c_int, {
-        // SAFETY: the caller passes a valid `timespec`.
-        let slept = if flags == 0 { virtual_sleep(|| unsafe { duration(time) }) } else { None };
-        slept.or_else(|| is_refused(Kind::Sleeps, "clock_nanosleep", None).then_some(0))
-    };
-    sleep(seconds: c_uint) -> c_uint,
-        virtual_sleep(|| Duration::from_secs(seconds.into())).map(|_| 0).or_else(|| refused!(Sleeps, "sleep", 0));
-    usleep(micros: c_uint) -> c_int,
-        virtual_sleep(|| Duration::from_micros(micros.into())).or_else(|| refused!(Sleeps, "usleep", 0));
+    nanosleep(time: *const libc::timespec, left: *mut c_void) -> c_int, refused!(Sleeps, "nanosleep", 0);
+    clock_nanosleep(clock: c_int, flags: c_int, time: *const libc::timespec, left: *mut c_void) -> c_int,
+        is_refused(Kind::Sleeps, "clock_nanosleep", None).then_some(0);
+    sleep(seconds: c_uint) -> c_uint, refused!(Sleeps, "sleep", 0);
+    usleep(micros: c_uint) -> c_int, refused!(Sleeps, "usleep", 0);
     time(into: *mut libc::time_t) -> libc::time_t, {
         let now = wall_clock().tv_sec;
         if !into.is_null() {
@@ -286,23 +268,6 @@ calls! {
     };
 }
 
-/// # Safety
-///
-/// The pointer is to a valid `timespec`.
-unsafe fn duration(time: *const libc::timespec) -> Duration {
-    // SAFETY: guaranteed by the caller.
-    let libc::timespec { tv_sec, tv_nsec } = unsafe { *time };
-    Duration::new(tv_sec as u64, tv_nsec as u32)
-}
-
-/// Sleeps in virtual time. `None` outside of blocking code.
-fn virtual_sleep(duration: impl FnOnce() -> Duration) -> Option<c_int> {
-    task::is_blocking().then(|| {
-        task::block_on(time::sleep(duration()));
-        0
-    })
-}
-
 /// Handles a system call by number. One that is not known here is refused.
 ///
 /// # Safety
@@ -311,7 +276,7 @@ fn virtual_sleep(duration: impl FnOnce() -> Duration) -> Option<c_int> {
 unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
     use Sysno as S;
     let [a, b, _, d, ..] = arguments;
-    // The handlers know calls by their numbers on x86-64.
+    // The tables name the calls of x86-64, which has some that other architectures lack.
     #[cfg(target_arch = "x86_64")]
     let call = Sysno::new(number as usize);
     #[cfg(not(target_arch = "x86_64"))]

@@ -14,7 +14,7 @@ pub(super) fn catch() {
     HANDLER.call_once(|| unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = dispatch as *const () as usize;
-        // The handler may block on the caller's stack, and other tasks make their calls meanwhile.
+        // A refusal reads debug information, which may take further raw calls.
         action.sa_flags = libc::SA_SIGINFO | libc::SA_NODEFER;
         libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut());
     });

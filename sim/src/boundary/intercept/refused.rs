@@ -53,10 +53,10 @@ refuse! {
         getprotobynumber;
     Machine => libc::EPERM, getlogin_r getpwnam_r getpwuid_r getgrnam_r getgrgid_r;
 
-    // Files that the simulated disk does not have either.
+    // Calls on files whose first argument is not a path.
     Files => -1, mkfifoat mknodat mkstemps mkstemps64 mkostemps
         mkostemps64 memfd_create inotify_init inotify_init1 fanotify_init futimesat name_to_handle_at open_by_handle_at;
-    Files => 0, mkdtemp tmpfile tmpfile64 tmpnam tmpnam_r tempnam get_current_dir_name getwd freopen freopen64;
+    Files => 0, mkdtemp tmpfile tmpfile64 tmpnam tmpnam_r tempnam getcwd get_current_dir_name getwd freopen freopen64;
 }
 
 /// As [`refuse`], for functions whose first argument is a path.
@@ -76,8 +76,8 @@ pub(super) mod paths {
     refuse_paths! {
         -1, chroot mkfifo mknod pathconf utime utimes lutimes getxattr lgetxattr setxattr
             lsetxattr listxattr llistxattr removexattr lremovexattr eaccess euidaccess ftw ftw64 nftw nftw64 scandir scandir64
-            shm_open shm_unlink acct;
+            shm_open shm_unlink acct remove statvfs statvfs64 mkstemp mkstemp64 mkostemp mkostemp64;
         libc::GLOB_ABORTED, glob glob64;
-        0, canonicalize_file_name;
+        0, canonicalize_file_name realpath opendir fopen fopen64;
     }
 }

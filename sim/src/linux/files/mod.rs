@@ -21,7 +21,6 @@ mod stat;
 pub(super) use directories::Directory;
 use libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, O_APPEND, O_DIRECT, O_DSYNC};
 pub(super) use locks::Owner;
-pub(crate) use paths::descriptor_in;
 use stat::{BLOCK, SECTOR};
 
 use super::descriptors::{Object, OpenFile};

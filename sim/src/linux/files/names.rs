@@ -54,7 +54,7 @@ impl Thread {
     pub(crate) fn readlinkat(&self, at: i32, address: usize, into: usize, size: i32) -> Result {
         require(size > 0, EINVAL)?;
         let path = self.path(address)?;
-        let own = self.process.program.as_ref().filter(|_| path == OWN_EXECUTABLE);
+        let own = (path == OWN_EXECUTABLE).then_some(&self.process.program);
         let target = match (own, descriptor_in(&path)) {
             // It looks for libraries beside the executable.
             (Some(program), _) if self.is_in_linker() => program.path.to_string_lossy().into_owned(),

@@ -11,7 +11,7 @@ use crate::world;
 
 impl Thread {
     fn overlays(&self) -> &[PathBuf] {
-        self.process.program.as_ref().map_or(&[], |program| &program.overlays)
+        &self.process.program.overlays
     }
 
     /// Copies the name at which a walk has ended, if only the machine has it. Returns whether it did.

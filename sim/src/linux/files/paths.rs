@@ -70,7 +70,7 @@ impl Thread {
     }
 
     pub(super) fn caller(&self) -> Caller {
-        Caller { now: world::with(wall_clock), is_unprivileged: self.process.user() != 0 }
+        Caller { now: world::with(wall_clock), is_unprivileged: true }
     }
 
     /// Walks a path on the disk, as far as that has its directories. A relative path begins at a descriptor, or at the
@@ -146,14 +146,14 @@ impl Thread {
 
     /// The path on the machine, if a normalized path is in a mounted folder.
     fn mounted(&self, path: &str) -> Option<PathBuf> {
-        self.process.program.as_ref()?.mounts.iter().rev().find_map(|(folder, at)| {
+        self.process.program.mounts.iter().rev().find_map(|(folder, at)| {
             Some(folder.iter().chain(Path::new(path).strip_prefix(at.trim_start_matches('/')).ok()?).collect())
         })
     }
 
     /// What lies over the disk at a normalized path.
     pub(super) fn over_disk(&self, path: &str) -> Option<Result<Target>> {
-        let program = self.process.program.as_ref()?;
+        let program = &self.process.program;
         if let Some(real) = self.mounted(path) {
             return Some(self.of_machine(real, path));
         }
@@ -224,11 +224,5 @@ impl Thread {
             Target::Device(_) => Ok(None),
             Target::ReadOnly(_) | Target::Mounted(..) => Err(EROFS),
         }
-    }
-
-    /// realpath(3), for blocking code. The C library of a program does it with system calls.
-    pub(crate) fn real_path(&self, address: usize) -> Result<String> {
-        let dentry = self.walk(AT_FDCWD, &self.path(address)?, Follow::Always)?.complete()?;
-        Ok(dentry.found().map(|_| format!("/{}", dentry.path))?)
     }
 }

@@ -6,10 +6,10 @@ use loader::Plain;
 use super::ReadOnly;
 use super::paths::{Target, follow};
 use crate::api::fs::{Metadata, names};
-use crate::api::time;
 use crate::devices::disk::{Attributes, FileSystem};
 use crate::linux::descriptors::{Object, OpenFile};
 use crate::linux::errno::*;
+use crate::linux::process::USER;
 use crate::linux::streams::Stream;
 use crate::linux::{Result, Thread, require};
 use crate::trace::digest::hash_bytes;
@@ -19,6 +19,9 @@ pub(super) const BLOCK: u64 = 4096;
 
 /// The unit of `O_DIRECT`, for offsets, lengths and addresses.
 pub(super) const SECTOR: u64 = 512;
+
+/// The minor device number of all files.
+const DEVICE: u32 = 1;
 
 const SECOND: i64 = 1_000_000_000;
 
@@ -63,14 +66,14 @@ impl Metadata {
     pub(crate) fn write_stat(self, thread: &Thread, address: usize) -> Result {
         let (mut stat, Attributes { mode, atime, mtime, ctime, .. }) = (libc::stat::zeroed(), self.attributes);
         (stat.st_mode, stat.st_size, stat.st_ino) = (mode, self.len as i64, self.ino());
-        (stat.st_dev, stat.st_nlink) = (libc::makedev(0, thread.process.device), self.links as _);
-        (stat.st_uid, stat.st_gid) = (thread.process.user(), thread.process.user());
+        (stat.st_dev, stat.st_nlink) = (libc::makedev(0, DEVICE), self.links as _);
+        (stat.st_uid, stat.st_gid) = (USER, USER);
         (stat.st_blksize, stat.st_blocks) = (BLOCK as _, self.allocated.div_ceil(512) as i64);
         [
             (stat.st_atime, stat.st_atime_nsec),
             (stat.st_mtime, stat.st_mtime_nsec),
             (stat.st_ctime, stat.st_ctime_nsec),
-        ] = thread.timespecs([atime, mtime, ctime]);
+        ] = timespecs([atime, mtime, ctime]);
         Ok(thread.memory.write(address, stat).map(|()| 0)?)
     }
 
@@ -78,30 +81,24 @@ impl Metadata {
         let (mut stat, Attributes { mode, atime, mtime, ctime, btime }) = (libc::statx::zeroed(), self.attributes);
         stat.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME | libc::STATX_DIOALIGN;
         (stat.stx_mode, stat.stx_size, stat.stx_ino) = (mode as u16, self.len, self.ino());
-        (stat.stx_dev_minor, stat.stx_nlink) = (thread.process.device, self.links);
-        (stat.stx_uid, stat.stx_gid) = (thread.process.user(), thread.process.user());
+        (stat.stx_dev_minor, stat.stx_nlink) = (DEVICE, self.links);
+        (stat.stx_uid, stat.stx_gid) = (USER, USER);
         (stat.stx_blksize, stat.stx_blocks) = (BLOCK as u32, self.allocated.div_ceil(512));
         (stat.stx_dio_mem_align, stat.stx_dio_offset_align) = (SECTOR as u32, SECTOR as u32);
         let fields = [&mut stat.stx_atime, &mut stat.stx_mtime, &mut stat.stx_ctime, &mut stat.stx_btime];
-        for (field, (seconds, nanos)) in fields.into_iter().zip(thread.timespecs([atime, mtime, ctime, btime])) {
+        for (field, (seconds, nanos)) in fields.into_iter().zip(timespecs([atime, mtime, ctime, btime])) {
             (field.tv_sec, field.tv_nsec) = (seconds, nanos as u32);
         }
         Ok(thread.memory.write(address, stat).map(|()| 0)?)
     }
 }
 
+/// Times of the disk in seconds and nanoseconds.
+fn timespecs<const N: usize>(times: [i64; N]) -> [(i64, i64); N] {
+    times.map(|time| (time.div_euclid(SECOND), time.rem_euclid(SECOND)))
+}
+
 impl Thread {
-    /// Blocking code compares the times of files with std's clock, which is not the node's.
-    fn clock_offset(&self) -> i64 {
-        if self.process.program.is_some() { 0 } else { time::std_offset() }
-    }
-
-    /// Times of the disk as the process sees them, in seconds and nanoseconds.
-    fn timespecs<const N: usize>(&self, times: [i64; N]) -> [(i64, i64); N] {
-        let offset = self.clock_offset();
-        times.map(|time| time.saturating_add(offset)).map(|time| (time.div_euclid(SECOND), time.rem_euclid(SECOND)))
-    }
-
     pub(crate) async fn stat(&self, open: &OpenFile) -> Result<Metadata> {
         Ok(match &open.object {
             Object::Regular(regular) => regular.file.metadata().await?,
@@ -147,7 +144,7 @@ impl Thread {
         let [atime, mtime] = times.map(|[seconds, nanos]| match nanos {
             UTIME_OMIT => Ok(None),
             UTIME_NOW => Ok(Some(dentry.caller.now)),
-            0..SECOND => Ok(Some(seconds.saturating_mul(SECOND).saturating_add(nanos - self.clock_offset()))),
+            0..SECOND => Ok(Some(seconds.saturating_mul(SECOND).saturating_add(nanos))),
             _ => Err(EINVAL),
         });
         let (atime, mtime) = (atime?, mtime?);

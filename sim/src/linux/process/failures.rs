@@ -74,7 +74,7 @@ impl Thread {
 
 impl Process {
     pub(super) fn name(&self) -> &str {
-        self.program.as_ref().map_or("", |program| &program.name)
+        &self.program.name
     }
 
     fn backtraces(&self, threads: &[&Thread]) -> Vec<Vec<Frame>> {
@@ -126,7 +126,7 @@ impl Process {
     /// Reports the end of a server that nothing has asked to stop.
     pub(crate) fn fail_ended(&self, end: End) {
         match end {
-            End::Exited(code) if self.program.as_ref().is_some_and(|program| program.restarts_on_exit) => {
+            End::Exited(code) if self.program.restarts_on_exit => {
                 let text =
                     format!("{} on {} exited with code {code}{}", self.name(), node::this().name(), self.last_output());
                 world::with(|world| {
@@ -139,8 +139,7 @@ impl Process {
                 });
             }
             End::Exited(code) => {
-                let (output, mut causes) =
-                    (self.last_output(), self.program.iter().flat_map(|program| &program.causes));
+                let (output, mut causes) = (self.last_output(), self.program.causes.iter());
                 let cause = causes.find(|(text, _)| output.contains(text)).map(|(_, cause)| format!(":{cause}"));
                 let how = format!("exit-{code}{}", cause.unwrap_or_default());
                 self.fail_node(&how, None, &format!("exited with code {code}"))
@@ -180,7 +179,7 @@ impl Process {
 
 impl world::Process for Process {
     fn terminate(&self) -> bool {
-        let is_server = self.program.as_ref().is_some_and(|program| program.is_server) && self.end.get().is_none();
+        let is_server = self.program.is_server && self.end.get().is_none();
         if is_server {
             self.is_terminating.set(true);
             self.send(libc::SIGTERM);
@@ -191,9 +190,7 @@ impl world::Process for Process {
     fn has_abandoned_line(&self) -> bool {
         let is_waiting =
             |thread: &Rc<Thread>| thread.call.get().is_some_and(|call| ![Sysno::write, Sysno::writev].contains(&call));
-        self.program.as_ref().is_some_and(|program| program.is_server)
-            && self.console.has_partial_line()
-            && self.threads().iter().all(is_waiting)
+        self.program.is_server && self.console.has_partial_line() && self.threads().iter().all(is_waiting)
     }
 
     fn end_line(&self) {

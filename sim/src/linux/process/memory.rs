@@ -17,10 +17,7 @@ impl Thread {
     }
 
     fn change_image<T>(&self, change: impl FnOnce(&mut Image) -> std::result::Result<T, i32>) -> Result<T> {
-        match &mut *self.process.image.borrow_mut() {
-            Some(image) => change(image).map_err(Errno),
-            None => Err(self.refuse("blocking code cannot map files: run the code as a program, or use plain reads")),
-        }
+        change(self.process.image.borrow_mut().as_mut().expect("a process ends after its threads")).map_err(Errno)
     }
 
     /// Voids the run if the machine has denied a change of the image.

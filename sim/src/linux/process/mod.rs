@@ -1,4 +1,4 @@
-//! A process: an image with threads and descriptors. The blocking code of a node is a process too, without an image.
+//! A process: an image with threads and descriptors.
 //!
 //! | file | contents |
 //! |---|---|
@@ -26,18 +26,17 @@ use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use loader::{Exec, Image, LoadError, MappedFile, Memory, SLOTS};
+use loader::{Exec, Image, LoadError, MappedFile, SLOTS};
 pub(crate) use threads::Thread;
 
-use super::descriptors::{Descriptors, Object, first_of_blocking};
+use super::descriptors::{Descriptors, Object};
 use super::files::{Directory, Owner, machine};
 use super::streams::devices::{Console, Output, Watcher};
 use super::streams::{announce, pipes};
-use crate::api::{node, task};
+use crate::api::node;
 use crate::base::wait_queue::{ANY, IN};
 use crate::world::{self, Passthrough, fatal};
 
@@ -94,8 +93,8 @@ pub(crate) enum End {
 
 pub(crate) struct Process {
     pub(super) id: i32,
-    /// Absent for blocking code, as is the image.
-    pub(super) program: Option<Spawn>,
+    pub(super) program: Spawn,
+    /// Absent once the process has ended.
     image: RefCell<Option<Image>>,
     mappings: mappings::Mappings,
     pub(super) descriptors: RefCell<Descriptors>,
@@ -103,8 +102,6 @@ pub(crate) struct Process {
     pub(super) directory: RefCell<Directory>,
     /// The paths in its overlays that were looked for on the machine.
     pub(super) copied: RefCell<BTreeSet<PathBuf>>,
-    /// The device number of its files.
-    pub(super) device: u32,
     pub(super) umask: Cell<u32>,
     limits: RefCell<system::Limits>,
     /// In the order of their creation. Their tasks own them.
@@ -132,43 +129,28 @@ fn next_id() -> i32 {
 }
 
 impl Process {
-    fn new(id: i32, program: Option<Spawn>, image: Option<Image>, device: u32) -> Rc<Process> {
-        let first = if program.is_some() { 0 } else { first_of_blocking(node::this().index(), node::incarnation()) };
-        let console =
-            Rc::new(program.as_ref().map_or_else(Console::default, |it| Console::new(it.is_read, it.is_server)));
-        let (mappings, record_locks, directory, limits, threads, signals) = Default::default();
-        let (last_reading, steps, input, is_terminating, end) = Default::default();
-        let (image, descriptors) = (RefCell::new(image), RefCell::new(Descriptors::beginning_at(first)));
+    fn new(id: i32, program: Spawn, image: Image) -> Rc<Process> {
         Rc::new(Process {
             id,
+            console: Rc::new(Console::new(program.is_read, program.is_server)),
             program,
-            image,
-            mappings,
-            descriptors,
-            record_locks,
-            directory,
+            image: RefCell::new(Some(image)),
+            mappings: mappings::Mappings::default(),
+            descriptors: RefCell::default(),
+            record_locks: RefCell::default(),
+            directory: RefCell::default(),
             copied: RefCell::default(),
-            device,
             umask: Cell::new(0o022),
-            limits,
-            threads,
+            limits: RefCell::default(),
+            threads: RefCell::default(),
             futexes: futex::WAITERS.with(Rc::clone),
-            signals,
-            last_reading,
-            steps,
-            console,
-            input,
-            is_terminating,
-            end,
+            signals: signals::OfProcess::default(),
+            last_reading: Cell::new(0),
+            steps: Cell::new(0),
+            input: RefCell::new(None),
+            is_terminating: Cell::new(false),
+            end: Cell::new(None),
         })
-    }
-
-    /// The one thread of the blocking code of an incarnation, whose pointers lead to `memory`.
-    pub(crate) fn of_blocking_code(memory: Memory) -> Rc<Thread> {
-        // Libraries keep locks by device and inode in statics, and a crashed incarnation never releases them. So each
-        // has a device of its own. No run may depend on the number.
-        static DEVICES: AtomicU32 = AtomicU32::new(1);
-        Thread::new(Process::new(1, None, None, DEVICES.fetch_add(1, Ordering::Relaxed)), 1, memory, None)
     }
 
     /// Loads a program on the running node, and starts its main thread.
@@ -183,9 +165,9 @@ impl Process {
         let unprotect = |address, len| Thread::running().is_some_and(|thread| thread.make_dirty(address, len));
         let (context, memory) = (image.exec(&exec)?, image.memory().with_unprotect(unprotect));
         let has_terminal = spawn.has_terminal.unwrap_or(spawn.is_server && !spawn.is_read);
-        let process = Process::new(id, Some(spawn), Some(image), 1);
-        let main = Thread::new(process.clone(), id, memory, Some(context));
-        if let Some(path) = process.program.as_ref().and_then(|program| program.directory.as_ref()) {
+        let process = Process::new(id, spawn, image);
+        let main = Thread::new(process.clone(), id, memory, context);
+        if let Some(path) = &process.program.directory {
             main.begin_in(path)
                 .map_err(|error| LoadError::Program(format!("its working directory `{path}`: {error}")))?;
         }
@@ -223,11 +205,7 @@ impl Process {
     }
 
     pub(super) fn root(&self) -> &machine::Root {
-        &self.program.as_ref().expect("only programs see files of the machine").root
-    }
-
-    pub(super) fn user(&self) -> u32 {
-        if self.program.is_some() { USER } else { 0 }
+        &self.program.root
     }
 
     fn threads(&self) -> Vec<Rc<Thread>> {
@@ -239,7 +217,7 @@ impl Process {
         if self.end.get().is_none() {
             self.end.set(Some(end));
             self.threads().iter().for_each(|thread| thread.abort());
-            drop((self.descriptors.replace(Descriptors::beginning_at(0)), self.image.take()));
+            drop((self.descriptors.take(), self.image.take()));
             self.mappings.remove(&(0..usize::MAX));
             self.record_locks.take();
             self.futexes.borrow_mut().retain(|waiter| waiter.process != self.id);
@@ -294,8 +272,6 @@ impl Process {
 
 /// An image in a free slot of the running node. Slots belong to nodes, so that no fault of one moves the others.
 fn new_image() -> Result<Image, LoadError> {
-    // The loader's handlers must stand in front of this one, and need its stack.
-    task::report_overflows();
     let (node, nodes) = (node::this().index(), SLOTS / PER_NODE);
     if node >= nodes {
         return Err(LoadError::Program(format!(

@@ -49,7 +49,7 @@ impl Thread {
     ///
     /// std writes a long report in pieces, and older releases each report. Other threads may print in between.
     pub(crate) fn print(&self, bytes: &[u8], print: impl FnOnce()) {
-        if self.process.program.as_ref().is_none_or(|program| program.allows_panics) {
+        if self.process.program.allows_panics {
             return print();
         }
         let mut text = self.unfinished_output.take();

@@ -62,7 +62,7 @@ impl Thread {
     }
 
     pub(crate) fn sched_getaffinity(&self, len: u32, address: usize) -> Result {
-        let cpus = self.process.program.as_ref().map_or(1, |program| program.cpus);
+        let cpus = self.process.program.cpus;
         require(len >= 8, EINVAL)?;
         Ok(self.memory.write(address, u64::MAX >> (64 - cpus)).map(|()| 8)?)
     }

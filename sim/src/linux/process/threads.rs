@@ -39,8 +39,8 @@ pub(crate) struct Thread {
     pub(crate) memory: Memory,
     /// A buffer for transfers.
     pub(crate) scratch: Cell<Vec<u8>>,
-    /// Its registers; absent for blocking code.
-    pub(super) context: RefCell<Option<loader::Thread>>,
+    /// Its registers.
+    pub(super) context: RefCell<loader::Thread>,
     pub(super) name: RefCell<String>,
     pub(super) signals: signals::OfThread,
     /// The call that it is in.
@@ -91,14 +91,14 @@ pub(super) fn random_words(thread: i32, from: u64) -> impl Iterator<Item = u64> 
 /// A crash or the end of the run ends a process even if its `Child` was leaked. Its image would block all later runs.
 impl Drop for Thread {
     fn drop(&mut self) {
-        if !self.has_exited.get() && self.process.program.is_some() && self.process.threads().is_empty() {
+        if !self.has_exited.get() && self.process.threads().is_empty() {
             self.process.end(End::Signaled(libc::SIGKILL));
         }
     }
 }
 
 impl Thread {
-    pub(super) fn new(process: Rc<Process>, id: i32, memory: Memory, context: Option<loader::Thread>) -> Rc<Thread> {
+    pub(super) fn new(process: Rc<Process>, id: i32, memory: Memory, context: loader::Thread) -> Rc<Thread> {
         let (scratch, name, signals, call, is_in_linker, refusal, unfinished_output) = Default::default();
         let (budget, steps, draws, clear_on_exit, task, has_exited, unfinished_assertion) = Default::default();
         let (context, waker) = (RefCell::new(context), RefCell::new(Waker::noop().clone()));
@@ -136,7 +136,7 @@ impl Thread {
     }
 
     pub(super) fn context(&self) -> RefMut<'_, loader::Thread> {
-        RefMut::map(self.context.borrow_mut(), |context| context.as_mut().expect("only programs make this call"))
+        self.context.borrow_mut()
     }
 
     /// The thread that is being polled. A sink of records cannot ask the world, which is borrowed while it runs.
@@ -269,8 +269,8 @@ impl Thread {
         let steps = std::mem::take(&mut burst.steps);
         burst.slices += 1;
         burst.time += cpu_time(steps);
-        if let Some(program) = self.process.program.as_ref().filter(|program| burst.time > program.livelock) {
-            return self.fail_livelock(program.livelock);
+        if burst.time > self.process.program.livelock {
+            return self.fail_livelock(self.process.program.livelock);
         }
         let (away, before) = (world::with(|world| world.kernel.time_of_steps(steps)), self.process.steps.get());
         let away = away.saturating_add(slice.stall);
@@ -322,16 +322,6 @@ impl Thread {
         REFUSED
     }
 
-    /// Why the last call was refused.
-    pub(crate) fn refusal(&self) -> String {
-        self.refusal.take()
-    }
-
-    /// The device number of its files.
-    pub(crate) fn device(&self) -> u32 {
-        self.process.device
-    }
-
     pub(crate) fn is_in_linker(&self) -> bool {
         self.is_in_linker.get()
     }
@@ -362,7 +352,7 @@ impl Thread {
         if has(libc::CLONE_SETTLS) {
             context.set_thread_pointer(self.memory, tls).map_err(|_| EPERM)?;
         }
-        let child = Thread::new(self.process.clone(), next_id(), self.memory, Some(context));
+        let child = Thread::new(self.process.clone(), next_id(), self.memory, context);
         self.put(if has(libc::CLONE_PARENT_SETTID) { parent_at } else { 0 }, child.id)?;
         self.put(if has(libc::CLONE_CHILD_SETTID) { child_at } else { 0 }, child.id)?;
         child.clear_on_exit.set(if has(libc::CLONE_CHILD_CLEARTID) { child_at } else { 0 });

@@ -110,8 +110,7 @@ impl Thread {
     pub(crate) fn bind(&self, number: i32, at: usize, len: u32) -> Result {
         let file = self.file(number)?;
         let (socket, mut address) = (file.socket()?, self.address(at, len)?);
-        let mut published = self.process.program.iter().flat_map(|program| &program.published);
-        if address.ip().is_loopback() && published.any(|port| *port == address.port()) {
+        if address.ip().is_loopback() && self.process.program.published.contains(&address.port()) {
             address.set_ip(Ipv4Addr::UNSPECIFIED);
         }
         socket.bind(address).map(|()| 0)

@@ -4,6 +4,7 @@
 //! the one given.
 
 #[path = "../../it/fs/recorded/calls.rs"]
+#[allow(dead_code, reason = "the program `subject` uses the rest")]
 mod calls;
 mod device;
 mod power;

@@ -1,14 +1,14 @@
 //! Large holes, reserved space, and very many unsynced changes.
 
-use std::os::fd::AsRawFd;
-
 use sim::fault::Fault;
 use sim::fs::{self, DiskConfig, File, FileSystem};
-use sim::{Simulation, Size, node, task};
+use sim::{Simulation, Size, node};
 
 use super::crash::{durable, ms};
+use super::program;
 
 fn ext4(seed: u64) -> Simulation {
+    program::prepare();
     let disks = DiskConfig { model: FileSystem::Ext4, ..DiskConfig::default() };
     Simulation::builder().seed(seed).disks(disks).build().unwrap()
 }
@@ -67,7 +67,6 @@ fn crash_states_are_not_called_all_once_the_disk_has_forgotten_some() {
 }
 
 #[test]
-#[allow(unsafe_code)]
 fn space_that_was_reserved_beyond_the_end_outlasts_a_lost_append() {
     let main = |sim: &sim::Sim| {
         let node = sim.node("a", async || {
@@ -76,13 +75,7 @@ fn space_that_was_reserved_beyond_the_end_outlasts_a_lost_append() {
                 return file.write_all_at(&[1; 8192], 0).await.unwrap();
             }
             let file = durable("f", b"").await;
-            task::blocking(|| {
-                let file = std::fs::File::options().write(true).open("f").unwrap();
-                // SAFETY: the call takes no pointer.
-                assert_eq!(unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, 0, 8192) }, 0);
-                file.sync_all().unwrap();
-            })
-            .await;
+            program::calls("reserve f 0 8192; fsync f").await;
             file.append(b"lost").await.unwrap();
         });
         sim.run_for(ms(100));

@@ -4,7 +4,6 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::rc::Rc;
 
 use sim::fault::Fault;
@@ -13,6 +12,7 @@ use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss};
 use sim::{NodeId, Simulation, Size, node, task, time};
 
 use super::crash::{durable, look, ms, put, sectors};
+use super::program;
 
 const NODE: NodeId = NodeId::new(0);
 const SECTOR: usize = 512;
@@ -27,6 +27,7 @@ fn seen(
     fault: Option<Fault<Vec<NodeId>>>,
     main: impl AsyncFn() -> Seen + Copy + Send + Sync + 'static,
 ) -> Seen {
+    program::prepare();
     let run = |seed| {
         let simulation = Simulation::builder().seed(seed).disks(DiskConfig { model, ..DiskConfig::default() });
         let run = simulation.build().unwrap().run(|sim| {
@@ -99,11 +100,7 @@ fn errno<T>(result: io::Result<T>) -> &'static str {
 
 /// Writes a sector of Cs to the file `f`, with `O_DSYNC`.
 async fn write_dsync(offset: usize) {
-    task::blocking(move || {
-        let file = std::fs::File::options().write(true).custom_flags(libc::O_DSYNC).open("f").unwrap();
-        file.write_all_at(&[b'C'; SECTOR], offset as u64).unwrap();
-    })
-    .await;
+    program::calls(&format!("write_dsync f {offset} {SECTOR} C")).await;
 }
 
 async fn await_fault() {

@@ -1,9 +1,6 @@
 //! Writes with `O_DSYNC` among truncations, holes and concurrent syncs: after a power loss each byte has a value that
 //! it had since it was last synced.
 
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
-
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use sim::fs::{self, Loss};
@@ -11,6 +8,7 @@ use sim::{node, task};
 
 use super::crash::durable;
 use super::extremes::on_ext4;
+use super::program;
 
 /// Offsets and lengths count these bytes, three eighths of a sector.
 const UNIT: usize = 192;
@@ -39,29 +37,26 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-#[allow(unsafe_code)]
+/// The byte that stands for a value from 1 on. A hole has the value 0.
+fn letter(value: u8) -> u8 {
+    b'@' + value
+}
+
 async fn perform(step: Step, value: u8, file: &fs::File) {
     let file = file.clone();
-    let open = |flags| std::fs::File::options().write(true).custom_flags(flags).open("f").unwrap();
     match step {
         Step::Write { at, n, is_synced } => {
-            let flags = if is_synced { libc::O_DSYNC } else { 0 };
-            task::blocking(move || open(flags).write_all_at(&vec![value; n * UNIT], (at * UNIT) as u64).unwrap()).await;
+            let (verb, byte) = (if is_synced { "write_dsync" } else { "write" }, char::from(letter(value)));
+            program::calls(&format!("{verb} f {} {} {byte}", at * UNIT, n * UNIT)).await;
         }
         Step::SetLen(len) => file.set_len((len * UNIT) as u64).await.unwrap(),
-        Step::Punch(at, n) => {
-            let mode = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
-            // SAFETY: the call takes no pointer.
-            let punch =
-                move || unsafe { libc::fallocate(open(0).as_raw_fd(), mode, (at * UNIT) as _, (n * UNIT) as _) };
-            assert_eq!(task::blocking(punch).await, 0);
-        }
+        Step::Punch(at, n) => program::calls(&format!("punch f {} {}", at * UNIT, n * UNIT)).await,
         Step::Sync => drop(task::spawn(async move { file.sync_all().await.unwrap() })),
     }
 }
 
 async fn live(steps: Vec<Step>) {
-    let file = durable("f", &[1; UNITS * UNIT]).await;
+    let file = durable("f", &[letter(1); UNITS * UNIT]).await;
     // Sets of values, as bits: those that a unit may have, and those that it may have once all truncations are durable.
     let (mut allowed, mut uncut, mut least) = ([0b10u64; UNITS], [0b10u64; UNITS], UNITS);
     for (value, &step) in (2..).zip(&steps) {
@@ -86,7 +81,7 @@ async fn live(steps: Vec<Step>) {
         let bytes = image.read("f").unwrap();
         assert!(bytes.len() >= least * UNIT, "{} bytes", bytes.len());
         for (at, byte) in bytes.iter().enumerate().step_by(UNIT / 3) {
-            assert!(allowed[at / UNIT] & 1 << byte != 0, "{byte} at {at}");
+            assert!(allowed[at / UNIT] & 1 << byte.saturating_sub(letter(0)) != 0, "{byte} at {at}");
         }
     }
 }

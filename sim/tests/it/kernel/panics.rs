@@ -62,7 +62,7 @@ fn a_panic_in_a_destructor_on_a_live_node_is_never_lost() {
 #[test]
 fn a_panic_in_a_dependency_has_a_backtrace() {
     let run = simulate(1, |sim| {
-        sim.node("a", || task::blocking(|| assert!(crate::vendor::fragile::call())));
+        sim.node("a", async || assert!(crate::vendor::fragile::call()));
         sim.run_for(ms(1));
     })
     .unwrap();

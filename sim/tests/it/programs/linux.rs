@@ -29,6 +29,11 @@ fn a_descriptor_is_an_open_file() {
 }
 
 #[test]
+fn std_gets_the_same_answers_about_files_links_and_locks() {
+    as_on_linux("library");
+}
+
+#[test]
 fn memory_is_mapped_and_registers_are_kept() {
     as_on_linux("memory");
 }

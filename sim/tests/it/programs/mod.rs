@@ -30,7 +30,7 @@ pub(crate) fn subject(command: &str) -> Program {
 }
 
 /// Runs a program to its end, and returns its lines and its exit code.
-async fn output(program: Program) -> (Vec<String>, i32) {
+pub(crate) async fn output(program: Program) -> (Vec<String>, i32) {
     let (mut child, mut lines) = (program.spawn(), Vec::new());
     while let Some(line) = child.next_line().await {
         lines.push(line);

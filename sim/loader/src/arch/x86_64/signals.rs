@@ -4,6 +4,7 @@
 //! switches to the simulator, which copies the registers out of the signal's frame.
 
 use std::arch::naked_asm;
+use std::cell::RefCell;
 use std::ffi::{c_int, c_void};
 use std::io;
 use std::sync::OnceLock;
@@ -22,6 +23,13 @@ const SYNCHRONOUS: [c_int; 6] = [SIGSYS, SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRA
 
 /// The action that each signal had before.
 static PREVIOUS: [OnceLock<sigaction>; 65] = [const { OnceLock::new() }; 65];
+
+/// The size of the alternate signal stack. The one that std installs is too small to symbolize a backtrace.
+const SIGNAL_STACK_SIZE: usize = 512 << 10;
+
+thread_local! {
+    static SIGNAL_STACK: RefCell<Vec<u8>> = RefCell::new(Vec::with_capacity(SIGNAL_STACK_SIZE));
+}
 
 /// Turns each system call of this thread into a `SIGSYS`, until the thread ends. Only the calls of the simulator's
 /// shared libraries pass. Returns whether Linux can do that: Syscall User Dispatch came with 5.11.
@@ -49,10 +57,12 @@ pub fn trap_system_calls() -> bool {
 pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
     let check =
         |call, result| if result == 0 { Ok(()) } else { Err(LoadError::denied(call, &io::Error::last_os_error())) };
-    // SAFETY: all fields of these structs may be zero, and the handler has the type that `SA_SIGINFO` asks for.
+    // SAFETY: all fields of these structs may be zero, and the handler has the type that `SA_SIGINFO` asks for. The
+    // alternate stack is a thread-local, so it lives as long as the thread runs code.
     unsafe {
-        let mut stack: libc::stack_t = std::mem::zeroed();
-        check("sigaltstack", libc::sigaltstack(std::ptr::null(), &raw mut stack))?;
+        let ss_sp = SIGNAL_STACK.with_borrow_mut(|stack| stack.as_mut_ptr().cast());
+        let stack = libc::stack_t { ss_sp, ss_flags: 0, ss_size: SIGNAL_STACK_SIZE };
+        check("sigaltstack", libc::sigaltstack(&raw const stack, std::ptr::null_mut()))?;
         let mut blocked: libc::sigset_t = std::mem::zeroed();
         libc::sigfillset(&raw mut blocked);
         for signal in SYNCHRONOUS.into_iter().chain(interrupt) {
@@ -63,7 +73,7 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
                 action.sa_sigaction = on_signal as *const () as usize;
                 action.sa_flags = libc::SA_SIGINFO
                     | match signal {
-                        // The previous handler may block on the caller's stack.
+                        // The previous handler may make calls that trap again.
                         SIGSYS => libc::SA_NODEFER,
                         // Only the return of a handler would unblock the signal.
                         _ if SYNCHRONOUS.contains(&signal) => libc::SA_NODEFER | libc::SA_ONSTACK,

@@ -23,10 +23,15 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
+    /// Works in a directory that exists.
+    pub(crate) fn within(top: &Path) -> Self {
+        Self { top: top.to_owned(), open: Vec::new() }
+    }
+
     /// Makes the directory `top`, with durable files in it.
     pub(crate) fn start(top: &Path) -> io::Result<Self> {
         fs::create_dir(top)?;
-        let mut caller = Self { top: top.to_owned(), open: Vec::new() };
+        let mut caller = Self::within(top);
         START.split("; ").try_for_each(|call| caller.call(call))?;
         Ok(caller)
     }
@@ -83,6 +88,14 @@ impl Caller {
             "unlink" => fs::remove_file(path(1)),
             "rename" => fs::rename(path(1), path(2)),
             "link" => fs::hard_link(path(1), path(2)),
+            "symlink" => std::os::unix::fs::symlink(words[1], path(2)),
+            // The file is in the directory of the second path. Calls with `old` find it by the first.
+            "tmpfile" => {
+                let file = File::options().write(true).custom_flags(libc::O_TMPFILE).open(path(2))?;
+                self.open.push((words[1].to_owned(), file));
+                Ok(())
+            }
+            "linkat" => link_open_file(&open(0)?, &path(1)),
             "exchange" => exchange(&path(1), &path(2)),
             "close" => {
                 self.open.clear();
@@ -159,6 +172,15 @@ fn fill(file: &File) -> io::Result<()> {
         file.sync_all()?;
     }
     Ok(())
+}
+
+fn link_open_file(file: &File, path: &Path) -> io::Result<()> {
+    let from = CString::new(format!("/proc/self/fd/{}", file.as_raw_fd())).expect("no NUL");
+    let to = CString::new(path.as_os_str().as_encoded_bytes()).expect("no NUL");
+    // SAFETY: both paths are C strings.
+    checked(unsafe {
+        libc::linkat(libc::AT_FDCWD, from.as_ptr(), libc::AT_FDCWD, to.as_ptr(), libc::AT_SYMLINK_FOLLOW)
+    })
 }
 
 fn exchange(one: &Path, other: &Path) -> io::Result<()> {

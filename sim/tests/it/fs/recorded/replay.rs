@@ -55,7 +55,6 @@ pub(super) fn replay(model: FileSystem, seed: u64, calls: &[String]) -> Vec<Poin
     run.value
 }
 
-/// A program makes the calls, since only programs can map files.
 async fn make_calls(program: Program, calls: Vec<String>, answer: Rc<RefCell<Option<String>>>) {
     let (start, mut child) = (time::now() + TURN / 10, program.spawn());
     answer.replace(child.next_line().await);

@@ -5,12 +5,14 @@ mod assertions;
 mod calls;
 mod failures;
 mod files;
+mod library;
 mod maelstrom;
 mod mappings;
 mod panics;
 mod servers;
 mod signals;
 mod sockets;
+mod status;
 mod threads;
 
 use std::collections::BTreeMap;
@@ -42,7 +44,14 @@ fn main() {
         "resets" => sockets::resets(),
         "files" => files::files(),
         "mounted" => files::mounted(&args[1]),
-        "calls" => make_calls(),
+        "library" => library::library(),
+        "status" => status::status(&args[1]),
+        "calls" => {
+            let caller = calls::Caller::start("/top".as_ref()).unwrap();
+            println!("ok");
+            make_calls(caller);
+        }
+        "calls-in-root" => make_calls(calls::Caller::within("/".as_ref())),
         "boots" => files::boots(),
         "mappings" => mappings::mappings(),
         "stores" => mappings::stores(&args[1]),
@@ -72,10 +81,8 @@ fn result(value: impl TryInto<i64>) -> i64 {
     }
 }
 
-/// Makes each call of its input in the directory `/top`, and prints the answer.
-fn make_calls() {
-    let mut caller = calls::Caller::start("/top".as_ref()).unwrap();
-    println!("ok");
+/// Makes each call of its input, and prints the answer.
+fn make_calls(mut caller: calls::Caller) {
     io::stdin().lines().for_each(|call| println!("{}", caller.answer(&call.unwrap())));
 }
 
