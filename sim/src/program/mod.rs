@@ -5,7 +5,7 @@
 //! faults act on it, and a run repeats from its seed. A crash unmaps it: no destructor runs.
 //!
 //! A system declares an [`Executable`], and a role [serves](Program::serve) it. A workload is native code, or drives a
-//! client program as a [`Child`]. `systems/programs` has examples, and `sim/guide/programs.md` says what runs.
+//! client program as a [`Child`]. `sim/guide/programs.md` has an example, and says what runs.
 //!
 //! ```
 //! use std::time::Duration;

@@ -90,9 +90,9 @@ fn check_page(text: &str) -> usize {
             }
             (kind @ ("rust" | "yaml"), body) => {
                 let file = match kind {
-                    "rust" if body.contains("Program::") => "systems/programs/src/apps.rs",
+                    "rust" if body.contains("Program::") => "tools/examples/ticking.rs",
                     "rust" if body.contains(r#"print("invoke""#) => {
-                        "systems/programs/apps/axum/src/bin/history-client.rs"
+                        "systems/examples/apps/axum/src/bin/history-client.rs"
                     }
                     "rust" => "tools/template/main.rs",
                     _ => "tools/template/nightly.yml",
@@ -109,7 +109,7 @@ fn check_page(text: &str) -> usize {
 }
 
 fn check_command(folder: &Path, command: &str, shown: &str) {
-    // These have a `dst` of their own: `.ci/adapters`, `.ci/programs` and the tests of `tools` run them.
+    // These build programs first: `.ci/adapters`, `.ci/programs` and the tests of `tools` run them.
     if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/suite ") {
         return;
     }
