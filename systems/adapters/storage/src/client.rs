@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use shell::transaction::{COUNTER, STRIDE, Transaction};
 use sim::history::{Op, OpClass};
 use sim::net::UdpSocket;
-use sim::{Client, NoArgs, NodeId, node, rand, rpc};
+use sim::{Client, NoArgs, NodeId, Time, node, rand, rpc};
 
 const PORT: u16 = 1;
 /// A database that boots sends a datagram here, like the reset of a connection. The client need not wait for a timeout
@@ -113,8 +113,8 @@ pub struct Mix {
     /// The probability of a read of the keys of all writers, while they go on. Only for engines with snapshots.
     #[schemars(range(min = 0, max = 1))]
     snapshot: f64,
-    /// Half of these snapshots are held before and between their reads, for up to so many microseconds.
-    hold_us: u64,
+    /// Half of these snapshots are held before and between their reads, for up to this long.
+    hold: Time,
     /// The probability of a read of all keys of the writer.
     #[schemars(range(min = 0, max = 1))]
     read: f64,
@@ -138,7 +138,7 @@ impl Default for Mix {
             unsynced: 0.0,
             counted: 0.0,
             snapshot: 0.0,
-            hold_us: 3000,
+            hold: Time::new(Duration::from_millis(3)),
             read: 0.05,
             maintain: 0.0,
             reopen: 0.05,
@@ -159,7 +159,8 @@ impl Mix {
 
     fn draw(&self) -> Request {
         if self.snapshot > 0.0 && rand::chance(self.snapshot) {
-            return Request::Snapshot(rand::below(2) * rand::between(0, self.hold_us));
+            let hold_us = self.hold.duration().as_micros() as u64;
+            return Request::Snapshot(rand::below(2) * rand::between(0, hold_us));
         }
         let others = [(self.read, Request::Read), (self.maintain, Request::Maintain), (self.reopen, Request::Reopen)];
         others.into_iter().find(|(chance, _)| rand::chance(*chance)).map_or_else(|| self.commit(), |(_, other)| other)
