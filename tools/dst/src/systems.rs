@@ -3,7 +3,7 @@
 use sim::DynSystem;
 
 /// The names by which scenarios refer to the systems.
-#[cfg(any(test, not(feature = "systems")))]
+#[cfg_attr(feature = "systems", allow(dead_code, reason = "only a test reads it then"))]
 pub(crate) const NAMES: &[&str] = &[
     "primary_backup",
     "journal",

@@ -67,7 +67,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::task::Poll;
 
-use crate::devices::disk::{DIRECTORY_MODE, Follow, Rename, error, path};
+use crate::devices::disk::{DIRECTORY_MODE, Follow, Rename, path};
 pub use crate::devices::disk::{DiskConfig, DiskPatch, FileSystem, Loss, Metadata};
 use crate::world::{self, World};
 use names::find;

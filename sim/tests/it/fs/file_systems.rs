@@ -9,7 +9,7 @@ use std::rc::Rc;
 use sim::fault::Fault;
 use sim::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
 use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss};
-use sim::{NodeId, Simulation, Size, node, task, time};
+use sim::{NodeId, Simulation, Size, node, time};
 
 use super::crash::{durable, look, ms, put, sectors};
 use super::program;
