@@ -112,7 +112,8 @@ impl System for Storage {
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         if self.bin.as_ref() != Some(&params.bin) {
-            cluster.refuse("`bin` and `events` must be the same in every run\nhelp: write them without draws");
+            let error = sim::scenario::Diagnostic::error("`bin` and `events` must be the same in every run");
+            cluster.refuse(error.help("write them without draws"));
         }
         cluster.nodes("database", 1).nodes("client", params.threads);
     }

@@ -23,7 +23,7 @@
 //! | `settings` | a table for [`Engine::Settings`] |
 //! | `version` | the release of the engine, which the fault `restart_as` changes. The program receives it as the setting `version`, as in `redb-upgrade` |
 //!
-//! `cargo dst list` shows the arguments of the workload `mixed`. Two are off by default, since not every engine can do
+//! `cargo dst list SYSTEM` shows the arguments of the workload `mixed`. Two are off by default, as not all engines do
 //! them. `snapshot` reads the keys of all writers while they go on, and `counted` asks for [`Batch::count`].
 //!
 //! If the first transactions are lost, or a new database does not open, the crate does not create its files durably.
