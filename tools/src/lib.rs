@@ -44,7 +44,7 @@
 //! 2. The folder `scenarios/` has the scenario files, which `cargo dst sweep` runs by default.
 //!
 //!    A planted bug names its scenarios as the files in `scenarios/SYSTEM/` are named, without `.toml`: see
-//!    [`found_by`](sim::system::Planted::found_by). `cargo dst sweep --canary NAME` fails unless it finds the bug.
+//!    [`found_by`](sim::system::Planted::found_by). A sweep with `--canary NAME` fails unless it finds the bug.
 //!
 //! 3. CI runs `cargo dst sweep --seeds 1000 --verify --json`. The exit code is the verdict ([`Exit`]), and the last
 //!    line of output is the summary.
