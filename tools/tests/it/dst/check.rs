@@ -118,5 +118,5 @@ fn a_pipe_in_a_folder_is_not_read() {
 #[test]
 fn a_time_has_a_unit_that_is_known() {
     let ended = dst("sweep tests/scenarios/calm.toml --for 1M").expect(Exit::BadInput);
-    assert!(ended.err.contains("`M` is not one of the units ns, us, ms, s, m, h"), "{}", ended.err);
+    assert!(ended.err.contains("found \"1M\": `M` is not a unit"), "{}", ended.err);
 }

@@ -7,7 +7,8 @@ use super::{scenarios, sweep};
 #[test]
 fn the_result_is_the_same_with_any_number_of_workers() {
     let folder = scenarios(&[("a", "seeds = { abort = [3], panic = [4, 5] }"), ("b", "seeds = { exit = [0, 6] }")]);
-    for flags in ["--seeds 20", "--seeds 20 --fail-fast", "--seeds 20 --verify"] {
+    // `--fail-fast` leaves one failure and the summary.
+    for (flags, min_lines) in [("--seeds 20", 4), ("--seeds 20 --fail-fast", 2), ("--seeds 20 --verify", 4)] {
         let lasting = |jobs| {
             let mut lines = sweep(&folder, &format!("{flags} --json --jobs {jobs}")).end().expect(1).json();
             let summary = lines.last_mut().unwrap().as_object_mut().unwrap();
@@ -20,7 +21,7 @@ fn the_result_is_the_same_with_any_number_of_workers() {
             lines
         };
         let (one, four) = (lasting(1), lasting(4));
-        assert!(one.len() > 3, "{one:?}");
+        assert!(one.len() >= min_lines, "{one:?}");
         assert_eq!(one, four, "{flags}");
     }
 }
