@@ -5,7 +5,7 @@
 //! faults act on it, and a run repeats from its seed. A crash unmaps it: no destructor runs.
 //!
 //! A system declares an [`Executable`], and a role [serves](Program::serve) it. A workload is native code, or drives a
-//! client program as a [`Child`]. `sim/guide/programs.md` has an example, and says what runs.
+//! client program as a [`Child`]. `tools/guide/programs.md` has an example, and says what runs.
 //!
 //! ```
 //! use std::time::Duration;
@@ -120,7 +120,7 @@
 //!
 //! # Assertions
 //!
-//! The assertions of Antithesis' SDK, the crate `antithesis_sdk`, work without a change: see `sim/guide/assertions.md`.
+//! The assertions of Antithesis' SDK, the crate `antithesis_sdk`, work without a change: see `tools/guide/assertions.md`.
 //! Each program has the variable `ANTITHESIS_SDK_LOCAL_OUTPUT`, which names the device `/dev/antithesis`. No fault acts
 //! on it, and each line takes effect inside of its `write`. Set the variable to `/dev/null` to ignore the assertions.
 //!

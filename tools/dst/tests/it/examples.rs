@@ -82,7 +82,7 @@ fn of_the_guide() {
 /// The small scenarios of the guide find the bugs that they are about.
 #[test]
 fn of_small_scenarios() {
-    let text = fs::read_to_string(root().join("sim/guide/small-scenarios.md")).unwrap();
+    let text = fs::read_to_string(root().join("tools/guide/small-scenarios.md")).unwrap();
     let blocks = text.split("```toml\n").filter_map(|block| block.split("```").next());
     let commands = blocks.filter_map(|block| Some((block, block.strip_prefix("# cargo dst ")?.lines().next()?)));
     let folder = tempfile::tempdir().unwrap();

@@ -19,7 +19,7 @@ use std::process::Command;
 use crate::{files, root, scratch};
 
 pub(crate) fn pages() -> Vec<PathBuf> {
-    [vec![root().join("README.md")], files(&root().join("sim/guide"), "md")].concat()
+    [vec![root().join("README.md")], files(&root().join("tools/guide"), "md")].concat()
 }
 
 #[test]

@@ -207,7 +207,7 @@ impl Trial<'_> {
         let failure = failure_of(&report);
         let replay = task.replay_line(report.seed);
         if failure.signature.ends_with(":cannot-load") {
-            return Err(BadInput::error(&failure.explanation, "sim/guide/programs.md says what runs"));
+            return Err(BadInput::error(&failure.explanation, "tools/guide/programs.md says what runs"));
         }
         let path = Path::new(task.scenario.path());
         fs::create_dir_all(files::folder(path))?;

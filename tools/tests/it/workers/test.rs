@@ -50,7 +50,7 @@ fn good_tests_pass_in_virtual_time_and_change_only_copies() {
 
 #[test]
 fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
-    let block = include_str!("../../../../sim/guide/existing-tests.md").split("```console\n$ ").nth(1).unwrap();
+    let block = include_str!("../../../../tools/guide/existing-tests.md").split("```console\n$ ").nth(1).unwrap();
     let mut shown = block.split("```").next().unwrap().lines();
     let printed = dst(shown.next().unwrap().strip_prefix("cd tools/tests/suite && dst ").unwrap(), 1);
     shown.filter(|line| *line != "...").for_each(|line| assert_has(&printed, &[line.trim_end_matches('…')]));

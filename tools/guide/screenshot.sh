@@ -28,7 +28,7 @@ flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-backgrou
 # As root, Chromium does not start with its sandbox.
 [ "$(id -u)" != 0 ] || flags+=(--no-sandbox)
 "$browser" "${flags[@]}" --window-size=1280,740 --virtual-time-budget=5000 \
-  --screenshot="$root/sim/guide/explain.png" "file://$folder/run.html"
+  --screenshot="$root/tools/guide/explain.png" "file://$folder/run.html"
 
 # Planted bugs come and go. All sweeps are of one build, so each day's records are given a commit of their own.
 ln -s "$root/scenarios" scenarios
@@ -46,4 +46,4 @@ for day in 1 2 3 4 5 6; do
   mv "$day"/records/* all/records
 done
 "$dst" merge all --trends report.html
-"$browser" "${flags[@]}" --window-size=1280,1055 --screenshot="$root/sim/guide/report.webp" "file://$folder/report.html"
+"$browser" "${flags[@]}" --window-size=1280,1055 --screenshot="$root/tools/guide/report.webp" "file://$folder/report.html"

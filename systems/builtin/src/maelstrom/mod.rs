@@ -1,5 +1,5 @@
 //! The system `maelstrom`: nodes that were written for Jepsen's Maelstrom, after its documents of version 0.2.
-//! `sim/guide/maelstrom.md` lists the differences.
+//! `tools/guide/maelstrom.md` lists the differences.
 //!
 //! | file | contents |
 //! |---|---|
