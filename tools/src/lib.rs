@@ -59,17 +59,23 @@
 //!
 //! | layer | folder | contents |
 //! |---|---|---|
-//! | 3 | `commands` | one module for each command, with its flags; the terminal |
-//! | 2 | `report` | text, JSON, JUnit, Markdown, the page of a run, exports; no terminal, no flags |
-//! | 1 | `runner` | makes runs: workers, sweeps, results, clusters, shrinking; no terminal, flags or colours |
+//! | 6 | `commands` | one module for each command, with its flags; the terminal |
+//! | 5 | `report` | text, JSON, JUnit, Markdown, the page of a run, exports; no terminal, no flags |
+//! | 4 | `sweep` | sweeps on this host and on clusters, their results, and trends across commits |
+//! | 3 | `analysis` | shrinking, and the other searches that explain a failure |
+//! | 2 | `exec` | makes runs: worker processes, and the pool that drives them |
+//! | 1 | `catalog` | systems, scenario files and executables |
 //! | 0 | `base` | exit codes, files, signals, text, the identity of the build |
 
 // `.clippy.toml` forbids these methods for code inside a run.
 #![allow(clippy::disallowed_methods, reason = "the tools run on the machine's own clock and files")]
+mod analysis;
 mod base;
+mod catalog;
 mod commands;
+mod exec;
 mod report;
-mod runner;
+mod sweep;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -78,8 +84,8 @@ use sim::DynSystem;
 
 pub use base::build::set_commit;
 pub use base::exit::Exit;
+pub use catalog::registry::set_omitted_systems;
 pub use commands::console::Console;
-pub use runner::registry::set_omitted_systems;
 
 /// Runs the whole program with the process's arguments and terminal.
 pub fn main(systems: Vec<Box<dyn DynSystem>>) -> ExitCode {
@@ -92,5 +98,5 @@ pub fn run_from(
     systems: &[Box<dyn DynSystem>],
     console: &Console,
 ) -> Exit {
-    commands::run(args.into_iter().map(Into::into).collect(), systems, console, runner::worker::Workers::Threads)
+    commands::run(args.into_iter().map(Into::into).collect(), systems, console, exec::worker::Workers::Threads)
 }

@@ -5,9 +5,9 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Command};
 
 use crate::base::exit::Exit;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
-use crate::runner::registry::Registry;
-use crate::runner::worker::process;
+use crate::exec::worker::process;
 
 /// `dst completions`
 #[derive(Debug, Args)]

@@ -7,13 +7,13 @@ use clap::{ArgGroup, Args};
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::{files, text};
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs};
 use crate::commands::origin;
+use crate::exec::recording::RecordOptions;
+use crate::exec::worker::Workers;
 use crate::report::export::{events, history, pcap, perfetto};
-use crate::runner::recording::RecordOptions;
-use crate::runner::registry::Registry;
-use crate::runner::worker::Workers;
 
 /// `dst export`
 #[derive(Clone, Debug, Args)]

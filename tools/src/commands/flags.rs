@@ -10,10 +10,10 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use sim::{Size, Stream, Time};
 
 use crate::commands::console::Console;
-use crate::runner::batch::Batch;
-use crate::runner::sweep::summary::Minimums;
-use crate::runner::worker::Workers;
-use crate::runner::worker::limits::{Limits, Memory};
+use crate::exec::batch::Batch;
+use crate::exec::worker::Workers;
+use crate::exec::worker::limits::{Limits, Memory};
+use crate::sweep::summary::Minimums;
 
 /// The run that a command is about.
 #[derive(Clone, Debug, Args)]

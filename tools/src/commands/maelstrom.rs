@@ -15,12 +15,12 @@ use twox_hash::XxHash3_64;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::Parallel;
 use crate::commands::reports::Reports;
 use crate::commands::sweep::{self, BundleFlags, SweepArgs};
-use crate::runner::registry::Registry;
-use crate::runner::worker::Workers;
+use crate::exec::worker::Workers;
 
 /// `dst maelstrom`
 #[derive(Debug, Args)]

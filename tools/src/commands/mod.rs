@@ -39,11 +39,11 @@ use sim::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::base::text;
+use crate::catalog::bundled;
+use crate::catalog::registry::Registry;
+use crate::exec::worker::serve::{self, Writers};
+use crate::exec::worker::{Workers, process};
 use crate::report::{bundle, partial};
-use crate::runner::kept;
-use crate::runner::registry::Registry;
-use crate::runner::worker::serve::{self, Writers};
-use crate::runner::worker::{Workers, process};
 use console::Console;
 
 /// Deterministic simulation testing for distributed systems. Every run can be reproduced from its seed.
@@ -172,7 +172,7 @@ pub(crate) fn run(args: Vec<OsString>, systems: &[Box<dyn DynSystem>], console: 
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic outside of any run; its message is above"))),
     };
-    kept::forget();
+    bundled::forget();
     done.unwrap_or_else(|error| error::print(&error, console))
 }
 

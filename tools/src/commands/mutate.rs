@@ -9,17 +9,17 @@ use serde::Serialize;
 use sim::system::PlantedInfo;
 use sim::{Failure, Mutation, Report};
 
+use crate::analysis::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::{self, Loaded};
 use crate::commands::console::Console;
 use crate::commands::flags::{self, Parallel};
+use crate::exec::batch::Batch;
+use crate::exec::worker::Workers;
+use crate::exec::worker::task::Task;
 use crate::report::table;
-use crate::runner::batch::Batch;
-use crate::runner::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
-use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Loaded};
-use crate::runner::worker::Workers;
-use crate::runner::worker::task::Task;
 
 /// `dst mutate`
 #[derive(Debug, Args)]

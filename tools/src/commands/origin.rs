@@ -5,20 +5,20 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use sim::Report;
 
+use crate::analysis::failing::{FailingRun, unfinished};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::text;
+use crate::catalog::bundled;
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios;
 use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::commands::preflight;
-use crate::runner::batch::Batch;
-use crate::runner::failing::{FailingRun, unfinished};
-use crate::runner::kept;
-use crate::runner::recording::{RecordOptions, Recording};
-use crate::runner::registry::Registry;
-use crate::runner::scenarios;
-use crate::runner::subject::Subject;
-use crate::runner::worker::Workers;
-use crate::runner::worker::limits::Limits;
+use crate::exec::batch::Batch;
+use crate::exec::recording::{RecordOptions, Recording};
+use crate::exec::subject::Subject;
+use crate::exec::worker::Workers;
+use crate::exec::worker::limits::Limits;
 
 /// The run of a bundle.
 const FROZEN: &str = "frozen.toml";
@@ -31,7 +31,7 @@ const FROZEN: &str = "frozen.toml";
 pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<(Subject<'a>, u64)> {
     let (subject, seed) = load(args, registry)?;
     let loaded = &subject.loaded;
-    kept::choose(loaded.scenario.path().as_ref(), loaded.entry.system, args.build.is_current, console)?;
+    bundled::choose(loaded.scenario.path().as_ref(), loaded.entry.system, args.build.is_current, console)?;
     Ok((subject, seed))
 }
 

@@ -12,14 +12,14 @@ use anyhow::{Context, Result};
 use sim::Report;
 use sim::program::Executables;
 
+use crate::base::observer::Silent;
 use crate::base::stop::Stop;
 use crate::commands::console::Console;
-use crate::runner::observer::Silent;
-use crate::runner::worker::limits::{Limits, limit_memory};
-use crate::runner::worker::runners::Runners;
-use crate::runner::worker::task::Task;
-use crate::runner::worker::watchdog::Watchdog;
-use crate::runner::worker::{self, Run, Workers, death};
+use crate::exec::worker::limits::{Limits, limit_memory};
+use crate::exec::worker::runners::Runners;
+use crate::exec::worker::task::Task;
+use crate::exec::worker::watchdog::Watchdog;
+use crate::exec::worker::{self, Run, Workers, death};
 
 /// Marks the second copy, which runs without a worker. The value is its limits and its executables, as JSON.
 const COPY: &str = "DST_REPLAY_IN_PROCESS";

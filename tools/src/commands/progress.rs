@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+use crate::base::observer::{Observer, Progress};
 use crate::commands::console::Console;
-use crate::runner::observer::{Observer, Progress};
 
 /// How often a line is written to a log.
 const LINE_EVERY: Duration = Duration::from_secs(5);

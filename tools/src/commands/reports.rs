@@ -6,13 +6,13 @@ use anyhow::Result;
 use clap::Args;
 
 use crate::base::exit::Exit;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::error;
 use crate::report::sweep::{Files, screen};
 use crate::report::trends;
-use crate::runner::registry::Registry;
-use crate::runner::sweep::summary::Summary;
-use crate::runner::sweep::verdict::SweepVerdict;
+use crate::sweep::summary::Summary;
+use crate::sweep::verdict::SweepVerdict;
 
 /// The reports of a sweep.
 #[derive(Debug, Args)]

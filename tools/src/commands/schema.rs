@@ -4,8 +4,8 @@ use anyhow::{Context, Result};
 use sim::DynSystem;
 
 use crate::base::exit::Exit;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
-use crate::runner::registry::Registry;
 
 /// The end of the help.
 pub(crate) const EXAMPLES: &str = "\

@@ -6,15 +6,15 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 
+use crate::analysis::shrink::{DEFAULT_RUNS, smallest};
 use crate::base::exit::Exit;
 use crate::base::{cpu, files};
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{Parallel, RunArgs, duration};
 use crate::commands::origin;
+use crate::exec::worker::Workers;
 use crate::report::shrink::Output;
-use crate::runner::registry::Registry;
-use crate::runner::shrink::{DEFAULT_RUNS, smallest};
-use crate::runner::worker::Workers;
 
 /// `dst shrink`
 #[derive(Debug, Args)]

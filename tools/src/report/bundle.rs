@@ -10,9 +10,9 @@ use anyhow::Result;
 use sim::Report;
 use sim::trace::Record;
 
+use crate::exec::recording::{self, RecordOptions, Recording, is_shown};
+use crate::exec::worker::task::Task;
 use crate::report::{explain, run};
-use crate::runner::recording::{self, RecordOptions, Recording, is_shown};
-use crate::runner::worker::task::Task;
 
 /// The files that every run has.
 pub(crate) const FILES: [&str; 5] = ["trace.txt", "history.jsonl", "frozen.toml", "report.json", PAGE];

@@ -1,7 +1,7 @@
 //! The file systems on which a failure still occurs, in words.
 
+use crate::analysis::file_systems::{FileSystems, Reruns};
 use crate::base::text::count;
-use crate::runner::file_systems::{FileSystems, Reruns};
 
 /// With fewer failures under the run's own model, chance explains that another model has none: e^-3 is 5 %.
 const ENOUGH: u64 = 3;

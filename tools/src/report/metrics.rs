@@ -1,7 +1,7 @@
 //! The metrics of a system as lines of text.
 
+use crate::analysis::metrics::{Balance, Consistency, Figures, Percentiles, Recovered};
 use crate::base::text::{count, short};
-use crate::runner::metrics::{Balance, Consistency, Figures, Percentiles, Recovered};
 
 impl<T> Percentiles<T> {
     /// As text, in columns; `-` where there is nothing to measure.

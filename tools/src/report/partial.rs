@@ -10,9 +10,9 @@ use sim::RunOptions;
 use sim::history::Line;
 use sim::trace::{Record, Recorder};
 
+use crate::exec::recording::{self, is_shown};
+use crate::exec::worker::task::{self, Task};
 use crate::report::run;
-use crate::runner::recording::{self, is_shown};
-use crate::runner::worker::task::{self, Task};
 
 /// The files that may be left.
 pub(crate) const FILES: [&str; 2] = ["trace.txt", "history.jsonl"];

@@ -6,11 +6,11 @@ use sim::check::linearizable::Explanation;
 use sim::trace::{Kind, Record};
 use sim::{Outcome, Report, Stamp};
 
+use crate::analysis::crash_states::CrashStates;
+use crate::analysis::metrics::Figures;
 use crate::base::text::indented;
+use crate::catalog::scenarios::Loaded;
 use crate::report::metrics;
-use crate::runner::crash_states::CrashStates;
-use crate::runner::metrics::Figures;
-use crate::runner::scenarios::Loaded;
 
 /// The scenario, the seed and the draws.
 pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String], draws: &[(String, String)]) -> String {

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::analysis::shrink::Original;
+use crate::analysis::shrink::judge::Cutoff;
+use crate::analysis::shrink::search::Shrunk;
+use crate::analysis::shrink::size::Size;
+use crate::analysis::shrink::triggers::{Necessity, SEEDS};
 use crate::base::text::{self, count, short, toml_comment};
-use crate::runner::shrink::Original;
-use crate::runner::shrink::judge::Cutoff;
-use crate::runner::shrink::search::Shrunk;
-use crate::runner::shrink::size::Size;
-use crate::runner::shrink::triggers::{Necessity, SEEDS};
-use crate::runner::subject::Subject;
+use crate::exec::subject::Subject;
 
 /// The input of both outputs.
 pub(crate) struct Output<'a> {

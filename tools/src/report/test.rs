@@ -8,7 +8,7 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 
 use crate::base::text::{self, count};
 use crate::report::sweep::junit;
-use crate::runner::test::trial::{Failed, TestStatus, Tried, failure_of, lacks};
+use crate::sweep::test::trial::{Failed, TestStatus, Tried, failure_of, lacks};
 
 /// The tests of one target that the filters have selected.
 pub(crate) struct Results {

@@ -25,7 +25,7 @@ fn files(path: &Path) -> Vec<PathBuf> {
     }
 }
 
-/// Each module below the root, as in `runner::pool::plan`, with its text.
+/// Each module below the root, as in `exec::pool::plan`, with its text.
 fn sources() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let source = |path: &PathBuf| {
@@ -112,15 +112,14 @@ fn each_way_upwards_is_noticed() {
         "use clap::Args;",
         "use owo_colors::OwoColorize;",
     ] {
-        assert_eq!(upward("runner::pool::plan", line).len(), 1, "{line}");
+        assert_eq!(upward("exec::pool::plan", line).len(), 1, "{line}");
     }
     let allowed = "use crate::base::text;\nuse super::Done;\n/// See [`crate::main`].";
-    assert_eq!(upward("runner::pool::plan", allowed), [""; 0]);
+    assert_eq!(upward("exec::pool::plan", allowed), [""; 0]);
 }
 
 #[test]
 fn a_cycle_is_noticed() {
-    let sources =
-        [("runner::a::x", "use crate::runner::{b, c};"), ("runner::b", "use super::a::X;"), ("runner::c", "")];
-    assert_eq!(cyclic(&sources.map(|(module, text)| (module.to_owned(), text.to_owned()))), ["runner::a", "runner::b"]);
+    let sources = [("exec::a::x", "use crate::exec::{b, c};"), ("exec::b", "use super::a::X;"), ("exec::c", "")];
+    assert_eq!(cyclic(&sources.map(|(module, text)| (module.to_owned(), text.to_owned()))), ["exec::a", "exec::b"]);
 }

@@ -9,8 +9,8 @@ use sim::scenario::{Diagnostic, ScenarioError, Source, suggest};
 use sim::system::PlantedInfo;
 
 use crate::base::text;
-use crate::runner::registry::{Entry, Registry};
-use crate::runner::scenarios;
+use crate::catalog::registry::{Entry, Registry};
+use crate::catalog::scenarios;
 
 /// The errors of each system that has any.
 pub(crate) fn mistakes(registry: &Registry<'_>) -> Vec<ScenarioError> {

@@ -15,9 +15,9 @@ use sim::scenario::{Level, ScenarioError};
 
 use crate::base::exit::Exit;
 use crate::base::text;
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::{self, Scope};
 use crate::commands::console::Console;
-use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Scope};
 
 /// `dst check`
 #[derive(Debug, Args)]

@@ -12,10 +12,10 @@ use sim::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
 
 use super::CheckArgs;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::{self, Loaded, Scope};
 use crate::commands::console::Console;
 use crate::report::run;
-use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Loaded, Scope};
 
 /// Prints the plan of a seed.
 ///

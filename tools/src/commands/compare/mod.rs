@@ -23,12 +23,12 @@ use sim::metric::Histogram;
 use sim::{Outcome, RunOptions};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::catalog::executables;
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::{self, Loaded};
 use crate::commands::console::Console;
 use crate::commands::flags;
-use crate::runner::executables;
-use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Loaded};
-use crate::runner::worker::task::{self, Task};
+use crate::exec::worker::task::{self, Task};
 use partitions::{Partitions, Place};
 
 /// `dst compare`

@@ -9,15 +9,15 @@ use serde_json::json;
 use sim::program::Executables;
 
 use super::ExplainArgs;
+use crate::analysis::nearest::{self, Side};
 use crate::base::exit::BadInput;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::commands::origin;
-use crate::runner::batch::Batch;
-use crate::runner::divergence::{Divergence, Trace};
-use crate::runner::nearest::{self, Side};
-use crate::runner::registry::Registry;
-use crate::runner::worker::{self, Run};
+use crate::exec::batch::Batch;
+use crate::exec::divergence::{Divergence, Trace};
+use crate::exec::worker::{self, Run};
 
 /// The number of lines shown before and after the divergence.
 const CONTEXT_LINES: usize = 5;

@@ -6,16 +6,16 @@ use serde_json::json;
 use sim::{Failure, Stream};
 
 use super::ExplainArgs;
+use crate::analysis::failing;
+use crate::analysis::likelihood::{MOMENTS, Sample, Search, TRIES};
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::stream;
 use crate::commands::origin;
+use crate::exec::batch::Batch;
+use crate::exec::recording::Recording;
+use crate::exec::subject::Subject;
 use crate::report::likelihood::{Chart, svg};
-use crate::runner::batch::Batch;
-use crate::runner::failing;
-use crate::runner::likelihood::{MOMENTS, Sample, Search, TRIES};
-use crate::runner::recording::Recording;
-use crate::runner::registry::Registry;
-use crate::runner::subject::Subject;
 
 /// `--likelihood` and its settings.
 #[derive(Debug, Args)]

@@ -9,19 +9,19 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::{ArgGroup, Args};
 
+use crate::analysis::file_systems;
 use crate::base::exit::Exit;
+use crate::base::observer::OnlyProgress;
 use crate::base::{files, text};
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{Parallel, RunArgs};
 use crate::commands::origin;
+use crate::exec::batch::Batch;
+use crate::exec::recording::RecordOptions;
+use crate::exec::worker::Workers;
 use crate::report::explain::{page, story};
 use crate::report::file_systems::paragraph;
-use crate::runner::batch::Batch;
-use crate::runner::file_systems;
-use crate::runner::observer::OnlyProgress;
-use crate::runner::recording::RecordOptions;
-use crate::runner::registry::Registry;
-use crate::runner::worker::Workers;
 
 /// `dst explain`
 #[derive(Debug, Args)]

@@ -14,10 +14,10 @@ use sim::scenario::{ScenarioError, What, suggest};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
+use crate::catalog::registry::{Entry, Registry};
+use crate::catalog::scenarios::{self, Scope};
 use crate::commands::console::Console;
 use crate::commands::error;
-use crate::runner::registry::{Entry, Registry};
-use crate::runner::scenarios::{self, Scope};
 use system::System;
 
 /// `dst list`

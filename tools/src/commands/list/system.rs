@@ -8,8 +8,8 @@ use sim::system::{Description, EventInfo, PlantedInfo};
 use super::settings::{Setting, Settings};
 use super::widest;
 use crate::base::text;
-use crate::runner::registry::Entry;
-use crate::runner::scenarios;
+use crate::catalog::registry::Entry;
+use crate::catalog::scenarios;
 
 /// The column in which a list of names begins.
 const LIST_COLUMN: usize = 14;

@@ -16,9 +16,9 @@ use self::system::Harness;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files::{self, Written};
 use crate::base::text;
+use crate::catalog::registry::{Registry, help_for_omitted};
+use crate::catalog::scenarios;
 use crate::commands::console::Console;
-use crate::runner::registry::{Registry, help_for_omitted};
-use crate::runner::scenarios;
 
 /// `dst new`
 #[derive(Debug, Args)]

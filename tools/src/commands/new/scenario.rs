@@ -12,7 +12,7 @@ use toml::{Table, Value};
 
 use crate::base::exit::BadInput;
 use crate::base::text::{WIDTH, list, toml_comment};
-use crate::runner::registry::Entry;
+use crate::catalog::registry::Entry;
 
 /// The faults of a new scenario.
 #[derive(Clone, Copy)]
@@ -213,7 +213,7 @@ mod tests {
     use sim::{Client, Cluster, DynSystem, Manifest, System};
 
     use super::*;
-    use crate::runner::registry::Registry;
+    use crate::catalog::registry::Registry;
 
     /// A system whose author gives no defaults and no hints.
     struct Bare;

@@ -4,7 +4,7 @@ use sim::Report;
 
 use super::ReplayArgs;
 use crate::base::text;
-use crate::runner::scenarios::Loaded;
+use crate::catalog::scenarios::Loaded;
 
 /// A note if the replay differs from the run that the file records. The replay's verdict counts all the same.
 pub(super) fn note(args: &ReplayArgs, loaded: &Loaded<'_>, report: &Report) -> Option<String> {

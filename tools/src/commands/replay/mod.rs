@@ -22,19 +22,22 @@ use sim::scenario::suggest;
 use sim::trace::Kind;
 use sim::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 
+use crate::analysis::file_systems;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::base::observer::OnlyProgress;
 use crate::base::{files, text};
+use crate::catalog::bundled;
+use crate::catalog::kept_run;
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::{self, Loaded};
 use crate::commands::console::Console;
 use crate::commands::flags::{CurrentBuild, LimitFlags, Planted, duration, stream};
 use crate::commands::preflight;
+use crate::exec::batch::Batch;
+use crate::exec::recording;
+use crate::exec::worker::Workers;
+use crate::exec::worker::task::Task;
 use crate::report::{self, run};
-use crate::runner::batch::Batch;
-use crate::runner::observer::OnlyProgress;
-use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Loaded};
-use crate::runner::worker::Workers;
-use crate::runner::worker::task::Task;
-use crate::runner::{file_systems, kept, kept_run, recording};
 use breakpoint::BreakAt;
 
 /// `dst replay`
@@ -173,7 +176,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         let help = suggest(unknown, "nodes", nodes.iter().map(String::as_str));
         return Err(BadInput::error(format!("there is no node `{unknown}` with this seed"), help));
     }
-    kept::choose(&args.scenario, loaded.entry.system, args.build.is_current, console)?;
+    bundled::choose(&args.scenario, loaded.entry.system, args.build.is_current, console)?;
 
     let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
     let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });

@@ -9,8 +9,8 @@ use sim::trace::{Kind, Record, Recorder};
 use super::ReplayArgs;
 use super::breakpoint::Breakpoint;
 use crate::commands::console::Console;
+use crate::exec::recording::is_shown;
 use crate::report::run::trace_line;
-use crate::runner::recording::is_shown;
 
 /// Receives the records of a replay: prints the requested ones, and passes all to the breakpoint.
 pub(crate) struct Tracer {

@@ -9,8 +9,8 @@ use clap::{Args, ValueEnum};
 
 use crate::base::exit::BadInput;
 use crate::commands::flags::duration;
-use crate::runner::pool::shard::MAX_SHARDS;
-use crate::runner::sweeper::job::{EngineOptions, JobOptions};
+use crate::exec::pool::shard::MAX_SHARDS;
+use crate::sweep::engine::job::{EngineOptions, JobOptions};
 
 /// Kubernetes takes about six minutes to replace a pod of a lost node.
 const DEFAULT_PATIENCE: Duration = Duration::from_secs(600);

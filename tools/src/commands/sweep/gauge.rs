@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::base::escape;
 use crate::commands::console::Console;
-use crate::runner::sweeper::listener::Gauge;
+use crate::sweep::engine::listener::Gauge;
 
 /// The time until the first line of a log. The intervals then double, so that a short sweep writes few lines.
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);

@@ -9,14 +9,14 @@ use clap::Args;
 use super::output::{BundleFlags, Output};
 use super::trends;
 use crate::base::exit::Exit;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags;
 use crate::commands::reports::Reports;
-use crate::runner::batch::Batch;
-use crate::runner::registry::Registry;
-use crate::runner::results::find;
-use crate::runner::sweeper;
-use crate::runner::worker::Workers;
+use crate::exec::batch::Batch;
+use crate::exec::worker::Workers;
+use crate::sweep::engine;
+use crate::sweep::results::find;
 
 /// `dst merge`
 #[derive(Debug, Args)]
@@ -70,6 +70,6 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
         let folder = find::one(&args.folder, args.label.as_deref())?;
         let output = Output { console, json: args.reports.json, files, bundles: args.bundles.create()? };
         let batch = Batch::new(workers, folder.definition.request.limits, Arc::new(console.clone())).interruptible()?;
-        sweeper::merge(&folder, flags::minimums(args.strict), registry, &batch, &output)
+        engine::merge(&folder, flags::minimums(args.strict), registry, &batch, &output)
     })
 }

@@ -1,7 +1,7 @@
 //! `dst sweep`: runs many seeds of many scenarios, and reports the bugs found. Also `dst resume` and `dst merge`, which
 //! continue a sweep from its folder of results.
 //!
-//! [`sweeper`](crate::runner::sweeper) does the work. These modules have its flags and its `output`.
+//! The [`engine`](crate::sweep::engine) does the work. These modules have its flags and its `output`.
 
 mod cluster;
 mod gauge;
@@ -20,14 +20,14 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::base::exit::{BadInput, Exit};
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{self, Parallel, Planted, duration};
 use crate::commands::reports::Reports;
-use crate::runner::pool::shard::Shard;
-use crate::runner::registry::Registry;
-use crate::runner::sweep::definition::{Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
-use crate::runner::sweeper::{Options, Place, Sweep};
-use crate::runner::worker::Workers;
+use crate::exec::pool::shard::Shard;
+use crate::exec::worker::Workers;
+use crate::sweep::definition::{Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
+use crate::sweep::engine::{Options, Place, Sweep};
 use cluster::ClusterFlags;
 pub(crate) use output::BundleFlags;
 use output::Output;

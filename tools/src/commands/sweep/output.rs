@@ -14,13 +14,13 @@ use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::error;
+use crate::exec::batch::Batch;
+use crate::exec::subject::Subject;
+use crate::exec::worker::death;
 use crate::report::sweep::Files;
 use crate::report::sweep::bundles::{Bundles, Shrinking};
-use crate::runner::batch::Batch;
-use crate::runner::subject::Subject;
-use crate::runner::sweep::summary::Summary;
-use crate::runner::sweeper::listener::{Gauge, Listener, Novelty};
-use crate::runner::worker::death;
+use crate::sweep::engine::listener::{Gauge, Listener, Novelty};
+use crate::sweep::summary::Summary;
 
 /// The flags for bundles.
 #[derive(Debug, Args)]

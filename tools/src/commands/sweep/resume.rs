@@ -8,16 +8,16 @@ use clap::Args;
 
 use super::output::Output;
 use crate::base::exit::{BadInput, Exit};
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::error;
 use crate::commands::flags::Parallel;
 use crate::commands::reports::Reports;
-use crate::runner::pool::shard::MAX_SHARDS;
-use crate::runner::registry::Registry;
-use crate::runner::results::SweepFolder;
-use crate::runner::results::shards::State;
-use crate::runner::sweeper;
-use crate::runner::worker::Workers;
+use crate::exec::pool::shard::MAX_SHARDS;
+use crate::exec::worker::Workers;
+use crate::sweep::engine;
+use crate::sweep::results::SweepFolder;
+use crate::sweep::results::shards::State;
 
 /// `dst resume`
 #[derive(Debug, Args)]
@@ -97,6 +97,6 @@ fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Cons
     let batch = args.parallel.batch(workers, console).interruptible()?;
     args.reports.of(registry, console, |files| {
         let output = Output { console, json: args.reports.json, files, bundles: None };
-        sweeper::resume(&SweepFolder::open(&args.folder)?, index, registry, batch, &output)
+        engine::resume(&SweepFolder::open(&args.folder)?, index, registry, batch, &output)
     })
 }

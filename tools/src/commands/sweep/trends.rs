@@ -10,7 +10,7 @@ use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::reports::Reports;
 use crate::report::trends::{json, markdown, page, screen};
-use crate::runner::results::records;
+use crate::sweep::results::records;
 
 /// Writes the page of the trends to `file`, and prints their summary.
 ///

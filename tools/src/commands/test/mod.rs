@@ -13,14 +13,14 @@ use owo_colors::OwoColorize;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files::Destination;
 use crate::base::text::count;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::error::Usage;
 use crate::commands::flags::{self, Parallel};
+use crate::exec::worker::Workers;
 use crate::report::test::{self as report, Counts, Results};
-use crate::runner::registry::Registry;
-use crate::runner::test::suite::{ListedTest, Settings, Suite};
-use crate::runner::test::trial::{TestStatus, Trial, Tried};
-use crate::runner::worker::Workers;
+use crate::sweep::test::suite::{ListedTest, Settings, Suite};
+use crate::sweep::test::trial::{TestStatus, Trial, Tried};
 use cargo::CargoFlags;
 
 /// The flags of `dst test`.

@@ -7,7 +7,7 @@ use sim::trace::{Payload, Record, Stream};
 
 use super::linearization::escaped;
 use crate::base::text;
-use crate::runner::recording::Recording;
+use crate::exec::recording::Recording;
 
 /// The page lists this many lines of each node, the last ones. Its filter finds all.
 const MAX_LINES: usize = 200;

@@ -13,7 +13,7 @@ use sim::trace::{Kind, Payload};
 
 use super::spans::{self, Span};
 use crate::base::text;
-use crate::runner::recording::Recording;
+use crate::exec::recording::Recording;
 
 /// The columns. The i-th element of each belongs to the i-th event.
 #[derive(Default, Serialize)]

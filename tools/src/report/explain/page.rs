@@ -13,7 +13,7 @@ use super::output;
 use super::pack::pack;
 use super::story::Story;
 use crate::base::{files, text};
-use crate::runner::recording::Recording;
+use crate::exec::recording::Recording;
 
 const PAGE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");

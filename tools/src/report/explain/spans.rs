@@ -3,7 +3,7 @@
 use serde::Serialize;
 use sim::trace::{Data, Down, Event, Fault, FaultClass, Payload};
 
-use crate::runner::recording::Recording;
+use crate::exec::recording::Recording;
 
 /// The kind of a [`Span`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -3,7 +3,7 @@
 use serde_json::json;
 use sim::trace::{Data, Record};
 
-use crate::runner::recording::Recording;
+use crate::exec::recording::Recording;
 
 /// `{"at_ns":1000,"event":"raft.became_leader","fields":{"term":1},"node":"server-0"}`
 pub(crate) fn lines(run: &Recording) -> String {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use sim::trace::{Kind, Message, Segment};
 
-use crate::runner::recording::Recording;
+use crate::exec::recording::Recording;
 
 const SECTION: u32 = 0x0A0D_0D0A;
 const INTERFACE: u32 = 1;

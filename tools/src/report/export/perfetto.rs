@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use sim::trace::{Kind, Payload, Record};
 
+use crate::exec::recording::Recording;
 use crate::report::explain::spans::{self, SpanKind};
-use crate::runner::recording::Recording;
 
 /// The process with the faults. Nodes are counted from 1.
 const FAULTS: usize = 0;

@@ -4,8 +4,8 @@ pub(crate) mod svg;
 
 use sim::{Failure, Stamp, Stream, Time};
 
+use crate::analysis::likelihood::Sample;
 use crate::base::text::{self, one_line};
-use crate::runner::likelihood::Sample;
 
 /// How wide a bar is if all runs fail.
 const WIDTH: u64 = 40;

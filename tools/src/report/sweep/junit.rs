@@ -14,11 +14,11 @@ use crate::base::escape;
 use crate::base::exit::Exit;
 use crate::base::text::{self, count};
 use crate::report::trends::words;
-use crate::runner::sweep::failure::Failure;
-use crate::runner::sweep::planted::Search;
-use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
-use crate::runner::sweep::totals::RunError;
-use crate::runner::sweep::verdict::{SweepVerdict, findings};
+use crate::sweep::failure::Failure;
+use crate::sweep::planted::Search;
+use crate::sweep::summary::{ScenarioRow, Summary, Unmet};
+use crate::sweep::totals::RunError;
+use crate::sweep::verdict::{SweepVerdict, findings};
 
 /// The suite of the cases that are no scenario.
 const OWN_SUITE: &str = "dst";

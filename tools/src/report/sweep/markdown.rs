@@ -8,13 +8,13 @@ use crate::report::file_systems;
 use crate::report::markup::{Page, block, code};
 use crate::report::metrics::COLUMNS;
 use crate::report::trends::words;
-use crate::runner::sweep::drift::Drift;
-use crate::runner::sweep::failure::Failure;
-use crate::runner::sweep::planted::Search;
-use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary, Unmet};
-use crate::runner::sweep::totals::RunError;
-use crate::runner::sweep::verdict::{SweepVerdict, findings};
-use crate::runner::trends::Context;
+use crate::sweep::drift::Drift;
+use crate::sweep::failure::Failure;
+use crate::sweep::planted::Search;
+use crate::sweep::summary::{ScenarioRow, Secondary, Summary, Unmet};
+use crate::sweep::totals::RunError;
+use crate::sweep::trends::Context;
+use crate::sweep::verdict::{SweepVerdict, findings};
 
 /// How many lines of an explanation are shown; the bundle has all.
 const MAX_LINES: usize = 40;

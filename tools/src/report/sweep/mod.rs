@@ -12,11 +12,11 @@ use sim::Stamp;
 
 use crate::base::exit::BadInput;
 use crate::base::files::Destination;
+use crate::exec::worker::death;
 use crate::report::bundle::{MINIMAL, PAGE};
-use crate::runner::sweep::failure::Failure;
-use crate::runner::sweep::summary::{NOT_ENDED, Summary};
-use crate::runner::sweep::verdict::SweepVerdict;
-use crate::runner::worker::death;
+use crate::sweep::failure::Failure;
+use crate::sweep::summary::{NOT_ENDED, Summary};
+use crate::sweep::verdict::SweepVerdict;
 
 /// The destinations of the requested reports.
 pub(crate) struct Files {

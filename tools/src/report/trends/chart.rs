@@ -2,8 +2,8 @@
 
 use super::words;
 use crate::report::explain::linearization::escaped;
-use crate::runner::trends::bugs::Mark;
-use crate::runner::trends::commits::Commit;
+use crate::sweep::trends::bugs::Mark;
+use crate::sweep::trends::commits::Commit;
 
 /// The height of a plot, in its own units.
 const HEIGHT: f64 = 100.0;

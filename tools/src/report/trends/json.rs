@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::runner::trends::Trends;
-use crate::runner::trends::commits::Commit;
-use crate::runner::trends::evidence::CONFIDENCE;
-use crate::runner::trends::record::Record;
+use crate::sweep::trends::Trends;
+use crate::sweep::trends::commits::Commit;
+use crate::sweep::trends::evidence::CONFIDENCE;
+use crate::sweep::trends::record::Record;
 
 /// The whole report. Commits are listed from the oldest.
 pub(crate) fn line(trends: &Trends) -> Value {

@@ -2,8 +2,8 @@
 
 use super::words;
 use crate::report::markup::{Page, code};
-use crate::runner::trends::Trends;
-use crate::runner::trends::bugs::Bug;
+use crate::sweep::trends::Trends;
+use crate::sweep::trends::bugs::Bug;
 
 /// The bugs by state, and what needs attention.
 pub(crate) fn page(trends: &Trends) -> String {

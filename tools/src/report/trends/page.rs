@@ -6,12 +6,12 @@ use super::chart::{self, Series};
 use super::words::{self, STATES, number};
 use crate::base::text;
 use crate::report::explain::linearization::escaped;
-use crate::runner::trends::Trends;
-use crate::runner::trends::bugs::{Bug, State};
-use crate::runner::trends::commits::{Commit, CommitId, Measured};
-use crate::runner::trends::evidence::CONFIDENCE;
-use crate::runner::trends::idle::Reason;
-use crate::runner::trends::record::Record;
+use crate::sweep::trends::Trends;
+use crate::sweep::trends::bugs::{Bug, State};
+use crate::sweep::trends::commits::{Commit, CommitId, Measured};
+use crate::sweep::trends::evidence::CONFIDENCE;
+use crate::sweep::trends::idle::Reason;
+use crate::sweep::trends::record::Record;
 
 const HEAD: &str = r#"<html lang="en">
 <head>

@@ -4,8 +4,8 @@ use owo_colors::OwoColorize;
 
 use super::words;
 use crate::base::text::signature;
-use crate::runner::trends::Trends;
-use crate::runner::trends::bugs::{Bug, State};
+use crate::sweep::trends::Trends;
+use crate::sweep::trends::bugs::{Bug, State};
 
 /// So many bugs are shown.
 const MAX_BUGS: usize = 5;

@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use crate::base::text;
-use crate::runner::trends::bugs::{Absence, Bug, Obstacle, State};
-use crate::runner::trends::commits::CommitId;
-use crate::runner::trends::evidence::CONFIDENCE;
-use crate::runner::trends::record::Record;
-use crate::runner::trends::{Context, Trends};
+use crate::sweep::trends::bugs::{Absence, Bug, Obstacle, State};
+use crate::sweep::trends::commits::CommitId;
+use crate::sweep::trends::evidence::CONFIDENCE;
+use crate::sweep::trends::record::Record;
+use crate::sweep::trends::{Context, Trends};
 
 /// The states in the order of the reports.
 pub(super) const STATES: [State; 4] = [State::New, State::Back, State::Ongoing, State::Fixed];

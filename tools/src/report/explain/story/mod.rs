@@ -28,7 +28,7 @@ use sim::history::Line;
 use sim::trace::Kind;
 
 use super::linearization::escaped;
-use crate::runner::recording::Recording;
+use crate::exec::recording::Recording;
 use message::{body_text, envelope_numbers, list, truncated};
 
 /// Leaves room for the title, the explanation and the footer within 60 lines.

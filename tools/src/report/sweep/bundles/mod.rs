@@ -18,21 +18,22 @@ use sim::Report;
 use tempfile::TempDir;
 use twox_hash::XxHash3_64;
 
+use crate::analysis::failing::FailingRun;
+use crate::analysis::shrink;
 use crate::base::exit::BadInput;
 use crate::base::text;
+use crate::catalog::bundled;
+use crate::exec::batch::Batch;
+use crate::exec::subject::Subject;
+use crate::exec::worker::remote::Remote;
+use crate::exec::worker::task::Task;
+use crate::exec::worker::{Run, death};
 use crate::report::bundle::{self, DETAILS, FILES, MINIMAL, PAGE};
 use crate::report::markup::{block, code};
 use crate::report::partial;
 use crate::report::shrink::Output;
-use crate::runner::batch::Batch;
-use crate::runner::failing::FailingRun;
-use crate::runner::subject::Subject;
-use crate::runner::sweep::failure::Failure;
-use crate::runner::sweep::summary::Summary;
-use crate::runner::worker::remote::Remote;
-use crate::runner::worker::task::Task;
-use crate::runner::worker::{Run, death};
-use crate::runner::{kept, shrink};
+use crate::sweep::failure::Failure;
+use crate::sweep::summary::Summary;
 use directory::{MARK, Mark, beside, mark_of, marked, replace};
 
 /// The most letters of a signature that go into a folder's name.
@@ -230,7 +231,7 @@ fn bundle(
                     fs::rename(run.path().join(DETAILS), folder.join(DETAILS))?;
                 }
                 let others: Vec<PathBuf> = marked(out).into_keys().collect();
-                let not_kept = kept::write(folder, tasks[0].system, &report, &others).err();
+                let not_kept = bundled::write(folder, tasks[0].system, &report, &others).err();
                 let not_kept = not_kept.map(|error| format!("The programs are not kept: {error:#}."));
                 (not_kept.or_else(|| difference(failure, &report)), true)
             }
@@ -294,10 +295,10 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
         text += &format!("| `frozen.toml` | the run with all draws fixed: `{} replay {frozen}` |\n", text::dst());
         text += "| `report.json` | verdict, digests, faults and counters |\n";
     }
-    if folder.join(kept::MANIFEST).exists() {
+    if folder.join(bundled::MANIFEST).exists() {
         let what =
             "the executables and libraries of the run, which the scenarios here use unless `--current-build` is given";
-        text += &format!("| `{}`, `{}/` | {what} |\n", kept::MANIFEST, kept::ROOT);
+        text += &format!("| `{}`, `{}/` | {what} |\n", bundled::MANIFEST, bundled::ROOT);
     }
     if folder.join(DETAILS).exists() {
         text += &format!("| `{DETAILS}` | what is not linearizable, as data |\n");
@@ -310,11 +311,11 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::runner::observer::Silent;
-    use crate::runner::registry::Registry;
-    use crate::runner::scenarios;
-    use crate::runner::worker::Workers;
-    use crate::runner::worker::limits::Limits;
+    use crate::base::observer::Silent;
+    use crate::catalog::registry::Registry;
+    use crate::catalog::scenarios;
+    use crate::exec::worker::Workers;
+    use crate::exec::worker::limits::Limits;
 
     #[test]
     fn a_name_is_readable_and_its_own() {

@@ -3,8 +3,8 @@
 use owo_colors::OwoColorize;
 
 use crate::base::text::{clipped, count};
-use crate::runner::sweep::summary::{Secondary, Summary};
-use crate::runner::sweep::totals::MAX_HANGS;
+use crate::sweep::summary::{Secondary, Summary};
+use crate::sweep::totals::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
 const MAX_ITEMS: usize = 2;

@@ -9,12 +9,12 @@ use sim::scenario::{DECLARED, KNOWN};
 
 use super::{colored, numbers};
 use crate::base::text;
+use crate::catalog::registry::Registry;
 use crate::report::metrics;
-use crate::runner::registry::Registry;
-use crate::runner::sweep::coverage::{Saturation, WINDOW};
-use crate::runner::sweep::definition::Swept;
-use crate::runner::sweep::summary::OPERATIONS;
-use crate::runner::sweep::summary::{ScenarioRow, Summary};
+use crate::sweep::coverage::{Saturation, WINDOW};
+use crate::sweep::definition::Swept;
+use crate::sweep::summary::OPERATIONS;
+use crate::sweep::summary::{ScenarioRow, Summary};
 
 /// The column in which the lists of counters begin.
 const COLUMN: usize = 14;

@@ -6,12 +6,12 @@ use sim::Stamp;
 use crate::base::text::{self, count};
 use crate::report::file_systems;
 use crate::report::trends::words;
-use crate::runner::sweep::drift::Drift;
-use crate::runner::sweep::failure::Failure;
-use crate::runner::sweep::planted::Search;
-use crate::runner::sweep::summary::{Harness, Summary, Unmet};
-use crate::runner::sweep::totals::RunError;
-use crate::runner::sweep::verdict::findings;
+use crate::sweep::drift::Drift;
+use crate::sweep::failure::Failure;
+use crate::sweep::planted::Search;
+use crate::sweep::summary::{Harness, Summary, Unmet};
+use crate::sweep::totals::RunError;
+use crate::sweep::verdict::findings;
 
 /// Without `--verbose`, this many bugs are shown in full.
 const FULL_BUGS: usize = 2;

@@ -10,9 +10,9 @@ use owo_colors::OwoColorize;
 
 use crate::base::exit::Exit;
 use crate::base::text::{count, quoted};
+use crate::catalog::registry::Registry;
 use crate::report::{metrics, table};
-use crate::runner::registry::Registry;
-use crate::runner::sweep::summary::{ScenarioRow, Summary};
+use crate::sweep::summary::{ScenarioRow, Summary};
 
 /// The summary in `width` columns.
 pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> String {

@@ -1,0 +1,264 @@
+//! The file systems on which a failure still occurs, if it needs a loss of power.
+//!
+//! Under another model the same seed draws another outcome, and a crash at another moment may meet another weakness of
+//! the system. So one rerun that passes proves nothing. Each model gets the same *trials*: the failing seeds, the other
+//! seeds of a short sweep, and then the failing runs with other draws of their disks. A model drops out as soon as it
+//! shows the failure. The model of the failing runs gets the trials too, and shows how much an absence means.
+
+use std::collections::BTreeSet;
+use std::iter;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+use sim::fs::FileSystem;
+use sim::scenario::{IMAGE_STATES, IMAGES_COMPLETE};
+use sim::{Report, Reseed, Stamp, Stream};
+
+use crate::base::cpu;
+use crate::base::exit::BadScenarios;
+use crate::exec::batch::Batch;
+use crate::exec::worker::task::Task;
+use crate::exec::worker::{Run, death};
+
+/// The most trials for each model.
+pub(crate) const TRIALS: usize = 32;
+
+/// The CPU time for the reruns of all bugs of a sweep, and for those of a single run. The first trial is always made.
+pub(crate) const SWEEP_BUDGET: Duration = Duration::from_secs(10);
+const RUN_BUDGET: Duration = Duration::from_secs(1);
+
+/// A run that has failed after a loss of power that met unsynced data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Suspect {
+    seed: u64,
+    /// The index of its scenario.
+    pub scenario: usize,
+    first_loss_ns: u64,
+    /// Whether the run came as far as its crash states. Otherwise it has failed after a fault of its own.
+    has_states: bool,
+}
+
+impl Suspect {
+    /// The run, if its failure is a bug and lost data may be the cause.
+    pub(crate) fn of(scenario: usize, report: &Report) -> Option<Suspect> {
+        let failure = report.failure.as_ref()?;
+        let is_bug = !["vacuous", "unknown", "expect"].iter().any(|kind| failure.matches(kind));
+        let first_loss_ns = report.first_loss_ns.filter(|_| is_bug)?;
+        let has_states = report.counters.get(IMAGE_STATES).is_some_and(|&states| states > 0);
+        Some(Suspect { seed: report.seed, scenario, first_loss_ns, has_states })
+    }
+}
+
+/// The results of the reruns.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FileSystems {
+    /// The number of trials that were made. A model that has not shown the failure has had all of them.
+    pub runs: u64,
+    /// The number of seeds among these trials.
+    pub seeds: u64,
+    /// The model of the failing runs.
+    pub own: Reruns,
+    /// The named models besides it.
+    pub others: Vec<Reruns>,
+}
+
+/// The reruns under one model.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Reruns {
+    pub model: FileSystem,
+    /// The runs with the same failure.
+    pub failed: u64,
+    /// The runs with another failure.
+    pub failed_otherwise: u64,
+    /// The runs that opened all their crash states.
+    pub complete: u64,
+    /// The command that replays the first run with the same failure.
+    pub replay: Option<String>,
+}
+
+impl Reruns {
+    fn none(model: FileSystem) -> Reruns {
+        Reruns { model, failed: 0, failed_otherwise: 0, complete: 0, replay: None }
+    }
+}
+
+impl FileSystems {
+    /// Adds the reruns of another shard.
+    pub(crate) fn add(&mut self, other: FileSystems) {
+        // The shards have found the bug in scenarios with different models. Either result is true on its own.
+        if self.own.model != other.own.model {
+            if other.own.model.name() < self.own.model.name() {
+                *self = other;
+            }
+            return;
+        }
+        self.runs += other.runs;
+        self.seeds += other.seeds;
+        let sums = iter::once(&mut self.own).chain(&mut self.others);
+        for (sum, more) in sums.zip(iter::once(other.own).chain(other.others)) {
+            sum.failed += more.failed;
+            sum.failed_otherwise += more.failed_otherwise;
+            sum.complete += more.complete;
+            sum.replay = sum.replay.take().into_iter().chain(more.replay).min();
+        }
+    }
+
+    fn of_model(&mut self, model: FileSystem) -> &mut Reruns {
+        self.others.iter_mut().find(|reruns| reruns.model == model).unwrap_or(&mut self.own)
+    }
+}
+
+/// A run to make under each model.
+#[derive(Clone, Copy)]
+struct Trial {
+    run: Run,
+    /// Other draws of the disks.
+    reseed: Option<Reseed>,
+}
+
+/// A bug whose reruns are to be made.
+pub(crate) struct Inquiry<'a> {
+    /// The identity of its failure.
+    pub identity: &'a str,
+    /// Its runs; at least one, and at most [`TRIALS`].
+    pub suspects: &'a [Suspect],
+    /// Further runs to try, which need not have failed.
+    pub others: Vec<Run>,
+    /// The scenarios that all these runs refer to.
+    pub tasks: &'a [Task<'a>],
+    /// The CPU time after which no further trial begins.
+    pub budget: Duration,
+}
+
+impl Inquiry<'_> {
+    /// Makes the reruns. `None` if the failure needs no lost data, or if a signal or the death of a worker has ended
+    /// them before the first trial was complete.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made.
+    pub(crate) fn file_systems(&self, batch: &Batch) -> Result<Option<FileSystems>> {
+        let trials = self.trials();
+        let first = self.suspects[0];
+        let own = self.tasks[first.scenario].scenario.plan(first.seed).map_err(BadScenarios::from)?.disk.model;
+        let named = FileSystem::ALL.into_iter().filter(|model| ![FileSystem::Posix, own].contains(model));
+        let mut found =
+            FileSystems { runs: 0, seeds: 0, own: Reruns::none(own), others: named.map(Reruns::none).collect() };
+        if !self.needs_loss(trials[0], batch)? {
+            return Ok(None);
+        }
+        let began = Instant::now();
+        let cpu_before = cpu::used();
+        let mut progress = batch.observer.search(trials.len() as u64);
+        progress.now("on each of the other file systems".to_owned());
+        // The trials are made in stages that double, because workers report their CPU time only when they end.
+        let mut stage = 0..1;
+        while !stage.is_empty() && found.others.iter().any(|reruns| reruns.failed == 0) {
+            let Some(more) = self.rerun(&trials[stage.clone()], found.clone(), batch, &mut || progress.made(1))? else {
+                break;
+            };
+            found = more;
+            // Other threads of a test program add to the CPU time, and other programs to the wall-clock time.
+            let spent = cpu::used().saturating_sub(cpu_before).min(began.elapsed() * batch.jobs.min(2) as u32);
+            // The number of trials that the budget allows, at the cost per trial so far.
+            let affordable = (self.budget.div_duration_f64(spent) * stage.end as f64) as usize;
+            stage = stage.end..(2 * stage.end).min(affordable).min(trials.len());
+        }
+        let made = &trials[..found.runs as usize];
+        found.seeds =
+            made.iter().map(|trial| (trial.run.scenario, trial.run.seed)).collect::<BTreeSet<_>>().len() as u64;
+        Ok(Some(found).filter(|found| found.runs > 0))
+    }
+
+    fn trials(&self) -> Vec<Trial> {
+        let run_of = |suspect: &Suspect| Run { scenario: suspect.scenario, seed: suspect.seed };
+        let is_new = |run: &Run| self.suspects.iter().all(|suspect| run_of(suspect) != *run);
+        let plain = self.suspects.iter().map(run_of).chain(self.others.iter().copied().filter(is_new));
+        // A run with crash states tries the outcomes of its disks by itself.
+        let drawn: Vec<&Suspect> = self.suspects.iter().filter(|suspect| !suspect.has_states).collect();
+        let reseeded = (1..).zip(drawn.iter().cycle()).map(|(number, suspect)| Trial {
+            run: run_of(suspect),
+            reseed: Some(Reseed { at_ns: suspect.first_loss_ns, number, only: Some(Stream::Disk) }),
+        });
+        plain.map(|run| Trial { run, reseed: None }).chain(reseeded).take(TRIALS).collect()
+    }
+
+    /// Whether the failure is gone if a loss of power keeps all unsynced data.
+    fn needs_loss(&self, trial: Trial, batch: &Batch) -> Result<bool> {
+        let task = Task { lossless: true, ..self.tasks[trial.run.scenario].clone() };
+        let mut is_gone = false;
+        batch.run(&[task], &[Run { scenario: 0, ..trial.run }], |_, report| {
+            is_gone = report.is_some_and(|report| report.violations().all(|failure| failure.identity != self.identity));
+            ControlFlow::Continue(())
+        })?;
+        Ok(is_gone)
+    }
+
+    /// Adds the results of some trials under the own model, and under those that have not shown the failure yet. `None`
+    /// if not all of these runs have a result. `made` is called after each trial.
+    fn rerun(
+        &self,
+        trials: &[Trial],
+        mut found: FileSystems,
+        batch: &Batch,
+        made: &mut dyn FnMut(),
+    ) -> Result<Option<FileSystems>> {
+        let unseen = found.others.iter().filter(|reruns| reruns.failed == 0);
+        let models: Vec<FileSystem> = [&found.own].into_iter().chain(unseen).map(|reruns| reruns.model).collect();
+        let reruns: Vec<(Trial, FileSystem)> =
+            trials.iter().flat_map(|&trial| models.iter().map(move |&model| (trial, model))).collect();
+        let task = |&(Trial { run, reseed }, model): &(Trial, FileSystem)| Task {
+            reseed: reseed.map(|reseed| (run.seed, reseed)),
+            model: Some(model),
+            ..self.tasks[run.scenario].clone()
+        };
+        let tasks: Vec<Task<'_>> = reruns.iter().map(task).collect();
+        // The seed of a reseeded task selects the draws.
+        let run = |(scenario, (trial, _)): (usize, &(Trial, _))| Run {
+            scenario,
+            seed: trial.reseed.map_or(trial.run.seed, |reseed| reseed.number),
+        };
+        let runs: Vec<Run> = reruns.iter().enumerate().map(run).collect();
+        let mut results = 0;
+        batch.run(&tasks, &runs, |nth, report| {
+            let Some(report) = report.filter(|report| !death::is_death(report)) else { return ControlFlow::Break(()) };
+            let (trial, model) = reruns[nth];
+            let sums = found.of_model(model);
+            match report.violations().next().filter(|_| !report.is_only_vacuous()) {
+                Some(failure) if failure.identity != self.identity => sums.failed_otherwise += 1,
+                Some(_) => {
+                    sums.failed += 1;
+                    sums.replay.get_or_insert_with(|| self.replay_line(trial, model));
+                }
+                None => sums.complete += report.counters.get(IMAGES_COMPLETE).unwrap_or(&0),
+            }
+            results += 1;
+            if results % models.len() == 0 {
+                made();
+            }
+            ControlFlow::Continue(())
+        })?;
+        found.runs += trials.len() as u64;
+        Ok((results == runs.len()).then_some(found))
+    }
+
+    fn replay_line(&self, Trial { run, reseed }: Trial, model: FileSystem) -> String {
+        let reseed = reseed.map(|it| format!(" --reseed-at {}:{} --only disk", Stamp(it.at_ns), it.number));
+        let line = self.tasks[run.scenario].replay_line(run.seed);
+        format!("{line} --file-system {}{}", model.name(), reseed.unwrap_or_default())
+    }
+}
+
+/// The file systems of the failure of one run: see [`Inquiry::file_systems`].
+///
+/// # Errors
+///
+/// If a run cannot be made.
+pub(crate) fn of(report: &Report, task: &Task<'_>, batch: &Batch) -> Result<Option<FileSystems>> {
+    let (Some(suspect), Some(failure)) = (Suspect::of(0, report), &report.failure) else { return Ok(None) };
+    let tasks = std::slice::from_ref(task);
+    Inquiry { identity: &failure.identity, suspects: &[suspect], others: Vec::new(), tasks, budget: RUN_BUDGET }
+        .file_systems(batch)
+}

@@ -1,0 +1,95 @@
+//! Finds the passing run that shares the longest prefix with a failing run.
+//!
+//! A candidate lacks one fault, or is reseeded from some time on. Candidates that diverge later are tried first.
+
+use std::cmp::Reverse;
+use std::ops::ControlFlow;
+
+use anyhow::{Context, Result};
+use sim::{Outcome, Reseed, Scenario, Time};
+
+use crate::analysis::failing::FailingRun;
+use crate::base::exit::BadInput;
+use crate::exec::batch::Batch;
+use crate::exec::subject::Subject;
+use crate::exec::worker::Run;
+use crate::exec::worker::task::Task;
+
+/// How long before the failure other draws begin, in microseconds.
+const LEAD_TIMES_US: [u64; 12] =
+    [100, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 2_000_000, 4_000_000, 8_000_000, 16_000_000];
+
+/// How many other draws are tried at each time.
+const TRIES: u64 = 3;
+
+/// The separator of the faults in a frozen file.
+const FAULT: &str = "\n[[fault]]\n";
+
+/// One of the two runs of a comparison.
+pub(crate) struct Side<'a> {
+    /// The run's name in the output.
+    pub name: String,
+    /// The scenario.
+    pub task: Task<'a>,
+    /// The seed.
+    pub seed: u64,
+}
+
+/// The failing run and the nearest one that passes.
+///
+/// # Errors
+///
+/// If no candidate passes.
+pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<(Side<'a>, Side<'a>)> {
+    let seed = failing.report.seed;
+    let path = subject.loaded.scenario.path();
+    let frozen = Scenario::parse("frozen.toml", &failing.frozen).context("the frozen run is not right")?;
+    let plan = frozen.plan(seed).context("the frozen run is not right")?;
+    // A string may contain the separator, too. The one before the name of a fault is real.
+    let names = plan.faults.iter().filter_map(|fault| fault.name.as_ref());
+    let starts: Vec<usize> = names.filter_map(|name| failing.frozen[..name.span().start].rfind(FAULT)).collect();
+    let mut candidates: Vec<(u64, Side<'a>)> = Vec::new();
+    for (index, fault) in plan.faults.iter().enumerate() {
+        let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
+        let mut text = failing.frozen.clone();
+        text.drain(starts[index]..starts.get(index + 1).copied().unwrap_or(text.len()));
+        let scenario = Scenario::parse("frozen.toml", &text).context("a fault of the frozen run is not right")?;
+        let line = failing.report.faults.get(index).map_or("", |line| line.trim());
+        let name = format!("{path} seed {seed} without the fault {line}");
+        let task = Task::new(scenario, subject.loaded.entry.system, Vec::new());
+        candidates.push((exact.ns, Side { name, task, seed }));
+    }
+    let replay = subject.replay_line(seed);
+    for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
+        let at_ns = failing.failure.at_ns - earlier;
+        for number in 1..=TRIES {
+            let name = format!("{replay} --reseed-at {}:{number}", Time::from_nanos(at_ns));
+            let task = Task { reseed: Some((seed, Reseed { at_ns, number, only: None })), ..subject.task() };
+            candidates.push((at_ns, Side { name, task, seed: number }));
+        }
+    }
+    candidates.sort_by_key(|(at_ns, _)| Reverse(*at_ns));
+    let mut candidates: Vec<Side<'a>> = candidates.into_iter().map(|(_, side)| side).collect();
+    let tasks: Vec<Task<'_>> = candidates.iter().map(|side| side.task.clone()).collect();
+    let runs: Vec<Run> =
+        candidates.iter().enumerate().map(|(scenario, side)| Run { scenario, seed: side.seed }).collect();
+    let mut found = None;
+    batch.run(&tasks, &runs, |nth, report| match report {
+        // A run that fails as its scenario declares has passed, but is no contrast.
+        Some(report) if report.outcome == Outcome::Pass && report.declared.is_none() => {
+            found = Some(nth);
+            ControlFlow::Break(())
+        }
+        _ => ControlFlow::Continue(()),
+    })?;
+    let Some(nth) = found else {
+        let explain = replay.replacen("replay", "explain", 1);
+        let help = format!("see when the failure became inevitable: {explain} --likelihood --text");
+        return Err(BadInput::error(format!("none of {} runs like this one passes", runs.len()), help));
+    };
+    // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.
+    let original = Task::new(frozen, subject.loaded.entry.system, Vec::new());
+    let nearest = candidates.swap_remove(nth);
+    let task = if nearest.task.reseed.is_some() { subject.task() } else { original };
+    Ok((Side { name: replay, task, seed }, nearest))
+}

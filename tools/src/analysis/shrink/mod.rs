@@ -1,0 +1,102 @@
+//! Turns a failing run into a scenario, and removes everything that the failure does not need.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `case` | the scenario under reduction, as TOML tables |
+//! | `search` | the order of the passes |
+//! | `passes` | the ways to simplify a case |
+//! | `triggers` | event triggers in place of times, and the necessity of each fault |
+//! | `observations` | the events of a run that can trigger a fault |
+//! | `planted` | the planted bugs that the failure needs |
+//! | `size` | the measures in which the result must not exceed the original |
+//! | `judge` | runs candidates and checks whether they reproduce the failure |
+//!
+//! Candidates are judged in their order, so the result is the same with any number of jobs.
+
+pub(crate) mod case;
+pub(crate) mod judge;
+mod observations;
+pub(crate) mod passes;
+mod planted;
+pub(crate) mod search;
+pub(crate) mod size;
+pub(crate) mod triggers;
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use sim::{Failure, Report};
+
+use crate::analysis::failing::FailingRun;
+use crate::catalog::registry::Entry;
+use crate::exec::batch::Batch;
+use crate::exec::subject::Subject;
+use crate::exec::worker::Run;
+use crate::exec::worker::task::Task;
+use case::Case;
+use judge::Judge;
+use observations::Observations;
+use planted::Needed;
+use search::Shrunk;
+
+/// The default of `--shrink-runs`.
+pub(crate) const DEFAULT_RUNS: u64 = 400;
+
+/// Shrinks a run, with at most `limit` candidates and within `time`.
+///
+/// # Errors
+///
+/// If a run cannot be made.
+pub(crate) fn smallest(
+    failing: FailingRun,
+    subject: &Subject<'_>,
+    batch: &Batch,
+    limit: u64,
+    time: Option<Duration>,
+) -> Result<(Original, Shrunk)> {
+    let deadline = time.and_then(|time| Instant::now().checked_add(time));
+    let Needed { task, innocent } = planted::needed(subject, &failing, batch)?;
+    let original = Original::of(failing, subject.task(), subject.loaded.entry, batch)?;
+    let mut reduced = None;
+    if task.planted != original.case.planted && !batch.stop.is_interrupted() {
+        let failing = FailingRun::of_task(&task, original.report.seed, batch)?;
+        reduced = Some(Original::of(failing, task, subject.loaded.entry, batch)?);
+    }
+    let start = reduced.as_ref().unwrap_or(&original);
+    let judge = Judge {
+        entry: subject.loaded.entry,
+        identity: &original.failure.identity,
+        bound: None,
+        batch,
+        progress: batch.observer.search(limit),
+        left: limit,
+        deadline,
+        may_be_vacuous: judge::is_vacuous(&start.report),
+        rejected: BTreeSet::new(),
+    };
+    let shrunk = search::smallest(&original, start, judge)?;
+    Ok((original, Shrunk { innocent, ..shrunk }))
+}
+
+/// The run before shrinking.
+pub(crate) struct Original {
+    /// Its first violation.
+    pub failure: Failure,
+    /// Its report.
+    pub report: Report,
+    /// The run as a case.
+    pub case: Case,
+}
+
+impl Original {
+    /// Makes a case of the run.
+    fn of(failing: FailingRun, task: Task<'_>, entry: &Entry<'_>, batch: &Batch) -> Result<Original> {
+        let FailingRun { report, failure, frozen } = failing;
+        let run = Run { scenario: 0, seed: report.seed };
+        let ops = &entry.description.ops;
+        let observations = batch.with_runner(&[task], |runner| Observations::of(run, runner, ops))?;
+        let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.signature, entry)?;
+        Ok(Original { failure, report, case })
+    }
+}

@@ -1,0 +1,134 @@
+//! Fewer nodes: servers, clients, operators, groups.
+
+use std::collections::BTreeSet;
+
+use sim::system::NodeSpec;
+use toml::{Table, Value};
+
+use super::{Context, Pass};
+use crate::analysis::shrink::case::{Case, rename, unwrap_singletons};
+use crate::catalog::registry::Entry;
+
+/// Lowers each parameter that counts nodes. This removes the nodes with the highest numbers.
+pub(crate) struct Nodes;
+
+impl Pass for Nodes {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
+        let remove = |(smaller, gone): (Case, Vec<NodeSpec>)| {
+            without(&smaller, &gone.into_iter().map(|node| node.name).collect())
+        };
+        smaller_clusters(case, context.entry).into_iter().map(remove).collect()
+    }
+}
+
+/// Removes a node with a lower number. The last node of the same role takes that number, and keeps its faults.
+pub(crate) struct Renumber;
+
+impl Pass for Renumber {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
+        let mut all = Vec::new();
+        for (smaller, gone) in smaller_clusters(case, context.entry) {
+            let [last] = &gone[..] else { continue };
+            for node in of(&smaller, context.entry).into_iter().flatten().filter(|node| node.role == last.role) {
+                let mut case = without(&smaller, &BTreeSet::from([node.name.clone()]));
+                for (_, value) in case.faults.iter_mut().chain(&mut case.workloads).flatten() {
+                    rename(value, &last.name, &node.name);
+                }
+                all.push(case);
+            }
+        }
+        all
+    }
+}
+
+/// The variants of the case with one lower parameter and fewer nodes, each with the removed nodes.
+fn smaller_clusters(case: &Case, entry: &Entry<'_>) -> Vec<(Case, Vec<NodeSpec>)> {
+    let Ok(instance) = entry.system.instantiate(case.params()) else { return Vec::new() };
+    let before = instance.nodes();
+    // Without a client the scenario would be vacuous once the bug is fixed.
+    let min_clients = clients(case, entry).min(1);
+    let mut all = Vec::new();
+    for system in lowered(case.section("system"), &instance.params()) {
+        let mut smaller = case.clone();
+        *smaller.section_mut("system") = system;
+        let Some(after) = of(&smaller, entry) else { continue };
+        if after.len() < before.len() && clients(&smaller, entry) >= min_clients {
+            let gone = before.iter().filter(|node| after.iter().all(|kept| kept.name != node.name));
+            all.push((smaller, gone.cloned().collect()));
+        }
+    }
+    all
+}
+
+/// The variants of a table with one lower number, also in its inner tables. `complete` has the defaults too.
+fn lowered(table: &Table, complete: &Table) -> Vec<Table> {
+    let mut all = Vec::new();
+    for (key, value) in complete {
+        let values: Vec<Value> = match (value, table.get(key)) {
+            (Value::Integer(count), _) => lower(*count).into_iter().map(Value::Integer).collect(),
+            (Value::Table(complete), Some(Value::Table(inner))) => {
+                lowered(inner, complete).into_iter().map(Value::Table).collect()
+            }
+            _ => continue,
+        };
+        all.extend(values.into_iter().map(|value| table.clone().into_iter().chain([(key.clone(), value)]).collect()));
+    }
+    all
+}
+
+/// Lower numbers, the lowest first.
+fn lower(count: i64) -> Vec<i64> {
+    let mut all = vec![0, 1, 2, 3, count / 2, count - 1];
+    all.retain(|fewer| (0..count).contains(fewer));
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+/// The nodes of a case. `None` if the system rejects its parameters.
+pub(crate) fn of(case: &Case, entry: &Entry<'_>) -> Option<Vec<NodeSpec>> {
+    Some(entry.system.instantiate(case.params()).ok()?.nodes())
+}
+
+/// The number of clients of a case.
+pub(crate) fn clients(case: &Case, entry: &Entry<'_>) -> usize {
+    entry.system.instantiate(case.params()).map_or(0, |instance| {
+        let role = instance.client_role();
+        instance.nodes().iter().filter(|node| Some(&node.role) == role.as_ref()).count()
+    })
+}
+
+/// The case without these nodes, and without the faults and workloads that need them.
+fn without(case: &Case, gone: &BTreeSet<String>) -> Case {
+    let mut case = case.clone();
+    let without_nodes = |value: &Value, gone: &BTreeSet<String>| {
+        let mut left = without_nodes(value, gone)?;
+        unwrap_singletons(&mut left);
+        Some(left)
+    };
+    let keep = |table: &Table| -> Option<Table> {
+        let each = table.iter().map(|(key, value)| Some((key.clone(), without_nodes(value, gone)?)));
+        each.collect()
+    };
+    case.faults = case.faults.iter().filter_map(keep).collect();
+    case.workloads = case.workloads.iter().filter_map(keep).collect();
+    case
+}
+
+/// The value without the removed nodes. `None` if too few nodes remain in it.
+fn without_nodes(value: &Value, gone: &BTreeSet<String>) -> Option<Value> {
+    match value {
+        Value::String(name) => (!gone.contains(name)).then(|| value.clone()),
+        Value::Array(parts) => {
+            let left: Vec<Value> = parts.iter().filter_map(|part| without_nodes(part, gone)).collect();
+            // A partition needs two sides.
+            let is_enough = if parts.iter().all(Value::is_array) { left.len() > 1 } else { !left.is_empty() };
+            (is_enough || parts.is_empty()).then_some(Value::Array(left))
+        }
+        Value::Table(table) => {
+            let each = table.iter().map(|(key, part)| Some((key.clone(), without_nodes(part, gone)?)));
+            each.collect::<Option<Table>>().map(Value::Table)
+        }
+        _ => Some(value.clone()),
+    }
+}

@@ -1,0 +1,88 @@
+//! Switches off the planted bugs that a failure does not need, so that the search cannot drift to one of them.
+//!
+//! A bug that is switched off may also change the timing of the run, so the failure need not stay at its time.
+
+use std::ops::ControlFlow;
+
+use anyhow::{Context, Result};
+use sim::{Failure, Scenario};
+use toml::Value;
+
+use crate::analysis::failing::FailingRun;
+use crate::exec::batch::Batch;
+use crate::exec::subject::Subject;
+use crate::exec::worker::Run;
+use crate::exec::worker::task::Task;
+
+/// The number of seeds with which a bug is tried alone. One is too few, since the other bugs changed its timing.
+const SEEDS: u64 = 30;
+
+/// The run with the planted bugs that its failure needs.
+pub(crate) struct Needed<'a> {
+    /// The scenario, with these bugs.
+    pub task: Task<'a>,
+    /// The other bugs, without those that may yet have caused the failure: it changed without them, and alone they
+    /// cause one of the same identity with one of [`SEEDS`] seeds.
+    pub innocent: Vec<String>,
+}
+
+/// Removes bugs for as long as the failure stays, first those that do not change it.
+///
+/// # Errors
+///
+/// If the runs cannot be made.
+pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<Needed<'a>> {
+    let scenario = without_planted(subject, failing)?;
+    let original = &failing.failure;
+    let task = |planted| Task::new(scenario.clone(), subject.loaded.entry.system, planted);
+    // The failures with the original identity, each with the index of its set of bugs.
+    let failures = |sets: Vec<Vec<String>>, seeds: u64| -> Result<Vec<(usize, Failure)>> {
+        let tasks: Vec<Task<'_>> = sets.into_iter().map(task).collect();
+        let seeds = (0..seeds).map(|nth| failing.report.seed.wrapping_add(nth));
+        let runs: Vec<Run> =
+            seeds.flat_map(|seed| (0..tasks.len()).map(move |scenario| Run { scenario, seed })).collect();
+        let mut found = Vec::new();
+        batch.run(&tasks, &runs, |index, report| {
+            let failure = report.and_then(|report| report.violations().next().cloned());
+            if let Some(failure) = failure.filter(|failure| failure.identity == original.identity) {
+                found.push((runs[index].scenario, failure));
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(found)
+    };
+    // Some failures always come at the end of the run, so the same time does not prove the same failure.
+    let distance = |failure: &Failure, bugs: usize| (failure != original, bugs, failure.at_ns.abs_diff(original.at_ns));
+    let mut planted = subject.planted.clone();
+    let mut innocent = Vec::new();
+    let mut last = original.clone();
+    planted.sort_unstable();
+    planted.dedup();
+    while !planted.is_empty() {
+        // Each round tries every bug alone, and all bugs but one. With two bugs, these are the same sets.
+        let without = |index| [&planted[..index], &planted[index + 1..]].concat();
+        let alone = planted.iter().filter(|_| planted.len() > 2).map(|bug| vec![bug.clone()]);
+        let fewer: Vec<Vec<String>> = alone.chain((0..planted.len()).map(without)).collect();
+        let nearest =
+            failures(fewer.clone(), 1)?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));
+        let Some((index, nearest)) = nearest else { break };
+        for bug in planted.extract_if(.., |bug| !fewer[index].contains(bug)) {
+            // A removed bug is innocent if the failure has not changed, or if the bug cannot cause it alone.
+            if nearest == last || failures(vec![vec![bug.clone()]], SEEDS)?.is_empty() {
+                innocent.push(bug);
+            }
+        }
+        last = nearest;
+    }
+    Ok(Needed { task: task(planted), innocent })
+}
+
+/// The scenario of the run. A frozen file would switch its planted bugs on by itself.
+fn without_planted(subject: &Subject<'_>, failing: &FailingRun) -> Result<Scenario> {
+    let Some(frozen) = &subject.loaded.frozen else { return Ok(subject.loaded.scenario.clone()) };
+    let mut planted = frozen.planted.clone();
+    planted.sort_unstable();
+    planted.dedup();
+    let text = failing.frozen.replace(&format!("\nplanted = {}\n", Value::from(planted)), "\n");
+    Scenario::parse(subject.loaded.scenario.path(), &text).context("the frozen run is not right")
+}

@@ -1,0 +1,38 @@
+//! The size of a case and of its run.
+
+use serde::Serialize;
+use sim::Report;
+
+use super::case::Case;
+use super::passes::nodes;
+use crate::catalog::registry::Entry;
+
+/// How large a case and its run are.
+#[derive(Clone, Copy, Serialize)]
+pub(crate) struct Size {
+    pub faults: u64,
+    pub nodes: u64,
+    pub clients: u64,
+    pub operations: u64,
+    pub virtual_ns: u64,
+}
+
+impl Size {
+    /// Measures a case, whose run has this report.
+    pub(crate) fn of(case: &Case, report: &Report, entry: &Entry<'_>) -> Size {
+        let of_ops = |name: &str| report.counters.get(name).copied().unwrap_or(0);
+        Size {
+            faults: case.faults.len() as u64,
+            nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len() as u64),
+            clients: nodes::clients(case, entry) as u64,
+            operations: ["ops_ok", "ops_failed", "ops_unknown"].into_iter().map(of_ops).sum(),
+            virtual_ns: report.virtual_ns,
+        }
+    }
+
+    /// Whether no measure is above that of `bound`.
+    pub(crate) fn is_within(&self, bound: &Size) -> bool {
+        let all = |size: &Size| [size.faults, size.nodes, size.clients, size.operations, size.virtual_ns];
+        all(self).into_iter().zip(all(bound)).all(|(own, most)| own <= most)
+    }
+}

@@ -1,0 +1,147 @@
+//! The programs that a bundle keeps: copies of the files of the machine that its run has read.
+//!
+//! ```text
+//! programs.json                      the path of each executable, the hash of each file, and the names and lengths of
+//!                                    the files that the run has found but not read
+//! root/usr/bin/redis-server          each file, below its path
+//! root/lib/x86_64-linux-gnu/libc.so.6
+//! ```
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Component, Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+use sim::program::Executables;
+use sim::{DynSystem, Report};
+
+use crate::base::exit::BadInput;
+use crate::base::files;
+use crate::base::observer::{Observer, Silent};
+use crate::catalog::executables::{self, DIRECTORY, hash_of};
+
+/// The list of the files.
+pub(crate) const MANIFEST: &str = "programs.json";
+
+/// The folder that stands for `/`.
+pub(crate) const ROOT: &str = "root";
+
+/// The content of [`MANIFEST`].
+#[derive(Serialize, Deserialize)]
+struct Manifest {
+    executables: BTreeMap<String, PathBuf>,
+    files: BTreeMap<PathBuf, String>,
+    #[serde(default)]
+    unread: BTreeMap<PathBuf, u64>,
+}
+
+/// Keeps the files of a run in a bundle, if it has read any. A file that one of the `others` has is a hard link to that
+/// copy. No file is a link to its original, which may be changed in place.
+///
+/// # Errors
+///
+/// If a file has changed since the run, or cannot be copied.
+pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, others: &[PathBuf]) -> Result<()> {
+    if report.machine_files.is_empty() {
+        return Ok(());
+    }
+    for (path, expected) in &report.machine_files {
+        let shown = path.display();
+        ensure!(stays_below(path), "`{shown}` leads out of the working directory: mount an absolute path");
+        let copy = copy_in(bundle, path);
+        fs::create_dir_all(if expected == DIRECTORY { &copy } else { files::folder(&copy) })?;
+        let is_same = |copy: &Path| hash_of(copy).is_ok_and(|found| found == *expected);
+        let is_linked = |twin: PathBuf| is_same(&twin) && fs::hard_link(twin, &copy).is_ok();
+        // A directory is complete by now, and two paths with `..` may lead to one copy.
+        if !is_same(&copy) && !others.iter().map(|other| copy_in(other, path)).any(is_linked) {
+            fs::copy(path, &copy).with_context(|| format!("cannot copy `{shown}`"))?;
+            ensure!(is_same(&copy), "`{shown}` has changed during the sweep");
+        }
+    }
+    let manifest = Manifest {
+        executables: executables::prepare([system], &Silent)?,
+        files: report.machine_files.clone(),
+        unread: report.unread_files.clone(),
+    };
+    Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
+}
+
+fn copy_in(bundle: &Path, path: &Path) -> PathBuf {
+    bundle.join(ROOT).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Whether no `..` leads above the beginning of the path.
+fn stays_below(path: &Path) -> bool {
+    let step = |depth: usize, component| match component {
+        Component::ParentDir => depth.checked_sub(1),
+        Component::Normal(_) => Some(depth + 1),
+        _ => Some(depth),
+    };
+    path.components().try_fold(0, step).is_some()
+}
+
+/// Chooses the programs for the runs of a scenario file: those of the bundle that it lies in, or else, and with
+/// `is_current`, the system's current ones. Names the files that are not those of the bundle's run.
+///
+/// # Errors
+///
+/// If the bundle is damaged, or as [`executables::prepare`].
+pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, observer: &dyn Observer) -> Result<()> {
+    forget();
+    let bundle = files::folder(scenario);
+    if system.description().executables.is_empty() || !bundle.join(MANIFEST).exists() {
+        return executables::prepare([system], observer).map(drop);
+    }
+    let damaged = |file: &Path, why: &dyn std::fmt::Display| {
+        let title = format!("the bundle `{}` is damaged: `{}`: {why}", bundle.display(), file.display());
+        BadInput::error(title, "copy all of its folder, or run with --current-build")
+    };
+    let list = bundle.join(MANIFEST);
+    let text = fs::read(&list).map_err(|error| damaged(&list, &error))?;
+    let Manifest { executables: paths, files, unread } =
+        serde_json::from_slice(&text).map_err(|error| damaged(&list, &error))?;
+    let current = is_current.then(|| executables::prepare([system], observer)).transpose()?;
+    let mut changed = String::new();
+    for (path, expected) in &files {
+        let name = paths.iter().find(|(_, of)| *of == path).map(|(name, _)| name);
+        let file = match &current {
+            Some(current) => name.and_then(|name| current.get(name)).unwrap_or(path).clone(),
+            None => copy_in(bundle, path),
+        };
+        match hash_of(&file) {
+            Ok(found) if found == *expected => {}
+            Err(error) if !is_current => return Err(damaged(&file, &error)),
+            _ => changed += &format!("\n  {}", file.display()),
+        }
+    }
+    if !is_current {
+        observer.say(&format!("with the programs that `{}` keeps; --current-build tests a fix\n", bundle.display()));
+        // The second process of a comparison has another working directory.
+        Executables { paths, root: Some(std::path::absolute(bundle.join(ROOT))?), unread: unread.into() }.provide();
+    }
+    if !changed.is_empty() {
+        observer.say(&format!(
+            "note: these files differ from those of the bundle's run, so this is another run:{changed}\n"
+        ));
+    }
+    Ok(())
+}
+
+/// Ends the use of a bundle's programs.
+pub(crate) fn forget() {
+    if Executables::provided().root.is_some() {
+        Executables::default().provide();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_copy_lies_outside_of_its_bundle() {
+        assert!(["/opt/bin/../lib/a.so", "conf/a", "./conf/../a"].iter().all(|path| stays_below(Path::new(path))));
+        assert!(!["../a", "/opt/../../a", "./conf/../../a"].iter().any(|path| stays_below(Path::new(path))));
+    }
+}

@@ -1,0 +1,87 @@
+//! The executables of systems. A command builds or finds them once, and its workers get the table.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use anyhow::{Context, Result};
+use serde::{Deserialize, Serialize};
+use sim::DynSystem;
+use sim::program::{Executable, Executables};
+use twox_hash::XxHash3_128;
+
+use crate::base::exit::BadInput;
+use crate::base::observer::Observer;
+
+/// What stands for the hash of a directory.
+pub(crate) const DIRECTORY: &str = "00000000000000000000000000000000";
+
+/// One build of an executable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Built {
+    pub path: PathBuf,
+    /// As [`hash_of`].
+    pub hash: String,
+}
+
+/// Builds or finds those executables of these systems that this process does not have yet. Returns the paths of all.
+///
+/// # Errors
+///
+/// If one cannot be built, found or loaded, or two have the same name.
+pub(crate) fn prepare<'a>(
+    systems: impl IntoIterator<Item = &'a dyn DynSystem>,
+    observer: &dyn Observer,
+) -> Result<BTreeMap<String, PathBuf>> {
+    let mut systems: Vec<_> = systems.into_iter().collect();
+    systems.dedup_by(|one, other| std::ptr::eq(*one, *other));
+    let mut declared: BTreeMap<String, (Executable, String)> = BTreeMap::new();
+    for system in systems.iter().map(|system| system.description()) {
+        for executable in system.executables {
+            let name = executable.name().to_owned();
+            let (first, of) = declared.entry(name.clone()).or_insert((executable.clone(), system.name.clone()));
+            if *first != executable {
+                let title = format!("`{of}` and `{}` declare different executables named `{name}`", system.name);
+                return Err(BadInput::error(title, "rename one of them"));
+            }
+        }
+    }
+    let known = Executables::provided().paths;
+    let to_build =
+        declared.iter().filter(|(name, (executable, _))| executable.is_built() && !known.contains_key(*name));
+    let to_build: Vec<&str> = to_build.map(|(name, _)| name.as_str()).collect();
+    if !to_build.is_empty() {
+        observer.say(&format!("building {} with counted atomics\n", to_build.join(", ")));
+    }
+    let prepare = |(name, (executable, system)): (String, (Executable, String))| match executable.prepare() {
+        Ok(path) => Ok((name, path)),
+        Err(error) => Err(BadInput::error(error.to_string(), format!("`{system}` declares this executable"))),
+    };
+    declared.into_iter().map(prepare).collect()
+}
+
+/// Tells these executables from other builds of them.
+///
+/// # Errors
+///
+/// If one cannot be read.
+pub(crate) fn identify(paths: BTreeMap<String, PathBuf>) -> Result<BTreeMap<String, Built>> {
+    let identify = |(name, path): (String, PathBuf)| {
+        let hash = hash_of(&path).with_context(|| format!("cannot read `{}`", path.display()))?;
+        Ok((name, Built { path, hash }))
+    };
+    paths.into_iter().map(identify).collect()
+}
+
+/// Takes over those of another process's executables that this machine has unchanged, so that they need no build.
+pub(crate) fn adopt(built: &BTreeMap<String, Built>) {
+    let mut executables = Executables::provided();
+    let unchanged = built.iter().filter(|(_, built)| hash_of(&built.path).is_ok_and(|hash| hash == built.hash));
+    executables.paths.extend(unchanged.map(|(name, built)| (name.clone(), built.path.clone())));
+    executables.provide();
+}
+
+/// The XXH3-128 of a file in hexadecimal, as in [`sim::Report::machine_files`].
+pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
+    Ok(if path.is_dir() { DIRECTORY.to_owned() } else { format!("{:032x}", XxHash3_128::oneshot(&fs::read(path)?)) })
+}

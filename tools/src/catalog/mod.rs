@@ -1,0 +1,15 @@
+//! What there is to run: systems, scenario files, and the programs that they name.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `registry` | the systems of this `dst`, and their planted bugs |
+//! | `scenarios` | finds, loads and validates scenario files |
+//! | `kept_run` | the files of runs that are kept as regression tests |
+//! | `executables` | the current builds of the programs that systems run |
+//! | `bundled` | the copies of those programs that the bundle of a failure keeps |
+
+pub(crate) mod bundled;
+pub(crate) mod executables;
+pub(crate) mod kept_run;
+pub(crate) mod registry;
+pub(crate) mod scenarios;

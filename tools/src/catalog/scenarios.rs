@@ -1,0 +1,278 @@
+//! Finds scenario files, reads them, and validates them against their systems.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use sim::Scenario;
+use sim::program::Executable;
+use sim::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
+use sim::scenario::{Frozen, Replay};
+use twox_hash::XxHash3_128;
+
+use crate::base::exit::{BadInput, BadScenarios};
+use crate::catalog::bundled;
+use crate::catalog::registry::{Entry, Registry, help_for_omitted};
+
+/// The default folder of scenarios.
+pub(crate) const FOLDER: &str = "scenarios";
+
+/// The name of folders with scenarios whose runs are large.
+const LARGE: &str = "large";
+
+/// Which of the scenarios below a folder to include.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// All scenarios.
+    All,
+    /// The scenarios outside subfolders named `large`.
+    Ordinary,
+}
+
+/// Where the scenario of that name of a system is, seen from the folder that holds [`FOLDER`].
+pub(crate) fn of(system: &str, name: &str) -> PathBuf {
+    Path::new(FOLDER).join(system).join(format!("{name}.toml"))
+}
+
+/// Whether the system has a folder of scenarios here.
+pub(crate) fn has(system: &str) -> bool {
+    Path::new(FOLDER).join(system).is_dir()
+}
+
+/// A scenario that can be run.
+#[derive(Clone)]
+pub(crate) struct Loaded<'a> {
+    /// The file.
+    pub scenario: Scenario,
+    /// The system under test.
+    pub entry: &'a Entry<'a>,
+    /// The `[frozen]` table; `None` for an ordinary scenario.
+    pub frozen: Option<Frozen>,
+    /// The `[replay]` table.
+    pub replay: Option<Replay>,
+    /// The `[expect]` table, with its implied bounds.
+    pub expect: sim::scenario::Expect,
+}
+
+impl Loaded<'_> {
+    /// The seed and the planted bugs that a command line means. Without a seed it means the run of `[replay]`, whose
+    /// planted bugs `planted` replaces.
+    pub(crate) fn named_run(&self, seed: Option<u64>, planted: &[String]) -> (Option<u64>, Vec<String>) {
+        match self.replay.as_ref().filter(|_| seed.is_none() && self.frozen.is_none()) {
+            Some(replay) if planted.is_empty() => (Some(replay.seed), replay.planted.clone()),
+            Some(replay) => (Some(replay.seed), planted.to_vec()),
+            None => (seed, planted.to_vec()),
+        }
+    }
+
+    /// The `[replay]` table, if the file is a [kept run](crate::catalog::kept_run).
+    pub(crate) fn kept_run(&self) -> Option<&Replay> {
+        self.replay.as_ref().filter(|replay| replay.digest.is_some() && self.frozen.is_none())
+    }
+
+    /// The digest that a kept run must have. That of programs changes with each build and library, and is not compared.
+    pub(crate) fn expected_digest(&self) -> Option<&str> {
+        self.kept_run()?.digest.as_deref().filter(|_| self.entry.description.executables.is_empty())
+    }
+
+    /// The seed of the only run that a sweep makes of a frozen or kept run.
+    pub(crate) fn only_seed(&self) -> Option<u64> {
+        self.frozen.as_ref().map(|frozen| frozen.seed).or(self.kept_run().map(|kept| kept.seed))
+    }
+
+    /// Identifies the version of the scenario: XXH3-128 of its text, in hexadecimal.
+    pub(crate) fn hash(&self) -> String {
+        format!("{:032x}", XxHash3_128::oneshot(self.scenario.source().as_bytes()))
+    }
+}
+
+/// The files that are named: each file itself, the `*.toml` below each folder, and those below [`FOLDER`] if nothing is
+/// named. Sorted, each once.
+///
+/// # Errors
+///
+/// If something is not there, a folder holds no scenario, or it cannot be read.
+pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
+    let default = [PathBuf::from(FOLDER)];
+    let mut found = BTreeSet::new();
+    for path in if named.is_empty() { &default } else { named } {
+        // `./scenarios` and `scenarios` are the same to a reader.
+        let path = path.strip_prefix(".").ok().filter(|rest| !rest.as_os_str().is_empty()).unwrap_or(path);
+        if path.is_dir() {
+            let before = found.len();
+            walk(path, scope, &mut found)?;
+            if found.len() == before && named.len() < 2 {
+                let title = format!("no scenario in the folder `{}`", path.display());
+                return Err(BadInput::error(title, "scenarios are files whose names end in `.toml`"));
+            }
+        } else if path.exists() {
+            found.insert(path.to_owned());
+        } else if named.is_empty() {
+            let help = "run this in the folder that holds `scenarios`, or name a scenario or folder";
+            return Err(BadInput::error(format!("there is no folder `{FOLDER}` here"), help));
+        } else {
+            let title = format!("no such scenario or folder: `{}`", path.display());
+            return Err(BadInput::error(title, "`cargo dst list scenarios` lists all scenarios"));
+        }
+    }
+    if found.is_empty() {
+        return Err(BadInput::error("no scenario in these folders", "scenarios are files whose names end in `.toml`"));
+    }
+    Ok(found.into_iter().collect())
+}
+
+/// Whether [`FOLDER`] is here and has a scenario.
+///
+/// # Errors
+///
+/// If the folder is unreadable.
+pub(crate) fn are_here() -> Result<bool> {
+    let folder = Path::new(FOLDER);
+    let mut found = BTreeSet::new();
+    if folder.is_dir() {
+        walk(folder, Scope::All, &mut found)?;
+    }
+    Ok(!found.is_empty())
+}
+
+fn walk(folder: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result<()> {
+    let cannot = || format!("cannot read the folder `{}`", folder.display());
+    for entry in fs::read_dir(folder).with_context(cannot)? {
+        let entry = entry.with_context(cannot)?;
+        let path = entry.path();
+        // A link to a folder is not followed: it may lead back here.
+        if entry.file_type().with_context(cannot)?.is_dir() {
+            if scope == Scope::All || path.file_name().is_none_or(|name| name != LARGE) {
+                walk(&path, scope, found)?;
+            }
+        } else if path.extension().is_some_and(|extension| extension == "toml") && path.is_file() {
+            // Reading anything else, such as a pipe, might never end.
+            found.insert(path);
+        }
+    }
+    Ok(())
+}
+
+/// Reads scenario files and validates each against its system.
+///
+/// # Errors
+///
+/// All errors of all files.
+pub(crate) fn load<'a>(paths: &[PathBuf], registry: &'a Registry<'_>) -> Result<Vec<Loaded<'a>>, BadScenarios> {
+    let mut errors = Vec::new();
+    let mut loaded = Vec::new();
+    for path in paths {
+        match load_one(path, registry) {
+            Ok(scenario) => loaded.push(scenario),
+            Err(error) => errors.push(error),
+        }
+    }
+    if errors.is_empty() { Ok(loaded) } else { Err(BadScenarios(errors)) }
+}
+
+/// Reads a scenario file and validates it against its system.
+///
+/// # Errors
+///
+/// All errors of the file.
+pub(crate) fn load_one<'a>(path: &Path, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
+    load_draft(&Draft::load(path), registry)
+}
+
+/// Reads a scenario file with the name of another system in the place of its own.
+///
+/// # Errors
+///
+/// Everything that is wrong with it as a scenario of that system.
+pub(crate) fn load_as<'a>(path: &Path, system: &str, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
+    let draft = Draft::load(path);
+    let Some((_, place)) = draft.system() else { return load_draft(&draft, registry) };
+    let mut text = draft.source().text().to_owned();
+    text.replace_range(place, &format!("{system:?}"));
+    load_draft(&Draft::new(Source::new(draft.source().path(), &text)), registry)
+}
+
+fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
+    let Examined { entry, scenario, findings } = examine_draft(draft, registry);
+    match (entry, scenario) {
+        (Some(entry), Some(scenario)) if !findings.has_errors() => {
+            let plan = scenario.plan(0)?;
+            let expect = sim::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
+            Ok(Loaded { scenario, entry, frozen: plan.frozen, replay: plan.replay, expect })
+        }
+        _ => Err(findings),
+    }
+}
+
+/// The result of validating a scenario file.
+pub(crate) struct Examined<'a> {
+    /// The scenario's system, if it exists.
+    pub entry: Option<&'a Entry<'a>>,
+    /// The scenario, if nothing is wrong with its form.
+    pub scenario: Option<Scenario>,
+    /// All errors, or else all warnings.
+    pub findings: ScenarioError,
+}
+
+/// Reads a scenario file and validates it against its system.
+pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'a> {
+    examine_draft(&Draft::load(path), registry)
+}
+
+/// An error for each command of a scenario that this machine cannot run. Nothing is built.
+fn unusable(draft: &Draft, entry: &Entry<'_>) -> Vec<Diagnostic> {
+    let problem = |executable: &Executable| {
+        let problem = Diagnostic::error(executable.prepare().err()?.to_string());
+        let place = draft.place_of(executable.name()).or(draft.system().map(|(_, place)| place))?;
+        Some(problem.at(place).label("cannot run").help("give a name in PATH, or a path from the working directory"))
+    };
+    entry.description.executables.iter().filter(|executable| !executable.is_built()).filter_map(problem).collect()
+}
+
+fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
+    let system = draft.system();
+    let entry = registry.of(draft);
+    let sim::scenario::Examined { scenario, mut findings } =
+        sim::scenario::examine(draft, entry.map(|entry| entry.system));
+    // A bundle has its own copies of the executables.
+    let is_kept = || Path::new(draft.source().path()).with_file_name(bundled::MANIFEST).exists();
+    if let Some(entry) = entry.filter(|entry| registry.is_built_in(&entry.description.name))
+        && !findings.has_errors()
+        && !is_kept()
+        && let unusable @ [_, ..] = &unusable(draft, entry)[..]
+    {
+        findings = ScenarioError::new(draft.source().clone(), unusable.to_vec());
+    }
+    if let (Some((name, place)), None) = (system, entry)
+        && !name.is_empty()
+    {
+        let names = registry.names().chain(registry.built_in().map(|entry| &*entry.description.name));
+        let known = help_for_omitted(&name).unwrap_or_else(|| suggest(&name, "systems", names));
+        let problem = Diagnostic::error(format!("unknown system `{name}`")).at(place);
+        let all = findings.diagnostics().iter().cloned().chain([problem.label("no system has this name").help(known)]);
+        findings = ScenarioError::new(draft.source().clone(), all.collect());
+    }
+    Examined { entry, scenario, findings }
+}
+
+#[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "the tests make files")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_scenarios_are_meant_where_they_are_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |path: &str| folder.path().join(path);
+        for path in ["kv/crash.toml", "large/kv/many.toml"] {
+            fs::create_dir_all(at(path).parent().unwrap()).unwrap();
+            fs::write(at(path), "").unwrap();
+        }
+        let find = |path: &str, below| find(&[at(path)], below).unwrap();
+        assert_eq!(find("", Scope::All), [at("kv/crash.toml"), at("large/kv/many.toml")]);
+        assert_eq!(find("", Scope::Ordinary), [at("kv/crash.toml")]);
+        assert_eq!(find("large", Scope::Ordinary), [at("large/kv/many.toml")]);
+        assert_eq!(find("large/kv/many.toml", Scope::Ordinary), [at("large/kv/many.toml")]);
+    }
+}

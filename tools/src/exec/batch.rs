@@ -1,0 +1,143 @@
+//! Runs a list of variants in parallel, and delivers the reports in order.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::thread;
+
+use anyhow::{Result, anyhow};
+use sim::Report;
+
+use crate::base::observer::Observer;
+use crate::base::stop::Stop;
+use crate::exec::pool::lane::Lane;
+use crate::exec::pool::plan::Plan;
+use crate::exec::pool::schedule::{Job, Schedule};
+use crate::exec::pool::{self, Done, Pipeline};
+use crate::exec::worker::limits::Limits;
+use crate::exec::worker::runners::Runners;
+use crate::exec::worker::task::Task;
+use crate::exec::worker::{Run, RunResult, Runner, Workers};
+
+/// Where and how runs are made.
+pub(crate) struct Batch {
+    /// Threads or processes.
+    pub workers: Workers,
+    /// The limits of a run.
+    pub limits: Limits,
+    /// How many runs are made at a time.
+    pub jobs: usize,
+    /// Ends the work early.
+    pub stop: Stop,
+    /// Receives the output of the runs, and the progress of searches.
+    pub observer: Arc<dyn Observer>,
+}
+
+impl Batch {
+    /// A batch with one job per core, which signals do not interrupt.
+    pub(crate) fn new(workers: Workers, limits: Limits, observer: Arc<dyn Observer>) -> Batch {
+        let jobs = thread::available_parallelism().map_or(1, Into::into);
+        Batch { workers, limits, jobs, stop: Stop::default(), observer }
+    }
+
+    /// Lets Ctrl-C end the work early, unless the process is another program's.
+    ///
+    /// # Errors
+    ///
+    /// If the signals cannot be caught.
+    pub(crate) fn interruptible(self) -> Result<Batch> {
+        Ok(if self.workers == Workers::Processes { Batch { stop: Stop::on_signals()?, ..self } } else { self })
+    }
+
+    /// The same batch for work after the end of this one. It reacts only to the next signal.
+    pub(crate) fn renewed(&self) -> Batch {
+        Batch { stop: self.stop.renewed(), observer: self.observer.clone(), ..*self }
+    }
+
+    /// Prepares the runners of these tasks.
+    ///
+    /// # Errors
+    ///
+    /// As [`Runners::new`].
+    pub(crate) fn runners<'a>(&self, tasks: &'a [Task<'a>]) -> Result<Runners<'a>> {
+        Runners::new(self.workers, tasks, self.limits, self.observer.clone())
+    }
+
+    /// Passes the report of each run to `take`, in order, until `take` breaks. A run with an invalid scenario has no
+    /// report. Speculative runs are discarded, so the result does not depend on the number of jobs.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made.
+    pub(crate) fn run(
+        &self,
+        tasks: &[Task<'_>],
+        runs: &[Run],
+        take: impl FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let runners = self.runners(tasks)?;
+        let stop = self.stop.renewed();
+        let plan = Plan::of(runs.len() as u64);
+        let mut consumer = ReportConsumer { take, broken: None };
+        let listed = || ListPipeline { lane: Lane::new(&runners, &stop), runs };
+        pool::in_order(self.jobs.min(runs.len()), listed, Schedule::new(&plan), &stop, &mut consumer);
+        consumer.broken.map_or(Ok(()), |why| Err(anyhow!(why)))
+    }
+
+    /// Lets `work` use one runner for these tasks.
+    ///
+    /// # Errors
+    ///
+    /// If the runner cannot start, or `work` fails.
+    pub(crate) fn with_runner<T>(
+        &self,
+        tasks: &[Task<'_>],
+        work: impl FnOnce(&mut dyn Runner) -> Result<T>,
+    ) -> Result<T> {
+        let runners = self.runners(tasks)?;
+        let stop = self.stop.renewed();
+        work(&mut *runners.runner(&stop))
+    }
+}
+
+/// Maps job n to run n of the list.
+struct ListPipeline<'a> {
+    lane: Lane<'a>,
+    runs: &'a [Run],
+}
+
+impl Pipeline<RunResult> for ListPipeline<'_> {
+    fn is_idle(&self) -> bool {
+        self.lane.is_idle()
+    }
+    fn has_capacity(&self) -> bool {
+        self.lane.has_capacity()
+    }
+    fn begin(&mut self, job: Job) {
+        self.lane.begin(Job { run: self.runs[job.index as usize], ..job });
+    }
+    fn finish(&mut self) -> Option<Done<RunResult>> {
+        let done = self.lane.finish()?;
+        Some(Done { job: Job { run: Run { scenario: 0, seed: done.job.index }, ..done.job }, ..done })
+    }
+}
+
+struct ReportConsumer<F> {
+    take: F,
+    broken: Option<String>,
+}
+
+impl<F: FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>> pool::Consumer<RunResult> for ReportConsumer<F> {
+    fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
+        let report = match done.result {
+            RunResult::Ended(report) => Some(report),
+            RunResult::BadScenario(_) => None,
+            RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => {
+                self.broken = Some(why);
+                return ControlFlow::Break(());
+            }
+        };
+        (self.take)(done.job.index as usize, report)
+    }
+
+    fn tick(&mut self, _: Option<Job>) {}
+}

@@ -1,0 +1,172 @@
+//! The first event in which two traces differ, with its context, node and task.
+
+use std::ops::Range;
+
+use serde_json::json;
+
+use crate::exec::worker::line::{Subject, TraceLine};
+use crate::exec::worker::{Run, Runner};
+
+/// How far back the last poll is searched.
+const LOOKBACK_LINES: usize = 1_000;
+
+/// Fetches lines of a trace. Fails if the worker has died.
+type Lines<'a> = Box<dyn FnMut(Range<usize>) -> Result<Vec<TraceLine>, String> + 'a>;
+
+/// A trace: a hash for each line, and the lines on request.
+pub(crate) struct Trace<'a> {
+    hashes: Vec<u64>,
+    lines: Lines<'a>,
+}
+
+impl<'a> Trace<'a> {
+    /// The trace of a run, which is made with a recorder.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be made.
+    pub(crate) fn record(runner: &'a mut dyn Runner, run: Run) -> Result<Trace<'a>, String> {
+        let hashes = runner.record(run)?;
+        Ok(Trace { hashes, lines: Box::new(move |range| runner.lines(range)) })
+    }
+
+    /// A trace that was read from a file. A file has no payloads, so only the column of the node is known.
+    pub(crate) fn read(text: &str) -> Trace<'static> {
+        let line = |text: &str| {
+            let node = text.split_whitespace().nth(1).filter(|node| *node != "-").map(str::to_owned);
+            TraceLine { text: text.to_owned(), node, ..TraceLine::default() }
+        };
+        Trace::of(text.lines().map(line).collect())
+    }
+
+    fn of(lines: Vec<TraceLine>) -> Trace<'static> {
+        let hashes = lines.iter().map(|line| twox_hash::XxHash3_64::oneshot(line.text.as_bytes())).collect();
+        let within = move |range: Range<usize>| {
+            let end = range.end.min(lines.len());
+            Ok(lines[range.start.min(end)..end].to_vec())
+        };
+        Trace { hashes, lines: Box::new(within) }
+    }
+
+    /// Whether both traces have the same lines.
+    pub(crate) fn is_same(&self, other: &Trace<'_>) -> bool {
+        self.hashes == other.hashes
+    }
+
+    /// How many lines there are.
+    pub(crate) fn events(&self) -> usize {
+        self.hashes.len()
+    }
+}
+
+/// The first difference between two traces.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Divergence {
+    /// How many events are the same.
+    pub same: usize,
+    /// The last common events.
+    pub both: Vec<String>,
+    /// The events of the first trace, from the difference on.
+    pub first: Vec<String>,
+    /// The events of the second trace, from the difference on.
+    pub second: Vec<String>,
+    /// The node and the task of the differing event, if known.
+    pub place: Option<String>,
+}
+
+impl Divergence {
+    /// Finds the divergence, with `before` and `after` lines of context. `None` if the traces are equal.
+    ///
+    /// # Errors
+    ///
+    /// If lines of a trace are lost.
+    pub(crate) fn find(
+        first: &mut Trace<'_>,
+        second: &mut Trace<'_>,
+        before: usize,
+        after: usize,
+    ) -> Result<Option<Divergence>, String> {
+        let pairs = first.hashes.iter().zip(&second.hashes);
+        let same = pairs.take_while(|(one, other)| one == other).count();
+        if same == first.events() && same == second.events() {
+            return Ok(None);
+        }
+        let start = same.saturating_sub(LOOKBACK_LINES.max(before));
+        let past = (first.lines)(start..same)?;
+        let one = (first.lines)(same..same + 1 + after)?;
+        let other = (second.lines)(same..same + 1 + after)?;
+        let place = one.first().into_iter().chain(other.first()).find_map(|event| place(&past, event));
+        let texts = |lines: &[TraceLine]| lines.iter().map(|line| line.text.clone()).collect::<Vec<_>>();
+        let rest =
+            |lines: &[TraceLine]| if lines.is_empty() { vec!["no more events".to_owned()] } else { texts(lines) };
+        let both = texts(&past[past.len().saturating_sub(before)..]);
+        Ok(Some(Divergence { same, both, first: rest(&one), second: rest(&other), place }))
+    }
+
+    /// The divergence as text.
+    pub(crate) fn text(&self) -> String {
+        let mut text = format!("the traces diverge after {} common events", self.same);
+        text += &self.place.as_ref().map_or(":\n".to_owned(), |place| format!(", on {place}:\n"));
+        for (title, lines) in [("both  ", &self.both), ("first ", &self.first), ("second", &self.second)] {
+            for line in lines {
+                text += &format!("  {title}  {line}\n");
+            }
+        }
+        text
+    }
+
+    /// The divergence as JSON.
+    pub(crate) fn json(&self) -> serde_json::Value {
+        let Divergence { same, both, first, second, place } = self;
+        json!({ "same": same, "both": both, "first": first, "second": second, "place": place })
+    }
+}
+
+/// The node of an event, and the task that it polled last: `server-1, in the task spawned at src/server.rs:12:5`.
+fn place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
+    let node = event.node.as_ref()?;
+    let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);
+    let in_task = of_node.find_map(|line| match &line.subject {
+        Subject::Task { spawned_at } => Some(format!("{node}, in the task spawned at {spawned_at}")),
+        _ => None,
+    });
+    Some(in_task.unwrap_or_else(|| node.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A trace with three events, two of which are polls, followed by the lines of `rest`.
+    fn trace(rest: &str) -> Trace<'static> {
+        let poll = |node: &str, spawned_at: &str| TraceLine {
+            node: Some(node.to_owned()),
+            subject: Subject::Task { spawned_at: spawned_at.to_owned() },
+            ..TraceLine::default()
+        };
+        let read = |text: &str| (Trace::read(text).lines)(0..usize::MAX).unwrap();
+        let past =
+            [vec![poll("server-0", "a.rs:1:2")], read("0.1s server-0 send x"), vec![poll("server-1", "b.rs:3:4")]];
+        Trace::of([past.concat(), read(rest)].concat())
+    }
+
+    fn part(one: &str, other: &str) -> Option<Divergence> {
+        Divergence::find(&mut trace(one), &mut trace(other), 1, 1).unwrap()
+    }
+
+    #[test]
+    fn it_names_event_node_and_task() {
+        let divergence = part("0.3s server-0 send y\n0.4s server-0 send z", "0.3s server-0 send w").unwrap();
+        assert_eq!((divergence.same, divergence.both.len()), (3, 1));
+        assert_eq!(divergence.first, ["0.3s server-0 send y", "0.4s server-0 send z"]);
+        assert_eq!(divergence.second, ["0.3s server-0 send w"]);
+        assert_eq!(divergence.place.as_deref(), Some("server-0, in the task spawned at a.rs:1:2"));
+    }
+
+    #[test]
+    fn one_may_end_earlier() {
+        let divergence = part("", "0.3s - phase heal").unwrap();
+        assert_eq!((divergence.first, divergence.place), (vec!["no more events".to_owned()], None));
+        assert_eq!(part("0.3s - phase heal", "0.3s - phase heal"), None);
+    }
+}

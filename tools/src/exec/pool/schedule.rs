@@ -1,0 +1,192 @@
+//! The order of runs: the scenarios in turn, or with limited time the scenario with the least time so far.
+//!
+//! In turn, the n-th run depends only on its number. With limited time the results depend on the machine anyhow. Each
+//! scenario then gets the same share of time, not of runs, so that a scenario with long runs does not starve the
+//! others.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::plan::Plan;
+use crate::exec::worker::Run;
+
+/// A run with its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Job {
+    /// The sweep's runs are numbered from 0.
+    pub index: u64,
+    /// The scenario and the seed.
+    pub run: Run,
+}
+
+/// Hands out the runs of a plan.
+pub(crate) struct Schedule<'a> {
+    plan: &'a Plan,
+    begun: u64,
+    /// Without a budget, the next run of each scenario: the position of its seed, and the scenario.
+    turns: BTreeSet<(u64, usize)>,
+    shares: Vec<Share>,
+}
+
+/// The runs and the time that a scenario has received.
+#[derive(Clone, Default)]
+struct Share {
+    begun: u64,
+    ended: u64,
+    used: Duration,
+    is_abandoned: bool,
+}
+
+impl Share {
+    /// The time used, plus an estimate for the runs in flight.
+    fn charged(&self) -> Duration {
+        let in_flight = u32::try_from(self.begun - self.ended).unwrap_or(u32::MAX);
+        match u32::try_from(self.ended).unwrap_or(u32::MAX) {
+            // There is no estimate until the first run ends.
+            0 if in_flight > 0 => Duration::MAX,
+            0 => Duration::ZERO,
+            ended => self.used.saturating_add(self.used / ended * in_flight),
+        }
+    }
+}
+
+impl<'a> Schedule<'a> {
+    /// Nothing has begun yet.
+    pub(crate) fn new(plan: &'a Plan) -> Schedule<'a> {
+        Schedule::resumed(plan, std::iter::repeat_n((0, Duration::ZERO), plan.scenarios()))
+    }
+
+    /// Each scenario has had so many of its runs, which took so long.
+    pub(crate) fn resumed(plan: &'a Plan, made: impl Iterator<Item = (u64, Duration)>) -> Schedule<'a> {
+        let share = |(runs, used)| Share { begun: runs, ended: runs, used, is_abandoned: false };
+        let shares: Vec<Share> = made.map(share).collect();
+        let turn = |(scenario, share): (usize, &Share)| Some((plan.position(scenario, share.begun)?, scenario));
+        Schedule { plan, begun: 0, turns: shares.iter().enumerate().filter_map(turn).collect(), shares }
+    }
+
+    /// The next run, if there is one to begin now. Every scenario has its first seed, however late it is.
+    pub(crate) fn next(&mut self) -> Option<Job> {
+        let scenario = if self.plan.budget().is_some() { self.least_served()? } else { self.round_robin()? };
+        let run = self.plan.run(scenario, self.shares[scenario].begun)?;
+        self.shares[scenario].begun += 1;
+        self.begun += 1;
+        Some(Job { index: self.begun - 1, run })
+    }
+
+    /// The scenario whose next seed is the earliest. The first scenario wins a tie.
+    fn round_robin(&mut self) -> Option<usize> {
+        let mut turns = std::iter::from_fn(|| self.turns.pop_first());
+        let (_, scenario) = turns.find(|(_, scenario)| !self.shares[*scenario].is_abandoned)?;
+        let next = self.plan.position(scenario, self.shares[scenario].begun + 1);
+        self.turns.extend(next.map(|position| (position, scenario)));
+        Some(scenario)
+    }
+
+    /// Begins no further run of a scenario.
+    pub(crate) fn abandon(&mut self, scenario: usize) {
+        self.shares[scenario].is_abandoned = true;
+    }
+
+    /// The scenario with the least time used. The first scenario wins a tie.
+    fn least_served(&self) -> Option<usize> {
+        let shares = self.shares.iter().enumerate();
+        let open = shares.filter(|(index, share)| !share.is_abandoned && share.begun < self.plan.runs_of(*index));
+        let (scenario, share) = open.min_by_key(|(_, share)| (share.charged(), share.begun))?;
+        (share.begun == 0 || !self.plan.is_late()).then_some(scenario)
+    }
+
+    /// A run has ended, and took this long.
+    pub(crate) fn ended(&mut self, job: Job, took: Duration) {
+        let share = &mut self.shares[job.run.scenario];
+        share.ended += 1;
+        share.used += took;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exec::pool::shard::Shard;
+    use std::ops::Range;
+
+    fn plan(seeds: Range<u64>, budget: Option<Duration>) -> Plan {
+        Plan::new([(seeds.start, seeds.end - seeds.start); 3], Shard::WHOLE, budget, Duration::ZERO)
+    }
+
+    fn all(schedule: &mut Schedule<'_>) -> Vec<(usize, u64)> {
+        std::iter::from_fn(|| schedule.next()).map(|job| (job.run.scenario, job.run.seed)).collect()
+    }
+
+    #[test]
+    fn seeds_are_taken_in_turn() {
+        let plan = plan(10..12, None);
+        assert_eq!(all(&mut Schedule::new(&plan)), [(0, 10), (1, 10), (2, 10), (0, 11), (1, 11), (2, 11)]);
+    }
+
+    #[test]
+    fn a_resumed_schedule_has_the_remaining_runs() {
+        for budget in [None, Some(HOUR)] {
+            let plan = plan(10..12, budget);
+            let made = [2, 1, 0].map(|runs| (runs, Duration::from_secs(runs)));
+            let mut runs = all(&mut Schedule::resumed(&plan, made.into_iter()));
+            runs.sort_unstable();
+            assert_eq!(runs, [(1, 11), (2, 10), (2, 11)]);
+        }
+    }
+
+    #[test]
+    fn every_scenario_runs_once_when_time_is_up_at_once() {
+        let plan = plan(0..u64::MAX, Some(Duration::ZERO));
+        assert_eq!(all(&mut Schedule::new(&plan)), [(0, 0), (1, 0), (2, 0)]);
+    }
+
+    #[test]
+    fn an_abandoned_scenario_gets_no_further_run() {
+        for budget in [None, Some(HOUR)] {
+            let plan = plan(0..2, budget);
+            let mut schedule = Schedule::new(&plan);
+            schedule.abandon(1);
+            assert_eq!(all(&mut schedule), [(0, 0), (2, 0), (0, 1), (2, 1)]);
+        }
+    }
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    /// Runs of the scenarios take 1, 10 and 100 milliseconds; `jobs` at the same time, always the shortest ends first.
+    fn used(jobs: usize, runs: u64) -> Vec<u64> {
+        let plan = plan(0..u64::MAX, Some(HOUR));
+        let mut schedule = Schedule::new(&plan);
+        let took = |job: &Job| 10_u64.pow(job.run.scenario as u32);
+        let (mut used, mut now) = (vec![0; 3], 0);
+        let mut running: Vec<(u64, Job)> = Vec::new();
+        for _ in 0..runs {
+            while running.len() < jobs {
+                let job = schedule.next().unwrap();
+                running.push((now + took(&job), job));
+            }
+            running.sort_by_key(|(end, job)| (*end, job.index));
+            let (end, job) = running.remove(0);
+            now = end;
+            used[job.run.scenario] += took(&job);
+            schedule.ended(job, Duration::from_millis(took(&job)));
+        }
+        used
+    }
+
+    #[test]
+    fn limited_time_is_shared_fairly() {
+        for jobs in [1, 2, 7] {
+            let used = used(jobs, 20_000);
+            let (least, most) = (used.iter().min().unwrap(), used.iter().max().unwrap());
+            assert!(most - least <= 100 * (jobs as u64 + 1), "{used:?} with {jobs} jobs");
+        }
+    }
+
+    #[test]
+    fn with_seeds_and_time_the_fair_sweep_ends_with_the_seeds() {
+        let plan = plan(5..7, Some(HOUR));
+        let mut runs = all(&mut Schedule::new(&plan));
+        runs.sort_unstable();
+        assert_eq!(runs, [(0, 5), (0, 6), (1, 5), (1, 6), (2, 5), (2, 6)]);
+    }
+}

@@ -1,0 +1,202 @@
+//! `--verify`: makes each run twice, in two processes, and compares the reports. If the reports differ, both processes
+//! repeat the run with a recorder, to name the first event that differs.
+//!
+//! The second process makes the runs of a batch in reverse, with another environment, locale, time zone, working
+//! directory, thread count and address layout. The comparison thus exposes state that leaks between runs or from the
+//! machine.
+
+use std::collections::VecDeque;
+
+use sim::{Outcome, Report};
+
+use super::Done;
+use super::schedule::Job;
+use crate::exec::divergence::{Divergence, Trace};
+use crate::exec::worker::{Run, RunResult, Runner, death};
+
+/// The lines of context before the first difference of two traces.
+const CONTEXT_LINES: usize = 3;
+
+/// The number of runs in a batch, which the second process makes in reverse.
+const BATCH: usize = 8;
+
+/// Two runners that make the same runs in turn, so that a pair uses one core.
+pub(crate) struct Pair<'a> {
+    first: Box<dyn Runner + 'a>,
+    second: Box<dyn Runner + 'a>,
+    jobs: Vec<Job>,
+    done: VecDeque<Done<RunResult>>,
+    /// How many more runs the second has made than the first.
+    ahead: usize,
+}
+
+impl<'a> Pair<'a> {
+    /// Nothing is made yet.
+    pub(crate) fn new(first: Box<dyn Runner + 'a>, second: Box<dyn Runner + 'a>) -> Pair<'a> {
+        Pair { first, second, jobs: Vec::new(), done: VecDeque::new(), ahead: 0 }
+    }
+
+    /// Whether there is nothing to do and nothing to hand over.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.jobs.is_empty() && self.done.is_empty()
+    }
+
+    /// Whether the batch takes one more.
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.done.is_empty() && self.jobs.len() < BATCH
+    }
+
+    /// Adds to the batch.
+    pub(crate) fn begin(&mut self, job: Job) {
+        self.jobs.push(job);
+    }
+
+    /// Runs the batch if necessary, and returns its next result. `None` if the sweep was stopped.
+    pub(crate) fn finish(&mut self) -> Option<Done<RunResult>> {
+        if self.done.is_empty() {
+            let jobs = std::mem::take(&mut self.jobs);
+            self.done = self.run_all(&jobs)?.into();
+        }
+        self.done.pop_front()
+    }
+
+    fn run_all(&mut self, jobs: &[Job]) -> Option<Vec<Done<RunResult>>> {
+        let mut ones = Vec::new();
+        for job in jobs {
+            ones.push(self.first.run(job.run)?);
+        }
+        // In no place may the second have made as many runs before as the first: the difference is always odd.
+        if jobs.len() % 2 == (self.ahead + 1) % 2 {
+            self.second.run(jobs.first()?.run)?;
+            self.ahead += 1;
+        }
+        let mut others = Vec::new();
+        for job in jobs.iter().rev() {
+            others.push(self.second.run(job.run)?);
+        }
+        let pairs = jobs.iter().zip(ones).zip(others.into_iter().rev());
+        let compared = pairs.map(|((job, (one, took_one)), (other, took_other))| Done {
+            job: *job,
+            result: compare(&mut *self.first, &mut *self.second, job.run, one, other),
+            took: took_one + took_other,
+        });
+        Some(compared.collect())
+    }
+}
+
+fn compare(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: RunResult, other: RunResult) -> RunResult {
+    match (one, other) {
+        (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
+        (RunResult::Ended(one), RunResult::Ended(other))
+            if death::is_cut_short(&one) || death::is_cut_short(&other) =>
+        {
+            RunResult::Ended(without_comparison(one, other))
+        }
+        (RunResult::Ended(one), RunResult::Ended(other)) => {
+            RunResult::Differs { how: how(first, second, run, &one, &other), first: one }
+        }
+        (RunResult::Ended(_), ran) | (ran, _) => ran,
+    }
+}
+
+/// The report of a run that a limit has ended on at least one side. A failure that the other side has found stands. A
+/// pass does not, since it is not verified.
+fn without_comparison(one: Box<Report>, other: Box<Report>) -> Box<Report> {
+    let (mut cut, other) = if death::is_cut_short(&one) { (one, other) } else { (other, one) };
+    if other.outcome == Outcome::Unknown || other.outcome == Outcome::Fail && !death::is_cut_short(&other) {
+        return other;
+    }
+    if cut.outcome == Outcome::Fail {
+        cut.outcome = Outcome::Unknown;
+        cut.failure = Some(death::unconfirmed_hang());
+    }
+    cut
+}
+
+/// How two reports of the same run differ, with the first event that does.
+pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: &Report, other: &Report) -> String {
+    let how = difference(one, other);
+    // A run that ends its process cannot be recorded.
+    if death::is_death(one) || death::is_death(other) {
+        return how;
+    }
+    format!("{how}\n{}", first_event(first, second, run).unwrap_or_else(|why| why))
+}
+
+/// The report of a crashed worker has no digest, so such reports are compared by signature.
+pub(crate) fn is_same(one: &Report, other: &Report) -> bool {
+    one == other || death::is_death(one) && death::is_death(other) && signature(one) == signature(other)
+}
+
+fn signature(report: &Report) -> &str {
+    report.violations().next().map_or("it passed", |failure| &failure.signature)
+}
+
+/// The differences between two reports of the same seed, the most informative first.
+fn difference(one: &Report, other: &Report) -> String {
+    if death::is_death(one) || death::is_death(other) {
+        return format!("the outcome differs: {}, then {}", signature(one), signature(other));
+    }
+    if one.world != other.world {
+        format!("the execution differs: digest {}, then {}", one.world, other.world)
+    } else if one.digest != other.digest {
+        format!("the plan differs: digest {}, then {}", one.digest, other.digest)
+    } else {
+        "the execution is the same, but the verdict or the counters differ".to_owned()
+    }
+}
+
+/// Makes the run once more on both sides and shows where they diverge.
+///
+/// # Errors
+///
+/// An explanation, if the first differing event cannot be found.
+pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) -> Result<String, String> {
+    let cannot = |why: String| format!("the first divergent event is unknown: {why}");
+    let mut one = Trace::record(first, run).map_err(cannot)?;
+    let mut other = Trace::record(second, run).map_err(cannot)?;
+    if one.is_same(&other) {
+        // Both have made as many runs by now. After one more it may matter again.
+        drop(other);
+        second.run(run).ok_or("the sweep has ended")?;
+        other = Trace::record(second, run).map_err(cannot)?;
+    }
+    match Divergence::find(&mut one, &mut other, CONTEXT_LINES, 0).map_err(cannot)? {
+        Some(divergence) => Ok(divergence.text().trim_end().to_owned()),
+        None => {
+            let same = one.events();
+            Err(format!("with a recorder on, both had the same {same} events: it differs only sometimes"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim::Failure;
+
+    use super::*;
+    use crate::exec::worker::death::{HANG, TIMEOUT};
+    use crate::exec::worker::in_process::InProcess;
+
+    #[test]
+    fn a_limit_that_ends_only_one_side_is_no_nondeterminism() {
+        let ended = |(outcome, signature): (Outcome, &str)| {
+            let mut report = Report::new("a.toml", "kv", 1);
+            (report.outcome, report.failure) =
+                (outcome, (outcome != Outcome::Pass).then(|| Failure::new(signature, 0, "")));
+            RunResult::Ended(Box::new(report))
+        };
+        let (pass, bug) = ((Outcome::Pass, ""), (Outcome::Fail, "linearizable"));
+        let (slow, hang) = ((Outcome::Unknown, TIMEOUT), (Outcome::Fail, HANG));
+        for (a, b, expected) in
+            [(slow, pass, slow), (hang, pass, slow), (hang, slow, slow), (slow, bug, bug), (hang, hang, hang)]
+        {
+            for (one, other) in [(a, b), (b, a)] {
+                let (mut first, mut second) = (InProcess::new(&[]), InProcess::new(&[]));
+                let result = compare(&mut first, &mut second, Run { scenario: 0, seed: 1 }, ended(one), ended(other));
+                let report = result.into_report().unwrap();
+                assert_eq!((report.outcome, signature(&report)), expected, "{one:?}, {other:?}");
+            }
+        }
+    }
+}

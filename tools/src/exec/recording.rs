@@ -1,0 +1,137 @@
+//! The full record of a run: the input of pages, stories and exports.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anyhow::{Result, anyhow};
+use sim::scenario::Plan;
+use sim::trace::{Kind, Payload, Record, Recorder};
+use sim::{DynSystem, Failure, Report, RunOptions};
+
+use crate::base::exit::BadScenarios;
+use crate::exec::worker::task::{self, Task};
+
+/// A run, event by event.
+pub(crate) struct Recording {
+    /// The nodes, in the order of their numbers.
+    pub nodes: Vec<String>,
+    /// All events with their causes, including polls and timers.
+    pub records: Vec<Record>,
+    /// The number of earlier records that were discarded.
+    pub dropped: usize,
+    /// The report, including the history.
+    pub report: Report,
+    /// The command that replays the run.
+    replay: String,
+}
+
+/// Called with each record, while the run is made.
+pub(crate) type Listener = Box<dyn FnMut(&Record) + Send>;
+
+/// The options of a recording.
+#[derive(Default)]
+pub(crate) struct RecordOptions {
+    /// Keeps only this many records, the last ones: a large run has millions.
+    pub last: Option<usize>,
+    /// Receives every record, including the discarded ones.
+    pub listener: Option<Listener>,
+    /// The bytes of messages, and the segments of TCP that only acknowledge, which would drown a story.
+    pub payloads: bool,
+    /// The run as a frozen scenario, in the report.
+    pub frozen: bool,
+}
+
+impl Recording {
+    /// Makes the run.
+    ///
+    /// # Errors
+    ///
+    /// If the scenario is wrong, or the harness fails.
+    pub(crate) fn make(task: &Task<'_>, seed: u64, options: RecordOptions) -> Result<Recording> {
+        let plan = task.scenario.plan(seed).map_err(BadScenarios::from)?;
+        let nodes = nodes(task.system, &plan)?;
+        let RecordOptions { last, mut listener, payloads, frozen: freeze } = options;
+        let kept = Arc::new(Mutex::new((VecDeque::new(), 0)));
+        let sink = kept.clone();
+        let keep = move |record| {
+            if let Some(listener) = &mut listener {
+                listener(&record);
+            }
+            let (records, dropped) = &mut *sink.lock().unwrap_or_else(PoisonError::into_inner);
+            records.push_back(record);
+            if last.is_some_and(|last| records.len() > last) {
+                records.pop_front();
+                *dropped += 1;
+            }
+        };
+        let recorder = Recorder::new(Box::new(keep)).with_causes();
+        let recorder = if payloads { recorder.with_payloads() } else { recorder.without_acks() };
+        let options = RunOptions { recorder: Some(recorder), freeze, history: true, ..RunOptions::default() };
+        let report = *task::run(task, seed, options).into_report()?;
+        let (records, dropped) = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut records = Vec::from(records);
+        // A cause is an index into the records, so it shifts when the first records are dropped.
+        if dropped > 0 {
+            for record in &mut records {
+                record.causes.retain(|cause| *cause >= dropped as u64);
+                for cause in &mut record.causes {
+                    *cause -= dropped as u64;
+                }
+            }
+        }
+        Ok(Recording { nodes, records, dropped, report, replay: task.replay_line(seed) })
+    }
+
+    /// The command line that applies a subcommand, such as `replay`, to this run.
+    pub(crate) fn command(&self, subcommand: &str) -> String {
+        self.replay.replacen("replay", subcommand, 1)
+    }
+
+    /// The run's failure, even if the scenario declares it.
+    pub(crate) fn failure(&self) -> Option<&Failure> {
+        self.report.failure.as_ref().or(self.report.declared.as_ref())
+    }
+
+    /// The index of the failure's event: the violation, or the end of the blamed operation.
+    pub(crate) fn failed_at(&self) -> Option<usize> {
+        let failure = self.failure()?;
+        let last = |is_it: &dyn Fn(&Record) -> bool| self.records.iter().rposition(is_it);
+        let now = |record: &Record| record.at_ns == failure.at_ns;
+        let violation = Payload::Failure { signature: failure.signature.clone() };
+        last(&|record| now(record) && record.payload == violation)
+            .or_else(|| last(&|record| now(record) && matches!(record.kind, Kind::Panic | Kind::Failure)))
+            .or_else(|| last(&|record| now(record) && record.kind == Kind::Op))
+            .or_else(|| last(&|record| record.at_ns <= failure.at_ns && is_shown(record.kind)))
+    }
+
+    /// The number of a node.
+    pub(crate) fn node(&self, name: &str) -> Option<usize> {
+        self.nodes.iter().position(|node| node == name)
+    }
+
+    /// The causal cone of `event`, including the event itself: one flag per record.
+    pub(crate) fn causes_of(&self, event: usize) -> Vec<bool> {
+        let mut inside = vec![false; self.records.len()];
+        inside[event] = true;
+        // Causes precede their effects, so one backward pass is enough.
+        for i in (0..=event).rev() {
+            if inside[i] {
+                for &cause in &self.records[i].causes {
+                    inside[cause as usize] = true;
+                }
+            }
+        }
+        inside
+    }
+}
+
+/// Whether traces show this kind of event by default.
+pub(crate) fn is_shown(kind: Kind) -> bool {
+    !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall | Kind::Preempt)
+}
+
+/// The names of a plan's nodes.
+pub(crate) fn nodes(system: &dyn DynSystem, plan: &Plan) -> Result<Vec<String>> {
+    let cluster = system.instantiate(plan.system_params()).map_err(|error| anyhow!("{error}"))?;
+    Ok(cluster.nodes().into_iter().map(|node| node.name).collect())
+}

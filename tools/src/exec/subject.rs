@@ -1,0 +1,23 @@
+//! What to run: a scenario with its planted bugs.
+
+use crate::catalog::scenarios::Loaded;
+use crate::exec::worker::task::Task;
+
+/// A scenario, and the planted bugs that are on in its runs.
+pub(crate) struct Subject<'a> {
+    pub loaded: Loaded<'a>,
+    pub planted: Vec<String>,
+}
+
+impl<'a> Subject<'a> {
+    /// The task that a worker needs to run this scenario.
+    pub(crate) fn task(&self) -> Task<'a> {
+        let Subject { loaded: Loaded { scenario, entry, .. }, planted } = self;
+        Task::new(scenario.clone(), entry.system, planted.clone())
+    }
+
+    /// The command that replays one of its runs.
+    pub(crate) fn replay_line(&self, seed: u64) -> String {
+        self.task().replay_line(seed)
+    }
+}

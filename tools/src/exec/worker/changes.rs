@@ -1,0 +1,112 @@
+//! Notices that a file of the machine changes while a command makes runs with it: an executable, a library,
+//! `/etc/ld.so.cache` or a mounted file. The runs before and after the change test different things, and a run during
+//! the change may crash, so none of that says anything about the program.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use sim::program::Executables;
+use sim::{Outcome, Report};
+
+use super::death;
+use crate::catalog::executables::{DIRECTORY, hash_of};
+
+/// What changes whenever the contents of a file do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Version {
+    inode: u64,
+    len: u64,
+    modified: (i64, i64),
+    changed: (i64, i64),
+}
+
+impl Version {
+    /// `None` if the file is gone.
+    fn of(path: &Path) -> Option<Version> {
+        let file = fs::metadata(path).ok()?;
+        let modified = (file.mtime(), file.mtime_nsec());
+        let changed = (file.ctime(), file.ctime_nsec());
+        Some(Version { inode: file.ino(), len: file.len(), modified, changed })
+    }
+}
+
+struct Seen {
+    version: Option<Version>,
+    /// The contents that runs have read, if one has reported them.
+    hash: Option<String>,
+}
+
+/// The files of all runs of this process, which executes one command.
+static SEEN: Mutex<BTreeMap<PathBuf, Seen>> = Mutex::new(BTreeMap::new());
+
+fn seen<'a>(all: &'a mut BTreeMap<PathBuf, Seen>, path: &Path) -> &'a mut Seen {
+    all.entry(path.to_owned()).or_insert_with(|| Seen { version: Version::of(path), hash: None })
+}
+
+/// The files that the workers of a command use.
+pub(super) struct Watched {
+    /// The folder of a bundle that stands for `/`.
+    root: Option<PathBuf>,
+}
+
+impl Watched {
+    /// Notes the executables before the first run, which may not live to report them.
+    pub(super) fn new(executables: &Executables) -> Watched {
+        let watched = Watched { root: executables.root.clone() };
+        let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
+        for path in executables.paths.values() {
+            seen(&mut all, &watched.real(path));
+        }
+        watched
+    }
+
+    fn real(&self, path: &Path) -> PathBuf {
+        self.root.as_ref().map_or_else(|| path.to_owned(), |root| root.join(path.strip_prefix("/").unwrap_or(path)))
+    }
+
+    /// Checks the files after a run. That includes the files of earlier runs, since a run does not report a file that
+    /// it no longer finds.
+    ///
+    /// # Errors
+    ///
+    /// Names a file that has changed.
+    pub(super) fn check(&self, report: Option<&Report>) -> Result<(), String> {
+        if report.is_some_and(|report| report.machine_files.is_empty() && report.outcome == Outcome::Pass) {
+            return Ok(());
+        }
+        let changed = |path: &Path| {
+            let help = "repeat the command when no build, upgrade or editor writes to it";
+            format!("`{}` has changed while runs were using it: {help}", path.display())
+        };
+        let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
+        for (path, hash) in
+            report.iter().flat_map(|report| &report.machine_files).filter(|(_, hash)| *hash != DIRECTORY)
+        {
+            let path = self.real(path);
+            if seen(&mut all, &path).hash.get_or_insert_with(|| hash.clone()) != hash {
+                return Err(changed(&path));
+            }
+        }
+        let has_passed = report.is_some_and(|report| report.outcome == Outcome::Pass && !death::is_death(report));
+        for (path, seen) in all.iter_mut() {
+            let version = Version::of(path);
+            if version == seen.version {
+                continue;
+            }
+            // Writing the same bytes in place truncates the file first, which breaks a program that has mapped it.
+            let is_rewritten = seen
+                .version
+                .zip(version)
+                .is_some_and(|(old, new)| old.inode == new.inode && old.modified != new.modified);
+            let differs = |hash: &String| hash_of(path).ok().as_ref() != Some(hash);
+            if version.is_none() || is_rewritten && !has_passed || seen.hash.as_ref().is_some_and(differs) {
+                return Err(changed(path));
+            }
+            seen.version = version;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,206 @@
+//! The output of a worker. A bounded part goes to the observer; the last lines are kept to explain the worker's death.
+
+use std::collections::VecDeque;
+use std::io::{BufRead, PipeReader, Read};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use super::death;
+use crate::base::observer::Observer;
+
+/// The ASCII record separator, which a worker prints before the output of each run.
+pub(crate) const MARK: u8 = 0x1e;
+
+/// Lines that all workers together may show.
+const SHOWN: usize = 200;
+/// Lines of a run that are kept.
+const KEPT: usize = 8;
+/// Bytes of a line that are shown and kept.
+const WIDTH: usize = 1000;
+
+/// The shared destination of the output of all workers.
+pub(crate) struct Shown {
+    observer: Arc<dyn Observer>,
+    left: AtomicUsize,
+}
+
+impl Shown {
+    /// Passes the lines on to `observer`.
+    pub(crate) fn new(observer: Arc<dyn Observer>) -> Arc<Shown> {
+        Arc::new(Shown { observer, left: AtomicUsize::new(SHOWN) })
+    }
+
+    fn line(&self, line: &str) {
+        let take = |left: usize| left.checked_sub(1);
+        match self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
+            Ok(1) => self.observer.say(&format!("{line}\n(more of what the runs print is not shown)\n")),
+            Ok(_) => self.observer.say(&format!("{line}\n")),
+            Err(_) => {}
+        }
+    }
+}
+
+/// The output of one worker.
+pub(crate) struct Output {
+    tail: Arc<Mutex<VecDeque<String>>>,
+    ended: Receiver<()>,
+}
+
+impl Output {
+    /// Starts a thread that reads the pipe to its end.
+    pub(crate) fn read(mut pipe: PipeReader, shown: Arc<Shown>) -> Output {
+        let tail: Arc<Mutex<VecDeque<String>>> = Arc::default();
+        let lines = tail.clone();
+        let (end, ended) = mpsc::channel();
+        thread::spawn(move || {
+            let _end = end;
+            let mut splitter = Splitter::default();
+            let mut chunk = [0; 64 << 10];
+            while let Ok(read @ 1..) = pipe.read(&mut chunk) {
+                splitter.split(&chunk[..read], |line| take(line, &lines, &shown));
+            }
+            // A mark ends with a newline, so this is none.
+            splitter.rest(|line| keep(line, &mut lock(&lines), &shown));
+        });
+        Output { tail, ended }
+    }
+
+    /// Waits for the remaining output after the worker has ended. Does not wait for children of the worker that keep
+    /// the pipe open.
+    pub(crate) fn wait(&self) {
+        let _ = self.ended.recv_timeout(Duration::from_secs(1));
+    }
+
+    /// The last lines of the run that was made last, after the worker's end.
+    pub(crate) fn last_lines(&self) -> Vec<String> {
+        self.wait();
+        lock(&self.tail).iter().cloned().collect()
+    }
+}
+
+fn lock(tail: &Mutex<VecDeque<String>>) -> MutexGuard<'_, VecDeque<String>> {
+    tail.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn take(line: &[u8], tail: &Mutex<VecDeque<String>>, shown: &Shown) {
+    let mut tail = lock(tail);
+    // Output without a final newline may precede the mark.
+    let (line, is_mark) = match line.split_last() {
+        Some((&MARK, before)) => (before, true),
+        _ => (line, false),
+    };
+    if !(is_mark && line.is_empty()) {
+        keep(line, &mut tail, shown);
+    }
+    if is_mark {
+        tail.clear();
+    }
+}
+
+fn keep(line: &[u8], tail: &mut VecDeque<String>, shown: &Shown) {
+    let line = String::from_utf8_lossy(line).into_owned();
+    shown.line(&line);
+    if tail.len() < KEPT {
+        tail.push_back(line);
+    } else if tail.front().is_some_and(|first| !death::explains_exit(first)) {
+        tail.pop_front();
+        tail.push_back(line);
+    }
+}
+
+/// Partitions bytes into lines of a bounded length.
+#[derive(Default)]
+struct Splitter {
+    line: Vec<u8>,
+}
+
+impl Splitter {
+    /// It searches with the library's memchr, not byte by byte. A worker that floods its output waits for this
+    /// function, and that wait does not count towards its time limit.
+    fn split(&mut self, mut bytes: &[u8], mut each: impl FnMut(&[u8])) {
+        while !bytes.is_empty() {
+            let all = bytes;
+            let part = &all[..bytes.skip_until(b'\n').expect("a slice can be read")];
+            let text = part.strip_suffix(b"\n").unwrap_or(part);
+            let (kept, cut) = text.split_at(text.len().min(WIDTH.saturating_sub(self.line.len())));
+            self.line.extend_from_slice(kept);
+            // A mark is kept even in a truncated line.
+            if self.line.len() == WIDTH && cut.contains(&MARK) {
+                self.line.push(MARK);
+            }
+            if text.len() < part.len() {
+                each(&self.line);
+                self.line.clear();
+            }
+        }
+    }
+
+    fn rest(&mut self, mut each: impl FnMut(&[u8])) {
+        if !self.line.is_empty() {
+            each(&self.line);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::observer::{Progress, Silent};
+    use std::io::{self, Write};
+
+    #[derive(Default)]
+    struct Screen(Mutex<String>);
+
+    impl Observer for Screen {
+        fn say(&self, text: &str) {
+            self.0.lock().unwrap().push_str(text);
+        }
+        fn search(&self, _: u64) -> Box<dyn Progress + '_> {
+            Box::new(Silent)
+        }
+    }
+
+    /// Returns the stored lines and the forwarded output.
+    fn read(text: &[u8]) -> (Vec<String>, String) {
+        let (pipe, mut writer) = io::pipe().unwrap();
+        let screen = Arc::new(Screen::default());
+        let output = Output::read(pipe, Shown::new(screen.clone()));
+        writer.write_all(text).unwrap();
+        drop(writer);
+        let kept = output.last_lines();
+        let shown = screen.0.lock().unwrap().clone();
+        (kept, shown)
+    }
+
+    #[test]
+    fn only_the_last_run_is_kept_and_all_is_shown() {
+        let (kept, shown) = read(b"\x1e\none\ntw\x1e\nthree\nfo");
+        assert_eq!(kept, ["three", "fo"]);
+        assert_eq!(shown, "one\ntw\nthree\nfo\n");
+    }
+
+    #[test]
+    fn what_is_no_text_is_bounded_and_no_mark() {
+        let (kept, _) = read(b"\x1e\none\ntwo\xff\x1e");
+        assert_eq!(kept, ["one", "two\u{fffd}\u{1e}"]);
+        let (kept, _) = read(&[MARK].repeat(1 << 20));
+        assert_eq!(kept[0].len(), WIDTH + 1);
+        let (kept, _) = read(&[&b"x".repeat(1 << 20)[..], b"\x1e\nthree\n"].concat());
+        assert_eq!(kept, ["three"]);
+    }
+
+    #[test]
+    fn a_flood_is_bounded() {
+        let (kept, shown) = read(&b"a line\n".repeat(10_000));
+        assert_eq!(kept.len(), KEPT);
+        assert_eq!(shown.lines().count(), SHOWN + 1);
+        // A backtrace does not evict its error message.
+        let (kept, _) = read(format!("a\nmemory allocation of 9 bytes failed\n{}", "b\n".repeat(100)).as_bytes());
+        assert!(kept[0].starts_with("memory allocation") && kept.len() == KEPT, "{kept:?}");
+        let (kept, _) = read(&b"x".repeat(1 << 20));
+        assert_eq!(kept, ["x".repeat(WIDTH)]);
+    }
+}

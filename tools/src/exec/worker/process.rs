@@ -1,0 +1,280 @@
+//! The parent's handle of a worker process: start, requests, timeouts and cleanup.
+
+use std::io::{self, ErrorKind};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus};
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use nix::sys::signal::Signal;
+use sim::program::Executables;
+
+use super::changes::Watched;
+use super::output::{Output, Shown};
+use super::protocol::{Inbox, Reply, Request, Setup, TaskText, frame, send};
+use super::task::Task;
+use crate::base::build;
+use crate::base::observer::Observer;
+use crate::base::stop::Stop;
+
+/// The hidden command by which this program starts its workers.
+pub(crate) const COMMAND: &str = "worker";
+
+/// How long a worker may take until it is ready.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The interval at which a waiting parent checks for a stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// If one poll takes longer, the process was suspended: Slurm does that to all processes of a task that it preempts.
+const SUSPENDED: Duration = Duration::from_secs(1);
+/// A worker is given up when it has used no CPU time for so many times the limit of a run, and for at least this long.
+const BLOCKED_TIMEOUTS: u32 = 5;
+const MIN_BLOCKED: Duration = Duration::from_secs(30);
+
+/// The time that a worker gets to locate a hang. It reads its debug information, which takes seconds on a busy machine.
+const HANG_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The signal that asks a worker where its run hangs.
+pub(crate) const NAME_HANG: Signal = Signal::SIGUSR2;
+
+/// The environment of a worker, which must not affect its runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Side {
+    /// The parent's environment.
+    #[default]
+    First,
+    /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
+    Second,
+}
+
+/// The variables of the second side, besides those of the dynamic linker. The last variable changes the order in which
+/// the allocator reuses memory.
+const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
+    ("TZ", "Pacific/Chatham"),
+    ("LANG", "tr_TR.UTF-8"),
+    ("LC_ALL", "tr_TR.UTF-8"),
+    ("HOME", "/nonexistent"),
+    ("USER", "second"),
+    ("TMPDIR", "/"),
+    ("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0"),
+];
+
+/// How to start a worker.
+pub(crate) struct Launch {
+    program: PathBuf,
+    /// The encoded setup request of each side.
+    setups: [Vec<u8>; 2],
+    shown: Arc<Shown>,
+    pub(super) files: Watched,
+    /// How much CPU time a run may take.
+    pub timeout: Duration,
+    /// How much memory a run may take.
+    pub memory: Option<u64>,
+}
+
+impl Launch {
+    /// Prepares to start this program as a worker for `tasks`, with a memory limit.
+    ///
+    /// # Errors
+    ///
+    /// If the executable cannot be found, or the tasks are too large to encode.
+    pub(crate) fn new(
+        tasks: &[Task<'_>],
+        memory: Option<u64>,
+        timeout: Duration,
+        observer: Arc<dyn Observer>,
+    ) -> Result<Launch> {
+        let program = build::running()?;
+        let text = |task: &Task<'_>| TaskText {
+            path: task.scenario.path().to_owned(),
+            scenario: task.scenario.source().to_owned(),
+            planted: task.planted.clone(),
+            reseed: task.reseed,
+            model: task.model,
+            lossless: task.lossless,
+        };
+        let setup = |is_second| {
+            let executables = Executables::provided();
+            let tasks = tasks.iter().map(text).collect();
+            let setup = Setup { memory, timeout, is_second, executables, variables: builtin::variables(), tasks };
+            frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
+        };
+        let setups = [setup(false)?, setup(true)?];
+        let files = Watched::new(&Executables::provided());
+        Ok(Launch { program, setups, shown: Shown::new(observer), files, timeout, memory })
+    }
+
+    /// The real time for which a worker may be blocked.
+    pub(crate) fn blocked_limit(&self) -> Duration {
+        self.timeout.saturating_mul(BLOCKED_TIMEOUTS).max(MIN_BLOCKED)
+    }
+}
+
+/// A running worker, which is killed on drop.
+pub(crate) struct WorkerProcess {
+    child: Child,
+    stream: UnixStream,
+    inbox: Inbox,
+    output: Output,
+}
+
+/// The result of waiting for a reply.
+pub(crate) enum Received {
+    /// An answer.
+    Reply(Reply),
+    /// The worker is gone.
+    Closed,
+    /// The worker has given no sign of life in time.
+    TimedOut,
+    /// The sweep ended.
+    Stopped,
+    /// A reply that cannot be decoded.
+    Malformed(String),
+}
+
+/// The memory of a process, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Memory {
+    /// The size of its private writable mappings, to which the limit applies.
+    pub data: u64,
+    /// The resident set size.
+    pub resident: u64,
+}
+
+impl WorkerProcess {
+    /// Starts a worker and waits until it is ready. `None` if the sweep ended meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// If the worker does not start, exits, or sends an unexpected reply.
+    pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<WorkerProcess>, String> {
+        let failed = |error: io::Error| format!("cannot start a worker process: {error}");
+        let mut process = spawn(launch, side).map_err(failed)?;
+        // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
+        let setup = launch.setups[side as usize].clone();
+        let mut stream = process.stream.try_clone().map_err(failed)?;
+        thread::spawn(move || io::Write::write_all(&mut stream, &setup));
+        let why = match process.receive(START_TIMEOUT, stop) {
+            Received::Reply(Reply::Ready) => return Ok(Some(process)),
+            Received::Stopped => return Ok(None),
+            Received::Reply(Reply::Cannot(why)) => why,
+            Received::Reply(_) => "it sent an unexpected reply".to_owned(),
+            Received::Malformed(why) => why,
+            Received::TimedOut => format!("it was not ready within {}", humantime::format_duration(START_TIMEOUT)),
+            Received::Closed => {
+                let (status, lines) = process.end().map_err(failed)?;
+                let lines: String = lines.iter().map(|line| format!("\n  {line}")).collect();
+                format!("it ended with {status}{lines}")
+            }
+        };
+        Err(format!("a worker process failed to start: {why}"))
+    }
+
+    /// Sends a request. If the worker is gone, [`WorkerProcess::receive`] reports that.
+    pub(crate) fn send(&mut self, request: &Request) {
+        let _ = send(&self.stream, request);
+    }
+
+    /// Waits for the next reply, until there has been no sign of life for `limit` of real time. The time in which this
+    /// process was suspended does not count.
+    pub(crate) fn receive(&mut self, limit: Duration, stop: &Stop) -> Received {
+        let mut silence = Duration::ZERO;
+        loop {
+            match self.inbox.next() {
+                Ok(Some(Reply::Alive)) => continue,
+                Ok(Some(reply)) => return Received::Reply(reply),
+                Ok(None) => {}
+                Err(why) => return Received::Malformed(why),
+            }
+            if stop.drops_runs() {
+                return Received::Stopped;
+            }
+            let began = Instant::now();
+            match self.inbox.fill(&self.stream).map_err(|error| error.kind()) {
+                Ok(1..) => silence = Duration::ZERO,
+                Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {
+                    silence += began.elapsed().min(SUSPENDED);
+                }
+                Ok(0) | Err(_) => return Received::Closed,
+            }
+            if silence >= limit {
+                return Received::TimedOut;
+            }
+        }
+    }
+
+    /// Whether the worker has exited.
+    pub(crate) fn has_exited(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// The worker's memory use, if the operating system reports it.
+    pub(crate) fn memory(&self) -> Option<Memory> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).ok()?;
+        let bytes = |key: &str| {
+            let kib = status.lines().find_map(|line| line.strip_prefix(key))?.trim().strip_suffix(" kB")?;
+            Some(kib.parse::<u64>().ok()? << 10)
+        };
+        Some(Memory { data: bytes("VmData:")?, resident: bytes("VmRSS:")? })
+    }
+
+    /// Waits for the worker to exit, and kills it after a timeout. Returns its exit status and its last output.
+    ///
+    /// # Errors
+    ///
+    /// If waiting for the process fails.
+    pub(crate) fn end(mut self) -> io::Result<(ExitStatus, Vec<String>)> {
+        // The socket closes shortly before the process exits, and an early kill would hide the real exit status.
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while self.child.try_wait()?.is_none() && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
+        self.child.kill()?;
+        Ok((self.child.wait()?, self.output.last_lines()))
+    }
+
+    /// Asks a hanging worker for the location of the hang, then kills it. Returns its last output.
+    pub(crate) fn kill(mut self) -> Vec<String> {
+        let deadline = Instant::now() + HANG_REPORT_TIMEOUT;
+        while !self.has_exited() && Instant::now() < deadline {
+            // Now and then the run is where it cannot answer.
+            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.child.id() as i32), NAME_HANG);
+            thread::sleep(Duration::from_millis(10));
+        }
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        self.output.last_lines()
+    }
+}
+
+impl Drop for WorkerProcess {
+    fn drop(&mut self) {
+        // Reaping the worker adds its CPU time to this process, and completes its output.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        self.output.wait();
+    }
+}
+
+fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
+    let (stream, theirs) = UnixStream::pair()?;
+    stream.set_read_timeout(Some(POLL_INTERVAL))?;
+    let (pipe, writer) = io::pipe()?;
+    let mut command = Command::new(&launch.program);
+    command.arg(COMMAND).stdin(OwnedFd::from(theirs)).stdout(writer.try_clone()?).stderr(writer);
+    if side == Side::Second {
+        let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
+        command.env_clear().envs(linked).envs(SECOND_ENVIRONMENT).current_dir("/");
+    }
+    // Ctrl-C must reach only the sweep, which then ends its workers.
+    command.process_group(0);
+    let child = command.spawn()?;
+    // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
+    drop(command);
+    let output = Output::read(pipe, launch.shown.clone());
+    Ok(WorkerProcess { child, stream, inbox: Inbox::default(), output })
+}

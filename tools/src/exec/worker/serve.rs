@@ -1,0 +1,217 @@
+//! The worker: `dst worker`, a process that makes runs for a sweep.
+//!
+//! One thread reads requests, and another thread executes them. When the parent is gone, the reader ends the process,
+//! even during a run. A third thread is the [watchdog](super::watchdog).
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{process, thread};
+
+use anyhow::{Context, Result, anyhow};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use sim::{Report, Scenario};
+
+use super::in_process::InProcess;
+use super::limits::limit_memory;
+use super::output::MARK;
+use super::process::NAME_HANG;
+use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
+use super::task::Task;
+use super::watchdog::Watchdog;
+use super::{Run, RunResult, Runner};
+use crate::base::exit::{BadInput, Exit};
+use crate::catalog::registry::Registry;
+
+/// With a recorder a run may take this many times longer.
+pub(super) const RECORDED: u32 = 4;
+
+/// The functions that make the run of a seed and write its files to a folder. The caller knows their formats.
+pub(crate) struct Writers {
+    /// For a run that returns.
+    pub bundle: fn(&Task<'_>, u64, &Path) -> Result<Report>,
+    /// For a run that ends or hangs the worker.
+    pub partial: fn(&Task<'_>, u64, &Path) -> Result<()>,
+}
+
+/// Makes runs until the parent has no more. Ends the process at the end.
+///
+/// # Errors
+///
+/// If no sweep started this process, or the connection fails.
+pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
+    let stream = connection()?;
+    #[cfg(target_os = "linux")]
+    nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
+    sim::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that locates a hang")?;
+    let requests = read_requests(stream.try_clone()?);
+    let Ok(Request::Setup(setup)) = requests.recv() else {
+        return Err(anyhow!("the worker got a request before its setup"));
+    };
+    let tasks = match tasks(&setup, registry) {
+        Ok(tasks) => tasks,
+        Err(error) => {
+            send(&stream, &Reply::Cannot(format!("{error:#}")))?;
+            return Err(error);
+        }
+    };
+    if setup.is_second {
+        perturb_process();
+    }
+    let stream = Arc::new(Mutex::new(stream));
+    let shared = stream.clone();
+    let watchdog = Watchdog::start(setup.timeout, move |overrun| {
+        let reply = overrun.map_or(Reply::Alive, Reply::Overran);
+        // If the parent is gone, the reader of requests ends the process.
+        let _ = send(&*shared.lock().unwrap_or_else(PoisonError::into_inner), &reply);
+    })?;
+    send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Ready)?;
+    let mut runner = InProcess::new(&tasks);
+    for request in requests {
+        let is_plain = matches!(request, Request::Run { .. } | Request::WritePartial { .. });
+        watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDED }));
+        let reply = answer(request, &mut runner, &tasks, writers);
+        watchdog.end();
+        let stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Err(error) = send(&*stream, &reply) {
+            // Too large for the codec: nothing was written yet.
+            send(&*stream, &too_large(&reply, &error.to_string()))?;
+        }
+        if matches!(reply, Reply::Ran { is_last: true, .. }) {
+            break;
+        }
+    }
+    Ok(Exit::Passed)
+}
+
+/// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.
+fn perturb_process() {
+    for _ in 0..IDLE_THREADS {
+        thread::spawn(|| {
+            loop {
+                thread::park();
+            }
+        });
+    }
+    std::mem::forget(vec![1_u8; IDLE_BYTES]);
+}
+
+/// The number of idle threads on the second side of a comparison.
+const IDLE_THREADS: usize = 3;
+/// The size of the allocation that shifts addresses.
+const IDLE_BYTES: usize = 100_000;
+
+/// Takes the socket that the parent passed as stdin. Stdin is empty afterwards, so a system cannot consume requests.
+fn connection() -> Result<UnixStream> {
+    let not_a_worker =
+        || BadInput::error("`dst worker` is started by `dst sweep`", "to run scenarios: cargo dst sweep");
+    let stream = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    stream.local_addr().map_err(|_| not_a_worker())?;
+    nix::unistd::dup2_stdin(File::open("/dev/null")?).context("cannot redirect stdin")?;
+    Ok(stream)
+}
+
+/// Reads requests on a separate thread, which ends the process at EOF.
+fn read_requests(stream: UnixStream) -> Receiver<Request> {
+    let (sender, requests) = mpsc::channel();
+    thread::spawn(move || {
+        let mut inbox = Inbox::default();
+        while let Ok(1..) = inbox.fill(&stream) {
+            while let Ok(Some(request)) = inbox.next() {
+                if sender.send(request).is_err() {
+                    return;
+                }
+            }
+        }
+        process::exit(0);
+    });
+    requests
+}
+
+fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
+    setup.memory.map_or(Ok(()), limit_memory)?;
+    setup.executables.clone().provide();
+    builtin::provide_variables(setup.variables.clone());
+    let task = |text: &TaskText| {
+        let scenario = Scenario::parse(&text.path, &text.scenario)?;
+        let entry = registry.of(scenario.draft()).context("the worker does not have the parent's systems")?;
+        Ok(Task {
+            scenario,
+            system: entry.system,
+            planted: text.planted.clone(),
+            reseed: text.reseed,
+            model: text.model,
+            lossless: text.lossless,
+        })
+    };
+    // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
+    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
+    setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
+    setup.tasks.iter().map(task).collect()
+}
+
+fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writers: &Writers) -> Reply {
+    match request {
+        Request::Setup(_) => Reply::Cannot("the worker is already set up".to_owned()),
+        Request::Run { task, seed } => {
+            mark();
+            let made = runner.run(Run { scenario: task, seed });
+            // Output without a final newline would otherwise be lost, or attributed to the next run.
+            let _ = io::stdout().flush();
+            match made {
+                Some((ran, took)) => {
+                    let is_last = sim::boundary::is_panic_hook_taken();
+                    Reply::Ran { seed, took_ns: took.as_nanos() as u64, end: end(ran), is_last }
+                }
+                None => Reply::Cannot("the sweep has ended".to_owned()),
+            }
+        }
+        Request::Record { task, seed } => {
+            mark();
+            runner.record(Run { scenario: task, seed }).map_or_else(Reply::Cannot, Reply::Hashes)
+        }
+        Request::Freeze { task, seed } => {
+            mark();
+            runner.freeze(Run { scenario: task, seed }).map_or_else(Reply::Cannot, Reply::Report)
+        }
+        Request::WriteBundle { task, seed, folder } => {
+            mark();
+            let written = (writers.bundle)(&tasks[task], seed, Path::new(OsStr::from_bytes(&folder)));
+            written.map_or_else(|error| Reply::Cannot(format!("{error:#}")), |report| Reply::Report(Box::new(report)))
+        }
+        Request::WritePartial { task, seed, folder } => {
+            mark();
+            let written = (writers.partial)(&tasks[task], seed, Path::new(OsStr::from_bytes(&folder)));
+            Reply::Cannot(written.map_or_else(|error| format!("{error:#}"), |()| "the run returned".to_owned()))
+        }
+        Request::Lines(range) => runner.lines(range).map_or_else(Reply::Cannot, Reply::Lines),
+    }
+}
+
+fn end(ran: RunResult) -> End {
+    match ran {
+        RunResult::Ended(report) => End::Report(report),
+        RunResult::BadScenario(error) => End::BadScenario(error.diagnostics().to_vec()),
+        RunResult::NoWorker(why) => End::Denied(why),
+        RunResult::Broken(why) | RunResult::Differs { how: why, .. } => End::Broken(why),
+    }
+}
+
+/// Divides the output of one run from that of the next. A failure to print is not the run's.
+fn mark() {
+    let _ = io::stderr().write_all(&[MARK, b'\n']);
+}
+
+fn too_large(reply: &Reply, error: &str) -> Reply {
+    let why = format!("the reply cannot be sent: {error}");
+    match reply {
+        &Reply::Ran { seed, took_ns, is_last, .. } => Reply::Ran { seed, took_ns, end: End::Broken(why), is_last },
+        _ => Reply::Cannot(why),
+    }
+}

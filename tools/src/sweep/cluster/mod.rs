@@ -1,0 +1,99 @@
+//! Runs the shards of a sweep as a job of an existing engine: `slurm` or `kubernetes`, through the engine's `client`.
+//!
+//! Each task of the job runs `dst resume --index`, whose exit code only says whether to retry. An engine is asked
+//! whether the job goes on, and why a task failed. It is never asked for the verdict, which comes from the results.
+
+pub(crate) mod client;
+pub(crate) mod kubernetes;
+pub(crate) mod slurm;
+
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::base::stop::Stop;
+use crate::base::text;
+use crate::sweep::results::SweepFolder;
+
+/// How often a task is repeated if its shard has not ended.
+const RETRIES: u32 = 5;
+
+/// What a task may take beyond its budget: to start, to end its last runs, and to repeat those that failed.
+const MARGIN: Duration = Duration::from_secs(600);
+
+/// The most lines of a task's log that are shown.
+const SHOWN_LINES: usize = 5;
+
+/// What an engine is to run.
+pub(crate) struct Job<'a> {
+    pub folder: &'a SweepFolder,
+    /// The shard of each task, ascending.
+    pub shards: &'a [u64],
+    /// The CPUs of each task.
+    pub cpus: u16,
+    /// The user's options for the engine's client.
+    pub options: &'a [String],
+}
+
+/// The state of a job.
+pub(crate) enum Status {
+    /// So many tasks are running.
+    Running(usize),
+    /// No task is running, and the job waits for its turn, for this reason.
+    Queued(String),
+    /// No task is running, for a reason that may last forever.
+    Blocked(String),
+    /// No task will run again.
+    Over,
+}
+
+/// A job on an engine.
+pub(crate) trait Engine {
+    /// The file that describes the job to the engine.
+    fn job_file(&self) -> String;
+    /// The command that submits that file, without the file's name.
+    fn submit_command(&self) -> String;
+    /// Submits the job, and returns its name for the user.
+    fn submit(&mut self) -> Result<String>;
+    /// Asks the engine about the job. An error may pass.
+    fn status(&mut self, stop: &Stop) -> Result<Status>;
+    /// Tells the engine to end all tasks.
+    fn cancel(&self) -> Result<()>;
+    /// What is known of a task that failed, as lines. None if it seems to have ended its shard.
+    fn failure(&self, task: usize) -> Option<String>;
+}
+
+impl Job<'_> {
+    /// The arguments of a task, up to its number.
+    fn arguments(&self, folder: String) -> Vec<String> {
+        let flags = ["--jobs".to_owned(), self.cpus.to_string(), "--index".to_owned()];
+        ["resume".to_owned(), folder, text::ranges(self.shards)].into_iter().chain(flags).collect()
+    }
+
+    /// The time limit of a task in minutes, if the sweep has a budget.
+    fn minutes(&self) -> Option<u64> {
+        let request = &self.folder.definition.request;
+        // Canaries take at most a tenth of the budget.
+        let spans = |budget: Duration| [budget, budget / 10, request.limits.run_time().saturating_mul(2), MARGIN];
+        request
+            .budget
+            .map(|budget| spans(budget).iter().map(Duration::as_secs_f64).sum::<f64>().div_euclid(60.0) as u64)
+    }
+}
+
+/// The last error of `dst` in a task's log.
+fn error_in(log: &str) -> Option<String> {
+    let lines: Vec<&str> = log.lines().collect();
+    let first = lines.iter().rposition(|line| line.starts_with("error: ") || line.starts_with("harness error: "))?;
+    Some(excerpt(&lines[first..lines.len().min(first + SHOWN_LINES)]))
+}
+
+/// The end of a task's log.
+fn tail_of(log: &str) -> String {
+    let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
+    excerpt(&lines[lines.len().saturating_sub(SHOWN_LINES)..])
+}
+
+fn excerpt(lines: &[&str]) -> String {
+    text::clipped(text::EXCERPT_BYTES, &lines.join("\n"))
+}

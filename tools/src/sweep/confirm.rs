@@ -1,0 +1,91 @@
+//! Repeats the best example of each bug in a fresh process before its replay line is printed. A run that differs
+//! depends on more than its seed, so a replay would not reproduce it.
+
+use sim::{Outcome, Report};
+
+use super::bugs::Example;
+use super::tally::Tally;
+use crate::base::stop::Stop;
+use crate::exec::pool::verify;
+use crate::exec::worker::process::Side;
+use crate::exec::worker::runners::Runners;
+use crate::exec::worker::{Run, RunResult, Runner, death};
+
+/// The number of runs that warm up a process before the comparison with a fresh process.
+const WARM_UP_RUNS: u64 = 3;
+
+/// What the repetition of a failing run has shown instead of its failure.
+enum Doubt {
+    /// The run depends on more than its seed.
+    Differs(String),
+    /// The run seemed to hang, but is only slow.
+    GoesOn,
+    /// The harness could not repeat the run.
+    Broken(String),
+}
+
+/// Repeats the run of each bug, and counts differing runs as nondeterministic.
+pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
+    let bugs = tally.totals.bugs.by_identity.iter().filter_map(|((system, identity), bug)| {
+        let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
+        Some((system.clone(), run, doubt(identity, &bug.best, run, runners, stop)?))
+    });
+    for (system, run, doubt) in bugs.collect::<Vec<_>>() {
+        match doubt {
+            Doubt::Differs(how) => tally.add_differing(run, how),
+            Doubt::GoesOn => tally.totals.retract_hang(system),
+            Doubt::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),
+        }
+    }
+}
+
+/// Repeats the run in a fresh process, unless it has no verdict that could be confirmed.
+fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<Doubt> {
+    if death::is_limit(&best.signature) {
+        return None;
+    }
+    let mut fresh = runners.runner_on(Side::First, stop);
+    let (ran, _) = fresh.run(run)?;
+    let what = match ran {
+        RunResult::Ended(again) => {
+            let what = compare(identity, best, &again)?;
+            if identity == death::HANG {
+                return Some(Doubt::GoesOn);
+            } else if death::is_cut_short(&again) {
+                // The repetition did not get as far as the failure, so it does not contradict it.
+                return None;
+            } else if death::is_death(&again) {
+                what
+            } else {
+                format!("{what}\n{}", first_event(&mut *fresh, run, runners, stop).unwrap_or_else(|why| why))
+            }
+        }
+        RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => {
+            return Some(Doubt::Broken(why));
+        }
+        RunResult::BadScenario(_) => "its scenario was invalid".to_owned(),
+    };
+    let how = format!("it is not reproducible: in the sweep it failed with {identity}; in a fresh process {what}");
+    Some(Doubt::Differs(how))
+}
+
+/// How the run in a fresh process differs.
+fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
+    match again.violations().next() {
+        None if again.outcome == Outcome::Pass => Some("it passed".to_owned()),
+        None => Some("a check of it gave up".to_owned()),
+        Some(other) if other.identity != identity => Some(format!("it failed with {}", other.identity)),
+        Some(_) if death::is_death(again) || again.digest == best.digest => None,
+        Some(_) => Some("it failed in the same way, but not at the same time or place".to_owned()),
+    }
+}
+
+/// The first event that differs between a process that made other runs before and a fresh one.
+fn first_event(fresh: &mut dyn Runner, run: Run, runners: &Runners<'_>, stop: &Stop) -> Result<String, String> {
+    let mut warm = runners.runner_on(Side::First, stop);
+    for before in 1..=WARM_UP_RUNS {
+        let seed = run.seed.checked_sub(before).unwrap_or(run.seed.saturating_add(before));
+        warm.run(Run { seed, ..run }).ok_or("the sweep has ended")?;
+    }
+    verify::first_event(&mut *warm, fresh, run)
+}

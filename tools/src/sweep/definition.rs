@@ -1,0 +1,202 @@
+//! The definition of a sweep: all that determines its runs.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sim::scenario::{Bounds, DECLARED};
+use twox_hash::XxHash3_64;
+
+use crate::base::build::Build;
+use crate::catalog::executables::Built;
+use crate::exec::pool::plan::Plan;
+use crate::exec::pool::shard::Shard;
+use crate::exec::subject::Subject;
+use crate::exec::worker::Run;
+use crate::exec::worker::limits::Limits;
+
+/// The number of seeds that belong to one label.
+pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
+/// The number of ranges for labels. All their seeds are below 2^53, so JavaScript and jq keep them exact.
+const LABELS: u64 = 9_000_000;
+
+/// About so many runs of a sweep count for its metrics.
+const MEASURED_RUNS: u64 = 50_000;
+
+/// A build, what it was asked to run, and the scenarios.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Definition {
+    pub build: Build,
+    /// The executables of the systems, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub executables: BTreeMap<String, Built>,
+    pub request: Request,
+    pub scenarios: Vec<Swept>,
+}
+
+/// The flags that choose the runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Request {
+    /// The seeds of each scenario; none if only time limits the sweep.
+    pub seeds: Option<Range<u64>>,
+    /// The label that the seeds are derived from.
+    pub label: Option<String>,
+    /// The time of each shard.
+    pub budget: Option<Duration>,
+    /// The number of shards.
+    pub shards: u64,
+    /// The planted bugs that are on, sorted.
+    pub planted: Vec<String>,
+    /// The planted bugs that are searched for in runs of their own, sorted.
+    pub canaries: Vec<String>,
+    /// Whether each run is made twice.
+    pub verify: bool,
+    pub stop_after: StopAfter,
+    pub limits: Limits,
+}
+
+/// When a sweep or a shard ends before its last run.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum StopAfter {
+    /// The sweep never stops early.
+    Never,
+    /// After the first run that does not pass.
+    FirstFailure,
+    /// When the planted bug is found. Only the search for a canary stops in this way.
+    Found,
+}
+
+/// What a summary must know of a scenario. A merge does not read the file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Swept {
+    /// The file.
+    pub path: String,
+    /// XXH3-128 of the scenario's text.
+    pub hash: String,
+    /// The system.
+    pub system: String,
+    /// The planted bugs that are on.
+    pub planted: Vec<String>,
+    /// The seed of the only run of a frozen or kept run.
+    pub frozen_seed: Option<u64>,
+    /// The digest that a kept run must have.
+    pub digest: Option<String>,
+    /// The bounds on counters over a whole sweep.
+    pub expect: BTreeMap<String, Bounds>,
+    /// The number of runs that its minimums need, if the scenario states it.
+    pub sweep_seeds: Option<u64>,
+    /// Failures that the scenario is there to show: a run that fails so has passed.
+    pub fails: Vec<String>,
+}
+
+impl Swept {
+    fn new(Subject { loaded, planted }: &Subject<'_>) -> Swept {
+        let mut swept = Swept {
+            path: loaded.scenario.path().to_owned(),
+            hash: loaded.hash(),
+            system: loaded.scenario.system().to_owned(),
+            planted: planted.clone(),
+            frozen_seed: loaded.only_seed(),
+            digest: loaded.expected_digest().map(str::to_owned),
+            expect: loaded.expect.sweep.clone(),
+            sweep_seeds: loaded.expect.sweep_seeds,
+            fails: loaded.expect.fails.clone(),
+        };
+        if loaded.kept_run().is_some() {
+            // The bounds are meant for many runs. But a run that is kept for its failure must still have it.
+            swept.expect.clear();
+            if !swept.fails.is_empty() {
+                swept.expect.insert(DECLARED.to_owned(), Bounds::at_least(1));
+            }
+            swept.sweep_seeds = Some(1);
+        }
+        swept
+    }
+}
+
+/// The first seed of a label. It is above all seeds that a sweep without a label reaches.
+pub(crate) fn first_seed_of(label: &str) -> u64 {
+    (XxHash3_64::oneshot(label.as_bytes()) % LABELS + 1) * SEEDS_OF_LABEL
+}
+
+impl Request {
+    /// The first seed of each scenario.
+    pub(crate) fn first_seed(&self) -> u64 {
+        let first = self.seeds.as_ref().map(|seeds| seeds.start);
+        first.or_else(|| self.label.as_deref().map(first_seed_of)).unwrap_or(0)
+    }
+}
+
+impl Definition {
+    /// The sweep of these subjects by this program, without its executables.
+    pub(crate) fn new(request: Request, subjects: &[Subject<'_>]) -> Definition {
+        Definition {
+            build: Build::this(),
+            executables: BTreeMap::new(),
+            request,
+            scenarios: subjects.iter().map(Swept::new).collect(),
+        }
+    }
+
+    /// The runs of a shard, beginning now.
+    pub(crate) fn plan(&self, shard: Shard) -> Plan {
+        self.resumed_plan(shard, Duration::ZERO)
+    }
+
+    /// The runs of a shard that has spent a part of its time.
+    pub(crate) fn resumed_plan(&self, shard: Shard, spent: Duration) -> Plan {
+        let first = self.request.first_seed();
+        let count = self.request.seeds.as_ref().map_or(u64::MAX, |seeds| seeds.end) - first;
+        let seeds = self.scenarios.iter().map(|swept| swept.frozen_seed.map_or((first, count), |seed| (seed, 1)));
+        Plan::new(seeds, shard, self.request.budget, spent)
+    }
+
+    /// The position of a run among the seeds of its scenario, from 0.
+    pub(super) fn position(&self, run: Run) -> u64 {
+        run.seed - self.scenarios[run.scenario].frozen_seed.unwrap_or_else(|| self.request.first_seed())
+    }
+
+    /// The number of first seeds of each scenario that count for the metrics. More would hardly move a percentile, but
+    /// would fill all buckets of all histograms in every shard.
+    pub(super) fn measured_seeds(&self) -> u64 {
+        MEASURED_RUNS.div_ceil(self.scenarios.len() as u64)
+    }
+
+    /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag, scenario and
+    /// executable.
+    pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
+        let Request { seeds, label, budget, shards, planted, canaries, verify, stop_after, limits } = &self.request;
+        let flags = [
+            ("--seeds", json!(seeds)),
+            ("--label", json!(label)),
+            ("--for", json!(budget)),
+            ("the number of shards", json!(shards)),
+            ("--planted", json!(planted)),
+            ("--canary", json!(canaries)),
+            ("--verify", json!(verify)),
+            ("when they stop", json!(stop_after)),
+            ("--timeout", json!(limits.run_time())),
+            ("--memory", json!(limits.memory_bytes())),
+        ];
+        let scenarios = self.scenarios.iter().map(|swept| (swept.path.clone(), json!(swept.hash)));
+        let executables =
+            self.executables.iter().map(|(name, built)| (format!("the executable `{name}`"), json!(built.hash)));
+        flags.into_iter().map(|(flag, value)| (flag.to_owned(), value)).chain(scenarios).chain(executables).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_have_their_own_seeds_which_a_double_holds() {
+        let mut firsts: Vec<u64> = (1..=31).map(|day| first_seed_of(&format!("2026-12-{day:02}"))).collect();
+        firsts.sort_unstable();
+        assert!(firsts.windows(2).all(|pair| pair[0] + SEEDS_OF_LABEL <= pair[1]), "{firsts:?}");
+        const { assert!((LABELS + 1) * SEEDS_OF_LABEL < 1 << f64::MANTISSA_DIGITS) };
+    }
+}

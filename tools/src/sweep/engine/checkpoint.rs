@@ -1,0 +1,96 @@
+//! Keeps the bugs and the totals of a running sweep in its files, in case it is killed. The final results replace them.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+
+use super::local::Local;
+use super::meter::Meter;
+use crate::exec::batch::Batch;
+use crate::sweep::probes;
+use crate::sweep::summary::{NOT_ENDED, Summary};
+use crate::sweep::totals::Totals;
+
+/// So many bugs are written at once, each with its run. Thousands would take longer than the sweep.
+const PROMPT_BUGS: usize = 16;
+
+/// How often further bugs are written.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest time between two saves of the totals. The first intervals are shorter, and double.
+const MAX_SAVE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Writes reports, bundles and totals when a sweep finds a bug, and the totals also now and then.
+pub(super) struct Checkpoints<'a> {
+    local: &'a Local<'a>,
+    meter: &'a Meter,
+    /// Repeats the runs of the first bugs.
+    batch: Batch,
+    /// The number of distinct bugs so far.
+    found: usize,
+    /// When the oldest bug was found that is not yet written.
+    unwritten: Option<Instant>,
+    /// When the totals were last due, and the time until they are again.
+    saved: (Instant, Duration),
+}
+
+impl<'a> Checkpoints<'a> {
+    /// Begins the checkpoints of an attempt whose cost `meter` measures.
+    pub(super) fn new(local: &'a Local<'a>, meter: &'a Meter) -> Checkpoints<'a> {
+        let saved = (Instant::now(), INTERVAL);
+        Checkpoints { local, meter, batch: local.batch.renewed(), found: 0, unwritten: None, saved }
+    }
+
+    /// The totals, with their cost so far and the probes that have never held.
+    pub(super) fn current(&self, totals: &Totals) -> Totals {
+        let mut never = probes::never(&totals.sometimes, self.local.subjects, &self.local.registry.names().collect());
+        never.extend(totals.never.iter().cloned());
+        Totals { cost: self.meter.read(), never, ..totals.clone() }
+    }
+
+    /// Saves totals from which another attempt can resume, if the sweep has a folder of results.
+    pub(super) fn save_partial(&self, totals: &Totals) -> Result<()> {
+        self.local.folder.map_or(Ok(()), |folder| folder.save(self.local.part().index, &self.current(totals), false))
+    }
+
+    /// Saves the totals of a shard that has ended, if the sweep has a folder of results.
+    pub(super) fn save_final(&self, totals: &Totals) -> Result<()> {
+        self.local.folder.map_or(Ok(()), |folder| folder.save(self.local.part().index, &self.current(totals), true))
+    }
+
+    /// The totals have a new bug.
+    pub(super) fn found(&mut self, totals: &Totals) {
+        self.found += 1;
+        self.unwritten.get_or_insert_with(Instant::now);
+        if self.found <= PROMPT_BUGS {
+            self.flush(totals);
+        }
+    }
+
+    /// Writes the bugs and the totals that have waited long enough.
+    pub(super) fn tick(&mut self, totals: &Totals) {
+        let (last, interval) = self.saved;
+        if last.elapsed() >= interval {
+            let _ = self.save_partial(totals);
+            self.saved = (Instant::now(), (interval * 2).min(MAX_SAVE_INTERVAL));
+        }
+        if self.unwritten.is_some_and(|since| since.elapsed() >= INTERVAL) {
+            self.flush(totals);
+        }
+    }
+
+    /// Writes all bugs that are not yet written. An error does not end the sweep: the final write reports what lasts.
+    pub(super) fn flush(&mut self, totals: &Totals) {
+        if self.unwritten.take().is_none() {
+            return;
+        }
+        let _ = self.save_partial(totals);
+        let Local { definition, subjects, shard, minimums, listener, .. } = *self.local;
+        if listener.wants_checkpoints() {
+            let mut summary = Summary::new(definition, shard, self.current(totals));
+            summary.unfinished.push(NOT_ENDED.to_owned());
+            summary.judge(minimums);
+            listener.checkpoint(&summary, subjects, (self.found <= PROMPT_BUGS).then_some(&self.batch));
+        }
+    }
+}

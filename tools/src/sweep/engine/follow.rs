@@ -1,0 +1,194 @@
+//! Waits for a job on a cluster, and shows its progress and its bugs from the folder of results.
+
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::listener::{Gauge, Listener};
+use crate::base::stop::Stop;
+use crate::base::text;
+use crate::exec::batch::Batch;
+use crate::exec::pool::shard::Shard;
+use crate::sweep::cluster::{Engine, Status};
+use crate::sweep::results::SweepFolder;
+use crate::sweep::results::shards::State;
+use crate::sweep::totals::Counts;
+
+/// The time between two polls is a tenth of the job's age, within these bounds: other users share the engine.
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+const MAX_PAUSE: Duration = Duration::from_secs(30);
+
+/// How long NFS may hide a new file by default (`acdirmax`), and a little more.
+const LATE_FILES: Duration = Duration::from_secs(70);
+
+/// How long tasks may take to end. Both engines kill a task 30 seconds after they have told it to end.
+const ENDING: Duration = Duration::from_secs(40);
+
+/// The most shards whose whole totals one poll reads, in search of new bugs.
+const LOADS: usize = 16;
+
+/// The length of the bar.
+const STEPS: f64 = 1000.0;
+
+/// Returns when the job is over or cancelled, with the reason if a shard has not ended.
+pub(super) fn follow(
+    engine: &mut dyn Engine,
+    folder: &SweepFolder,
+    shards: &[u64],
+    patience: Duration,
+    batch: &Batch,
+    listener: &dyn Listener,
+) -> Option<String> {
+    let stop = &batch.stop;
+    let all = (1..=folder.definition.request.shards).map(|index| Seen { index, ..Seen::default() }).collect();
+    let gauge = listener.gauge(STEPS as u64);
+    let mut follower = Follower { folder, listener, gauge, all, bugs: BTreeSet::new(), began: Instant::now() };
+    let (is_over, problem) = follower.until_over(engine, patience, stop);
+    if is_over {
+        return follower.until_results(engine, shards, patience.min(LATE_FILES), stop);
+    }
+    batch.observer.say("cancelling the job\n");
+    if let Err(error) = engine.cancel() {
+        return Some(format!(
+            "{}\nit may go on, because {error:#}",
+            problem.as_deref().unwrap_or("it was interrupted")
+        ));
+    }
+    // Tasks save their totals when they are told to end.
+    let (since, unstoppable) = (Instant::now(), Stop::default());
+    while follower.ended() < follower.all.len()
+        && since.elapsed() < ENDING
+        && engine.status(&unstoppable).is_ok_and(|status| !matches!(status, Status::Over))
+    {
+        thread::sleep(MIN_PAUSE.max(since.elapsed() / 10));
+    }
+    problem
+}
+
+/// What the results say of a shard.
+#[derive(Default)]
+struct Seen {
+    index: u64,
+    counts: Counts,
+    has_ended: bool,
+    /// When its first file was seen.
+    since: Option<Instant>,
+    /// The number of runs that had not passed when its bugs were last read.
+    shown: u64,
+}
+
+struct Follower<'a> {
+    folder: &'a SweepFolder,
+    listener: &'a dyn Listener,
+    gauge: Box<dyn Gauge + 'a>,
+    all: Vec<Seen>,
+    /// The bugs that were shown, by system and identity.
+    bugs: BTreeSet<(String, String)>,
+    began: Instant,
+}
+
+impl Follower<'_> {
+    /// Polls until the job is over, or is to be cancelled. Returns whether it is over, and why it was given up.
+    fn until_over(&mut self, engine: &mut dyn Engine, patience: Duration, stop: &Stop) -> (bool, Option<String>) {
+        let (mut well, mut moved) = (Instant::now(), Instant::now());
+        while !stop.is_interrupted() {
+            let status = engine.status(stop).unwrap_or_else(|error| Status::Blocked(format!("{error:#}")));
+            if self.read() {
+                moved = Instant::now();
+            }
+            let note = match status {
+                Status::Over => return (true, None),
+                // What is left is a second attempt, or a task on a lost node.
+                _ if self.ended() == self.all.len() && moved.elapsed() > patience.min(ENDING) => break,
+                Status::Blocked(why) if well.max(moved).elapsed() > patience && !stop.is_interrupted() => {
+                    let patience = humantime::format_duration(patience);
+                    return (false, Some(format!("no progress for {patience} (--patience): {why}")));
+                }
+                Status::Blocked(why) => why,
+                Status::Queued(why) => {
+                    well = Instant::now();
+                    why
+                }
+                Status::Running(tasks) => {
+                    well = Instant::now();
+                    format!("{tasks} running")
+                }
+            };
+            self.pause(self.began.elapsed() / 10, &note, stop);
+        }
+        (false, None)
+    }
+
+    /// Waits for results that a shared file system shows late. Returns why the first shard without any has not ended.
+    fn until_results(&mut self, engine: &dyn Engine, shards: &[u64], most: Duration, stop: &Stop) -> Option<String> {
+        let since = Instant::now();
+        while !stop.is_interrupted() {
+            let task = shards.iter().position(|index| !self.all[*index as usize - 1].has_ended)?;
+            if let Some(failure) = engine.failure(task) {
+                return Some(format!("shard {} has not ended:\n{failure}", shards[task]));
+            }
+            if since.elapsed() > most {
+                let question = format!("do the nodes and this machine share `{}`?", self.folder.path.display());
+                return Some(format!("it is over, but shard {} has not ended: {question}", shards[task]));
+            }
+            self.pause(since.elapsed() / 4, "the job is over, waiting for its results", stop);
+            self.read();
+        }
+        None
+    }
+
+    fn ended(&self) -> usize {
+        self.all.iter().filter(|seen| seen.has_ended).count()
+    }
+
+    /// Reads the results, and shows new bugs. Returns whether a shard has advanced. Errors are left to the merge.
+    fn read(&mut self) -> bool {
+        let mut has_moved = false;
+        for seen in self.all.iter_mut().filter(|seen| !seen.has_ended) {
+            let (counts, has_ended) = match self.folder.peek(seen.index) {
+                Ok(State::Partial(counts)) => (counts, false),
+                Ok(State::Ended(counts)) => (counts, true),
+                _ => continue,
+            };
+            has_moved |= has_ended || counts != seen.counts;
+            (seen.counts, seen.has_ended) = (counts, has_ended);
+            seen.since.get_or_insert_with(Instant::now);
+        }
+        let not_passed = |seen: &Seen| seen.counts.runs - seen.counts.passed;
+        let mut failing: Vec<&mut Seen> = self.all.iter_mut().filter(|seen| not_passed(seen) > seen.shown).collect();
+        failing.sort_by_key(|seen| seen.shown);
+        for seen in failing.into_iter().take(LOADS) {
+            seen.shown = not_passed(seen);
+            let Ok(State::Partial(totals) | State::Ended(totals)) = self.folder.load(seen.index) else { continue };
+            for (key, bug) in totals.bugs.by_identity {
+                if self.bugs.insert(key) {
+                    let scenario = &self.folder.definition.scenarios[bug.best.scenario].path;
+                    self.listener.found(&bug.best.signature, scenario, bug.best.seed);
+                }
+            }
+        }
+        has_moved
+    }
+
+    /// Shows the progress until the next poll.
+    fn pause(&mut self, time: Duration, note: &str, stop: &Stop) {
+        let (definition, shards) = (&self.folder.definition, self.all.len());
+        let runs = definition.plan(Shard { index: 1, of: shards as u64 }).total();
+        let (mut counts, mut done) = (Counts::default(), 0.0);
+        for seen in &self.all {
+            counts += seen.counts;
+            let by_time = seen.since.zip(definition.request.budget).map(|(at, all)| at.elapsed().div_duration_f64(all));
+            let part = (seen.counts.runs as f64 / runs as f64).max(by_time.unwrap_or(0.0));
+            done += if seen.has_ended { 1.0 } else { part.min(1.0) };
+        }
+        let (ended, note) = (format!("{} of {shards} shards ended", self.ended()), text::one_line(300, note));
+        let line = format!("{ended}, {}; {note}", counts.line());
+        // A bar has little room.
+        let label = if counts.runs == 0 { note } else { format!("{ended}, {} runs; {note}", counts.runs) };
+        let until = Instant::now() + time.clamp(MIN_PAUSE, MAX_PAUSE);
+        while Instant::now() < until && !stop.is_interrupted() {
+            self.gauge.show((done / shards as f64 * STEPS) as u64, &label, self.began.elapsed(), &line);
+            thread::sleep(MIN_PAUSE / 5);
+        }
+    }
+}

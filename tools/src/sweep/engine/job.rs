@@ -1,0 +1,152 @@
+//! Submits the shards that have not ended to a cluster, and adds up their results.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+
+use super::follow::follow;
+use super::listener::Listener;
+use crate::base::exit::BadInput;
+use crate::base::text;
+use crate::exec::batch::Batch;
+use crate::exec::pool::shard::Shard;
+use crate::sweep::cluster::kubernetes::Kubernetes;
+use crate::sweep::cluster::slurm::Slurm;
+use crate::sweep::cluster::{Engine, Job};
+use crate::sweep::definition::Definition;
+use crate::sweep::results::SweepFolder;
+use crate::sweep::results::shards::State;
+use crate::sweep::summary::Summary;
+
+/// How a sweep becomes a job of a cluster.
+pub(crate) struct JobOptions {
+    /// The engine that runs the job.
+    pub engine: EngineOptions,
+    /// The directory of results, which the nodes and this host share.
+    pub results: PathBuf,
+    /// The CPUs of each task.
+    pub cpus: u16,
+    /// How long the job may be unable to start, or the engine may fail to answer.
+    pub patience: Duration,
+    /// The user's arguments for the engine's client.
+    pub client_arguments: Vec<String>,
+}
+
+/// An engine, with the options that only it has.
+pub(crate) enum EngineOptions {
+    /// A job array of Slurm, whose tasks run a copy of this program.
+    Slurm,
+    /// An Indexed Job of Kubernetes.
+    Kubernetes {
+        /// The container image with this build and the scenarios.
+        image: String,
+        /// Where the pods find the directory of results; `None` for the same path as on this host.
+        volume: Option<String>,
+    },
+}
+
+/// A job that the user submits.
+pub(crate) struct JobFile {
+    /// The text of the file.
+    pub text: String,
+    /// The command that submits the file, without the file's name.
+    pub submit_command: String,
+    /// The command that prints the summary when the job has ended.
+    pub merge_command: String,
+}
+
+/// Who hands a job to its engine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Submitter {
+    ThisProcess,
+    User,
+}
+
+/// Rejects a job in which a shard would have no run.
+///
+/// # Errors
+///
+/// If there are more shards than runs.
+pub(super) fn check_size(definition: &Definition) -> Result<()> {
+    let (shards, runs) = (definition.request.shards, definition.plan(Shard::WHOLE).total());
+    if shards > runs {
+        let title = format!("expected at most one shard for each run, found {shards} shards for {runs}");
+        return Err(BadInput::error(title, "lower --tasks, or raise --seeds"));
+    }
+    Ok(())
+}
+
+impl JobOptions {
+    /// The job for the shards that have not ended.
+    ///
+    /// # Errors
+    ///
+    /// If the folder cannot be prepared, or no shard is left.
+    pub(super) fn file(&self, folder: &SweepFolder) -> Result<JobFile> {
+        let (shards, merge_command) = (unfinished(folder)?, format!("cargo dst merge {}", folder.quoted()));
+        if shards.is_empty() {
+            let help = format!("for the summary: {merge_command}");
+            return Err(BadInput::error("there is no job: all shards have ended", help));
+        }
+        let engine = self.engine(folder, &shards, Submitter::User)?;
+        Ok(JobFile { text: engine.job_file(), submit_command: engine.submit_command(), merge_command })
+    }
+
+    /// Lets the cluster run the shards that have not ended. Returns the sum of all shards, which is yet to be judged.
+    ///
+    /// # Errors
+    ///
+    /// If the job is refused, or fails before any shard has begun.
+    pub(super) fn run(&self, folder: &SweepFolder, batch: &Batch, listener: &dyn Listener) -> Result<Summary> {
+        let (shards, of) = (unfinished(folder)?, folder.definition.request.shards);
+        if shards.is_empty() {
+            batch.observer.say(&format!("results in {}: all shards have ended before\n", folder.quoted()));
+            return folder.merge();
+        }
+        let mut engine = self.engine(folder, &shards, Submitter::ThisProcess)?;
+        let name = engine.submit()?;
+        let submitted = format!("{} of {}", shards.len(), text::count(of, "shard"));
+        batch.observer.say(&format!("submitted {submitted} as {name}; results in {}\n", folder.quoted()));
+        let problem = follow(&mut *engine, folder, &shards, self.patience, batch, listener);
+        let mut summary = folder.merge()?;
+        if summary.unfinished_shards.is_empty() {
+            return Ok(summary);
+        }
+        summary.interrupted = batch.stop.is_interrupted();
+        let problem = problem.map(|problem| format!("{name}: {}", problem.trim_end().replace('\n', "\n    ")));
+        if let Some(problem) = problem.as_ref().filter(|_| folder.begun().is_empty()) {
+            return Err(BadInput::error(problem, "no shard has begun; remove the cause, and repeat the command"));
+        }
+        summary.unfinished.extend(problem);
+        summary.unfinished.push("the same command submits only the shards that have not ended".to_owned());
+        Ok(summary)
+    }
+
+    fn engine<'a>(
+        &'a self,
+        folder: &'a SweepFolder,
+        shards: &'a [u64],
+        submitter: Submitter,
+    ) -> Result<Box<dyn Engine + 'a>> {
+        let job = Job { folder, shards, cpus: self.cpus, options: &self.client_arguments };
+        Ok(match &self.engine {
+            EngineOptions::Slurm => Box::new(Slurm::new(job, submitter == Submitter::User)?),
+            EngineOptions::Kubernetes { image, volume } => Box::new(Kubernetes::new(job, image, volume.as_deref())?),
+        })
+    }
+}
+
+/// The shards that have not ended. A damaged file is removed, because its start may still look like a result.
+fn unfinished(folder: &SweepFolder) -> Result<Vec<u64>> {
+    let mut shards = Vec::new();
+    for index in 1..=folder.definition.request.shards {
+        match folder.load(index)? {
+            State::Ended(_) => continue,
+            State::Damaged(_) => folder.discard(index)?,
+            State::Missing | State::Partial(_) => {}
+        }
+        shards.push(index);
+    }
+    Ok(shards)
+}

@@ -1,0 +1,57 @@
+//! What a sweep tells its caller while it is under way.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use sim::Report;
+use sim::scenario::ScenarioError;
+
+use crate::exec::batch::Batch;
+use crate::exec::subject::Subject;
+use crate::sweep::summary::Summary;
+
+/// Shows the progress and the bugs of a sweep, and writes its reports and bundles.
+pub(crate) trait Listener {
+    /// Begins to show the progress of work with this length, until the gauge is dropped.
+    fn gauge(&self, length: u64) -> Box<dyn Gauge + '_>;
+
+    /// Takes a run of this host that has failed.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be reported. That ends the sweep.
+    fn failed(&self, report: &Report, novelty: Novelty) -> Result<()>;
+
+    /// Takes a bug that a shard on a cluster has found first.
+    fn found(&self, signature: &str, scenario: &str, seed: u64);
+
+    /// Takes the error of a scenario that is invalid with one seed. The sweep has ended there.
+    fn bad_scenario(&self, error: ScenarioError, seed: u64);
+
+    /// Whether [`Listener::checkpoint`] writes anything. A summary is expensive, and is otherwise not computed.
+    fn wants_checkpoints(&self) -> bool;
+
+    /// Saves the bugs of a sweep that has not ended, in case it is killed. With a `batch`, their runs are saved too.
+    fn checkpoint(&self, summary: &Summary, subjects: &[Subject<'_>], batch: Option<&Batch>);
+
+    /// Whether [`Listener::write_bundles`] writes anything.
+    fn wants_bundles(&self) -> bool;
+
+    /// Writes a bundle for each bug, and adds its path or its error to the summary.
+    fn write_bundles(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch);
+}
+
+/// Whether a run is the first of its sweep to show its bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Novelty {
+    /// No earlier run has shown the bug.
+    New,
+    /// An earlier run has shown it.
+    Repeated,
+}
+
+/// A progress bar, or occasional lines in a log.
+pub(crate) trait Gauge {
+    /// Shows the position and the label of a bar, or else the elapsed time and the line.
+    fn show(&mut self, position: u64, label: &str, elapsed: Duration, line: &str);
+}

@@ -1,0 +1,254 @@
+//! The runs that this host makes: a whole sweep, or one shard.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use super::checkpoint::Checkpoints;
+use super::listener::{Listener, Novelty};
+use super::meter::Meter;
+use super::progress::Progress;
+use crate::base::observer::OnlyProgress;
+use crate::base::text;
+use crate::catalog::registry::Registry;
+use crate::exec::batch::Batch;
+use crate::exec::pool::lane::Lane;
+use crate::exec::pool::plan::Plan;
+use crate::exec::pool::schedule::Job;
+use crate::exec::pool::shard::Shard;
+use crate::exec::pool::verify::Pair;
+use crate::exec::pool::{self, Done};
+use crate::exec::subject::Subject;
+use crate::exec::worker::process::Side;
+use crate::exec::worker::task::Task;
+use crate::exec::worker::{Run, RunResult};
+use crate::sweep::definition::Definition;
+use crate::sweep::results::SweepFolder;
+use crate::sweep::results::shards::State;
+use crate::sweep::summary::{Minimums, Summary};
+use crate::sweep::tally::Tally;
+use crate::sweep::totals::Totals;
+use crate::sweep::{canary, confirm};
+
+/// A sweep or a shard on this host.
+pub(super) struct Local<'a> {
+    pub definition: &'a Definition,
+    pub subjects: &'a [Subject<'a>],
+    pub registry: &'a Registry<'a>,
+    /// Where the totals are saved, if anywhere.
+    pub folder: Option<&'a SweepFolder>,
+    /// `None` for the whole sweep.
+    pub shard: Option<Shard>,
+    pub minimums: Minimums,
+    pub batch: &'a Batch,
+    pub listener: &'a dyn Listener,
+}
+
+/// The totals after an attempt.
+struct Attempt {
+    totals: Totals,
+    is_interrupted: bool,
+    errors: Vec<anyhow::Error>,
+}
+
+impl Local<'_> {
+    /// Makes the runs that the folder of results does not have yet, and writes the bundles.
+    ///
+    /// # Errors
+    ///
+    /// If the runs cannot begin.
+    pub(super) fn run(&self) -> Result<Summary> {
+        self.say(&self.announcement());
+        if self.shard.is_some() && self.folder.is_none() {
+            self.say("without --results this shard is not saved, and cannot be merged\n");
+        }
+        let Attempt { totals, is_interrupted, errors } = match self.saved()? {
+            ControlFlow::Break(totals) => Attempt { totals, is_interrupted: false, errors: Vec::new() },
+            ControlFlow::Continue(totals) => self.attempt(totals)?,
+        };
+        let mut summary = Summary::new(self.definition, self.shard, totals);
+        summary.interrupted = is_interrupted;
+        summary.errors.extend(errors.iter().map(|error| format!("{error:#}")));
+        summary.judge(self.minimums);
+        self.listener.write_bundles(&mut summary, self.subjects, &self.batch.renewed());
+        if let (Some(folder), None) = (self.folder, self.shard) {
+            folder.add_to_trends(&mut summary);
+        }
+        Ok(summary)
+    }
+
+    /// The part of the sweep that this host runs.
+    pub(super) fn part(&self) -> Shard {
+        self.shard.unwrap_or(Shard::WHOLE)
+    }
+
+    fn say(&self, text: &str) {
+        self.batch.observer.say(text);
+    }
+
+    /// The totals to go on from, or `Break` with those of a shard that has ended.
+    fn saved(&self) -> Result<ControlFlow<Totals, Totals>> {
+        let index = self.part().index;
+        let none = ControlFlow::Continue(Totals::new(self.definition));
+        let Some(folder) = self.folder else { return Ok(none) };
+        let (note, saved) = match folder.load(index)? {
+            State::Missing => (String::new(), none),
+            State::Damaged(why) => {
+                folder.discard(index)?;
+                (format!(": they are damaged ({why}), so all runs are made again"), none)
+            }
+            State::Partial(totals) => {
+                (format!(": resuming after {}", text::count(totals.made(), "run")), ControlFlow::Continue(totals))
+            }
+            State::Ended(totals) => (": all runs were made before".to_owned(), ControlFlow::Break(totals)),
+        };
+        self.say(&format!("results in {}{note}\n", folder.quoted()));
+        Ok(saved)
+    }
+
+    /// Searches for the canaries, and makes the remaining runs.
+    fn attempt(&self, mut totals: Totals) -> Result<Attempt> {
+        let Local { definition, subjects, batch, listener, .. } = *self;
+        let stop = &batch.stop;
+        let meter = Meter::new(totals.cost, batch.jobs);
+        let checkpoints = Checkpoints::new(self, &meter);
+        checkpoints.save_partial(&totals)?;
+        for search in totals.canaries.iter_mut().filter(|search| !search.found) {
+            search.add(canary::search(&search.name, &definition.request, self.part(), subjects, batch)?);
+        }
+
+        let tasks: Vec<Task<'_>> = subjects.iter().map(Subject::task).collect();
+        let runners = batch.runners(&tasks)?;
+        let plan = definition.resumed_plan(self.part(), meter.read().wall);
+        let mut collector = Collector {
+            local: self,
+            tally: Tally::new(definition, subjects, totals),
+            checkpoints,
+            progress: Progress::new(listener, &plan),
+            taken: 0,
+            written: Ok(()),
+        };
+        let lane = || match definition.request.verify {
+            true => Lane::Compared(Pair::new(runners.runner(stop), runners.runner_on(Side::Second, stop))),
+            false => Lane::new(&runners, stop),
+        };
+        pool::in_order(batch.jobs, lane, collector.tally.schedule(&plan), stop, &mut collector);
+        let Collector { mut tally, mut checkpoints, written, progress, .. } = collector;
+        drop(progress);
+
+        // A machine without workers has failed, and another attempt must not inherit that.
+        let is_saved = !tally.has_no_worker;
+        if is_saved {
+            checkpoints.flush(&tally.totals);
+        }
+        let unconfirmed = if is_saved { checkpoints.save_partial(&tally.totals) } else { Ok(()) };
+        confirm::confirm(&mut tally, &runners, &stop.renewed());
+        // What follows only adds to the verdict, and is no part of the cost of the sweep.
+        meter.stop();
+        let is_wanted = !stop.is_interrupted() && is_saved;
+        let tried = if is_wanted { self.after_verdict(&mut tally.totals, &tasks, &plan) } else { Ok(()) };
+        if let (Some(error), Some(run)) = (tally.bad_scenario, &tally.totals.bad_scenario) {
+            listener.bad_scenario(*error, run.seed);
+        }
+        // A signal may have disturbed the confirmation, so the next attempt repeats that. Otherwise a signal that came
+        // after the last run has interrupted nothing.
+        let is_unconfirmed = self.folder.is_some() && !tally.totals.bugs.by_identity.is_empty();
+        let is_interrupted = stop.is_interrupted() && (tally.totals.made() < plan.total() || is_unconfirmed);
+        let saved = if !is_saved || is_interrupted {
+            unconfirmed
+        } else if written.is_ok() {
+            checkpoints.save_final(&tally.totals)
+        } else {
+            checkpoints.save_partial(&tally.totals)
+        };
+        let errors = [written, saved, tried].into_iter().filter_map(Result::err).collect();
+        Ok(Attempt { totals: checkpoints.current(&tally.totals), is_interrupted, errors })
+    }
+
+    /// Says the verdict if the summary will take longer, and reruns the bugs under other file systems.
+    fn after_verdict(&self, totals: &mut Totals, tasks: &[Task<'_>], plan: &Plan) -> Result<()> {
+        let has_bundles = self.listener.wants_bundles() && !totals.bugs.by_identity.is_empty();
+        let next = match (totals.bugs.suspected() > 0, has_bundles) {
+            (false, false) => return Ok(()),
+            (true, false) => "trying other file systems",
+            (false, true) => "writing the bundles",
+            (true, true) => "trying other file systems, then writing the bundles",
+        };
+        let mut summary = Summary::new(self.definition, self.shard, totals.clone());
+        summary.judge(self.minimums);
+        self.say(&format!("{}; now {next}\n", summary.conclusion()));
+        let Totals { bugs, rows, .. } = totals;
+        let runs_of = |scenario: usize, most: usize| {
+            (0..rows[scenario].counts.runs).take(most).filter_map(|nth| plan.run(scenario, nth)).collect()
+        };
+        let observer = Arc::new(OnlyProgress(self.batch.observer.clone()));
+        bugs.try_file_systems(tasks, &runs_of, &Batch { observer, ..self.batch.renewed() })
+    }
+
+    /// What the sweep is about to run, in one line.
+    fn announcement(&self) -> String {
+        let Definition { request, scenarios, .. } = self.definition;
+        let systems: BTreeSet<&str> = scenarios.iter().map(|swept| swept.system.as_str()).collect();
+        let systems = match systems.first() {
+            Some(only) if systems.len() == 1 => (*only).to_owned(),
+            _ => text::count(systems.len() as u64, "system"),
+        };
+        let plan = self.definition.plan(self.part());
+        let extent = [
+            request.seeds.as_ref().map(|_| text::count(plan.total(), "run")),
+            request.budget.map(|budget| format!("for {}", humantime::format_duration(budget))),
+            request.label.as_ref().map(|_| format!("seeds from {}", request.first_seed())),
+            self.shard.map(|shard| shard.to_string()),
+            request.verify.then(|| "each run twice".to_owned()),
+        ];
+        let extent: Vec<String> = extent.into_iter().flatten().collect();
+        format!("sweeping {} of {systems}: {}\n", text::count(scenarios.len() as u64, "scenario"), extent.join(", "))
+    }
+}
+
+/// Takes the results of the runs in order: adds them up, shows the progress, and reports failures as they come.
+struct Collector<'a> {
+    local: &'a Local<'a>,
+    tally: Tally<'a>,
+    checkpoints: Checkpoints<'a>,
+    progress: Progress<'a>,
+    /// The number of jobs that were taken.
+    taken: u64,
+    written: Result<()>,
+}
+
+impl pool::Consumer<RunResult> for Collector<'_> {
+    fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
+        // An interruption may leave a gap, and a shard resumes after the number of its runs.
+        if self.local.folder.is_some() && done.job.index != self.taken {
+            return ControlFlow::Break(());
+        }
+        self.taken += 1;
+        let mut failed = None;
+        let flow = self.tally.add(done.job.run, done.result, done.took, |report, is_new| {
+            failed = Some((report, if is_new { Novelty::New } else { Novelty::Repeated }));
+        });
+        if let Some((report, novelty)) = failed {
+            // The files come first, so that whoever kills the sweep at the sight of a bug finds it there.
+            if novelty == Novelty::New {
+                self.checkpoints.found(&self.tally.totals);
+            }
+            self.written = self.local.listener.failed(&report, novelty);
+        }
+        if self.written.is_err() { ControlFlow::Break(()) } else { flow }
+    }
+
+    fn abandons(&self, scenario: usize) -> bool {
+        self.tally.totals.rows[scenario].is_abandoned()
+    }
+
+    fn tick(&mut self, waited_for: Option<Job>) {
+        self.checkpoints.tick(&self.tally.totals);
+        self.progress.show(self.tally.totals.counts, || {
+            let Run { scenario, seed } = waited_for?.run;
+            Some(format!("{} seed {seed}", self.local.definition.scenarios[scenario].path))
+        });
+    }
+}

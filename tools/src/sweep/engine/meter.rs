@@ -1,0 +1,44 @@
+//! The wall-clock and CPU time that a sweep has used.
+
+use std::cell::OnceCell;
+use std::time::{Duration, Instant, SystemTime};
+
+use crate::base::cpu;
+use crate::sweep::totals::Cost;
+
+/// Measures the cost of an attempt, on top of that of the earlier ones.
+pub(super) struct Meter {
+    before: Cost,
+    began: Instant,
+    cpu: Duration,
+    last_reading: OnceCell<Cost>,
+}
+
+impl Meter {
+    /// Starts to measure. `before` is the cost of the earlier attempts.
+    pub(super) fn new(before: Cost, jobs: usize) -> Meter {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let began_ms = if before.began_ms == 0 { now } else { before.began_ms };
+        Meter {
+            before: Cost { began_ms, jobs, ..before },
+            began: Instant::now(),
+            cpu: cpu::used(),
+            last_reading: OnceCell::new(),
+        }
+    }
+
+    /// Freezes the reading.
+    pub(super) fn stop(&self) {
+        let reading = self.read();
+        self.last_reading.get_or_init(|| reading);
+    }
+
+    /// The cost of all attempts so far.
+    pub(super) fn read(&self) -> Cost {
+        if let Some(reading) = self.last_reading.get() {
+            return *reading;
+        }
+        let cpu = self.before.cpu + cpu::used().saturating_sub(self.cpu);
+        Cost { wall: self.before.wall + self.began.elapsed(), cpu, ..self.before }
+    }
+}

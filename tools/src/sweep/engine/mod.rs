@@ -1,0 +1,188 @@
+//! Carries out a sweep, from its [`Options`] to its judged summary.
+//!
+//! `subjects` loads the scenarios. `local` makes the runs on this host, with `progress`, a `meter` of their cost, and a
+//! `checkpoint` for each new bug. `job` submits the shards to a cluster instead, and `follow` waits for them. All that
+//! the user sees meanwhile goes to a `listener`.
+
+mod checkpoint;
+mod follow;
+pub(crate) mod job;
+pub(crate) mod listener;
+mod local;
+mod meter;
+mod progress;
+mod subjects;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+
+use crate::base::exit::BadInput;
+use crate::base::observer::Observer;
+use crate::catalog::registry::Registry;
+use crate::exec::batch::Batch;
+use crate::exec::pool::shard::Shard;
+use crate::exec::subject::Subject;
+use crate::sweep::definition::{Definition, Request};
+use crate::sweep::results::SweepFolder;
+use crate::sweep::summary::{Minimums, Summary};
+use job::{JobFile, JobOptions};
+use listener::Listener;
+use local::Local;
+
+/// What a sweep runs, and where.
+pub(crate) struct Options {
+    /// Scenario files and directories; the default directory if there are none.
+    pub scenarios: Vec<PathBuf>,
+    /// The runs of each scenario.
+    pub request: Request,
+    /// The minimums that are judged.
+    pub minimums: Minimums,
+    /// Where the runs are made.
+    pub place: Place,
+}
+
+/// Where the runs of a sweep are made.
+pub(crate) enum Place {
+    /// On this host.
+    Host {
+        /// The only shard to run; `None` for the whole sweep.
+        shard: Option<Shard>,
+        /// The directory in which the results are saved.
+        results: Option<PathBuf>,
+        /// Whether the new digests of kept runs are recorded.
+        refresh: bool,
+    },
+    /// As a job of a cluster.
+    Cluster(JobOptions),
+}
+
+/// A sweep whose options and scenarios are valid.
+pub(crate) struct Sweep<'a> {
+    options: Options,
+    registry: &'a Registry<'a>,
+    definition: Definition,
+    subjects: Vec<Subject<'a>>,
+}
+
+impl<'a> Sweep<'a> {
+    /// Loads the scenarios and prepares their executables. No result is written yet.
+    ///
+    /// # Errors
+    ///
+    /// If there is nothing to run, a scenario is invalid, or an option does not fit the scenarios.
+    pub(crate) fn new(options: Options, registry: &'a Registry<'a>, observer: &dyn Observer) -> Result<Sweep<'a>> {
+        let subjects = subjects::named(&options.scenarios, &options.request, registry, observer)?;
+        let has_kept_run = subjects.iter().any(|subject| subject.loaded.kept_run().is_some());
+        if matches!(options.place, Place::Host { refresh: true, .. }) && !has_kept_run {
+            let help = "name files that `cargo dst replay --keep` wrote, or their directory";
+            return Err(BadInput::error("--refresh expected a kept run among the scenarios, found none", help));
+        }
+        let executables = subjects::executables(&subjects, observer)?;
+        let definition = Definition { executables, ..Definition::new(options.request.clone(), &subjects) };
+        if matches!(options.place, Place::Cluster(_)) {
+            job::check_size(&definition)?;
+        }
+        Ok(Sweep { options, registry, definition, subjects })
+    }
+
+    /// Makes the runs that the directory of results does not have yet, and returns the summary of all.
+    ///
+    /// # Errors
+    ///
+    /// If the results cannot be written, or the runs cannot begin.
+    pub(crate) fn run(&self, batch: &Batch, listener: &dyn Listener) -> Result<Summary> {
+        let Sweep { options, registry, definition, subjects } = self;
+        let minimums = options.minimums;
+        match &options.place {
+            Place::Host { shard, results, refresh } => {
+                let folder = results.as_ref().map(|results| self.folder_in(results)).transpose()?;
+                let (folder, shard) = (folder.as_ref(), *shard);
+                let local = Local { definition, subjects, registry, folder, shard, minimums, batch, listener };
+                let mut summary = local.run()?;
+                if *refresh {
+                    summary.refresh_digests();
+                }
+                Ok(summary)
+            }
+            Place::Cluster(job) => {
+                let folder = self.folder_in(&job.results)?;
+                let mut summary = job.run(&folder, batch, listener)?;
+                summary.judge(minimums);
+                listener.write_bundles(&mut summary, subjects, &batch.renewed());
+                folder.add_to_trends(&mut summary);
+                Ok(summary)
+            }
+        }
+    }
+
+    /// Prepares the directory of results, and returns the job for the user to submit.
+    ///
+    /// # Errors
+    ///
+    /// If the sweep is not for a cluster, the directory cannot be prepared, or no shard is left.
+    pub(crate) fn job_file(&self) -> Result<JobFile> {
+        let Place::Cluster(job) = &self.options.place else {
+            return Err(BadInput::error("a sweep on this host has no job file", "add --on"));
+        };
+        job.file(&self.folder_in(&job.results)?)
+    }
+
+    fn folder_in(&self, results: &Path) -> Result<SweepFolder> {
+        SweepFolder::create(results, self.definition.clone())
+    }
+}
+
+/// Runs the rest of one shard of a sweep that another process has defined.
+///
+/// # Errors
+///
+/// If the sweep has no such shard, or is of another build or of other scenarios.
+pub(crate) fn resume(
+    folder: &SweepFolder,
+    index: u64,
+    registry: &Registry<'_>,
+    batch: Batch,
+    listener: &dyn Listener,
+) -> Result<Summary> {
+    let request = &folder.definition.request;
+    if !(1..=request.shards).contains(&index) {
+        let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
+        return Err(BadInput::error(title, "`cargo dst merge` names the shards that have not ended"));
+    }
+    let subjects = subjects::of(folder, registry, &*batch.observer)?;
+    let local = Local {
+        definition: &folder.definition,
+        subjects: &subjects,
+        registry,
+        folder: Some(folder),
+        shard: Some(Shard { index, of: request.shards }),
+        minimums: Minimums::WithEnoughRuns,
+        batch: &Batch { limits: batch.limits.or(request.limits), ..batch },
+        listener,
+    };
+    local.run()
+}
+
+/// Adds up and judges the shards of a sweep, writes its bundles, and keeps its record.
+///
+/// # Errors
+///
+/// If a shard is of another sweep, or bundles are wanted and the build or the scenarios are not those of the sweep.
+pub(crate) fn merge(
+    folder: &SweepFolder,
+    minimums: Minimums,
+    registry: &Registry<'_>,
+    batch: &Batch,
+    listener: &dyn Listener,
+) -> Result<Summary> {
+    // Only bundles repeat runs. Without them, a merge needs neither the scenarios nor the build of the sweep.
+    let subjects =
+        if listener.wants_bundles() { subjects::of(folder, registry, &*batch.observer)? } else { Vec::new() };
+    batch.observer.say(&format!("merging {}\n", folder.quoted()));
+    let mut summary = folder.merge()?;
+    summary.judge(minimums);
+    listener.write_bundles(&mut summary, &subjects, batch);
+    folder.add_to_trends(&mut summary);
+    Ok(summary)
+}

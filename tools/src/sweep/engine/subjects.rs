@@ -1,0 +1,127 @@
+//! Loads and validates the scenarios of a sweep.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use crate::base::build::Build;
+use crate::base::exit::BadInput;
+use crate::base::observer::Observer;
+use crate::base::text;
+use crate::catalog::executables::{self, Built};
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::{self, Loaded, Scope};
+use crate::exec::subject::Subject;
+use crate::sweep::canary;
+use crate::sweep::definition::{Definition, Request};
+use crate::sweep::results::SweepFolder;
+
+/// The scenarios that the options of a sweep name.
+///
+/// # Errors
+///
+/// If a scenario is wrong, or none can show a planted bug of the request.
+pub(super) fn named<'a>(
+    paths: &[PathBuf],
+    request: &Request,
+    registry: &'a Registry<'_>,
+    observer: &dyn Observer,
+) -> Result<Vec<Subject<'a>>> {
+    let Request { planted, canaries, .. } = request;
+    registry.check_planted(planted)?;
+    registry.check_planted(canaries)?;
+    let mut subjects = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
+    let ordinary = subjects.iter().map(|subject| &subject.loaded).filter(|loaded| loaded.kept_run().is_none());
+    for Loaded { scenario, replay, .. } in ordinary {
+        if let Some(replay) = replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
+            let (path, flags) = (scenario.path(), text::planted_flags(&replay.planted));
+            observer.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
+        }
+    }
+    let all = subjects.len();
+    subjects.retain(|subject| planted.is_empty() || subject.planted.iter().any(|name| planted.contains(name)));
+    let not_planted = planted.iter().filter(|name| subjects.iter().all(|subject| !subject.planted.contains(name)));
+    let without_scenario = canaries.iter().filter(|name| canary::subjects(name, &subjects).is_empty());
+    if let Some(name) = not_planted.chain(without_scenario).next() {
+        let has_it = registry.entries().iter().filter(|entry| entry.planted_info(name).is_some());
+        let systems: Vec<&str> = has_it.map(|entry| entry.description.name.as_str()).collect();
+        let help = match systems.is_empty() {
+            true => "name a planted bug, not a mutation".to_owned(),
+            false => format!("it is a bug of {}: name a scenario of that system", systems.join(" and of ")),
+        };
+        return Err(BadInput::error(format!("no scenario here can show the planted bug `{name}`"), help));
+    }
+    if subjects.len() < all {
+        let left_out = text::count((all - subjects.len()) as u64, "scenario");
+        observer.say(&format!("{left_out} left out: their systems do not have these planted bugs\n"));
+    }
+    Ok(subjects)
+}
+
+/// The scenarios of a sweep that another process has defined.
+///
+/// # Errors
+///
+/// If this program, an executable or a scenario is not the one of the sweep.
+pub(super) fn of<'a>(
+    folder: &SweepFolder,
+    registry: &'a Registry<'_>,
+    observer: &dyn Observer,
+) -> Result<Vec<Subject<'a>>> {
+    let Definition { build, executables: expected, request, scenarios: swept } = &folder.definition;
+    let sweep = folder.path.display();
+    if let Some(difference) = build.difference(&Build::this()) {
+        let help = "use the program that began the sweep, or build it from the same commit without changes";
+        return Err(BadInput::error(format!("the sweep `{sweep}` is of another build: {difference}"), help));
+    }
+    let help =
+        format!("run this in the folder of the project, with the scenarios of commit {}", folder.revision.commit);
+    let paths: Vec<PathBuf> = swept.iter().map(|swept| swept.path.clone().into()).collect();
+    if let Some(path) = paths.iter().find(|path| !path.is_file()) {
+        return Err(BadInput::error(
+            format!("expected the scenario `{}` of `{sweep}`, found none", path.display()),
+            help,
+        ));
+    }
+    let subjects = load(&paths, request, registry)?;
+    if let Some((swept, subject)) =
+        swept.iter().zip(&subjects).find(|(swept, subject)| swept.hash != subject.loaded.hash())
+    {
+        let hashes = format!("expected the hash {}, found {}", swept.hash, subject.loaded.hash());
+        return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
+    }
+    executables::adopt(expected);
+    for (name, found) in executables(&subjects, observer)? {
+        if let Some(Built { hash, .. }) = expected.get(&name).filter(|built| built.hash != found.hash) {
+            let (path, hashes) = (found.path.display(), format!("expected the hash {hash}, found {}", found.hash));
+            let help = "give all machines the same file at the same path, or begin another sweep";
+            return Err(BadInput::error(format!("`{path}` is not the executable of `{sweep}`: {hashes}"), help));
+        }
+    }
+    Ok(subjects)
+}
+
+/// Builds or finds the executables of the scenarios' systems.
+///
+/// # Errors
+///
+/// If one cannot be built, found or loaded.
+pub(super) fn executables(subjects: &[Subject<'_>], observer: &dyn Observer) -> Result<BTreeMap<String, Built>> {
+    executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), observer)?)
+}
+
+fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {
+    let subject = |loaded: Loaded<'a>| {
+        let planted = if let Some(frozen) = &loaded.frozen {
+            frozen.planted.clone()
+        } else if let Some(kept) = loaded.kept_run() {
+            loaded.entry.check_planted(&kept.planted)?;
+            kept.planted.clone()
+        } else {
+            loaded.entry.planted(&request.planted)
+        };
+        Ok(Subject { loaded, planted })
+    };
+    scenarios::load(paths, registry)?.into_iter().map(subject).collect()
+}

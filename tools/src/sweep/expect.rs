@@ -1,0 +1,99 @@
+//! Judges `[expect.sweep]`: bounds on the sums of a scenario's counters.
+//!
+//! A sum only grows. So a maximum that is exceeded is final, but a minimum that is not reached says nothing until the
+//! scenario has had the number of runs that the minimum was written for. Only sums and numbers of runs decide, so the
+//! merge of shards agrees with the whole sweep.
+
+use sim::scenario::{Bounds, DECLARED};
+
+use sim::is_mostly_vacuous;
+
+use super::summary::{ScenarioRow, Summary, Unmet};
+use crate::base::text;
+
+/// The number of runs that minimums need, unless their scenario has `sweep_seeds`. They all miss an event of one run in
+/// twenty with a probability of 1 in 28,000.
+const SWEEP_SEEDS: u64 = 200;
+
+impl Summary {
+    /// Finds the scenarios in which most runs have tested nothing.
+    pub(super) fn judge_vacuous_runs(&mut self) {
+        // A shard may have a single run of a scenario. It fails only if it is vacuous as a whole, and leaves the rest
+        // to the merge.
+        let all: u64 = self.scenarios.iter().map(ScenarioRow::vacuous_runs).sum();
+        let is_judged = (self.shard.is_none() || is_mostly_vacuous(all, self.counts.runs)) && !self.is_cut();
+        for row in self.scenarios.iter_mut().filter(|_| is_judged) {
+            row.is_mostly_vacuous = row.vacuous.as_ref().is_some_and(|it| is_mostly_vacuous(it.runs, row.counts.runs));
+        }
+    }
+
+    /// Sorts the expectations that are not met into `unmet` and `not_yet`. A shard leaves that to the merge.
+    pub(super) fn judge_expectations(&mut self) {
+        for row in self.scenarios.iter().filter(|_| self.shard.is_none()) {
+            for (name, &expected) in &row.expect {
+                let found = row.counters.get(name).copied().unwrap_or(0);
+                if !expected.hold(found) {
+                    let (unmet, fails) = self.unmet(row, name, expected, found);
+                    if fails { &mut self.unmet } else { &mut self.not_yet }.push(unmet);
+                }
+            }
+        }
+    }
+
+    /// Describes an expectation that is not met, and returns whether the sweep fails for it.
+    fn unmet(&self, row: &ScenarioRow, name: &str, expected: Bounds, found: u64) -> (Unmet, bool) {
+        let (runs, is_exceeded) = (row.counts.runs, expected.is_exceeded(found));
+        let needed = if self.strict || is_exceeded { 0 } else { row.sweep_seeds.unwrap_or(SWEEP_SEEDS) };
+        let too_short = runs < needed;
+        let excuse = match is_exceeded {
+            _ if too_short => Some(format!("it takes {}", text::count(needed, "run"))),
+            // Any other maximum is exceeded in the end, and sooner on a faster machine.
+            true if self.seeds.is_none() && expected.max != Some(0) => Some("it takes --seeds".to_owned()),
+            true => None,
+            false if self.is_cut() || runs == 0 => Some("the sweep is not complete".to_owned()),
+            false if row.is_mostly_vacuous => Some("most runs tested nothing".to_owned()),
+            false if row.counts.failed + row.harness_failures > 0 => Some("runs that fail end early".to_owned()),
+            false => None,
+        };
+        let in_runs = text::count(runs, "run");
+        let what = match name {
+            DECLARED if expected == Bounds::at_least(1) => {
+                format!("expected a run that fails with {}, found none in {in_runs}", row.fails.join(", "))
+            }
+            _ => format!("expected `{name}` {expected}, found {} in {in_runs}", expected.unit.format(found)),
+        };
+        let explanation = match &excuse {
+            Some(excuse) => format!("{what}; not judged: {excuse}"),
+            None if is_exceeded => what,
+            None => format!("{what}; {}", row.why()),
+        };
+        let first = self.first_seed;
+        let end = match self.seeds {
+            Some([_, end]) if is_exceeded => end,
+            _ => first.saturating_add(runs.max(needed)),
+        };
+        let flags = text::planted_flags(&row.planted) + if self.strict { " --strict" } else { "" };
+        let replay = format!("{} sweep {} --seeds {first}..{end}{flags}", text::dst(), text::quoted(&row.path));
+        let (scenario, name) = (row.path.clone(), name.to_owned());
+        (Unmet { scenario, name, expected, found, runs, too_short, explanation, replay }, excuse.is_none())
+    }
+}
+
+impl ScenarioRow {
+    /// The known reasons for a low count.
+    fn why(&self) -> String {
+        let faults = self.counters.iter().filter(|(name, _)| sim::fault::Fault::<()>::NAMES.contains(&name.as_str()));
+        let faults: Vec<String> = faults.map(|(name, times)| format!("{name} {times}")).collect();
+        let mut why = match faults.is_empty() {
+            true => "no fault was injected".to_owned(),
+            false => format!("the faults were: {}", faults.join(", ")),
+        };
+        for (name, what) in [("fault.refused", "were refused by the fault budget"), ("fault.missed", "matched no node")]
+        {
+            if let Some(times) = self.counters.get(name) {
+                why += &format!("; {times} {what}");
+            }
+        }
+        why
+    }
+}

@@ -1,0 +1,118 @@
+//! A distinct bug as the summary reports it.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::bugs::Bug;
+use super::definition::Swept;
+use crate::analysis::file_systems::FileSystems;
+use crate::exec::worker::death;
+
+/// A distinct bug.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Failure {
+    /// The signature, which is the same for the same bug with all seeds.
+    pub signature: String,
+    /// The identity, which tells apart the bugs that share a signature, within one build.
+    pub identity: String,
+    /// The system.
+    pub system: String,
+    /// The number of runs with the bug.
+    pub count: u64,
+    /// The scenario of the shortest run with the bug: the run with the fewest events.
+    pub scenario: String,
+    /// The seed of that run.
+    pub seed: u64,
+    /// The virtual time of the failure in that run; `None` for the death of a process.
+    pub at_ns: Option<u64>,
+    /// The number of events in that run.
+    pub events: u64,
+    /// The check's explanation.
+    pub explanation: String,
+    /// The command that replays that run.
+    pub replay: String,
+    /// Whether the run was the same when it was repeated in a fresh process. If not, it depends on more than its
+    /// seed, and `harness` has the difference.
+    pub repeats: bool,
+    /// The file systems on which the bug still occurs, if it needs a loss of power.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_systems: Option<FileSystems>,
+    /// In how many runs of each scenario.
+    pub scenarios: BTreeMap<String, u64>,
+    /// The first few runs that show the bug.
+    pub examples: Vec<Example>,
+    /// The folder with everything about that run, if bundles were asked for.
+    pub bundle: Option<String>,
+    /// The command that replays the smallest scenario with the same failure, if there is one in the bundle.
+    pub minimal: Option<String>,
+}
+
+impl Failure {
+    /// The name in a report of `all` bugs: the signature, or the identity if another bug has that signature too.
+    pub(crate) fn name_among(&self, all: &[Failure]) -> &str {
+        let is_sibling = |other: &Failure| {
+            (&other.system, &other.signature) == (&self.system, &self.signature) && other.identity != self.identity
+        };
+        if all.iter().any(is_sibling) { &self.identity } else { &self.signature }
+    }
+
+    /// The commands for debugging the failure: to replay or find the smallest scenario, and to explain the run.
+    pub(crate) fn next_steps(&self) -> Vec<String> {
+        let shrink = self.shrink();
+        let explain = shrink.as_ref().map(|shrink| shrink.replacen("dst shrink ", "dst explain ", 1));
+        self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
+    }
+
+    /// The command that shrinks the run. `None` for an ended process or an unmet expectation.
+    pub(crate) fn shrink(&self) -> Option<String> {
+        let is_bug = !["process:", "unknown:", "expect:"].iter().any(|kind| self.signature.starts_with(kind));
+        (self.repeats && is_bug).then(|| self.replay.replacen("dst replay ", "dst shrink ", 1))
+    }
+
+    /// The command that replays the run, or that none does.
+    pub(crate) fn how_to_repeat(&self) -> &str {
+        if self.repeats {
+            &self.replay
+        } else {
+            "it is not reproducible in a fresh process: the harness failures say how it differs"
+        }
+    }
+}
+
+/// A run that shows a bug.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Example {
+    /// The scenario.
+    pub scenario: String,
+    /// The seed.
+    pub seed: u64,
+}
+
+pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[Swept]) -> Failure {
+    let path = |scenario: usize| scenarios[scenario].path.clone();
+    let best = bug.best;
+    Failure {
+        // The virtual time of a process's death is unknown.
+        at_ns: (!death::ends_process(&best.signature)).then_some(best.at_ns),
+        signature: best.signature,
+        identity,
+        system,
+        count: bug.count,
+        replay: best.replay,
+        scenario: path(best.scenario),
+        seed: best.seed,
+        events: best.events,
+        explanation: best.explanation,
+        scenarios: bug.scenarios.into_iter().map(|(scenario, count)| (path(scenario), count)).collect(),
+        examples: bug
+            .examples
+            .iter()
+            .map(|(seed, scenario)| Example { scenario: path(*scenario), seed: *seed })
+            .collect(),
+        repeats: true,
+        file_systems: bug.file_systems,
+        bundle: None,
+        minimal: None,
+    }
+}

@@ -1,0 +1,41 @@
+//! Sweeps: many seeds of many scenarios, and one verdict.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `definition` | the settings that determine the runs of a sweep |
+//! | `engine` | carries out a sweep, on this host or on a cluster |
+//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `coverage`, `planted`, `probes` |
+//! | `confirm`, `canary` | repeats the run of each bug; searches for a planted bug |
+//! | `summary`, `failure` | the totals as they are reported |
+//! | `vacuous`, `drift`, `refresh` | runs that tested nothing; kept runs whose digests have changed |
+//! | `expect`, `verdict` | the expectations of scenarios, and the verdict of the sweep |
+//! | `results` | the directory in which the shards of sweeps save their totals |
+//! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
+//! | `trends` | the records of past sweeps, and the state of each bug across commits |
+//! | `test` | the sweep of `dst test`: the ordinary tests of a Cargo workspace, each with many seeds |
+//!
+//! The totals of shards add up to those of the whole sweep. Results are counted in a fixed order, so the number of
+//! threads affects only the times in the summary, and not the run at which a sweep stops.
+
+mod bugs;
+pub(crate) mod canary;
+pub(crate) mod cluster;
+pub(crate) mod confirm;
+mod counters;
+pub(crate) mod coverage;
+pub(crate) mod definition;
+pub(crate) mod drift;
+pub(crate) mod engine;
+mod expect;
+pub(crate) mod failure;
+pub(crate) mod planted;
+pub(crate) mod probes;
+mod refresh;
+pub(crate) mod results;
+pub(crate) mod summary;
+pub(crate) mod tally;
+pub(crate) mod test;
+pub(crate) mod totals;
+pub(crate) mod trends;
+pub(crate) mod vacuous;
+pub(crate) mod verdict;

@@ -1,0 +1,26 @@
+//! `dst sweep --refresh`: records the new digests of kept runs that have drifted.
+
+use std::path::Path;
+
+use super::summary::Summary;
+use crate::catalog::kept_run;
+
+impl Summary {
+    /// Writes the new digests to the files of the drifted runs. A run that no longer has its declared failure keeps
+    /// its old digest. The expectations must have been judged.
+    pub(crate) fn refresh_digests(&mut self) {
+        for drift in std::mem::take(&mut self.drifted) {
+            if self.unmet.iter().chain(&self.not_yet).any(|unmet| unmet.scenario == drift.scenario) {
+                self.drifted.push(drift);
+                continue;
+            }
+            match kept_run::record_digest(Path::new(&drift.scenario), &drift.found) {
+                Ok(()) => self.refreshed.push(drift),
+                Err(error) => {
+                    self.errors.push(format!("{error:#}"));
+                    self.drifted.push(drift);
+                }
+            }
+        }
+    }
+}

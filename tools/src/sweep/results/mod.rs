@@ -1,0 +1,153 @@
+//! The folder of results: where the shards of sweeps keep their totals.
+//!
+//! ```text
+//! results/
+//!   sweeps/2b74dca8-1f3a9c0e55d2/    a sweep, named by its commit and by a hash of its definition
+//!     sweep.json                     the definition
+//!     1.done                         the totals of a shard that has ended
+//!     2.part                         the totals so far of a shard that is running, or was cut
+//!     logs/, dst                     on Slurm: the output of the tasks, and the program that they run
+//!   records/
+//!     2b74dca8-1f3a9c0e55d2.json     the record of a whole or merged sweep, which outlives its folder
+//! ```
+//!
+//! Each file is replaced by a rename, and there are no locks. The same command of the same build leads to the same
+//! folder on any machine, so shards need no coordinator, and their folders can be copied into each other.
+
+pub(crate) mod find;
+pub(crate) mod records;
+pub(crate) mod shards;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use twox_hash::XxHash3_64;
+
+use crate::base::build::Revision;
+use crate::base::exit::BadInput;
+use crate::base::{files, text};
+use crate::exec::pool::shard::MAX_SHARDS;
+use crate::sweep::definition::Definition;
+use crate::sweep::totals::FORMAT;
+
+/// The folder of the sweeps, in a folder of results.
+const SWEEPS: &str = "sweeps";
+/// The file with the definition, in the folder of a sweep.
+const DEFINITION: &str = "sweep.json";
+
+/// The folder of one sweep.
+pub(crate) struct SweepFolder {
+    pub path: PathBuf,
+    /// Identifies the sweep, also if its folder is renamed.
+    pub name: String,
+    pub revision: Revision,
+    pub definition: Definition,
+}
+
+/// The content of [`DEFINITION`].
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    format: u32,
+    revision: Revision,
+    definition: Definition,
+}
+
+/// How the names of a commit's sweeps begin.
+fn prefix(commit: &str) -> String {
+    commit.chars().filter(char::is_ascii_alphanumeric).take(8).chain(['-']).collect()
+}
+
+impl Stored {
+    fn name(&self) -> String {
+        let Stored { revision, definition, .. } = self;
+        let identity = json!([revision.commit, definition.build.identity(), definition.runs_identity()]).to_string();
+        format!("{}{:012x}", prefix(&revision.commit), XxHash3_64::oneshot(identity.as_bytes()) >> 16)
+    }
+
+    fn at(self, path: PathBuf) -> SweepFolder {
+        SweepFolder { path, name: self.name(), revision: self.revision, definition: self.definition }
+    }
+}
+
+impl SweepFolder {
+    /// The folder of this sweep in a folder of results. Both are created if necessary.
+    ///
+    /// # Errors
+    ///
+    /// If the folder cannot be written.
+    pub(crate) fn create(results: &Path, definition: Definition) -> Result<SweepFolder> {
+        if results.join(DEFINITION).exists() {
+            let title = format!("expected a folder of results, found the folder of one sweep: `{}`", results.display());
+            return Err(BadInput::error(
+                title,
+                "name another folder; `cargo dst resume` continues a shard of this one",
+            ));
+        }
+        let stored = Stored { format: FORMAT, revision: Revision::here(), definition };
+        let (path, text) = (results.join(SWEEPS).join(stored.name()), serde_json::to_string(&stored)? + "\n");
+        match fs::create_dir_all(&path).and_then(|()| files::replace(&path.join(DEFINITION), text)) {
+            Ok(_) => Ok(stored.at(path)),
+            Err(error) => {
+                let title = format!("cannot write results to `{}`: {error}", results.display());
+                Err(BadInput::error(title, "name a folder, or a place where one can be made"))
+            }
+        }
+    }
+
+    /// Reads the definition in the folder of a sweep.
+    ///
+    /// # Errors
+    ///
+    /// If there is none that this version can read.
+    pub(crate) fn open(path: &Path) -> Result<SweepFolder> {
+        #[derive(Deserialize)]
+        struct Format {
+            format: u32,
+        }
+        let file = path.join(DEFINITION);
+        let text = fs::read(&file).map_err(|error| {
+            let title = format!("expected the folder of a sweep, but cannot read `{}`: {error}", file.display());
+            BadInput::error(
+                title,
+                format!("name a folder in `RESULTS/{SWEEPS}`, which this machine must be able to reach"),
+            )
+        })?;
+        let damaged = |why: &dyn std::fmt::Display| {
+            let title = format!("`{}` is damaged: {why}", file.display());
+            BadInput::error(title, "repeat the `cargo dst sweep` that wrote it, or remove its folder")
+        };
+        let Format { format } = serde_json::from_slice(&text).map_err(|error| damaged(&error))?;
+        if format != FORMAT {
+            let title = format!("expected results of format {FORMAT}, found format {format} in `{}`", file.display());
+            return Err(BadInput::error(title, "use the version of `dst` that wrote them, or remove their folder"));
+        }
+        let stored: Stored = serde_json::from_slice(&text).map_err(|error| damaged(&error))?;
+        let Definition { request, scenarios, .. } = &stored.definition;
+        if !(1..=MAX_SHARDS).contains(&request.shards)
+            || scenarios.is_empty()
+            || request.seeds.as_ref().is_some_and(|seeds| seeds.is_empty())
+        {
+            return Err(damaged(&"expected shards, scenarios and seeds, found none"));
+        }
+        Ok(stored.at(path.to_owned()))
+    }
+
+    /// The folder of results that holds this one, unless it was moved out of it.
+    pub(crate) fn results(&self) -> Option<PathBuf> {
+        let sweeps = self.path.canonicalize().ok()?.parent()?.to_owned();
+        sweeps.ends_with(SWEEPS).then(|| files::folder(&sweeps).to_owned())
+    }
+
+    /// Where the sweep is for a machine that has the folder of results at another path.
+    pub(crate) fn within(&self, results: &Path) -> PathBuf {
+        results.join(SWEEPS).join(&self.name)
+    }
+
+    /// The path as a word for the shell.
+    pub(crate) fn quoted(&self) -> String {
+        text::quoted(&self.path.display().to_string())
+    }
+}

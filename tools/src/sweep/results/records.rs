@@ -1,0 +1,191 @@
+//! The directory `records`: a small record of each sweep. It needs nothing else in the folder of results.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::Result;
+use sim::scenario::KNOWN;
+
+use super::{SweepFolder, find};
+use crate::analysis::metrics::Figures;
+use crate::base::exit::BadInput;
+use crate::base::{files, text};
+use crate::sweep::definition::StopAfter;
+use crate::sweep::summary::{ScenarioRow, Summary};
+use crate::sweep::trends::record::{self, FORMAT, Metrics, Record, Scenario, Sighting, System, short_hash};
+use crate::sweep::trends::{Context, Trends};
+
+/// The folder of the records, in a folder of results.
+const RECORDS: &str = "records";
+/// The name of that directory in earlier versions.
+const OLD_RECORDS: &str = "history";
+
+/// So many bugs of a sweep keep a long explanation. The others keep [`SHORT_BYTES`].
+const EXPLAINED: usize = 10;
+const SHORT_BYTES: usize = 200;
+
+impl SweepFolder {
+    /// Records the judged summary of the whole sweep, and adds to it what the earlier records say. This never changes the
+    /// verdict: what goes wrong is a warning.
+    pub(crate) fn add_to_trends(&self, summary: &mut Summary) {
+        let (Some(results), Some(record)) = (self.results(), self.record(summary)) else { return };
+        let (folder, mut warnings) = (results.join(RECORDS), Vec::new());
+        let file = folder.join(format!("{}.json", self.name));
+        let kept = read(&file).ok().filter(|old| *old == record || !record.replaces(old));
+        let write = || {
+            fs::create_dir_all(&folder)?;
+            files::replace(&file, serde_json::to_string(&record)? + "\n")
+        };
+        if kept.is_none()
+            && let Err(error) = write()
+        {
+            warnings.push(format!("this sweep is not recorded: cannot write `{}`: {error}", file.display()));
+        }
+        let mut records = read_all(&folder, &mut warnings);
+        records.insert(self.name.clone(), kept.unwrap_or_else(|| record.clone()));
+        summary.trends = Some(Context::new(&record, records.into_values().collect(), warnings));
+    }
+
+    /// `None` for a sweep without a run.
+    fn record(&self, summary: &Summary) -> Option<Record> {
+        let request = &self.definition.request;
+        let may_stop = !matches!(request.stop_after, StopAfter::Never) && summary.counts.passed < summary.counts.runs;
+        (summary.counts.runs > 0).then(|| Record {
+            format: FORMAT,
+            sweep: self.name.clone(),
+            revision: self.revision.clone(),
+            executable: summary.build.executable.clone(),
+            began_ms: summary.began_ms,
+            label: request.label.clone(),
+            first_seed: summary.first_seed,
+            partial: summary.is_cut(),
+            stopped: may_stop && !summary.complete || summary.bad_scenario.is_some(),
+            harness_failures: summary.harness_failures + summary.nondeterministic,
+            planted: request.planted.clone(),
+            canaries: summary.canaries.iter().map(|search| (search.name.clone(), search.found)).collect(),
+            systems: systems(summary),
+            never: summary.never.iter().map(|probe| (probe.name.clone(), probe.at.clone())).collect(),
+            held: summary.sometimes.keys().map(|name| short_hash(name)).collect(),
+        })
+    }
+}
+
+fn systems(summary: &Summary) -> BTreeMap<String, System> {
+    let mut systems: BTreeMap<String, System> = BTreeMap::new();
+    for row in summary.scenarios.iter().filter(|row| row.counts.runs > 0) {
+        let is_alone = !summary.scenarios.iter().any(|other| other.system == row.system && other.path != row.path);
+        systems.entry(row.system.clone()).or_default().scenarios.insert(row.path.clone(), scenario(row, is_alone));
+    }
+    for (name, system) in &mut systems {
+        system.metrics = metrics(&summary.systems[name].metrics);
+        let later = summary.only_later.iter().filter(|later| later.system == *name);
+        system.only_later = later.map(|later| record::key(&later.signature)).collect();
+    }
+    let mut failures: Vec<_> = summary.failures.iter().collect();
+    // The first failure of a signature stands for it.
+    failures.sort_by_key(|failure| (!failure.repeats, failure.events));
+    for (index, failure) in failures.into_iter().enumerate() {
+        let bytes = if index < EXPLAINED { text::EXCERPT_BYTES } else { SHORT_BYTES };
+        let bugs = &mut systems.entry(failure.system.clone()).or_default().bugs;
+        let bug = bugs.entry(record::key(&failure.signature)).or_insert_with(|| Sighting {
+            scenarios: BTreeMap::new(),
+            replay: failure.repeats.then(|| failure.replay.clone()),
+            explanation: text::clipped(bytes, &failure.explanation),
+        });
+        failure.scenarios.iter().for_each(|(path, runs)| *bug.scenarios.entry(path.clone()).or_default() += runs);
+    }
+    systems
+}
+
+fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
+    let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
+    // A run that tested nothing is no evidence that a bug is fixed.
+    let runs = row.counts.runs - row.vacuous_runs();
+    Scenario {
+        hash: short_hash(&row.hash),
+        runs,
+        failed: runs - row.counts.passed,
+        situations: row.situations as u32,
+        redundant: row.saturation.filter(|_| !is_alone).map(|it| it.new_seeds == 0 && row.own_situations == 0),
+        no_faults: row.faults() == 0,
+        no_operations: row.operations() == 0,
+        frozen_seed: row.frozen_seed,
+        accepted: row.fails.iter().cloned().chain(known).collect(),
+    }
+}
+
+fn metrics(figures: &Figures) -> Metrics {
+    let consistency = figures.consistency.as_ref().map(|consistency| consistency.latency_ns);
+    let [consistency_ns, recovery_ns] = [consistency, Some(figures.recovery_of_all.time_ns)]
+        .map(|times| times.filter(|times| times.count > 0).map(|times| times.p99));
+    Metrics { consistency_ns, recovery_ns, balance: figures.balance.as_ref().map(|it| it.max_over_mean.p50) }
+}
+
+fn read(file: &Path) -> Result<Record, String> {
+    Record::parse(&fs::read_to_string(file).map_err(|error| error.to_string())?)
+}
+
+/// The records by sweep. Adds a warning for each that cannot be read.
+fn read_all(folder: &Path, warnings: &mut Vec<String>) -> BTreeMap<String, Record> {
+    let old = folder.with_file_name(OLD_RECORDS);
+    if old.is_dir() {
+        warnings.push(format!("`{}` is no longer read: move its files to `{}`", old.display(), folder.display()));
+    }
+    let files = fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut files: Vec<std::path::PathBuf> = files.unwrap_or_else(|error| {
+        if error.kind() != ErrorKind::NotFound {
+            warnings.push(format!("cannot read the records `{}`: {error}", folder.display()));
+        }
+        Vec::new()
+    });
+    files.sort();
+    let mut records = BTreeMap::new();
+    for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "json")) {
+        match read(file) {
+            Ok(record) => add(&mut records, record),
+            Err(why) => warnings.push(format!(
+                "the trends lack a sweep: `{}` is unreadable ({}); merge that sweep again, or remove the file",
+                file.display(),
+                text::clipped(SHORT_BYTES, &why)
+            )),
+        }
+    }
+    records
+}
+
+fn add(records: &mut BTreeMap<String, Record>, record: Record) {
+    if records.get(&record.sweep).is_none_or(|old| record.replaces(old)) {
+        records.insert(record.sweep.clone(), record);
+    }
+}
+
+/// The trends of a folder of results. Sweeps without a complete record are merged for it, and nothing is written.
+///
+/// # Errors
+///
+/// If the folder cannot be read, or has no sweep with a run.
+pub(crate) fn load(results: &Path) -> Result<Trends> {
+    let (sweeps, mut warnings) = (find::all(results)?, Vec::new());
+    let mut records = read_all(&results.join(RECORDS), &mut warnings);
+    for path in sweeps {
+        let recorded = path.file_name().and_then(|name| records.get(name.to_str()?));
+        if recorded.is_some_and(|record| !record.partial) {
+            continue;
+        }
+        match SweepFolder::open(&path).and_then(|folder| Ok(folder.record(&folder.merge()?))) {
+            Ok(Some(record)) => add(&mut records, record),
+            Ok(None) => warnings.push(format!("the sweep `{}` has no run yet", path.display())),
+            Err(error) => {
+                let why = error.downcast_ref().map_or(error.to_string(), |bad: &BadInput| bad.title.clone());
+                warnings.push(format!("the trends lack a sweep: {why}"));
+            }
+        }
+    }
+    let why = warnings.first().map_or(String::new(), |warning| format!(": {warning}"));
+    Trends::new(records.into_values().collect(), warnings).ok_or_else(|| {
+        let title = format!("expected the results of a sweep in `{}`, found none{why}", results.display());
+        BadInput::error(title, "name the folder of `cargo dst sweep --results`, which holds `records` or `sweeps`")
+    })
+}

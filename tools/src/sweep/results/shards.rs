@@ -1,0 +1,243 @@
+//! The files of shards: bincode in gzip, whose checksum detects a file that was cut or damaged.
+//!
+//! A file holds the totals of the first runs of each scenario, never with a gap. So any file is a state to resume
+//! from, and two attempts of one shard can replace each other's. An attempt that ends writes a file of another name,
+//! which takes precedence. But with a time budget two attempts differ in length, so the one with more bugs comes first.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use bincode::Options;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use serde::{Deserialize, Serialize};
+
+use super::SweepFolder;
+use crate::base::exit::BadInput;
+use crate::base::{files, text};
+use crate::sweep::summary::Summary;
+use crate::sweep::totals::{Counts, Totals};
+
+/// The extension of the file of a shard that has ended.
+const DONE: &str = "done";
+/// The extension of the file of a shard that has not.
+const PART: &str = "part";
+
+/// The most bytes of a [`Head`].
+const HEAD_BYTES: u64 = 256;
+
+/// A summary has a line for so many unfinished shards.
+const LISTED: usize = 5;
+
+/// The start of a file.
+#[derive(Clone, Serialize, Deserialize)]
+struct Head {
+    sweep: String,
+    index: u64,
+    counts: Counts,
+    /// The number of distinct bugs.
+    bugs: usize,
+}
+
+/// How far a shard is, with its totals or its counts.
+pub(crate) enum State<T> {
+    /// It has written nothing.
+    Missing,
+    /// Its file cannot be read, for this reason. The shard starts again.
+    Damaged(String),
+    /// It is running, or was cut.
+    Partial(T),
+    /// It has made its runs, or has stopped by a limit of its own.
+    Ended(T),
+}
+
+impl SweepFolder {
+    fn file(&self, index: u64, extension: &str) -> PathBuf {
+        self.path.join(format!("{index}.{extension}"))
+    }
+
+    /// The shards that have a file.
+    pub(crate) fn begun(&self) -> BTreeSet<u64> {
+        let files = fs::read_dir(&self.path).into_iter().flatten().flatten();
+        files.filter_map(|file| file.path().file_stem()?.to_str()?.parse().ok()).collect()
+    }
+
+    /// Saves the totals of a shard, unless those of another attempt take precedence.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be written. The previous file is then unchanged.
+    pub(crate) fn save(&self, index: u64, totals: &Totals, has_ended: bool) -> Result<()> {
+        let (done, part) = (self.file(index, DONE), self.file(index, PART));
+        let bugs = totals.bugs.by_identity.len();
+        match self.read(index, |gzip| head(gzip).map(|head| (head.clone(), head))) {
+            Ok(State::Ended(other)) if other.bugs >= bugs => return Ok(()),
+            Ok(State::Partial(other)) if other.bugs > bugs => return Ok(()),
+            _ => {}
+        }
+        let head = Head { sweep: self.name.clone(), index, counts: totals.counts, bugs };
+        let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
+        gzip.write_all(&bincode::options().serialize(&(head, totals))?)?;
+        let file = if has_ended { &done } else { &part };
+        files::replace(file, gzip.finish()?)
+            .with_context(|| format!("cannot write the results to `{}`", file.display()))?;
+        if has_ended {
+            // If it stays, the final file takes precedence.
+            let _ = fs::remove_file(part);
+        }
+        Ok(())
+    }
+
+    /// Removes the files of a damaged shard.
+    ///
+    /// # Errors
+    ///
+    /// If one cannot be removed.
+    pub(crate) fn discard(&self, index: u64) -> Result<()> {
+        [DONE, PART].map(|extension| self.file(index, extension)).iter().try_for_each(|file| {
+            match fs::remove_file(file) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+                removed => removed.with_context(|| format!("cannot remove `{}`", file.display())),
+            }
+        })
+    }
+
+    /// The totals of a shard.
+    ///
+    /// # Errors
+    ///
+    /// If its file belongs to another shard or sweep.
+    pub(crate) fn load(&self, index: u64) -> Result<State<Totals>> {
+        self.read(index, |mut gzip| {
+            let mut bytes = Vec::new();
+            gzip.read_to_end(&mut bytes)?;
+            bincode::options().deserialize(&bytes)
+        })
+    }
+
+    /// The counts of a shard. This reads only the start of its file, and so finds less damage.
+    ///
+    /// # Errors
+    ///
+    /// As [`SweepFolder::load`].
+    pub(crate) fn peek(&self, index: u64) -> Result<State<Counts>> {
+        self.read(index, |gzip| head(gzip).map(|head| (head.clone(), head.counts)))
+    }
+
+    /// Reads the file of a shard that takes precedence.
+    fn read<T>(&self, index: u64, decode: impl Fn(GzDecoder<File>) -> bincode::Result<(Head, T)>) -> Result<State<T>> {
+        let (mut state, mut most_bugs) = (State::Missing, 0);
+        // In this order, because a shard that ends meanwhile removes its partial file last.
+        for extension in [PART, DONE] {
+            let file = self.file(index, extension);
+            let (head, value) = match File::open(&file).map(GzDecoder::new).map(&decode) {
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                Err(error) => return Err(unreadable(&file, &error)),
+                Ok(Err(error)) => {
+                    state = State::Damaged(error.to_string());
+                    continue;
+                }
+                Ok(Ok(decoded)) => decoded,
+            };
+            if (&head.sweep, head.index) != (&self.name, index) {
+                let found = format!("found shard {} of the sweep {}", head.index, head.sweep);
+                let title = format!("`{}`: expected shard {index} of the sweep {}, {found}", file.display(), self.name);
+                return Err(BadInput::error(
+                    title,
+                    "remove the file: it is of another build, other seeds or scenarios",
+                ));
+            }
+            if head.bugs >= most_bugs {
+                most_bugs = head.bugs;
+                state = if extension == DONE { State::Ended(value) } else { State::Partial(value) };
+            }
+        }
+        Ok(state)
+    }
+
+    /// Adds up all shards, as far as they are. One shard at a time is in memory. The summary is yet to be judged.
+    ///
+    /// # Errors
+    ///
+    /// As [`SweepFolder::load`].
+    pub(crate) fn merge(&self) -> Result<Summary> {
+        let (mut sum, of) = (Totals::new(&self.definition), self.definition.request.shards);
+        let mut unfinished = Vec::new();
+        for index in 1..=of {
+            match self.load(index)? {
+                State::Missing => unfinished.push((index, "is missing".to_owned())),
+                State::Damaged(why) => unfinished.push((index, format!("is damaged ({why})"))),
+                State::Partial(totals) => {
+                    let runs = text::count(totals.made(), "run");
+                    unfinished.push((index, format!("is still running, or was cut after {runs}")));
+                    sum.add(totals);
+                }
+                State::Ended(totals) => sum.add(totals),
+            }
+        }
+        let mut summary = Summary::new(&self.definition, None, sum);
+        let line = |(index, what): &(u64, String)| {
+            format!("shard {index} of {of} {what}: cargo dst resume {} {index}", self.quoted())
+        };
+        summary.unfinished = unfinished.iter().take(LISTED).map(line).collect();
+        summary.unfinished_shards = unfinished.iter().map(|(index, _)| *index).collect();
+        if let Some(rest) = summary.unfinished_shards.get(LISTED..).filter(|rest| !rest.is_empty()) {
+            summary.unfinished.push(format!("nor have these shards ended: {}", text::ranges(rest)));
+        }
+        Ok(summary)
+    }
+}
+
+fn head(gzip: GzDecoder<File>) -> bincode::Result<Head> {
+    bincode::options().with_limit(HEAD_BYTES).deserialize_from(gzip)
+}
+
+fn unreadable(file: &Path, error: &io::Error) -> anyhow::Error {
+    BadInput::error(format!("cannot read `{}`: {error}", file.display()), "make the folder of results readable")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    /// The totals of so many runs, with a bug or without.
+    fn totals(runs: u64, has_bug: bool) -> Totals {
+        let best = json!({
+            "scenario": 0, "seed": 0, "events": 0, "digest": "", "signature": "", "at_ns": 0, "explanation": "", "replay": "",
+        });
+        let bug = json!({ "count": 1, "scenarios": {}, "best": best, "examples": [] });
+        let mut totals = Totals { counts: Counts { runs, ..Counts::default() }, ..Totals::default() };
+        totals.bugs.by_identity.extend(has_bug.then(|| (Default::default(), from_value(bug).unwrap())));
+        totals
+    }
+
+    /// The runs that count and whether they are final, after saves of runs, a bug and an end.
+    fn after(saves: &[(u64, bool, bool)]) -> (u64, bool) {
+        let request = json!({
+            "shards": 1, "planted": [], "canaries": [], "known": [], "verify": false, "stop_after": "never", "limits": {},
+        });
+        let definition = json!({ "build": { "commit": "", "executable": "" }, "request": request, "scenarios": [] });
+        let results = tempfile::tempdir().unwrap();
+        let folder = SweepFolder::create(results.path(), from_value(definition).unwrap()).unwrap();
+        saves.iter().for_each(|&(runs, has_bug, has_ended)| folder.save(1, &totals(runs, has_bug), has_ended).unwrap());
+        match folder.load(1).unwrap() {
+            State::Ended(totals) => (totals.counts.runs, true),
+            State::Partial(totals) => (totals.counts.runs, false),
+            State::Missing | State::Damaged(_) => panic!("nothing is saved"),
+        }
+    }
+
+    #[test]
+    fn no_attempt_replaces_one_with_more_bugs() {
+        assert_eq!(after(&[(9, true, false), (5, false, false), (6, false, true)]), (9, false));
+        assert_eq!(after(&[(6, false, true), (9, true, false)]), (9, false));
+        assert_eq!(after(&[(6, false, true), (9, true, false), (12, true, true)]), (12, true));
+        assert_eq!(after(&[(6, true, true), (9, true, false), (12, true, true)]), (6, true));
+    }
+}

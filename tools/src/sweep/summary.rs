@@ -1,0 +1,419 @@
+//! The summary of a sweep: the last line of `--json`, and the source of all reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+
+use serde::Serialize;
+use sim::Counters;
+use sim::fault::Fault;
+use sim::metric::Metrics;
+use sim::probe::MissedProbe;
+use sim::scenario::Bounds;
+use sim::scenario::{DECLARED, KNOWN};
+
+use super::coverage::{Saturation, WINDOW};
+use super::definition::{Definition, Swept};
+use super::drift::Drift;
+use super::failure::{Failure, failure};
+use super::planted::Search;
+use super::totals::{Counts, Row, RunError, Totals, Warning};
+use super::vacuous::Vacuous;
+use crate::analysis::crash_states::CrashStates;
+use crate::analysis::metrics::Figures;
+use crate::base::build::Build;
+use crate::base::text;
+use crate::exec::pool::shard::Shard;
+use crate::sweep::trends::Context;
+use crate::sweep::trends::bugs::Bug;
+
+/// What the reports say until the final ones replace them.
+pub(crate) const NOT_ENDED: &str = "the sweep has not ended: it is still running, or was killed";
+
+/// The tag that identifies this line of JSON.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    /// The line is a summary.
+    Summary,
+}
+
+/// The machine contract: fields are added, never renamed.
+#[derive(Debug, Serialize)]
+pub(crate) struct Summary {
+    #[serde(rename = "type")]
+    pub(super) kind: Kind,
+    pub(super) version: String,
+    /// The build that made the runs.
+    pub build: Build,
+    /// The seeds that were asked for, from the first to before the last; none if only time limits the sweep.
+    pub seeds: Option<[u64; 2]>,
+    /// The first seed of each scenario.
+    pub first_seed: u64,
+    /// The label that the seeds are derived from.
+    pub label: Option<String>,
+    /// Which part of the sweep this is; none if it is the whole.
+    pub shard: Option<Shard>,
+    /// How many runs were asked for; none if only time limits the sweep.
+    pub asked: Option<u64>,
+    /// When the sweep began, in milliseconds since 1970.
+    #[serde(skip)]
+    pub began_ms: u64,
+    /// All runs.
+    #[serde(flatten)]
+    pub counts: Counts,
+    /// The total virtual time of the runs.
+    pub virtual_seconds: f64,
+    /// The total virtual time, in nanoseconds.
+    pub virtual_ns: u64,
+    /// The wall-clock time of the sweep.
+    pub wall_seconds: f64,
+    /// How much CPU time the sweep took, with all its processes.
+    pub cpu_seconds: f64,
+    /// How many runs were made at the same time.
+    pub jobs: usize,
+    /// Whether a signal ended the sweep.
+    pub interrupted: bool,
+    /// Whether all seeds that were asked for were run; never so if only time was.
+    pub complete: bool,
+    /// Why runs or results are missing, one line each: shards that ended early, or a sweep that has not ended.
+    pub unfinished: Vec<String>,
+    /// The shards that have not ended. If there are any, the summary is partial.
+    pub unfinished_shards: Vec<u64>,
+    /// Whether the sweep judges all minimums, however short it is.
+    pub strict: bool,
+    /// The distinct failures of runs, by the scenario and seed that show them best.
+    pub failures: Vec<Failure>,
+    /// What earlier sweeps in the folder of results say about the bugs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trends: Option<Context>,
+    /// Violations that came only after another one of the same run.
+    pub only_later: Vec<Secondary>,
+    /// The counters, summed over the runs.
+    pub counters: Counters,
+    /// The crash states that the runs have opened, if a scenario asks for all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crash_states: Option<CrashStates>,
+    /// In how many runs each `sometimes!` and `reachable!` held.
+    pub sometimes: BTreeMap<String, u64>,
+    /// The probes that never held.
+    pub never: Vec<MissedProbe>,
+    /// Suspicious behaviour of systems that fails no run.
+    pub warnings: BTreeSet<Warning>,
+    /// The expectations of `[expect.sweep]` that are not met, and fail the sweep.
+    pub unmet: Vec<Unmet>,
+    /// Those that are not met so far, and that this sweep cannot judge.
+    pub not_yet: Vec<Unmet>,
+    /// The kept runs that pass with another digest. They fail the sweep.
+    pub drifted: Vec<Drift>,
+    /// The kept runs whose new digests `--refresh` has recorded.
+    pub refreshed: Vec<Drift>,
+    /// One row for each scenario.
+    pub scenarios: Vec<ScenarioRow>,
+    /// The metrics of each system, by name.
+    pub systems: BTreeMap<String, SystemRow>,
+    /// Planted bugs that were switched on.
+    pub planted: Vec<Search>,
+    /// Planted bugs that the sweep must find, in runs that are not counted.
+    pub canaries: Vec<Search>,
+    /// How many seeds ran nondeterministically.
+    pub nondeterministic: u64,
+    /// How many runs the harness could not make.
+    pub harness_failures: u64,
+    /// The first few of either.
+    pub harness: Vec<Harness>,
+    /// The scenario that turned out to be wrong, with the seed that showed it: the sweep ended there.
+    pub bad_scenario: Option<RunError>,
+    /// Failures of the harness outside the runs, such as a file that cannot be written.
+    pub errors: Vec<String>,
+}
+
+/// The minimums of `[expect.sweep]` that a sweep judges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Minimums {
+    /// Those whose scenarios have had enough runs.
+    WithEnoughRuns,
+    /// All, however short the sweep is.
+    All,
+}
+
+/// How the harness failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum HarnessKind {
+    /// A seed ran nondeterministically.
+    Nondeterministic,
+    /// A run could not be made.
+    Broken,
+}
+
+/// A run without a verdict on the system.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Harness {
+    /// The kind of problem.
+    pub kind: HarnessKind,
+    /// The run and the error.
+    #[serde(flatten)]
+    pub error: RunError,
+}
+
+/// A violation that was never a run's earliest.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Secondary {
+    /// The system.
+    pub system: String,
+    /// The violation.
+    pub signature: String,
+    /// In how many runs.
+    pub count: u64,
+}
+
+/// An expectation on a whole sweep that was not met.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Unmet {
+    /// The scenario.
+    pub scenario: String,
+    /// The name of the counter.
+    pub name: String,
+    /// The bounds on the counter.
+    pub expected: Bounds,
+    /// The value of the counter.
+    pub found: u64,
+    /// The number of runs of the scenario.
+    pub runs: u64,
+    /// Whether it is not judged because these are too few.
+    pub too_short: bool,
+    /// What was expected and found, and what may be the reason, or why it is not judged.
+    pub explanation: String,
+    /// The sweep that judges it.
+    pub replay: String,
+}
+
+/// The totals of one scenario.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ScenarioRow {
+    /// The scenario.
+    #[serde(flatten)]
+    pub swept: Swept,
+    /// The number of runs by outcome.
+    #[serde(flatten)]
+    pub counts: Counts,
+    /// The number of runs in which the harness failed.
+    pub harness_failures: u64,
+    /// The total virtual time of the runs.
+    pub virtual_seconds: f64,
+    /// The total virtual time, in nanoseconds.
+    pub virtual_ns: u64,
+    /// The total real time of the runs.
+    pub run_seconds: f64,
+    /// The counters, summed over the runs.
+    pub counters: Counters,
+    /// The metrics of the system, in [a sample](Definition::measured_seeds) of the runs.
+    pub metrics: Figures,
+    /// The number of situations that the runs reached.
+    pub situations: usize,
+    /// Those that no other scenario of its system reached.
+    pub own_situations: usize,
+    /// Whether more seeds would reach new situations. Absent for a hundred runs or fewer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub saturation: Option<Saturation>,
+    /// Whether the sweep left the scenario early, because too many runs hung.
+    pub abandoned: bool,
+    /// The runs that tested nothing, if there are any. They are among the unknown ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vacuous: Option<Vacuous>,
+    /// Whether these are so many that the sweep fails.
+    #[serde(rename = "mostly_vacuous")]
+    pub is_mostly_vacuous: bool,
+}
+
+/// The totals of all scenarios of a system.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct SystemRow {
+    /// The metrics of the system.
+    pub metrics: Figures,
+}
+
+impl Summary {
+    /// The totals of a shard, or of the whole sweep, before they are [judged](Summary::judge).
+    pub(crate) fn new(definition: &Definition, shard: Option<Shard>, totals: Totals) -> Summary {
+        let Definition { build, request, scenarios: swept, .. } = definition;
+        let (scenarios, systems) = rows(swept, &totals);
+        let only_later = totals.bugs.only_later().map(|((system, signature), count)| Secondary {
+            system: system.clone(),
+            signature: signature.clone(),
+            count,
+        });
+        let only_later = only_later.collect();
+        let asked = request.seeds.as_ref().map(|_| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
+        let complete = asked == Some(totals.made());
+        let mut bugs: Vec<_> = totals.bugs.by_identity.into_iter().collect();
+        bugs.sort_by_key(|(_, bug)| (bug.best.scenario, bug.best.seed));
+        let failures = bugs.into_iter().map(|((system, identity), bug)| {
+            let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
+            let failure = failure(system, identity, bug, swept);
+            Failure { repeats, file_systems: failure.file_systems.filter(|_| repeats), ..failure }
+        });
+        let drifted = totals.drifted.into_iter().map(|(scenario, found)| Drift {
+            scenario: swept[scenario].path.clone(),
+            expected: swept[scenario].digest.clone().unwrap_or_default(),
+            found,
+        });
+        let virtual_ns = nanos(totals.rows.iter().map(|row| row.virtual_ns).sum());
+        let harness = |kind| move |error| Harness { kind, error };
+        let differing = totals.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
+        let broken = totals.broken.first.into_iter().map(harness(HarnessKind::Broken));
+        Summary {
+            kind: Kind::Summary,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            build: build.clone(),
+            seeds: request.seeds.as_ref().map(|seeds| [seeds.start, seeds.end]),
+            first_seed: request.first_seed(),
+            label: request.label.clone(),
+            shard,
+            asked,
+            began_ms: totals.cost.began_ms,
+            counts: totals.counts,
+            virtual_seconds: seconds(virtual_ns),
+            virtual_ns,
+            wall_seconds: totals.cost.wall.as_secs_f64(),
+            cpu_seconds: totals.cost.cpu.as_secs_f64(),
+            jobs: totals.cost.jobs,
+            interrupted: false,
+            complete,
+            unfinished: Vec::new(),
+            unfinished_shards: Vec::new(),
+            strict: false,
+            failures: failures.collect(),
+            trends: None,
+            only_later,
+            counters: totals.counters.sums(),
+            crash_states: CrashStates::of(scenarios.iter().map(|row| (&row.counters, row.counts.runs))),
+            never: totals.never.into_iter().filter(|probe| !totals.sometimes.contains_key(&probe.name)).collect(),
+            sometimes: totals.sometimes,
+            warnings: totals.warnings,
+            unmet: Vec::new(),
+            not_yet: Vec::new(),
+            drifted: drifted.collect(),
+            refreshed: Vec::new(),
+            scenarios,
+            systems,
+            planted: totals.searches,
+            canaries: totals.canaries,
+            nondeterministic: totals.differing.count,
+            harness_failures: totals.broken.count,
+            harness: differing.chain(broken).collect(),
+            bad_scenario: totals.bad_scenario,
+            errors: Vec::new(),
+        }
+    }
+
+    /// Judges the vacuous runs and the expectations, once it is known whether the sweep was [cut](Summary::is_cut).
+    pub(crate) fn judge(&mut self, minimums: Minimums) {
+        self.strict = minimums == Minimums::All;
+        self.judge_vacuous_runs();
+        self.judge_expectations();
+    }
+
+    /// The scenarios that fail the sweep because most of their runs have tested nothing, each with these runs.
+    pub(crate) fn mostly_vacuous(&self) -> impl Iterator<Item = (&ScenarioRow, &Vacuous)> {
+        self.scenarios.iter().filter(|row| row.is_mostly_vacuous).filter_map(|row| Some((row, row.vacuous.as_ref()?)))
+    }
+
+    /// The state of a failure's bug across commits, if the sweep has a folder of results.
+    pub(crate) fn trend_of(&self, failure: &Failure) -> Option<&Bug> {
+        self.trends.as_ref()?.bug(&failure.system, &failure.signature)
+    }
+
+    /// Whether the sweep ended before it had done what was asked, and not by a limit of its own. A sweep without a run
+    /// counts as cut, because it has tested nothing.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.interrupted || !self.unfinished.is_empty() || self.counts.runs == 0
+    }
+}
+
+impl Deref for ScenarioRow {
+    type Target = Swept;
+
+    fn deref(&self) -> &Swept {
+        &self.swept
+    }
+}
+
+/// The counters of client operations, by outcome.
+pub(crate) const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
+
+impl ScenarioRow {
+    /// The injected faults.
+    pub(crate) fn faults(&self) -> u64 {
+        Fault::<()>::NAMES.iter().filter_map(|name| self.counters.get(*name)).sum()
+    }
+
+    /// The number of runs that tested nothing.
+    pub(crate) fn vacuous_runs(&self) -> u64 {
+        self.vacuous.as_ref().map_or(0, |vacuous| vacuous.runs)
+    }
+
+    /// The operations of clients.
+    pub(crate) fn operations(&self) -> u64 {
+        OPERATIONS.iter().filter_map(|name| self.counters.get(*name)).sum()
+    }
+
+    /// The kinds of operation that clients have invoked, and that have succeeded in no run.
+    pub(crate) fn kinds_without_success(&self) -> impl Iterator<Item = &str> {
+        let zeros = self.counters.iter().filter(|(_, successes)| **successes == 0);
+        zeros.filter_map(|(name, _)| name.strip_prefix("op.")?.strip_suffix(".ok"))
+    }
+
+    /// The runs that passed in spite of a declared or known failure.
+    pub(crate) fn declared(&self) -> Option<String> {
+        let runs = text::count(self.counters.get(DECLARED).copied().unwrap_or(0), "run");
+        let declared =
+            (!self.fails.is_empty()).then(|| format!("{runs} failed as declared: {}", self.fails.join(", ")));
+        let known = self.counters.iter().filter_map(|(name, &runs)| Some((name.strip_prefix(KNOWN)?, runs)));
+        let known = known.map(|(signature, runs)| format!("{} with the known {signature}", text::count(runs, "run")));
+        declared.into_iter().chain(known).reduce(|all, next| format!("{all}; {next}"))
+    }
+}
+
+/// Converts nanoseconds for the summary, saturating at 584 years.
+fn nanos(virtual_ns: u128) -> u64 {
+    u64::try_from(virtual_ns).unwrap_or(u64::MAX)
+}
+
+fn seconds(virtual_ns: u64) -> f64 {
+    virtual_ns as f64 / 1e9
+}
+
+/// The rows of the scenarios, and those of their systems.
+fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<String, SystemRow>) {
+    let mut systems: BTreeMap<&str, Metrics> = BTreeMap::new();
+    let mut rows = Vec::new();
+    let counters = totals.counters.by_scenario(scenarios.len());
+    for (index, ((swept, row), counters)) in scenarios.iter().zip(&totals.rows).zip(counters).enumerate() {
+        let Row { counts, took, metrics, .. } = row;
+        systems.entry(&swept.system).or_default().add(metrics);
+        let (virtual_ns, saturation) = (nanos(row.virtual_ns), totals.coverage.saturation(index, counts.runs));
+        rows.push(ScenarioRow {
+            swept: swept.clone(),
+            counts: *counts,
+            harness_failures: row.broken + row.differing,
+            virtual_seconds: seconds(virtual_ns),
+            virtual_ns,
+            run_seconds: took.as_secs_f64(),
+            counters,
+            metrics: metrics.into(),
+            situations: saturation.situations,
+            own_situations: 0,
+            saturation: (counts.runs > WINDOW).then_some(saturation),
+            abandoned: row.is_abandoned(),
+            vacuous: row.vacuous.clone(),
+            is_mostly_vacuous: false,
+        });
+    }
+    for system in systems.keys() {
+        let own = totals.coverage.own((0..scenarios.len()).filter(|index| scenarios[*index].system == *system));
+        own.into_iter().for_each(|(index, situations)| rows[index].own_situations = situations);
+    }
+    let system = |(name, sum): (&str, Metrics)| (name.to_owned(), SystemRow { metrics: Figures::from(&sum) });
+    (rows, systems.into_iter().map(system).collect())
+}

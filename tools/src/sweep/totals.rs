@@ -1,0 +1,283 @@
+//! The totals of a sweep or of a shard. They add up in any order, and their size is bounded for any number of runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::AddAssign;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sim::Outcome;
+use sim::metric::Metrics;
+use sim::probe::MissedProbe;
+
+use super::bugs::Bugs;
+use super::counters::CounterTable;
+use super::coverage::Coverage;
+use super::definition::Definition;
+use super::planted::Search;
+use super::vacuous::Vacuous;
+use crate::base::text;
+use crate::exec::worker::death;
+
+/// Everything that a sweep adds up. A change of its serialized form needs a new [`FORMAT`].
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Totals {
+    /// All runs.
+    pub counts: Counts,
+    pub cost: Cost,
+    /// By scenario.
+    pub rows: Vec<Row>,
+    pub counters: CounterTable,
+    pub coverage: Coverage,
+    /// The distinct bugs.
+    pub bugs: Bugs,
+    /// In how many runs each `sometimes!` and `reachable!` held.
+    pub sometimes: BTreeMap<String, u64>,
+    /// The probes that some shard missed, and those of programs that some run missed.
+    pub never: BTreeSet<MissedProbe>,
+    /// Suspicious behaviour of systems that fails no run.
+    pub warnings: BTreeSet<Warning>,
+    /// The planted bugs that are on.
+    pub searches: Vec<Search>,
+    /// The planted bugs that are searched for in runs of their own.
+    pub canaries: Vec<Search>,
+    /// The digests of the kept runs that have drifted, by scenario.
+    pub drifted: BTreeMap<usize, String>,
+    /// Seeds that ran nondeterministically.
+    pub differing: RunErrors,
+    /// The nondeterministic runs by scenario and seed, so that none is counted twice.
+    pub unrepeated: BTreeSet<(usize, u64)>,
+    /// Runs that the harness could not make.
+    pub broken: RunErrors,
+    /// The scenario that turned out to be wrong, with the seed that showed it. The sweep ends there.
+    pub bad_scenario: Option<RunError>,
+}
+
+/// The version of the serialized forms of [`Totals`] and [`Definition`].
+pub(crate) const FORMAT: u32 = 3;
+
+impl Totals {
+    /// The totals of no run.
+    pub(crate) fn new(Definition { request, scenarios, .. }: &Definition) -> Totals {
+        let searches = |names: &[String]| names.iter().map(|name| Search::new(name)).collect();
+        Totals {
+            rows: vec![Row::default(); scenarios.len()],
+            searches: searches(&request.planted),
+            canaries: searches(&request.canaries),
+            ..Totals::default()
+        }
+    }
+
+    /// The number of runs that were tried.
+    pub(crate) fn made(&self) -> u64 {
+        self.counts.runs + self.broken.count
+    }
+
+    /// Counts the runs of a system that seemed to hang as runs that were too slow.
+    pub(super) fn retract_hang(&mut self, system: String) {
+        let Some(mut bug) = self.bugs.by_identity.remove(&(system.clone(), death::HANG.to_owned())) else { return };
+        for (&scenario, &runs) in &bug.scenarios {
+            for counts in [&mut self.counts, &mut self.rows[scenario].counts] {
+                (counts.failed, counts.unknown) = (counts.failed - runs, counts.unknown + runs);
+            }
+        }
+        let failure = death::unconfirmed_hang();
+        (bug.best.signature, bug.best.explanation) = (failure.signature, failure.explanation);
+        self.bugs.insert((system, failure.identity), bug);
+    }
+
+    /// Adds another shard of the same sweep.
+    pub(crate) fn add(&mut self, other: Totals) {
+        // All fields, so that a new one is not forgotten here.
+        let Totals {
+            counts,
+            cost,
+            rows,
+            counters,
+            coverage,
+            bugs,
+            sometimes,
+            never,
+            warnings,
+            searches,
+            canaries,
+            drifted,
+            differing,
+            unrepeated,
+            broken,
+            bad_scenario,
+        } = other;
+        self.counts += counts;
+        self.cost.add(cost);
+        self.rows.iter_mut().zip(rows).for_each(|(row, other)| row.add(&other));
+        self.counters.add(counters);
+        self.coverage.add(coverage);
+        self.bugs.add(bugs);
+        sometimes.into_iter().for_each(|(name, runs)| *self.sometimes.entry(name).or_default() += runs);
+        self.never.extend(never);
+        self.warnings.extend(warnings);
+        self.searches.iter_mut().zip(searches).for_each(|(search, other)| search.add(other));
+        self.canaries.iter_mut().zip(canaries).for_each(|(search, other)| search.add(other));
+        self.drifted.extend(drifted);
+        self.differing.add(differing);
+        self.unrepeated.extend(unrepeated);
+        self.broken.add(broken);
+        self.bad_scenario = self.bad_scenario.take().into_iter().chain(bad_scenario).min_by_key(RunError::place);
+    }
+}
+
+/// The number of runs by outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Counts {
+    /// All finished runs.
+    pub runs: u64,
+    /// Runs without a violation.
+    pub passed: u64,
+    /// Runs with a violation.
+    pub failed: u64,
+    /// Runs in which a check gave up, that tested nothing, or that exceeded a limit.
+    pub unknown: u64,
+}
+
+impl Counts {
+    pub(super) fn add_run(&mut self, outcome: Outcome) {
+        self.runs += 1;
+        match outcome {
+            Outcome::Pass => self.passed += 1,
+            Outcome::Fail => self.failed += 1,
+            Outcome::Unknown => self.unknown += 1,
+        }
+    }
+
+    /// `N runs, P passed, F failed, U unknown`
+    pub(crate) fn line(self) -> String {
+        let Counts { runs, passed, failed, unknown } = self;
+        format!("{}, {passed} passed, {failed} failed, {unknown} unknown", text::count(runs, "run"))
+    }
+}
+
+impl AddAssign for Counts {
+    fn add_assign(&mut self, other: Counts) {
+        self.runs += other.runs;
+        self.passed += other.passed;
+        self.failed += other.failed;
+        self.unknown += other.unknown;
+    }
+}
+
+/// The resources that the runs used.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Cost {
+    /// When the first attempt began, in milliseconds since 1970; 0 before that.
+    pub began_ms: u64,
+    /// The wall-clock time of all attempts of a shard, or of the slowest shard.
+    pub wall: Duration,
+    /// The CPU time of all processes.
+    pub cpu: Duration,
+    /// The number of parallel runs.
+    pub jobs: usize,
+}
+
+impl Cost {
+    fn add(&mut self, other: Cost) {
+        self.began_ms = if self.began_ms == 0 { other.began_ms } else { self.began_ms.min(other.began_ms) };
+        self.wall = self.wall.max(other.wall);
+        self.cpu += other.cpu;
+        self.jobs += other.jobs;
+    }
+}
+
+/// The totals of one scenario.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Row {
+    /// The number of runs by outcome.
+    pub counts: Counts,
+    /// The total virtual time of the runs, in nanoseconds.
+    pub virtual_ns: u128,
+    /// The total real time of the runs.
+    pub took: Duration,
+    /// The metrics of the system.
+    pub metrics: Metrics,
+    /// The number of runs that the harness could not make.
+    pub broken: u64,
+    /// The number of runs that were nondeterministic.
+    pub differing: u64,
+    /// The number of runs that hung or ran out of time.
+    pub hangs: u64,
+    /// The runs that tested nothing.
+    pub vacuous: Option<Vacuous>,
+}
+
+/// A sweep abandons a scenario after so many hangs, since each costs a whole timeout.
+pub(crate) const MAX_HANGS: u64 = 3;
+
+impl Row {
+    fn add(&mut self, other: &Row) {
+        self.counts += other.counts;
+        self.virtual_ns += other.virtual_ns;
+        self.took += other.took;
+        self.metrics.add(&other.metrics);
+        self.broken += other.broken;
+        self.differing += other.differing;
+        self.vacuous = Vacuous::sum(self.vacuous.take(), other.vacuous.clone());
+        // Each shard abandons a scenario on its own.
+        self.hangs = self.hangs.max(other.hangs);
+    }
+
+    /// Whether the scenario gets no further run.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.hangs >= MAX_HANGS
+    }
+}
+
+/// A run in which the harness failed, so that it has no verdict on the system.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RunError {
+    /// The scenario.
+    pub scenario: String,
+    /// The seed.
+    pub seed: u64,
+    /// The error.
+    pub what: String,
+    /// The command that runs it again.
+    pub replay: String,
+}
+
+impl RunError {
+    fn place(&self) -> (u64, String) {
+        (self.seed, self.scenario.clone())
+    }
+}
+
+/// Harness failures: how many, and the first few.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct RunErrors {
+    /// The number of failures.
+    pub count: u64,
+    /// The first few.
+    pub first: Vec<RunError>,
+}
+
+/// How many harness failures of a sort are kept.
+const KEPT: usize = 5;
+
+impl RunErrors {
+    pub(super) fn add_run(&mut self, error: RunError) {
+        self.add(RunErrors { count: 1, first: vec![error] });
+    }
+
+    fn add(&mut self, other: RunErrors) {
+        self.count += other.count;
+        self.first.extend(other.first);
+        self.first.sort_by_key(RunError::place);
+        self.first.truncate(KEPT);
+    }
+}
+
+/// Suspicious behaviour of a system.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Warning {
+    /// The system.
+    pub system: String,
+    /// The text of the warning.
+    pub text: String,
+}

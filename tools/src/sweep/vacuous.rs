@@ -1,0 +1,51 @@
+//! The runs of a sweep that have [tested nothing](sim::Report::vacuous).
+//!
+//! An occasional one is no bug: faults may well keep every write of a short run from succeeding. But a scenario in
+//! which most runs are vacuous gives no evidence, and fails the sweep.
+
+use serde::{Deserialize, Serialize};
+use sim::Report;
+
+use crate::base::text::count;
+use crate::exec::subject::Subject;
+
+/// Some vacuous runs of one scenario.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Vacuous {
+    /// Their number.
+    pub runs: u64,
+    /// The lowest of their seeds. The other fields are about its run.
+    pub seed: u64,
+    /// The requirement that it does not meet.
+    pub signature: String,
+    /// What its clients have tried.
+    pub explanation: String,
+    /// The command that replays it.
+    pub replay: String,
+}
+
+impl Vacuous {
+    /// The run, if it has tested nothing. A run that shows a bug always counts.
+    pub(super) fn of_run(subject: &Subject<'_>, report: &Report) -> Option<Vacuous> {
+        let vacuous = report.vacuous.as_ref().filter(|_| report.failure.is_none() || report.is_only_vacuous())?;
+        Some(Vacuous {
+            runs: 1,
+            seed: report.seed,
+            signature: vacuous.signature.clone(),
+            explanation: vacuous.explanation.clone(),
+            replay: subject.replay_line(report.seed),
+        })
+    }
+
+    /// Adds up the vacuous runs of two parts of a sweep.
+    pub(super) fn sum(one: Option<Vacuous>, other: Option<Vacuous>) -> Option<Vacuous> {
+        let runs = one.iter().chain(&other).map(|vacuous| vacuous.runs).sum();
+        let first = one.into_iter().chain(other).min_by_key(|vacuous| vacuous.seed)?;
+        Some(Vacuous { runs, ..first })
+    }
+
+    /// `3 of 20 runs tested nothing`
+    pub(crate) fn share_of(&self, runs: u64) -> String {
+        format!("{} of {} tested nothing", self.runs, count(runs, "run"))
+    }
+}
