@@ -1,10 +1,10 @@
 //! A register that a server keeps in memory, and loses in a crash.
 use std::{cell::Cell, rc::Rc, time::Duration};
 
+use seedbed::check::Linearizable;
+use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
+use seedbed::{Client, Cluster, Manifest, RunOptions, Scenario, System, node, rand, rpc, time};
 use serde::{Deserialize, Serialize};
-use sim::check::Linearizable;
-use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use sim::{Client, Cluster, Manifest, RunOptions, Scenario, System, node, rand, rpc, time};
 
 struct Forgetful;
 #[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
@@ -38,7 +38,7 @@ async fn server(_: Rc<Params>) {
     }
 }
 
-async fn client(cx: Client<Params>, _: sim::NoArgs) {
+async fn client(cx: Client<Params>, _: seedbed::NoArgs) {
     let server = node::lookup("server-0").unwrap().port(1);
     while cx.running() {
         let op = if rand::chance(0.5) { Op::Read } else { Op::Write { value: rand::below(100) as i64 } };
@@ -54,6 +54,6 @@ async fn client(cx: Client<Params>, _: sim::NoArgs) {
 fn main() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/register.toml");
     let scenario = Scenario::load(path.as_ref()).unwrap();
-    let report = sim::run(&Forgetful, &scenario, 42, RunOptions::default()).unwrap();
+    let report = seedbed::run(&Forgetful, &scenario, 42, RunOptions::default()).unwrap();
     assert_eq!(report.failure.unwrap().signature, "linearizable");
 }

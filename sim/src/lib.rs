@@ -25,7 +25,7 @@
 //! | [`Client`], [`history`], [`OpError`], [`Phase`] | workloads, and the history of their operations |
 //! | [`check`], [`models`], [`ensure!`] | invariants, checks of histories and of crash images |
 //! | [`metric`] | consistency latency, recovery time, load balance |
-//! | [`#[sim::test]`](test), [`scenario_tests!`], [`testing`] | functions and scenarios as tests of `cargo test` |
+//! | [`#[seedbed::test]`](test), [`scenario_tests!`], [`testing`] | functions and scenarios as tests of `cargo test` |
 //! | [`simulate`], [`Simulation`], [`Sim`], [`fault`] | tests that drive a world by hand, without a scenario |
 //! | [`Time`], [`Size`], [`Rate`], [`Latency`] | values with units, for settings |
 //!
@@ -57,19 +57,20 @@
 //!
 //! # Existing code
 //!
-//! Code that uses `std::fs`, threads, sockets or tokio needs no changes: it runs as a [`program`], whose system calls go
-//! to the simulated disk, network and clocks of its node. `systems/adapters` tests SQLite, redb and others in this way,
-//! with a kit that has the workload and the checks for any storage engine.
+//! Code that uses `std::fs`, threads, sockets or tokio needs no changes: it runs as a [`program`], whose system calls
+//! go to the simulated disk, network and clocks of its node. `systems/adapters` tests SQLite, redb and others in this
+//! way, with a kit that has the workload and the checks for any storage engine.
 //!
 //! # Rules for code under test
 //!
-//! Native code under test is ordinary async Rust. It uses `sim::time`, `sim::task`, `sim::net`, `sim::rpc`, `sim::fs`,
-//! `sim::rand`, `sim::sync`, [`select!`] and [`node_local!`] in place of tokio and std. std's `Instant::now`,
-//! `SystemTime::now` and `HashMap` order are deterministic inside a run, but show the simulator's clock instead of the
-//! node's. A call that would reach the real machine (files, sockets, threads, child processes, a sleep in real time)
-//! fails the run, and the failure names the call, its caller and what to use instead: the table in [`boundary`] says
-//! what is virtual, what is refused, and what only a sweep with `--verify` finds. `tokio::time`, `tokio::spawn` and
-//! mutable statics are not supported; `systems/clippy.toml` finds them before a run does.
+//! Native code under test is ordinary async Rust. It uses `seedbed::time`, `seedbed::task`, `seedbed::net`,
+//! `seedbed::rpc`, `seedbed::fs`, `seedbed::rand`, `seedbed::sync`, [`select!`] and [`node_local!`] in place of tokio
+//! and std. std's `Instant::now`, `SystemTime::now` and `HashMap` order are deterministic inside a run, but show the
+//! simulator's clock instead of the node's. A call that would reach the real machine (files, sockets, threads, child
+//! processes, a sleep in real time) fails the run, and the failure names the call, its caller and what to use instead:
+//! the table in [`boundary`] says what is virtual, what is refused, and what only a sweep with `--verify` finds.
+//! `tokio::time`, `tokio::spawn` and mutable statics are not supported; `systems/clippy.toml` finds them before a run
+//! does.
 //!
 //! # Layers
 //!
@@ -91,12 +92,12 @@
 
 #[cfg(not(madsim))]
 compile_error!(
-    "`sim` needs `--cfg madsim`. The workspace's .cargo/config.toml sets it, but RUSTFLAGS in the environment replaces \
+    "`seedbed` needs `--cfg madsim`. The workspace's .cargo/config.toml sets it, but RUSTFLAGS in the environment replaces \
      that: unset RUSTFLAGS, or add `--cfg madsim` to it."
 );
 
 // `event!` names the crate in an attribute, where `$crate` is not allowed.
-extern crate self as sim;
+extern crate self as seedbed;
 
 mod api;
 mod base;
@@ -129,13 +130,13 @@ pub use host::job::{Job, WaitError};
 pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
 pub use host::{Injected, Sim};
 pub use kernel::{CpuModel, Policy};
-/// Makes a test of each scenario of a folder: `sim::scenario_tests!("scenarios", MySystem, seeds = 10);`
+/// Makes a test of each scenario of a folder: `seedbed::scenario_tests!("scenarios", MySystem, seeds = 10);`
 ///
 /// The folder is named as `cargo dst` is given it. It is looked for beside the source file, and then in each folder
 /// above, up to the root of the workspace. If there is none with a scenario, the tests do not compile.
 ///
 /// One or more systems follow the folder: values of types that implement [`System`], or `*boxed` for a boxed
-/// [`DynSystem`]. The options `seeds` and `crate` are those of [`#[sim::test]`](test).
+/// [`DynSystem`]. The options `seeds` and `crate` are those of [`#[seedbed::test]`](test).
 ///
 /// The test of `scenarios/kv/slow-leader.toml` is `scenario::kv_slow_leader`. It passes if each run passes.
 /// `[expect.sweep]` is left to sweeps. A failure prints the commands that replay, shrink and explain it. [`testing`]
@@ -160,20 +161,20 @@ pub use macros::scenario_tests;
 /// | `seeds = 100` | the number of seeds, a constant | 1 |
 /// | `timeout = Duration::from_secs(5)` | the virtual time that an `async fn` may take | an hour |
 /// | `world = Simulation::builder().plant(["bug"])` | the [settings](SimulationBuilder), except for the seed | the defaults |
-/// | `crate = seedbed` | the name of this crate, if `Cargo.toml` gives it another | `sim` |
+/// | `crate = sim` | the name of this crate, if `Cargo.toml` gives it another | `seedbed` |
 ///
 /// ```test_harness
 /// use std::time::Duration;
-/// use sim::{Sim, WaitError, fs, time};
+/// use seedbed::{Sim, WaitError, fs, time};
 ///
-/// #[sim::test(seeds = 10)]
+/// #[seedbed::test(seeds = 10)]
 /// async fn a_file_is_read_as_it_was_written() -> std::io::Result<()> {
 ///     fs::File::create("file").await?.write_all_at(b"text", 0).await?;
 ///     assert_eq!(fs::read("file").await?, b"text");
 ///     Ok(())
 /// }
 ///
-/// #[sim::test]
+/// #[seedbed::test]
 /// fn a_crash_ends_the_tasks_of_a_node(sim: &Sim) -> Result<(), WaitError> {
 ///     let second = Duration::from_secs(1);
 ///     let (crashes, stays) = (sim.client("a", time::sleep(second)), sim.client("b", time::sleep(2 * second)));

@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fs::{File, OpenOptions};
-use sim::simulate;
+use seedbed::fs::{File, OpenOptions};
+use seedbed::simulate;
 
 fn resident() -> u64 {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();

@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use sim::fs::{self, File};
-use sim::program::{Executable, Program};
-use sim::{Simulated, Simulation};
+use seedbed::fs::{self, File};
+use seedbed::program::{Executable, Program};
+use seedbed::{Simulated, Simulation};
 
 const SECTOR: u64 = 512;
 const WRITES: u64 = 100_000;
@@ -66,7 +66,7 @@ fn a_thousand_crashes_of_a_program_leave_nothing() {
     let path = Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "subject").prepare().unwrap();
     let mappings = || std::fs::read_to_string("/proc/self/maps").unwrap().lines().count();
     let descriptors = || std::fs::read_dir("/proc/self/fd").unwrap().count();
-    let run = sim::simulate(1, |sim| {
+    let run = seedbed::simulate(1, |sim| {
         let node = sim.node("a", move || Program::new(&path).arg("boots").serve());
         [50, 1000].map(|crashes| {
             for _ in 0..crashes {
@@ -93,7 +93,7 @@ fn a_large_mapping_of_a_sparse_file_takes_no_memory() {
         open.filter(|file| file.len() == 1 << 30).map(|file| file.blocks() * SECTOR).sum()
     };
     let before = resident();
-    let run = sim::simulate(1, |sim| {
+    let run = seedbed::simulate(1, |sim| {
         sim.node("a", move || Program::new(&path).arg("sparse").serve());
         sim.run_for(Duration::from_secs(1));
         (resident().saturating_sub(before), in_files())

@@ -11,7 +11,7 @@ use kv::store::{Command, Query, Store};
 use kv::{Params, server};
 use raft::Config;
 use rsm::{Outcome, PORT, Reads, Replica, Request, service};
-use sim::{simulate, task, time};
+use seedbed::{simulate, task, time};
 
 const CLIENTS: u64 = 100_000;
 const SESSIONS: usize = 10_000;

@@ -16,10 +16,10 @@ use std::sync::{Arc, Mutex, Once};
 use std::task::Poll;
 use std::time::Duration;
 
+use seedbed::check::{Check, Finished, Linearizable, Verdict, Violation};
+use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
+use seedbed::{Client, Cluster, Manifest, System, planted, time};
 use serde::{Deserialize, Serialize};
-use sim::check::{Check, Finished, Linearizable, Verdict, Violation};
-use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use sim::{Client, Cluster, Manifest, System, planted, time};
 
 struct Misbehaving;
 
@@ -155,7 +155,7 @@ static HAS_DIFFERED: AtomicBool = AtomicBool::new(false);
 /// How many runs this process has begun.
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
-async fn mixed(cx: Client<Params>, _: sim::NoArgs) {
+async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
     let runs = RUNS.fetch_add(1, Ordering::Relaxed) + 1;
     let params = &cx.params;
     let seed = seed();
@@ -171,7 +171,7 @@ async fn mixed(cx: Client<Params>, _: sim::NoArgs) {
                 || how.contains(&How::DifferOnce) && !HAS_DIFFERED.swap(true, Ordering::Relaxed));
         if value == 5 && how.contains(&How::Poll) {
             for _ in 0..runs {
-                sim::task::yield_now().await;
+                seedbed::task::yield_now().await;
             }
         }
         if value == 5 && how.contains(&How::Timer) {
@@ -252,7 +252,7 @@ impl Drop for Locks {
 fn held_by_another() -> Locks {
     let lock = Arc::new(Mutex::new(()));
     let held = lock.clone();
-    sim::task::spawn(async move {
+    seedbed::task::spawn(async move {
         let _held = held.lock();
         std::future::pending::<()>().await;
     });

@@ -3,10 +3,10 @@
 
 use std::process::ExitCode;
 
+use seedbed::models::{RegisterOp, RegisterRet};
+use seedbed::program::Executable;
+use seedbed::{Client, Cluster, Manifest, NoArgs, System};
 use serde::{Deserialize, Serialize};
-use sim::models::{RegisterOp, RegisterRet};
-use sim::program::Executable;
-use sim::{Client, Cluster, Manifest, NoArgs, System};
 
 struct Ticking;
 
@@ -26,7 +26,7 @@ impl System for Ticking {
         m.client_role("client").ops::<RegisterOp>().workload("read", read);
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
         m.role("server", async |params: std::rc::Rc<Params>| {
-            let ticker = sim::program::Program::new("ticker").args(&params.args);
+            let ticker = seedbed::program::Program::new("ticker").args(&params.args);
             ticker.mount(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program"), "/etc/ticker").serve().await;
         });
     }

@@ -5,12 +5,12 @@
 //! `cargo dst new system NAME` writes a complete crate of about 200 lines to start from: a lock service with clients,
 //! an invariant, scenarios and a planted bug. The rest of this section explains its parts.
 //!
-//! A system implements [`sim::System`]. A binary that passes the system to [`main()`] has all commands:
+//! A system implements [`seedbed::System`]. A binary that passes the system to [`main()`] has all commands:
 //!
 //! ```no_run
 //! use std::process::ExitCode;
 //!
-//! use sim::{Cluster, Manifest, NoArgs, System};
+//! use seedbed::{Cluster, Manifest, NoArgs, System};
 //!
 //! struct Nothing;
 //!
@@ -31,7 +31,7 @@
 //!
 //! Three more steps complete the setup:
 //!
-//! 1. `.cargo/config.toml` sets the flag that `sim` needs, and the alias that the printed replay lines use:
+//! 1. `.cargo/config.toml` sets the flag that `seedbed` needs, and the alias that the printed replay lines use:
 //!
 //!    ```toml
 //!    [build]
@@ -44,7 +44,7 @@
 //! 2. The folder `scenarios/` has the scenario files, which `cargo dst sweep` runs by default.
 //!
 //!    A planted bug names its scenarios as the files in `scenarios/SYSTEM/` are named, without `.toml`: see
-//!    [`found_by`](sim::system::Planted::found_by). A sweep with `--canary NAME` fails unless it finds the bug.
+//!    [`found_by`](seedbed::system::Planted::found_by). A sweep with `--canary NAME` fails unless it finds the bug.
 //!
 //! 3. CI runs `cargo dst sweep --seeds 1000 --verify --json`. The exit code is the verdict ([`Exit`]), and the last
 //!    line of output is the summary.
@@ -80,7 +80,7 @@ mod sweep;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use sim::DynSystem;
+use seedbed::DynSystem;
 
 pub use base::build::set_commit;
 pub use base::exit::Exit;

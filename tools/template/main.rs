@@ -10,11 +10,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::On;
+use seedbed::history::Op;
+use seedbed::{Client, Cluster, Manifest, NoArgs, System, event, fs, node, observe, planted, rand, rpc, time};
 use serde::{Deserialize, Serialize};
-use sim::check::{Invariant, Violation};
-use sim::event::On;
-use sim::history::Op;
-use sim::{Client, Cluster, Manifest, NoArgs, System, event, fs, node, observe, planted, rand, rpc, time};
 
 const PORT: u16 = 1;
 /// A lock is free again when its lease expires: a holder that crashes does not block it for ever.
@@ -203,10 +203,10 @@ fn main() -> ExitCode {
 
 // ---- for `cargo test` ---------------------------------------------------------------------------------------------
 
-sim::scenario_tests!("scenarios", FirstLock, seeds = 10);
+seedbed::scenario_tests!("scenarios", FirstLock, seeds = 10);
 
-#[sim::test(seeds = 20)]
-fn a_token_survives_a_crash(sim: &sim::Sim) -> Result<(), Box<dyn std::error::Error>> {
+#[seedbed::test(seeds = 20)]
+fn a_token_survives_a_crash(sim: &seedbed::Sim) -> Result<(), Box<dyn std::error::Error>> {
     let server = sim.node("server", || async {});
     sim.wait(sim.spawn(server, persist(7)), LEASE)??;
     sim.crash(server);
@@ -215,7 +215,7 @@ fn a_token_survives_a_crash(sim: &sim::Sim) -> Result<(), Box<dyn std::error::Er
     Ok(())
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn the_first_token_follows_zero() {
     assert_eq!(last_token().await.unwrap(), 0);
 }

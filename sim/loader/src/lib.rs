@@ -1,6 +1,7 @@
 //! Loads executables into this process, and runs their threads up to the next system call.
 //!
-//! All unsafe code that programs need is here. The crate knows no simulation and answers no call: that is `sim`'s part.
+//! All unsafe code that programs need is here. The crate knows no simulation and answers no call: that is `seedbed`'s
+//! part.
 //!
 //! | file | contents |
 //! |---|---|

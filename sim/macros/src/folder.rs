@@ -1,4 +1,4 @@
-//! `sim::scenario_tests!`: a `#[test]` for each scenario file of a folder.
+//! `seedbed::scenario_tests!`: a `#[test]` for each scenario file of a folder.
 //!
 //! Cargo builds again when a file changes that the compiler has read, but not when a folder gets a new file. So one
 //! more test looks at the folder when it runs.
@@ -21,7 +21,7 @@ const ADDED: &str = "added_since_the_build";
 pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Result<TokenStream> {
     let (folder, systems, options) = arguments.parse2(input)?;
     let (home, files) = find(&folder.value(), source, package).map_err(|why| Error::new(folder.span(), why))?;
-    let (sim, seeds) = (options.sim(), options.seeds());
+    let (seedbed, seeds) = (options.seedbed(), options.seeds());
     let tests = files.iter().zip(names(&files)).map(|(file, name)| {
         let path = Path::new(&folder.value()).join(file).display().to_string();
         quote! {
@@ -52,10 +52,10 @@ pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Resul
 
         // Outside of the module, where the names of tests cannot hide those in the arguments.
         #[cfg(test)]
-        fn __scenario_test(name: &str, run: fn(&#sim::testing::Test, &[&dyn #sim::DynSystem], &::std::path::Path)) {
+        fn __scenario_test(name: &str, run: fn(&#seedbed::testing::Test, &[&dyn #seedbed::DynSystem], &::std::path::Path)) {
             let module = ::core::concat!(::core::module_path!(), "::scenario");
-            let test = #sim::testing::Test::in_module(module, name, #seeds);
-            run(&test, &[#(&#systems),*], &#sim::private::package(::core::env!("CARGO_MANIFEST_DIR")).join(#home));
+            let test = #seedbed::testing::Test::in_module(module, name, #seeds);
+            run(&test, &[#(&#systems),*], &#seedbed::private::package(::core::env!("CARGO_MANIFEST_DIR")).join(#home));
         }
     })
 }

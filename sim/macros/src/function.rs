@@ -1,4 +1,4 @@
-//! `#[sim::test]`: the function moves into a `#[test]` of the same name, which runs it in a world for each seed.
+//! `#[seedbed::test]`: the function moves into a `#[test]` of the same name, which runs it in a world for each seed.
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
@@ -15,19 +15,19 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     check(&function, &options)?;
 
     let ItemFn { attrs, vis, sig, block, .. } = &function;
-    let (name, sim, seeds) = (&sig.ident, options.sim(), options.seeds());
+    let (name, seedbed, seeds) = (&sig.ident, options.seedbed(), options.seeds());
     let has = |attribute| attrs.iter().any(|each| each.path().is_ident(attribute));
     let (is_ignored, should_panic) = (has("ignore"), has("should_panic"));
-    let world = options.get("world").unwrap_or_else(|| quote!(#sim::Simulation::builder()));
+    let world = options.get("world").unwrap_or_else(|| quote!(#seedbed::Simulation::builder()));
     // With these spans, the compiler reports a wrong type where it is written.
-    let verdict = |call| quote_spanned!(sig.output.span()=> #sim::private::TestResult::verdict(#call));
+    let verdict = |call| quote_spanned!(sig.output.span()=> #seedbed::private::TestResult::verdict(#call));
     let program = if let Some(argument) = sig.inputs.first() {
         let verdict = verdict(quote_spanned!(argument.span()=> #name(__sim)));
         quote_spanned!(argument.span()=> |__sim| #verdict)
     } else {
         let verdict = verdict(if sig.asyncness.is_some() { quote!(#name().await) } else { quote!(#name()) });
-        let timeout = options.get("timeout").unwrap_or_else(|| quote!(#sim::private::TIMEOUT));
-        quote!(|__sim| #sim::private::on_a_node(__sim, #timeout, ::std::boxed::Box::pin(async { #verdict })))
+        let timeout = options.get("timeout").unwrap_or_else(|| quote!(#seedbed::private::TIMEOUT));
+        quote!(|__sim| #seedbed::private::on_a_node(__sim, #timeout, ::std::boxed::Box::pin(async { #verdict })))
     };
     Ok(quote! {
         #[::core::prelude::v1::test]
@@ -35,7 +35,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
         #vis fn #name() {
             #sig #block
 
-            #sim::testing::Test::in_module(::core::module_path!(), ::core::stringify!(#name), #seeds)
+            #seedbed::testing::Test::in_module(::core::module_path!(), ::core::stringify!(#name), #seeds)
                 .function(#is_ignored, #should_panic, &|| #world, &#program);
         }
     })
@@ -44,7 +44,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
 fn check(ItemFn { attrs, sig, .. }: &ItemFn, options: &Options) -> Result<()> {
     if let Some(other) = attrs.iter().find(|each| each.path().segments.last().is_some_and(|last| last.ident == "test"))
     {
-        return Err(Error::new_spanned(other, "`#[sim::test]` makes the function a test: remove this attribute"));
+        return Err(Error::new_spanned(other, "`#[seedbed::test]` makes the function a test: remove this attribute"));
     }
     if !sig.generics.params.is_empty() {
         return Err(Error::new_spanned(&sig.generics, "a test cannot be generic"));

@@ -1,5 +1,5 @@
-//! The procedural macros of `sim`, which re-exports and documents them. They only declare tests: `sim::testing` runs
-//! them.
+//! The procedural macros of `seedbed`, which re-exports and documents them. They only declare tests: `seedbed::testing`
+//! runs them.
 
 mod folder;
 mod function;
@@ -9,13 +9,13 @@ use std::path::PathBuf;
 
 use proc_macro::{Span, TokenStream};
 
-#[allow(missing_docs, reason = "rustdoc would append it to the text in `sim`")]
+#[allow(missing_docs, reason = "rustdoc would append it to the text in `seedbed`")]
 #[proc_macro_attribute]
 pub fn test(options: TokenStream, item: TokenStream) -> TokenStream {
     function::expand(options.into(), item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
 }
 
-#[allow(missing_docs, reason = "rustdoc would append it to the text in `sim`")]
+#[allow(missing_docs, reason = "rustdoc would append it to the text in `seedbed`")]
 #[proc_macro]
 pub fn scenario_tests(input: TokenStream) -> TokenStream {
     let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());

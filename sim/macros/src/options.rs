@@ -45,8 +45,8 @@ impl Options {
     }
 
     /// The path of the simulator's crate.
-    pub(crate) fn sim(&self) -> TokenStream {
-        self.get("crate").unwrap_or_else(|| quote!(::sim))
+    pub(crate) fn seedbed(&self) -> TokenStream {
+        self.get("crate").unwrap_or_else(|| quote!(::seedbed))
     }
 
     /// The number of seeds, as a constant that does not compile if it is 0.

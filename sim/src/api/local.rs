@@ -42,7 +42,7 @@ impl<T: 'static> NodeLocal<T> {
 ///
 /// ```
 /// use std::cell::Cell;
-/// sim::node_local! {
+/// seedbed::node_local! {
 ///     /// Requests served by this incarnation.
 ///     static SERVED: Cell<u64> = Cell::new(0);
 /// }

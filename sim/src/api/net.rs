@@ -139,7 +139,7 @@ impl UdpSocket {
     /// The next datagram if one is waiting.
     ///
     /// ```
-    /// use sim::net::{Datagram, UdpSocket};
+    /// use seedbed::net::{Datagram, UdpSocket};
     ///
     /// /// Drains the socket, so that one disk sync serves the whole batch.
     /// async fn batch(socket: &UdpSocket) -> Vec<Datagram> {
@@ -172,7 +172,7 @@ fn foreign(world: &World, socket: &UdpSocket) -> ! {
     let name = &world.nodes[socket.local.node.index()].name;
     let UdpSocket { local, incarnation } = socket;
     panic!(
-        "sim: the socket of port {} belongs to incarnation {incarnation} of {name}, and is used by another: a socket \
+        "seedbed: the socket of port {} belongs to incarnation {incarnation} of {name}, and is used by another: a socket \
          is closed by a crash, and cannot move to another node; bind the port again",
         local.port
     );

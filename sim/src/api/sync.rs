@@ -8,10 +8,10 @@
 //! use std::rc::Rc;
 //! use std::time::Duration;
 //!
-//! use sim::sync::{RwLock, Semaphore};
-//! use sim::{task, time};
+//! use seedbed::sync::{RwLock, Semaphore};
+//! use seedbed::{task, time};
 //!
-//! let run = sim::simulate(1, |sim| {
+//! let run = seedbed::simulate(1, |sim| {
 //!     let worked = sim.client("client", async {
 //!         // Ten tasks, of which two work at a time.
 //!         let (permits, done) = (Rc::new(Semaphore::new(2)), Rc::new(RwLock::new(0)));

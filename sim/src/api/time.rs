@@ -330,7 +330,7 @@ pub fn interval(period: Duration) -> Interval {
 /// Ticks at `start` and then every `period`.
 ///
 /// ```
-/// use sim::time::{self, Duration};
+/// use seedbed::time::{self, Duration};
 ///
 /// /// Reports once a minute, for the first time after a second.
 /// async fn report(mut send: impl FnMut()) {

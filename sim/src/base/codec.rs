@@ -56,8 +56,8 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
 /// the run.
 ///
 /// ```
-/// use sim::codec::{self, Description};
-/// use sim::trace::{Data, Fields};
+/// use seedbed::codec::{self, Description};
+/// use seedbed::trace::{Data, Fields};
 ///
 /// codec::describe(br#"{"type":"ping","from":3}"#, || {
 ///     let data = Data::named("ping", Fields::Struct(vec![("from".into(), Data::Unsigned(3))]));

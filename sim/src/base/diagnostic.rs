@@ -16,7 +16,7 @@ pub enum Level {
 /// One problem of a scenario.
 ///
 /// ```
-/// use sim::scenario::Diagnostic;
+/// use seedbed::scenario::Diagnostic;
 ///
 /// let problem = Diagnostic::error("the quorum is larger than the cluster")
 ///     .key("quorum")

@@ -119,8 +119,8 @@ pub(crate) fn short(file: &str) -> &str {
 /// formatted only then.
 ///
 /// ```
-/// use sim::check::Violation;
-/// use sim::ensure;
+/// use seedbed::check::Violation;
+/// use seedbed::ensure;
 ///
 /// fn ascends(before: u64, now: u64) -> Result<(), Violation> {
 ///     ensure!(now >= before, "{now} follows {before}");

@@ -23,7 +23,7 @@ pub(crate) enum Purpose {
     Disk,
     /// Latency and errors of a disk's device.
     Device,
-    /// `sim::rand` as seen by the code on one node.
+    /// `seedbed::rand` as seen by the code on one node.
     Node,
     /// The times and targets of a fault rule.
     Nemesis,
@@ -100,10 +100,10 @@ impl Key {
     }
 }
 
-/// Sequential draws for a program outside the simulation. Code on a node uses [`sim::rand`](crate::rand).
+/// Sequential draws for a program outside the simulation. Code on a node uses [`seedbed::rand`](crate::rand).
 ///
 /// ```
-/// use sim::seed::{Seed, Sequence};
+/// use seedbed::seed::{Seed, Sequence};
 ///
 /// let (mut one, mut other) = (Sequence::of(Seed(7)), Sequence::of(Seed(7)));
 /// assert_eq!(one.draw(), other.draw());

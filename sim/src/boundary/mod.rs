@@ -1,9 +1,9 @@
 //! The process boundary: entered once per run, on a thread of its own.
 //!
-//! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the real
-//! machine. Most such calls go through the C library, so the program interposes its own versions of these functions:
-//! madsim defines some, `intercept` the others. They act on the threads of runs only. Code that needs files, threads
-//! or sockets runs as a [program](crate::program) instead, which has a C library of its own.
+//! Code under test is meant to reach the world through `seedbed` alone. Any other call would make a run depend on the
+//! real machine. Most such calls go through the C library, so the program interposes its own versions of these
+//! functions: madsim defines some, `intercept` the others. They act on the threads of runs only. Code that needs files,
+//! threads or sockets runs as a [program](crate::program) instead, which has a C library of its own.
 //!
 //! | call | behaviour in a run |
 //! |---|---|

@@ -22,13 +22,17 @@ impl Kind {
     /// The reason for the refusal, and the replacement.
     fn help(self) -> &'static str {
         match self {
-            Kind::Files => "real files are not part of a run: use `sim::fs`, or run the code as a `sim::program`",
-            Kind::Sockets => {
-                "real sockets and pipes are not part of a run: use `sim::net`, `sim::rpc` or `sim::program`"
+            Kind::Files => {
+                "real files are not part of a run: use `seedbed::fs`, or run the code as a `seedbed::program`"
             }
-            Kind::Threads => "a run is one thread: use `sim::task::spawn`, or run the code as a `sim::program`",
+            Kind::Sockets => {
+                "real sockets and pipes are not part of a run: use `seedbed::net`, `seedbed::rpc` or `seedbed::program`"
+            }
+            Kind::Threads => "a run is one thread: use `seedbed::task::spawn`, or run the code as a `seedbed::program`",
             Kind::Processes => "a run has no other processes: add a node, whose code is a role of the system",
-            Kind::Sleeps => "it blocks the simulator in real time, and no virtual time passes: use `sim::time::sleep`",
+            Kind::Sleeps => {
+                "it blocks the simulator in real time, and no virtual time passes: use `seedbed::time::sleep`"
+            }
             Kind::Clocks => fatal::CLOCK_HELP,
             Kind::Machine => {
                 "a run must not depend on the machine, its users and its load: make the value a parameter of the system"

@@ -19,11 +19,11 @@ use crate::base::Violation;
 ///
 /// ```
 /// use std::rc::Rc;
-/// use sim::check::{ImageCheck, Violation};
-/// use sim::event::On;
-/// use sim::{NoArgs, ensure, fs};
+/// use seedbed::check::{ImageCheck, Violation};
+/// use seedbed::event::On;
+/// use seedbed::{NoArgs, ensure, fs};
 ///
-/// sim::event! {
+/// seedbed::event! {
 ///     /// A server has acknowledged its log.
 ///     "example.acked" => pub struct Acked {
 ///         /// The length of the log.

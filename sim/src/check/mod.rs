@@ -102,8 +102,8 @@ impl Finished {
 /// An oracle on finished runs.
 ///
 /// ```
-/// use sim::check::{Check, Finished, Verdict, Violation};
-/// use sim::history::History;
+/// use seedbed::check::{Check, Finished, Verdict, Violation};
+/// use seedbed::history::History;
 ///
 /// /// Every operation has ended by the end of the run.
 /// struct AllEnd;
@@ -140,11 +140,11 @@ pub trait Check: 'static {
 /// ```
 /// use std::collections::BTreeMap;
 /// use std::time::Duration;
-/// use sim::check::{Invariant, Violation};
-/// use sim::event::On;
-/// use sim::{NodeId, observe, simulate};
+/// use seedbed::check::{Invariant, Violation};
+/// use seedbed::event::On;
+/// use seedbed::{NodeId, observe, simulate};
 ///
-/// sim::event! {
+/// seedbed::event! {
 ///     /// A node has won an election.
 ///     "example.became_leader" => pub struct BecameLeader {
 ///         /// Its term.

@@ -26,8 +26,8 @@ const RESOLUTION: Duration = Duration::from_millis(1);
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::net::UdpSocket;
-/// use sim::{WaitError, simulate, time};
+/// use seedbed::net::UdpSocket;
+/// use seedbed::{WaitError, simulate, time};
 ///
 /// let run = simulate(42, |sim| {
 ///     let server = sim.node("server", || async {
@@ -194,7 +194,7 @@ impl Sim {
     ///
     /// ```
     /// use std::time::Duration;
-    /// use sim::{WaitError, simulate, time};
+    /// use seedbed::{WaitError, simulate, time};
     ///
     /// let second = Duration::from_secs(1);
     /// let run = simulate(1, |sim| {

@@ -22,7 +22,7 @@ use crate::world::{self, Crash, RoleMain, boot, crash, set_main};
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::{net::UdpSocket, simulate, time};
+/// use seedbed::{net::UdpSocket, simulate, time};
 ///
 /// let run = simulate(42, |sim| {
 ///     let server = sim.node("server", || async {

@@ -42,8 +42,8 @@ pub fn simulate<R: Send>(seed: u64, program: impl FnOnce(&Sim) -> R + Send) -> R
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::net::{LinkConfig, UdpSocket};
-/// use sim::{Latency, Policy, Simulation, Time, time};
+/// use seedbed::net::{LinkConfig, UdpSocket};
+/// use seedbed::{Latency, Policy, Simulation, Time, time};
 ///
 /// let a_ms = Latency::Constant(Time::new(Duration::from_millis(1)));
 /// let simulation = Simulation::builder()

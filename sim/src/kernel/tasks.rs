@@ -69,7 +69,7 @@ impl Kernel {
     #[inline]
     pub(crate) fn here(&self) -> NodeId {
         if self.current.node == NodeId::HOST {
-            panic!("sim: called by the host program, outside of any node; call it from a node's task");
+            panic!("seedbed: called by the host program, outside of any node; call it from a node's task");
         }
         self.current.node
     }

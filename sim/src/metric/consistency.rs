@@ -15,8 +15,8 @@ use crate::api::history::{self, Ended, History};
 
 /// A fold over events and notes that decides when an operation is visible on all required nodes.
 ///
-/// The fold must not affect the run: no `sim::rand`, and no `HashMap` (each new map changes the keys of later maps on
-/// the thread).
+/// The fold must not affect the run: no `seedbed::rand`, and no `HashMap` (each new map changes the keys of later maps
+/// on the thread).
 pub trait Consistency: Default + 'static {
     /// Subscribes to the events of the fold.
     fn subscribe(on: &mut Watch<Self>);

@@ -16,8 +16,8 @@
 //! # Declaring metrics
 //!
 //! ```
-//! # use sim::{Cluster, Manifest, NoArgs, System, event};
-//! use sim::metric::{Keyed, OnEach};
+//! # use seedbed::{Cluster, Manifest, NoArgs, System, event};
+//! use seedbed::metric::{Keyed, OnEach};
 //!
 //! event! {
 //!     /// A client begins to write.

@@ -66,7 +66,7 @@ pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
 /// Declares event types. `dst list SYSTEM` shows the first paragraph of the doc comment of each.
 ///
 /// ```
-/// sim::event! {
+/// seedbed::event! {
 ///     /// A server won an election.
 ///     "raft.became_leader" => pub struct BecameLeader {
 ///         /// The term that it leads.
@@ -82,7 +82,7 @@ macro_rules! event {
     })+) => {$(
         $(#[$($attribute)*])*
         #[derive(Clone, Debug, PartialEq, Eq, Hash, $crate::private::serde::Serialize)]
-        #[serde(crate = "sim::private::serde")]
+        #[serde(crate = "seedbed::private::serde")]
         $vis struct $type { $($(#[$field_meta])* $field_vis $field: $field_type),* }
 
         impl $crate::event::Event for $type {

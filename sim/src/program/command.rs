@@ -123,7 +123,7 @@ impl Program {
     /// is `program:NAME:exit-CODE:CAUSE`. A scenario can then expect this exit, and no other with the same code.
     ///
     /// ```
-    /// let server = sim::program::Program::new("server").exit_cause("bad-log", "cannot read the log");
+    /// let server = seedbed::program::Program::new("server").exit_cause("bad-log", "cannot read the log");
     /// ```
     pub fn exit_cause(mut self, cause: &str, text: &str) -> Program {
         self.0.causes.push((text.to_owned(), cause.to_owned()));

@@ -9,12 +9,12 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use sim::program::{Executable, Program};
+//! use seedbed::program::{Executable, Program};
 //!
 //! Executable::installed("date").prepare()?;
-//! let run = sim::simulate(1, |sim| {
+//! let run = seedbed::simulate(1, |sim| {
 //!     let job = sim.client("a", async {
-//!         sim::time::sleep(Duration::from_secs(3600)).await;
+//!         seedbed::time::sleep(Duration::from_secs(3600)).await;
 //!         Program::new("date").arg("+%F %T").spawn().next_line().await
 //!     });
 //!     sim.wait(job, Duration::from_secs(4000))
@@ -120,9 +120,10 @@
 //!
 //! # Assertions
 //!
-//! The assertions of Antithesis' SDK, the crate `antithesis_sdk`, work without a change: see `tools/guide/assertions.md`.
-//! Each program has the variable `ANTITHESIS_SDK_LOCAL_OUTPUT`, which names the device `/dev/antithesis`. No fault acts
-//! on it, and each line takes effect inside of its `write`. Set the variable to `/dev/null` to ignore the assertions.
+//! The assertions of Antithesis' SDK, the crate `antithesis_sdk`, work without a change: see
+//! `tools/guide/assertions.md`. Each program has the variable `ANTITHESIS_SDK_LOCAL_OUTPUT`, which names the device
+//! `/dev/antithesis`. No fault acts on it, and each line takes effect inside of its `write`. Set the variable to
+//! `/dev/null` to ignore the assertions.
 //!
 //! | line | becomes |
 //! |---|---|

@@ -31,9 +31,9 @@ pub enum Stream {
     Schedule,
     /// The targets and durations of faults, and the firing of failpoints.
     Faults,
-    /// `sim::rand` on clients and operators: which operations there are, and when.
+    /// `seedbed::rand` on clients and operators: which operations there are, and when.
     Clients,
-    /// `sim::rand` on all other nodes, such as election timeouts.
+    /// `seedbed::rand` on all other nodes, such as election timeouts.
     Servers,
 }
 

@@ -8,7 +8,7 @@ use crate::base::{Failure, OPERATOR, Phase};
 /// Whether so many of the runs of a scenario are vacuous that together they do not pass: more than half.
 ///
 /// ```
-/// assert!(sim::is_mostly_vacuous(11, 20) && !sim::is_mostly_vacuous(10, 20));
+/// assert!(seedbed::is_mostly_vacuous(11, 20) && !seedbed::is_mostly_vacuous(10, 20));
 /// ```
 pub fn is_mostly_vacuous(vacuous: u64, runs: u64) -> bool {
     vacuous > runs / 2

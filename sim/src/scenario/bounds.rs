@@ -11,7 +11,7 @@ use crate::base::Time;
 /// Bounds on a counter: a minimum and an optional maximum. A bare value is a minimum.
 ///
 /// ```
-/// use sim::scenario::Bounds;
+/// use seedbed::scenario::Bounds;
 ///
 /// #[derive(serde::Deserialize)]
 /// struct Run {

@@ -26,9 +26,9 @@ impl<P> Client<P> {
     /// unknown.
     ///
     /// ```
-    /// # use sim::{Client, OpError, models::{KvOp, KvRet}};
+    /// # use seedbed::{Client, OpError, models::{KvOp, KvRet}};
     /// # async fn ask(op: &KvOp) -> Option<KvRet> { None }
-    /// async fn workload(cx: Client<()>, _: sim::NoArgs) {
+    /// async fn workload(cx: Client<()>, _: seedbed::NoArgs) {
     ///     let op = KvOp::Get { key: "k".into() };
     ///     // Without an answer, it may still be executed later.
     ///     let _value = cx.record(op.clone(), async { ask(&op).await.ok_or(OpError::Unknown) }).await;

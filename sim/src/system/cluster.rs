@@ -9,7 +9,7 @@ pub(super) const MAX_NODES: usize = 2_000;
 /// The nodes of a cluster, in order: at most 2,000.
 ///
 /// ```
-/// use sim::Cluster;
+/// use seedbed::Cluster;
 ///
 /// let mut cluster = Cluster::default();
 /// cluster.nodes("worker", 2).group("shard-1", "shard", 3).group("shard-2", "shard", 3);
@@ -59,8 +59,8 @@ impl Cluster {
     /// single parameters. [`Diagnostic::key`] puts the caret on a parameter.
     ///
     /// ```
-    /// use sim::Cluster;
-    /// use sim::scenario::Diagnostic;
+    /// use seedbed::Cluster;
+    /// use seedbed::scenario::Diagnostic;
     ///
     /// fn build(servers: usize, quorum: usize, cluster: &mut Cluster) {
     ///     cluster.nodes("server", servers);

@@ -57,9 +57,9 @@ pub struct NamedCheck {
 /// ```
 /// use std::time::Duration;
 ///
-/// use sim::check::Linearizable;
-/// use sim::models::{Kv, KvOp};
-/// use sim::{Client, Cluster, Manifest, NoArgs, Phase, System, time};
+/// use seedbed::check::Linearizable;
+/// use seedbed::models::{Kv, KvOp};
+/// use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System, time};
 ///
 /// /// A service whose servers and clients do nothing.
 /// struct Idle;
@@ -89,7 +89,7 @@ pub struct NamedCheck {
 ///     }
 /// }
 ///
-/// let description = sim::DynSystem::description(&Idle);
+/// let description = seedbed::DynSystem::description(&Idle);
 /// assert_eq!(description.roles, ["server", "client"]);
 /// assert_eq!(description.checks, ["linearizable"]);
 /// ```
@@ -272,7 +272,7 @@ impl<S: System> Manifest<S> {
     /// outside of the simulation. For parameters alone, use [`Cluster::refuse`](super::Cluster::refuse).
     ///
     /// ```
-    /// # use sim::{Manifest, NoArgs, System, scenario::Diagnostic};
+    /// # use seedbed::{Manifest, NoArgs, System, scenario::Diagnostic};
     /// # fn describe<S: System>(m: &mut Manifest<S>) {
     /// m.precondition("only-writer", |cx, _: NoArgs| match cx.count {
     ///     1 => Ok(()),

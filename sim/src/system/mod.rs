@@ -2,7 +2,7 @@
 //!
 //! [`System::describe`] declares roles, workloads, events, selectors, oracles and planted bugs. It needs no parameters,
 //! so it suffices for listing, validation and completion. [`System::build`] creates the nodes for given parameters. The
-//! system's code runs on those nodes and uses `sim::{time, task, net, rpc, fs, rand}`.
+//! system's code runs on those nodes and uses `seedbed::{time, task, net, rpc, fs, rand}`.
 //!
 //! A system declares the events that its own code and its libraries report; [`Manifest::events_in_module_of`] declares
 //! a whole module at once. A planted bug is declared in one place, with all that tests and tools need to search for it:

@@ -9,7 +9,7 @@ use crate::base::failure::is_of;
 /// The declaration of a planted bug: which oracles it breaks, and which scenarios find it.
 ///
 /// ```
-/// # fn describe<S: sim::System>(m: &mut sim::Manifest<S>) {
+/// # fn describe<S: seedbed::System>(m: &mut seedbed::Manifest<S>) {
 /// m.planted("kv.stale-read").breaks(["linearizable"]).found_by("reads", 15).found_by("swarm", 200);
 /// # }
 /// ```

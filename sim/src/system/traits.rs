@@ -42,11 +42,11 @@ pub struct NoArgs {}
 /// A fold over events that selects nodes by their current state, such as the leader or the primary.
 ///
 /// ```
-/// use sim::NodeId;
-/// use sim::event::{Crashed, On};
-/// use sim::system::Selector;
+/// use seedbed::NodeId;
+/// use seedbed::event::{Crashed, On};
+/// use seedbed::system::Selector;
 ///
-/// sim::event! {
+/// seedbed::event! {
 ///     /// A node holds the token.
 ///     "example.got_token" => pub struct GotToken {}
 /// }
@@ -69,8 +69,8 @@ pub struct NoArgs {}
 /// }
 /// ```
 ///
-/// A frozen run does not call selectors, so they must not affect the run: no `sim::rand`, and no `HashMap` (each new
-/// map changes the keys of later maps on the thread).
+/// A frozen run does not call selectors, so they must not affect the run: no `seedbed::rand`, and no `HashMap` (each
+/// new map changes the keys of later maps on the thread).
 pub trait Selector: Default + 'static {
     /// The name in scenario files.
     const NAME: &'static str;
@@ -88,11 +88,11 @@ pub trait Selector: Default + 'static {
 /// ```
 /// use std::collections::BTreeSet;
 ///
-/// use sim::NodeId;
-/// use sim::event::{Crashed, On};
-/// use sim::system::Protect;
+/// use seedbed::NodeId;
+/// use seedbed::event::{Crashed, On};
+/// use seedbed::system::Protect;
 ///
-/// sim::event! {
+/// seedbed::event! {
 ///     /// A node has a copy of the data in memory.
 ///     "example.copied" => pub struct Copied {}
 /// }

@@ -1,4 +1,4 @@
-//! The test of a function with `#[sim::test]`.
+//! The test of a function with `#[seedbed::test]`.
 
 use std::fmt::Debug;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Simulations in `cargo test`: what runs the tests of [`#[sim::test]`](crate::test) and of
+//! Simulations in `cargo test`: what runs the tests of [`#[seedbed::test]`](crate::test) and of
 //! [`scenario_tests!`](crate::scenario_tests).
 //!
 //! A test runs with the seeds from 0, and ends at the first one that fails. It then prints the command that repeats
@@ -115,7 +115,8 @@ impl Test {
 
 fn difference(first: &Ran, second: &Ran) -> String {
     let line = |ran: &Ran| format!("digest {}: {}", ran.digest, ran.verdict.as_ref().err().map_or("passed", |why| why));
-    let help = "look for state that outlives a run, such as a `static`, and for what `sim::boundary` passes through";
+    let help =
+        "look for state that outlives a run, such as a `static`, and for what `seedbed::boundary` passes through";
     format!("not deterministic: two runs differ\n  {}\n  {}\nhelp: {help}", line(first), line(second))
 }
 

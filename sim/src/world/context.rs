@@ -67,7 +67,7 @@ pub(crate) fn with_if_released<R>(f: impl FnOnce(&mut World) -> R) -> Option<R> 
 #[cold]
 #[track_caller]
 fn outside() -> ! {
-    panic!("sim: called outside of a simulation; enter one with `sim::simulate` or `sim::run`")
+    panic!("seedbed: called outside of a simulation; enter one with `seedbed::simulate` or `seedbed::run`")
 }
 
 /// Disables interception on this thread until it is dropped.

@@ -15,7 +15,7 @@ pub const FATAL_PREFIX: &str = "fatal[process:";
 
 /// The help text for a read of a real clock.
 pub(crate) const CLOCK_HELP: &str =
-    "this clock shows real time: use `sim::time::Instant::now` or `sim::time::SystemTime::now`";
+    "this clock shows real time: use `seedbed::time::Instant::now` or `seedbed::time::SystemTime::now`";
 
 static HANG_SIGNAL: OnceLock<i32> = OnceLock::new();
 

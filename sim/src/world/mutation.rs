@@ -22,7 +22,7 @@ use crate::trace::record::Kind;
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::{Mutation, Simulation, time};
+/// use seedbed::{Mutation, Simulation, time};
 ///
 /// let run = Simulation::builder().plant([Mutation::SleepEndsEarly.name()]).build()?.run(|sim| {
 ///     sim.node("a", || time::sleep(Duration::from_secs(2)));

@@ -51,7 +51,7 @@ pub(crate) struct Node {
     pub machine: Machine,
     /// The number of TCP connections that its code has accepted on each port, in all incarnations.
     pub accepted: Map<u16, u64>,
-    /// The stream behind `sim::rand`, and the number of draws so far.
+    /// The stream behind `seedbed::rand`, and the number of draws so far.
     pub random: Key,
     pub draws: u64,
     /// The values of `node_local!`, by the address of their variable.

@@ -6,8 +6,8 @@ use std::process::{Command, Output};
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime};
 
-use sim::Simulated;
-use sim::{simulate, time};
+use seedbed::Simulated;
+use seedbed::{simulate, time};
 
 /// Lets a node do this once.
 fn on_a_node(seed: u64, code: fn()) -> Simulated<()> {
@@ -53,33 +53,35 @@ fn value(seed: u64, code: fn() -> String) -> String {
 #[test]
 fn files_are_refused() {
     refused("open", "(\"/etc/hostname\")", || drop(File::open("/etc/hostname")));
-    refused("open", "use `sim::fs`", || drop(fs::write("/tmp/never-written-by-a-run", b"x")));
-    refused("statx", "use `sim::fs`", || drop(fs::metadata("/etc/hostname")));
-    refused("opendir", "use `sim::fs`", || drop(fs::read_dir("/etc")));
-    refused("mkdir", "use `sim::fs`", || drop(fs::create_dir("/tmp/never-made-by-a-run")));
-    refused("unlink", "use `sim::fs`", || drop(fs::remove_file("/tmp/never-there")));
+    refused("open", "use `seedbed::fs`", || drop(fs::write("/tmp/never-written-by-a-run", b"x")));
+    refused("statx", "use `seedbed::fs`", || drop(fs::metadata("/etc/hostname")));
+    refused("opendir", "use `seedbed::fs`", || drop(fs::read_dir("/etc")));
+    refused("mkdir", "use `seedbed::fs`", || drop(fs::create_dir("/tmp/never-made-by-a-run")));
+    refused("unlink", "use `seedbed::fs`", || drop(fs::remove_file("/tmp/never-there")));
     refused("symlink", "(\"/never/there\")", || drop(std::os::unix::fs::symlink("/dev/null", "/never/there")));
-    refused("rename", "use `sim::fs`", || drop(fs::rename("/tmp/never-there", "/tmp/never-here")));
-    refused("readlink", "use `sim::fs`", || drop(fs::read_link("/proc/self/exe")));
-    refused("getcwd", "use `sim::fs`", || drop(std::env::current_dir()));
-    refused("read", "use `sim::fs`", || drop(std::io::stdin().read(&mut [0])));
+    refused("rename", "use `seedbed::fs`", || drop(fs::rename("/tmp/never-there", "/tmp/never-here")));
+    refused("readlink", "use `seedbed::fs`", || drop(fs::read_link("/proc/self/exe")));
+    refused("getcwd", "use `seedbed::fs`", || drop(std::env::current_dir()));
+    refused("read", "use `seedbed::fs`", || drop(std::io::stdin().read(&mut [0])));
     assert!(!fs::exists("/tmp/never-written-by-a-run").unwrap() && !fs::exists("/tmp/never-made-by-a-run").unwrap());
 }
 
 #[test]
 fn sockets_are_refused() {
-    refused("socket", "use `sim::net`", || drop(std::net::UdpSocket::bind("127.0.0.1:0")));
-    refused("socket", "use `sim::net`", || drop(std::net::TcpStream::connect("127.0.0.1:9")));
-    refused("socketpair", "use `sim::net`", || drop(std::os::unix::net::UnixStream::pair()));
-    refused("pipe2", "use `sim::net`", || drop(std::io::pipe()));
-    refused("getaddrinfo", "use `sim::net`", || drop(std::net::ToSocketAddrs::to_socket_addrs("example.invalid:1")));
+    refused("socket", "use `seedbed::net`", || drop(std::net::UdpSocket::bind("127.0.0.1:0")));
+    refused("socket", "use `seedbed::net`", || drop(std::net::TcpStream::connect("127.0.0.1:9")));
+    refused("socketpair", "use `seedbed::net`", || drop(std::os::unix::net::UnixStream::pair()));
+    refused("pipe2", "use `seedbed::net`", || drop(std::io::pipe()));
+    refused("getaddrinfo", "use `seedbed::net`", || {
+        drop(std::net::ToSocketAddrs::to_socket_addrs("example.invalid:1"))
+    });
 }
 
 #[test]
 fn threads_and_processes_are_refused() {
-    refused("pthread_create", "use `sim::task::spawn`", || drop(std::thread::Builder::new().spawn(|| ())));
+    refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::Builder::new().spawn(|| ())));
     // Here the refusal is the first failure, and std's panic the second.
-    refused("pthread_create", "use `sim::task::spawn`", || drop(std::thread::spawn(|| ())));
+    refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::spawn(|| ())));
     let (call, instead) = ("posix_spawnp", "add a node");
     refused(call, instead, || drop(Command::new("true").stdin(std::process::Stdio::null()).status()));
 }
@@ -91,22 +93,24 @@ fn threads_and_processes_are_refused() {
 fn what_only_c_code_calls_is_refused() {
     use std::ptr::{null, null_mut};
     refused("statvfs", "(\"/\")", || unsafe { _ = libc::statvfs(c"/".as_ptr(), null_mut()) });
-    refused("statfs", "use `sim::fs`", || unsafe { _ = libc::statfs(c"/".as_ptr(), null_mut()) });
-    refused("chown", "use `sim::fs`", || drop(std::os::unix::fs::chown("/tmp/never-there", None, None)));
-    refused("lchown", "use `sim::fs`", || drop(std::os::unix::fs::lchown("/tmp/never-there", None, None)));
-    refused("shm_open", "use `sim::fs`", || unsafe { _ = libc::shm_open(c"/never".as_ptr(), libc::O_CREAT, 0o600) });
-    refused("mkdtemp", "use `sim::fs`", || unsafe { _ = libc::mkdtemp(null_mut()) });
-    refused("poll", "use `sim::net`", || unsafe { _ = libc::poll(null_mut(), 0, 3_600_000) });
-    refused("select", "use `sim::net`", || unsafe {
+    refused("statfs", "use `seedbed::fs`", || unsafe { _ = libc::statfs(c"/".as_ptr(), null_mut()) });
+    refused("chown", "use `seedbed::fs`", || drop(std::os::unix::fs::chown("/tmp/never-there", None, None)));
+    refused("lchown", "use `seedbed::fs`", || drop(std::os::unix::fs::lchown("/tmp/never-there", None, None)));
+    refused("shm_open", "use `seedbed::fs`", || unsafe {
+        _ = libc::shm_open(c"/never".as_ptr(), libc::O_CREAT, 0o600)
+    });
+    refused("mkdtemp", "use `seedbed::fs`", || unsafe { _ = libc::mkdtemp(null_mut()) });
+    refused("poll", "use `seedbed::net`", || unsafe { _ = libc::poll(null_mut(), 0, 3_600_000) });
+    refused("select", "use `seedbed::net`", || unsafe {
         _ = libc::select(0, null_mut(), null_mut(), null_mut(), null_mut());
     });
-    refused("getifaddrs", "use `sim::net`", || unsafe { _ = libc::getifaddrs(null_mut()) });
+    refused("getifaddrs", "use `seedbed::net`", || unsafe { _ = libc::getifaddrs(null_mut()) });
     refused("popen", "add a node", || unsafe { _ = libc::popen(c"true".as_ptr(), c"r".as_ptr()) });
     refused("execv", "add a node", || unsafe { _ = libc::execv(c"/bin/true".as_ptr(), null()) });
     refused("execvpe", "add a node", || unsafe { _ = libc::execvpe(c"true".as_ptr(), null(), null()) });
     refused("fexecve", "add a node", || unsafe { _ = libc::fexecve(0, null(), null()) });
-    refused("sem_timedwait", "use `sim::time::sleep`", || unsafe { _ = libc::sem_timedwait(null_mut(), null()) });
-    refused("alarm", "use `sim::time", || unsafe { _ = libc::alarm(1) });
+    refused("sem_timedwait", "use `seedbed::time::sleep`", || unsafe { _ = libc::sem_timedwait(null_mut(), null()) });
+    refused("alarm", "use `seedbed::time", || unsafe { _ = libc::alarm(1) });
     refused("sysinfo", "a parameter of the system", || unsafe { _ = libc::sysinfo(null_mut()) });
     refused("getloadavg", "a parameter of the system", || unsafe { _ = libc::getloadavg(null_mut(), 3) });
     refused("getpwnam", "a parameter of the system", || unsafe { _ = libc::getpwnam(c"root".as_ptr()) });
@@ -161,9 +165,9 @@ fn raw(number: i64) -> i64 {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn raw_system_calls_are_refused_with_their_caller() {
-    refused("io_uring_setup", "use `sim::fs`", || _ = raw(libc::SYS_io_uring_setup));
-    refused("sync", "use `sim::fs`", || _ = raw(libc::SYS_sync));
-    refused("socket", "use `sim::net`", || _ = raw(libc::SYS_socket));
+    refused("io_uring_setup", "use `seedbed::fs`", || _ = raw(libc::SYS_io_uring_setup));
+    refused("sync", "use `seedbed::fs`", || _ = raw(libc::SYS_sync));
+    refused("socket", "use `seedbed::net`", || _ = raw(libc::SYS_socket));
     refused("setxattr", "is not simulated", || _ = raw(libc::SYS_setxattr));
     refused("syscall-9999", "is not simulated", || _ = raw(9999));
 }
@@ -191,8 +195,8 @@ fn what_is_refused_in_a_run_works_outside() {
 #[test]
 fn to_block_in_real_time_is_refused() {
     let began = Instant::now();
-    refused("clock_nanosleep", "use `sim::time::sleep`", || std::thread::sleep(Duration::from_secs(3600)));
-    refused("futex", "use `sim::time::sleep`", || std::thread::park_timeout(Duration::from_secs(3600)));
+    refused("clock_nanosleep", "use `seedbed::time::sleep`", || std::thread::sleep(Duration::from_secs(3600)));
+    refused("futex", "use `seedbed::time::sleep`", || std::thread::park_timeout(Duration::from_secs(3600)));
     assert!(began.elapsed() < Duration::from_secs(3000));
     // The virtual clock stands still, so that std waits again.
     let (output, text) = alone("boundary::waits_for_a_message_in_real_time");
@@ -381,7 +385,7 @@ fn a_refused_clock_names_its_caller() {
     let (output, text) = alone("boundary::reads_a_refused_clock");
     assert!(!output.status.success());
     assert!(text.contains("fatal[process:boundary:clock_gettime:sim/tests/it/boundary.rs] server-1"), "{text}");
-    assert!(text.contains("use `sim::time::Instant::now`"), "{text}");
+    assert!(text.contains("use `seedbed::time::Instant::now`"), "{text}");
 }
 
 #[test]
@@ -417,7 +421,7 @@ fn a_hang_names_its_place() {
 
 /// Asks the hanging run where it is, some time later, until it answers.
 fn ask_later() {
-    sim::boundary::report_hangs_on(libc::SIGUSR2).unwrap();
+    seedbed::boundary::report_hangs_on(libc::SIGUSR2).unwrap();
     std::thread::spawn(|| {
         loop {
             std::thread::sleep(Duration::from_millis(50));

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::{Sim, Simulation, codec, rpc, sync, task, time};
 use serde::{Deserialize, Serialize};
-use sim::trace::{Kind, Record, Recorder};
-use sim::{Sim, Simulation, codec, rpc, sync, task, time};
 
 #[derive(Serialize, Deserialize)]
 enum Ask {
@@ -25,7 +25,7 @@ impl rpc::Service for Tokens {
     type Reply = Answer;
 }
 
-sim::event! {
+seedbed::event! {
     "test.granted" => struct Granted {
         token: u8,
     }
@@ -67,11 +67,11 @@ fn served(sim: &Sim) {
         let woken = asked.clone();
         task::spawn(async move {
             woken.notified().await;
-            sim::observe!(Granted { token: 5 });
+            seedbed::observe!(Granted { token: 5 });
         });
         task::spawn(async {
             time::sleep(Duration::from_millis(1)).await;
-            sim::observe!(Granted { token: 9 });
+            seedbed::observe!(Granted { token: 9 });
         });
         loop {
             let incoming = server.recv().await;
@@ -154,14 +154,14 @@ fn causes_are_messages_wakes_spawns_timers_and_the_polls_of_a_task() {
 fn a_datagram_that_waited_in_its_mailbox_led_to_what_followed() {
     let records = recorded(1, |sim| {
         let lazy = sim.node("lazy", || async {
-            let socket = sim::net::UdpSocket::bind(1).unwrap();
+            let socket = seedbed::net::UdpSocket::bind(1).unwrap();
             time::sleep(Duration::from_millis(20)).await;
             // Nobody was woken for it.
             let datagram = socket.recv_from().await;
-            sim::observe!(Granted { token: datagram.payload[0] });
+            seedbed::observe!(Granted { token: datagram.payload[0] });
         });
         sim.node("eager", move || async move {
-            let socket = sim::net::UdpSocket::bind(1).unwrap();
+            let socket = seedbed::net::UdpSocket::bind(1).unwrap();
             socket.send_to(vec![7], lazy.port(1));
         });
         sim.run_for(Duration::from_millis(50));
@@ -175,7 +175,7 @@ fn a_datagram_that_waited_in_its_mailbox_led_to_what_followed() {
 fn a_fault_led_to_the_crash_and_its_end_to_the_boot() {
     let records = recorded(1, |sim| {
         let node = sim.node("a", || async { std::future::pending().await });
-        let crash = sim.inject(sim::fault::Fault::Crash(vec![node]));
+        let crash = sim.inject(seedbed::fault::Fault::Crash(vec![node]));
         sim.run_for(Duration::from_millis(5));
         drop(crash);
         sim.run_for(Duration::from_millis(5));

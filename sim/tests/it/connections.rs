@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::{Fault, InFlight};
-use sim::net::ConnectionEvent::{Broken, Message, Opened};
-use sim::net::{ConnectionEvent, Connections, LinkConfig};
-use sim::{NodeId, Sim, Simulation, Time, codec, node, select, time};
+use seedbed::fault::{Fault, InFlight};
+use seedbed::net::ConnectionEvent::{Broken, Message, Opened};
+use seedbed::net::{ConnectionEvent, Connections, LinkConfig};
+use seedbed::{NodeId, Sim, Simulation, Time, codec, node, select, time};
 
 const TIMEOUT: Duration = Duration::from_millis(100);
 const A: NodeId = NodeId::new(0);

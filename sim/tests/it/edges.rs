@@ -4,9 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::net::UdpSocket;
-use sim::{Simulation, simulate, task, time};
+use seedbed::fault::Fault;
+use seedbed::net::UdpSocket;
+use seedbed::{Simulation, simulate, task, time};
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -92,7 +92,7 @@ fn a_panic_of_the_program_leaves_no_world_behind_and_says_where() {
         sim.run_for(ms(1));
         panic!("the program's own mistake");
     })
-    .map(|run: sim::Simulated<()>| run.value)
+    .map(|run: seedbed::Simulated<()>| run.value)
     .unwrap_err()
     .to_string();
     assert!(error.contains("the program's own mistake") && error.contains("edges.rs:"), "{error}");
@@ -115,7 +115,7 @@ fn a_timer_at_the_end_of_time_never_fires_and_never_moves_time() {
 
 #[test]
 fn a_mostly_idle_node_is_no_livelock() {
-    for policy in [sim::Policy::Fifo, sim::Policy::Random] {
+    for policy in [seedbed::Policy::Fifo, seedbed::Policy::Random] {
         let run = Simulation::builder().seed(1).policy(policy).livelock_after(20_000).build().unwrap().run(|sim| {
             sim.node("a", || async {
                 for _ in 0..4 {
@@ -134,17 +134,17 @@ fn a_mostly_idle_node_is_no_livelock() {
 
 #[test]
 fn always_is_heard_from_the_program_too() {
-    let run = simulate(1, |_| sim::always!(1 + 1 == 3, "arithmetic"));
+    let run = simulate(1, |_| seedbed::always!(1 + 1 == 3, "arithmetic"));
     assert_eq!(run.unwrap().failures[0].signature, "always:arithmetic");
 }
 
-sim::event! {
+seedbed::event! {
     /// An event whose text asks the simulator for a name.
     "test.named" => struct Named { who: Who }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, serde::Serialize)]
-struct Who(sim::NodeId);
+struct Who(seedbed::NodeId);
 
 impl std::fmt::Debug for Who {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -157,10 +157,10 @@ fn an_events_debug_may_call_the_simulator() {
     let run = |record: bool| {
         let mut simulation = Simulation::builder().seed(1);
         if record {
-            simulation = simulation.recorder(sim::trace::Recorder::new(Box::new(|_| {})));
+            simulation = simulation.recorder(seedbed::trace::Recorder::new(Box::new(|_| {})));
         }
         let run = simulation.build().unwrap().run(|sim| {
-            sim.node("a", || async { sim::observe!(Named { who: Who(sim::node::this()) }) });
+            sim.node("a", || async { seedbed::observe!(Named { who: Who(seedbed::node::this()) }) });
             sim.run_for(ms(1));
         });
         run.unwrap()
@@ -179,7 +179,7 @@ fn a_pause_is_harmless_to_a_node_that_crashes_in_it() {
             async move {
                 let _socket = UdpSocket::bind(1).unwrap();
                 time::sleep(ms(10)).await;
-                log.borrow_mut().push(sim::node::incarnation());
+                log.borrow_mut().push(seedbed::node::incarnation());
                 std::future::pending::<()>().await;
             }
         });

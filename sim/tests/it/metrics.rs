@@ -6,12 +6,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use sim::history::Op;
-use sim::metric::{Histogram, Keyed, Metrics, OnEach};
-use sim::{
+use seedbed::history::Op;
+use seedbed::metric::{Histogram, Keyed, Metrics, OnEach};
+use seedbed::{
     Client, Cluster, DynSystem, Manifest, Outcome, Report, RunOptions, Scenario, System, node, observe, rpc, time,
 };
+use serde::{Deserialize, Serialize};
 
 /// It declares when writes are visible, and what work is.
 struct Store;
@@ -56,7 +56,7 @@ impl rpc::Service for Store {
     type Reply = bool;
 }
 
-sim::event! {
+seedbed::event! {
     "store.asked" => struct Asked { id: u64 }
     "store.stored" => struct Stored { id: u64 }
 }
@@ -121,7 +121,7 @@ async fn server(params: Rc<Params>) {
     }
 }
 
-async fn write(cx: Client<Params>, _: sim::NoArgs) {
+async fn write(cx: Client<Params>, _: seedbed::NoArgs) {
     let servers = node::of_role("server");
     let begun = time::now();
     let mut id = 0;
@@ -150,7 +150,7 @@ fn run_of(system: &dyn DynSystem, params: &str, rules: &str, freeze: bool) -> Re
     );
     let scenario = Scenario::parse("metrics.toml", &text).unwrap_or_else(|error| panic!("{error}"));
     let options = RunOptions { freeze, ..RunOptions::default() };
-    sim::run(system, &scenario, 1, options).unwrap_or_else(|error| panic!("{error}"))
+    seedbed::run(system, &scenario, 1, options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[track_caller]
@@ -272,7 +272,7 @@ fn a_frozen_run_has_the_metrics_of_the_run_that_it_is() {
     let rules = "[[fault]]\nevery = \"300ms\"\nfor = \"100ms\"\ndo = { crash = \"random(server)\" }";
     let report = run_of(&Store, "", rules, true);
     let frozen = Scenario::parse("frozen.toml", &report.frozen.clone().expect("it was asked for")).unwrap();
-    let again = sim::run(&Store, &frozen, 0, RunOptions::default()).unwrap();
+    let again = seedbed::run(&Store, &frozen, 0, RunOptions::default()).unwrap();
     assert_eq!(again.world, report.world);
     assert_eq!(again.metrics, report.metrics);
     assert!(again.metrics.recovery["crash"].time_ns.count() > 1);

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::net::{TcpListener, TcpStream, UdpSocket};
-use sim::time::{self, SystemTime};
-use sim::{Mutation, NodeId, Sim, Simulation, fs, node, rpc, task};
+use seedbed::net::{TcpListener, TcpStream, UdpSocket};
+use seedbed::time::{self, SystemTime};
+use seedbed::{Mutation, NodeId, Sim, Simulation, fs, node, rpc, task};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::programs::subject;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::{Fault, InFlight};
-use sim::net::{BindError, LinkConfig, LinkPatch, Order, UdpSocket};
-use sim::time::Instant;
-use sim::{Latency, NodeId, Policy, Sim, Simulation, Time, codec, simulate, time};
+use seedbed::fault::{Fault, InFlight};
+use seedbed::net::{BindError, LinkConfig, LinkPatch, Order, UdpSocket};
+use seedbed::time::Instant;
+use seedbed::{Latency, NodeId, Policy, Sim, Simulation, Time, codec, simulate, time};
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -54,7 +54,7 @@ fn traffic(
                     async move {
                         let socket = Rc::new(UdpSocket::bind(1).unwrap());
                         let ear = socket.clone();
-                        sim::task::spawn(async move {
+                        seedbed::task::spawn(async move {
                             loop {
                                 let got = ear.recv_from().await;
                                 let (number, sent, padding) =
@@ -105,7 +105,7 @@ fn datagrams_carry_their_bytes_and_their_sender() {
     let run = simulate(1, |sim| {
         let server = sim.node("server", || async {
             let socket = UdpSocket::bind(80).unwrap();
-            assert_eq!(socket.local_addr(), sim::node::this().port(80));
+            assert_eq!(socket.local_addr(), seedbed::node::this().port(80));
             loop {
                 let mut got = socket.recv_from().await;
                 got.payload.reverse();
@@ -277,7 +277,7 @@ fn stream(sim: &Sim) -> (NodeId, Received) {
             time::sleep(ms(20)).await;
             loop {
                 let number = socket.recv_from().await.payload[0];
-                log.borrow_mut().push((sim::node::incarnation(), number));
+                log.borrow_mut().push((seedbed::node::incarnation(), number));
             }
         }
     });

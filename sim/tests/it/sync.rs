@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use sim::sync::{Mutex, Notify, RwLock, Semaphore, mpsc, oneshot, watch};
-use sim::{node, rand, select, simulate, task, time};
+use seedbed::sync::{Mutex, Notify, RwLock, Semaphore, mpsc, oneshot, watch};
+use seedbed::{node, rand, select, simulate, task, time};
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -155,7 +155,7 @@ macro_rules! watched {
 proptest! {
     #[test]
     fn a_watch_does_what_tokios_does(steps in prop::collection::vec(step(), 1..40)) {
-        prop_assert_eq!(watched!(sim::sync::watch, &steps), watched!(tokio::sync::watch, &steps));
+        prop_assert_eq!(watched!(seedbed::sync::watch, &steps), watched!(tokio::sync::watch, &steps));
     }
 }
 
@@ -258,7 +258,7 @@ fn channels_and_locks_are_tokios() {
 
 #[test]
 fn a_node_local_has_one_value_for_each_life_of_each_node() {
-    sim::node_local! {
+    seedbed::node_local! {
         static COUNT: Cell<u32> = Cell::new(100);
         static OTHER: Cell<u32> = Cell::new(0);
     }
@@ -311,7 +311,7 @@ fn random_numbers_are_the_nodes_own() {
             }
             if restart {
                 sim.run_for(ms(10));
-                let a = sim::NodeId::new(if first { 0 } else { 1 });
+                let a = seedbed::NodeId::new(if first { 0 } else { 1 });
                 sim.crash(a);
                 sim.boot(a);
             }

@@ -4,9 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::time::{self, Elapsed, Instant, MissedTickBehavior, SystemTime};
-use sim::{Offset, Policy, Simulation, simulate, task};
+use seedbed::fault::Fault;
+use seedbed::time::{self, Elapsed, Instant, MissedTickBehavior, SystemTime};
+use seedbed::{Offset, Policy, Simulation, simulate, task};
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)

@@ -1,4 +1,5 @@
-//! `#[sim::test]` and `sim::scenario_tests!`. A program of its own, since [`outside`] starts it again and again.
+//! `#[seedbed::test]` and `seedbed::scenario_tests!`. A program of its own, since [`outside`] starts it again and
+//! again.
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes, and write the machine's own files")]
 

@@ -8,7 +8,7 @@ const CALM: &str = include_str!("scenarios/calm.toml");
 /// The output of a `cargo test` line, which must end with `code`. This program takes the place of cargo.
 #[track_caller]
 fn run(line: &str, code: i32) -> String {
-    let script = line.replace("cargo test -p seedbed-sim --tests --", "\"$0\"").replace("cargo test", "\"$0\"");
+    let script = line.replace("cargo test -p seedbed --tests --", "\"$0\"").replace("cargo test", "\"$0\"");
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("{script} 2>&1")]).arg(std::env::current_exe().unwrap());
     let output = shell.envs(["DST_SEED", "DST_SEEDS", "DST_VERIFY"].map(|name| (name, ""))).output().unwrap();
@@ -58,7 +58,7 @@ fn the_printed_line_repeats_the_failure_alone() {
     let printed = run("MISBEHAVE=fail cargo test subjects::counts", 101);
     assert_eq!(seeds(&printed), [0, 1, 2]);
     let line = after("repeat:", &printed);
-    assert_eq!(line, "DST_SEED=2 cargo test -p seedbed-sim --tests -- --exact subjects::counts");
+    assert_eq!(line, "DST_SEED=2 cargo test -p seedbed --tests -- --exact subjects::counts");
     let again = run(&format!("MISBEHAVE=fail {line}"), 101);
     assert_eq!((seeds(&again), after("FAIL", &again)), (vec![2], after("FAIL", &printed)));
 }

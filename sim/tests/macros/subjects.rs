@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use sim::models::{RegisterOp, RegisterRet};
-use sim::{Client, Cluster, Manifest, NoArgs, Sim, System, time};
+use seedbed::models::{RegisterOp, RegisterRet};
+use seedbed::{Client, Cluster, Manifest, NoArgs, Sim, System, time};
 
 fn misbehaves(how: &str) -> bool {
     std::env::var("MISBEHAVE").is_ok_and(|value| value == how)
@@ -17,24 +17,24 @@ async fn nap() {
     time::sleep(Duration::from_millis(millis)).await;
 }
 
-#[sim::test(seeds = 4)]
+#[seedbed::test(seeds = 4)]
 fn counts(sim: &Sim) {
     println!("<{}>", sim.seed());
     assert!(!misbehaves("fail") || sim.seed() != 2, "as asked");
 }
 
-#[sim::test]
+#[seedbed::test]
 #[ignore = "`outside` runs it"]
 async fn ignored() {
     assert!(!misbehaves("fail"), "as asked");
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn naps() {
     nap().await;
 }
 
-#[sim::test]
+#[seedbed::test]
 #[should_panic(expected = "expects")]
 async fn expects_a_panic() {
     nap().await;
@@ -66,10 +66,13 @@ async fn reads(cx: Client<NoArgs>, _: NoArgs) {
     }
 }
 
-sim::scenario_tests!("tests/macros/scenarios", Sleeper, seeds = 2);
+seedbed::scenario_tests!("tests/macros/scenarios", Sleeper, seeds = 2);
 
 /// The same scenario as a frozen file.
 pub(crate) fn frozen(text: &str) -> String {
-    let scenario = sim::Scenario::parse("calm.toml", text).unwrap();
-    sim::run(&Sleeper, &scenario, 5, sim::RunOptions { freeze: true, ..Default::default() }).unwrap().frozen.unwrap()
+    let scenario = seedbed::Scenario::parse("calm.toml", text).unwrap();
+    seedbed::run(&Sleeper, &scenario, 5, seedbed::RunOptions { freeze: true, ..Default::default() })
+        .unwrap()
+        .frozen
+        .unwrap()
 }

@@ -1,7 +1,7 @@
 //! `digests SCENARIO SEED...` prints the digest of each run of a scenario with a built-in system. It makes the runs in
 //! one process and in the given order, to show that no run depends on the earlier ones.
 
-use sim::{RunOptions, Scenario};
+use seedbed::{RunOptions, Scenario};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
@@ -9,7 +9,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let scenario = Scenario::load(path.as_ref())?;
     let system = builtin::of(scenario.draft()).ok_or("expected a scenario with a built-in system")?;
     for seed in args {
-        let report = sim::run(&*system, &scenario, seed.parse()?, RunOptions::default())?;
+        let report = seedbed::run(&*system, &scenario, seed.parse()?, RunOptions::default())?;
         let failure = report.failure.map_or(String::new(), |failure| failure.signature);
         println!("{seed} {} {failure}", report.digest);
     }

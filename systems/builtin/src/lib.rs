@@ -10,10 +10,10 @@ mod maelstrom;
 mod programs;
 mod test;
 
+use seedbed::scenario::Draft;
+use seedbed::{DynSystem, System};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use sim::scenario::Draft;
-use sim::{DynSystem, System};
 
 pub use test::own_output;
 pub use test::variables::{provide_variables, variables};
@@ -38,7 +38,7 @@ pub fn all() -> Vec<Box<dyn DynSystem>> {
 }
 
 /// The system that a scenario declares, with its roles, executables and events; `None` if it is not built in.
-/// [`sim::validate`] reports the mistakes of the file.
+/// [`seedbed::validate`] reports the mistakes of the file.
 pub fn of(draft: &Draft) -> Option<Box<dyn DynSystem>> {
     let (name, _) = draft.system()?;
     SYSTEMS.iter().find(|(known, _)| *known == name).map(|(_, read)| read(draft.source().text()))

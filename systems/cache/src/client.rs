@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::OpError;
+use seedbed::OpError;
 
 use crate::{LineId, Params, Protocol, directory, look_aside, write_back};
 

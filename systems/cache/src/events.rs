@@ -1,6 +1,6 @@
 //! Events of more than one protocol.
 
-use sim::event;
+use seedbed::event;
 
 use crate::LineId;
 

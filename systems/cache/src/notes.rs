@@ -1,9 +1,9 @@
-//! What servers show of their state to the checks. These are [notes](sim::event::note), so they are in no trace.
+//! What servers show of their state to the checks. These are [notes](seedbed::event::note), so they are in no trace.
 
 use std::time::Duration;
 
-use sim::NodeId;
-use sim::collections::Map;
+use seedbed::NodeId;
+use seedbed::collections::Map;
 
 use crate::look_aside::messages::Token;
 use crate::write_back::locks::{Mode, SessionId};

@@ -11,9 +11,9 @@
 use std::time::Duration;
 
 use rsm::At;
+use seedbed::collections::{Map, Set};
+use seedbed::{NodeId, always, observe, planted, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::collections::{Map, Set};
-use sim::{NodeId, always, observe, planted, sometimes};
 
 use crate::events::{Excluded, Freezing};
 use crate::placement::Servers;

@@ -10,11 +10,11 @@ use std::rc::Rc;
 use bytes::Bytes;
 use kit::session::RequestId;
 use kit::tasks::Tasks;
-use sim::collections::{Map, Set};
-use sim::rpc::{CallOptions, Incoming, Server};
-use sim::sync::{Mutex, Notify, mpsc};
-use sim::time::Instant;
-use sim::{
+use seedbed::collections::{Map, Set};
+use seedbed::rpc::{CallOptions, Incoming, Server};
+use seedbed::sync::{Mutex, Notify, mpsc};
+use seedbed::time::Instant;
+use seedbed::{
     NodeId, always, buggify, event, group, node, observe, planted, reachable, rpc, select, sometimes, task, time,
 };
 use storage::StorageError;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use kit::retry::{Attempt, Backoff, Pause, retry};
 use kit::session::{RequestId, Requests};
-use sim::collections::Map;
-use sim::time::Instant;
-use sim::{NodeId, OpError, node, planted, rand, rpc, time};
+use seedbed::collections::Map;
+use seedbed::time::Instant;
+use seedbed::{NodeId, OpError, node, planted, rand, rpc, time};
 
 use crate::master::{Answer, Command, Found, Located, Master, Query, Reply};
 use crate::messages::{ChunkService, PORT, Request};
@@ -312,7 +312,7 @@ impl Client {
         if let Some((_, located)) = self.located.get(&key).filter(|(until, _)| is_fresh(until)) {
             return Ok(Some(located.clone()));
         }
-        sim::sometimes!(self.located.contains_key(&key), "dfs: a cached chunk location expires");
+        seedbed::sometimes!(self.located.contains_key(&key), "dfs: a cached chunk location expires");
         let until = time::now() + self.params.location_ttl.duration();
         match self.master.query(Query::Locate(path.to_owned(), nth), deadline).await? {
             Answer::Found(Some(Found::At(located))) => {
@@ -472,7 +472,7 @@ impl Client {
                 messages::Reply::NoData => {
                     // The master left out a member that it considered dead, and that member holds the lease now.
                     if !servers.contains(&primary) {
-                        sim::reachable!("dfs: a client hears of a primary that the master has not named");
+                        seedbed::reachable!("dfs: a client hears of a primary that the master has not named");
                         servers.push(primary);
                     }
                     is_pushed = false;

@@ -1,7 +1,7 @@
 //! The events of the master and of chunkservers. Each replica of the master reports those that have an index.
 
 use rsm::At;
-use sim::{NodeId, event, observe};
+use seedbed::{NodeId, event, observe};
 
 use crate::chunk::Chunk;
 use crate::{Handle, Version};

@@ -33,7 +33,7 @@
 //! | No chunk is lost while fewer than `min_replicas` of its replicas are damaged at a time | [`ChunksStay`](testing::checks::ChunksStay) | `dense-rot` |
 //! | A full or failing disk costs no replica | [`DamageHasACause`](testing::checks::DamageHasACause) | `full-swarm` |
 //! | A snapshot has nothing that was written after it | [`RegularReads`](testing::checks::RegularReads) | `snapshots` |
-//! | Namespace operations are linearizable | [`Linearizable`](sim::check::Linearizable) of [`Names`](testing::checks::Names) | `names` |
+//! | Namespace operations are linearizable | [`Linearizable`](seedbed::check::Linearizable) of [`Names`](testing::checks::Names) | `names` |
 //! | A chunk loses members below `min_replicas` only with their disks | `always!` in [`chunk::Chunk::exclude`] | `copies` |
 //! | The chunks of servers that are down are re-replicated | [`workload::restored`](testing::workload::restored) | `dead-swarm` |
 //! | Clients go on while a zone is cut off | `during` in `[expect]` | `zones` |

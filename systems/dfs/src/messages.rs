@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use kit::session::RequestId;
+use seedbed::NodeId;
+use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
-use sim::NodeId;
-use sim::rpc::Service;
 
 use crate::chunk::Origin;
 use crate::{FileId, Handle, Version};

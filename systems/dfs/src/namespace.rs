@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use seedbed::collections::Map;
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
 
 use crate::{FileId, Handle};
 

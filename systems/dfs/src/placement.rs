@@ -4,9 +4,9 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use kit::session::Latest;
+use seedbed::collections::{Map, Set};
+use seedbed::{NodeId, planted};
 use serde::{Deserialize, Serialize};
-use sim::collections::{Map, Set};
-use sim::{NodeId, planted};
 
 use crate::master::Instructions;
 

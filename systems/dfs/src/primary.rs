@@ -9,9 +9,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 use kit::session::{Replies, RequestId, Seen};
 use kit::tasks::Tasks;
-use sim::rpc::CallOptions;
-use sim::time::Instant;
-use sim::{NodeId, observe, planted, reachable, rpc, sometimes, time};
+use seedbed::rpc::CallOptions;
+use seedbed::time::Instant;
+use seedbed::{NodeId, observe, planted, reachable, rpc, sometimes, time};
 use twox_hash::XxHash3_64;
 
 use crate::chunk::Origin;
@@ -249,5 +249,5 @@ impl ChunkServer {
 
 /// The id of a record: that of the request, as a number.
 fn hash_of(id: RequestId) -> u64 {
-    XxHash3_64::oneshot(&sim::codec::encode(&id).expect("it is a few numbers"))
+    XxHash3_64::oneshot(&seedbed::codec::encode(&id).expect("it is a few numbers"))
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use rsm::{PORT, service};
-use sim::{GroupId, group};
+use seedbed::{GroupId, group};
 
 use crate::Params;
 use crate::master::Master;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kit::retry::{Attempt, Backoff, Pause};
 use kit::session::Requests;
-use sim::{Addr, OpError, node, planted, time};
+use seedbed::{Addr, OpError, node, planted, time};
 
 use crate::messages::{Answer, Call, PORT, Service};
 use crate::state::{Lost, Record};

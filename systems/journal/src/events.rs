@@ -6,8 +6,8 @@
 use std::fmt;
 use std::rc::Rc;
 
+use seedbed::event;
 use serde::{Deserialize, Serialize};
-use sim::event;
 
 use crate::state::{Lost, Record, State, id_of};
 
@@ -26,7 +26,7 @@ impl Contents {
         let mut bytes = Vec::new();
         let records = records.iter().map(|(index, record)| {
             bytes.clear();
-            sim::codec::encode_into(&mut bytes, record).expect("records are small");
+            seedbed::codec::encode_into(&mut bytes, record).expect("records are small");
             (*index, id_of(&bytes))
         });
         Contents { records: records.collect(), lost: lost.to_vec() }

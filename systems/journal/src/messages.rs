@@ -1,7 +1,7 @@
 //! The messages between clients and the journal.
 
+use seedbed::rpc;
 use serde::{Deserialize, Serialize};
-use sim::rpc;
 
 use crate::state::{Lost, Record};
 

@@ -1,7 +1,7 @@
 //! Details for the checks that would crowd a trace. The server also notes its [`Params`](super::Params) when it boots.
 
 use kit::session::RequestId;
-use sim::time::{self, Instant};
+use seedbed::time::{self, Instant};
 use storage::StorageError;
 
 use crate::events::Contents;

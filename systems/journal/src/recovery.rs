@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use kit::session::Replies;
-use sim::{always, observe};
+use seedbed::{always, observe};
 use storage::StorageError;
 use storage::checkpointed::{Checkpointed, Opened};
 use storage::snapshot::{Skipped, Snapshot};
@@ -99,7 +99,7 @@ async fn replay(wal: &Wal, recovery: &Recovery, state: &mut State) -> Result<(),
         match read {
             Read::Record { index, payload } if payload.is_empty() => state.skip(index),
             Read::Record { index, payload } => {
-                let record: Result<Record, _> = sim::codec::decode(&payload);
+                let record: Result<Record, _> = seedbed::codec::decode(&payload);
                 always!(
                     record.is_ok(),
                     "journal.a-verified-record-is-one",
@@ -140,12 +140,12 @@ async fn pad(wal: &Wal, state: &mut State) -> Result<(), StorageError> {
 #[cfg(test)]
 mod tests {
     use kit::session::{RequestId, Session};
-    use sim::fs;
+    use seedbed::fs;
 
     use super::*;
 
     fn record(number: u64) -> Record {
-        let session = Session { node: sim::NodeId::new(1), incarnation: 1, nth: 0 };
+        let session = Session { node: seedbed::NodeId::new(1), incarnation: 1, nth: 0 };
         Record { request: RequestId { session, number }, body: "body".to_owned() }
     }
 
@@ -160,7 +160,7 @@ mod tests {
         open.state.borrow().records().iter().map(|(index, record)| (*index, record.request.number)).collect()
     }
 
-    #[sim::test]
+    #[seedbed::test]
     async fn a_number_that_the_snapshot_knows_is_not_given_out_again_by_a_log_that_lost_it() {
         let params = Params::default();
         {

@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::Seen;
-use sim::event::note;
-use sim::rpc::{self, Responder};
-use sim::sync::Notify;
-use sim::task::JoinHandle;
-use sim::{observe, planted, reachable, sometimes, task, time};
+use seedbed::event::note;
+use seedbed::rpc::{self, Responder};
+use seedbed::sync::Notify;
+use seedbed::task::JoinHandle;
+use seedbed::{observe, planted, reachable, sometimes, task, time};
 use storage::StorageError;
 
 use crate::events::{

@@ -1,8 +1,8 @@
 //! The state of the journal: its records, and the ranges that are lost.
 
 use kit::session::{Replies, RequestId};
+use seedbed::codec::{self, CodecError};
 use serde::{Deserialize, Serialize};
-use sim::codec::{self, CodecError};
 use twox_hash::XxHash3_64;
 
 /// A record, as the client sends it and as it is on disk.
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     fn record(number: u64) -> Record {
-        let session = Session { node: sim::NodeId::new(1), incarnation: 1, nth: 0 };
+        let session = Session { node: seedbed::NodeId::new(1), incarnation: 1, nth: 0 };
         Record { request: RequestId { session, number }, body: format!("body {number}") }
     }
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sim::models::{StoreOp, StoreRet};
-use sim::time::Instant;
-use sim::{OpError, always, buggify, planted, sometimes, time};
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::time::Instant;
+use seedbed::{OpError, always, buggify, planted, sometimes, time};
 
 use crate::Params;
 use crate::store::{Answer, Command, Query, Store};

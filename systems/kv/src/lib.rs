@@ -8,7 +8,7 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | Get, put, append, compare-and-swap, delete and scan are linearizable; a scan shows all its keys at one moment | [`Linearizable`](sim::check::Linearizable) | `one-key`, `scans` |
+//! | Get, put, append, compare-and-swap, delete and scan are linearizable; a scan shows all its keys at one moment | [`Linearizable`](seedbed::check::Linearizable) | `one-key`, `scans` |
 //! | A request takes effect at most once. After its session has expired, the outcome is unknown, and the request is not executed later | [`SessionRules`](rsm::testing::checks::SessionRules) | `lost-replies`, `sessions` |
 //! | Acknowledged writes survive the crash of all servers whose disks survive | `raft::testing::checks` | `power-loss` |
 //! | A command is refused, without effect, exactly if it would exceed the [limits](store::Limits) | the model of [`boundaries`](testing::workload::boundaries), `kv.size-is-exact` | `limits-swarm` |

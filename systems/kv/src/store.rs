@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use rsm::{At, StateMachine};
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::{OpError, always, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::models::{StoreOp, StoreRet};
-use sim::{OpError, always, planted, reachable, sometimes};
 use twox_hash::XxHash3_64;
 
 /// The size limits of a store. They must be the same at all replicas.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use seedbed::time::Instant;
+use seedbed::{OpError, observe, planted, reachable, time};
 use serde::Serialize;
-use sim::time::Instant;
-use sim::{OpError, observe, planted, reachable, time};
 
 use crate::events::{Acquired, Released};
 use crate::table::{CLOCK_DRIFT, Command, Table, Token};

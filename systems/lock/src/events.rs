@@ -1,6 +1,6 @@
 //! What clients report.
 
-use sim::event;
+use seedbed::event;
 
 event! {
     /// A client holds a lock.

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::{planted, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{planted, sometimes};
 
 /// The bound on clock drift, as a fraction. A holder shortens its lease accordingly.
 pub const CLOCK_DRIFT: f64 = 0.05;

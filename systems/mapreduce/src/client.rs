@@ -7,7 +7,7 @@ use std::time::Duration;
 use dfs::client::Error;
 use dfs::namespace::NameError;
 use kit::retry::{Pause, retry};
-use sim::{OpError, always, planted, rpc, sometimes, time};
+use seedbed::{OpError, always, planted, rpc, sometimes, time};
 
 use crate::messages::{Fetch, PORT, WorkerService};
 use crate::scheduler::{Answer, Attempt, Command, Query, Reply, Scheduler, Spec, Split, Status, TaskId};

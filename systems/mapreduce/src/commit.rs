@@ -7,7 +7,7 @@ use dfs::Client;
 use dfs::client::Error;
 use dfs::namespace::NameError;
 use rsm::{Replica, StateMachine};
-use sim::{observe, planted, reachable, sometimes, time};
+use seedbed::{observe, planted, reachable, sometimes, time};
 
 use crate::events::Renamed;
 use crate::scheduler::{Answer, Attempt, Command, Query, Scheduler};

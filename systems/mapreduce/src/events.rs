@@ -1,6 +1,6 @@
 //! The events of the scheduler and of workers. Each replica of the scheduler reports those that have an index.
 
-use sim::{NodeId, event};
+use seedbed::{NodeId, event};
 
 use crate::JobId;
 use crate::scheduler::Reason;

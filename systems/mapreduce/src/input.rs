@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs::client::{Client, Error};
-use sim::planted;
+use seedbed::planted;
 
 use crate::scheduler::Split;
 

@@ -1,8 +1,8 @@
 //! The intermediate files on a worker's local disk: one for each map attempt, written atomically.
 
-use sim::event::note;
-use sim::fs::{self, File};
-use sim::{always, codec, planted};
+use seedbed::event::note;
+use seedbed::fs::{self, File};
+use seedbed::{always, codec, planted};
 use storage::error::Context;
 use storage::{StorageError, create_dir, replace};
 
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
     use crate::scheduler::TaskId;
 
-    #[sim::test]
+    #[seedbed::test]
     async fn the_outputs_of_other_jobs_stay() {
         open().await.unwrap();
         let attempt = |job| Attempt { task: TaskId { job, is_map: true, nth: 0 }, number: 1 };

@@ -1,7 +1,7 @@
 //! The interface of a job, and its execution: partitioning, combining, reducing.
 
+use seedbed::collections::Map;
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
 use twox_hash::XxHash3_64;
 
 /// A line of the input.

@@ -1,6 +1,6 @@
 //! The jobs of section 2.3 of the paper, a join, and the list by which workers find a job.
 
-use sim::rand;
+use seedbed::rand;
 
 use crate::job::{BadRecord, Job, Pairs, Record};
 

@@ -1,7 +1,7 @@
 //! The requests of the shuffle: workers fetch the outputs of map tasks from each other.
 
+use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
-use sim::rpc::Service;
 
 use crate::job::Pair;
 use crate::scheduler::Attempt;

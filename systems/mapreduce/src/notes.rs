@@ -1,6 +1,6 @@
 //! Details for the checks that would crowd a trace.
 
-use sim::NodeId;
+use seedbed::NodeId;
 
 use crate::JobId;
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use kit::tasks::Tasks;
 use rsm::{PORT, Replica, service};
-use sim::{GroupId, group, node, task};
+use seedbed::{GroupId, group, node, task};
 
 use crate::scheduler::Scheduler;
 use crate::{Params, commit, worker};

@@ -7,11 +7,11 @@ use std::time::Duration;
 use dfs::Client;
 use dfs::client::Error;
 use dfs::namespace::NameError;
-use sim::collections::Set;
-use sim::rpc::{CallOptions, Incoming, RpcError, Server};
-use sim::sync::Notify;
-use sim::task::JoinHandle;
-use sim::{NodeId, always, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
+use seedbed::collections::Set;
+use seedbed::rpc::{CallOptions, Incoming, RpcError, Server};
+use seedbed::sync::Notify;
+use seedbed::task::JoinHandle;
+use seedbed::{NodeId, always, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
 
 use crate::events::{Fetched, Heard, Mapped, MappedLocally};
 use crate::job::{Counters, Pair, Pairs, Record};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use kit::retry::{Attempt, Backoff, Pause};
 use kit::session::Requests;
-use sim::models::{KvOp, KvRet};
-use sim::{NodeId, OpError, node, sometimes, time};
+use seedbed::models::{KvOp, KvRet};
+use seedbed::{NodeId, OpError, node, sometimes, time};
 
 use crate::messages::{Answer, Call, PORT, Service, VIEW_PORT, ViewRequest, ViewService};
 use crate::notes::Begun;
@@ -42,7 +42,7 @@ impl Client {
     pub async fn execute(&mut self, op: KvOp, within: Duration) -> Result<KvRet, OpError> {
         let id = self.requests.next_id();
         if !matches!(op, KvOp::Get { .. }) {
-            sim::event::note(Begun(id));
+            seedbed::event::note(Begun(id));
         }
         let call = Call::Execute(Request { id, op });
         let mut attempts = 0;

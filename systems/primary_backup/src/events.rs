@@ -1,6 +1,6 @@
 //! What the servers and the view service report.
 
-use sim::{NodeId, event};
+use seedbed::{NodeId, event};
 
 use crate::view::View;
 

@@ -9,7 +9,7 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | Get, put and append are linearizable, and a retried request takes effect at most once | [`Linearizable`](sim::check::Linearizable) | `deposed-primary`, `duplicate-storm` |
+//! | Get, put and append are linearizable, and a retried request takes effect at most once | [`Linearizable`](seedbed::check::Linearizable) | `deposed-primary`, `duplicate-storm` |
 //! | In each view at most one server answers clients | [`OneServerPerView`](testing::checks::OneServerPerView) | `concurrent-clients` |
 //! | No data is lost as long as the primary or the backup of the last acknowledged view keeps its memory | [`PrimaryHasState`](testing::checks::PrimaryHasState) | `new-backup`, `rolling-restarts`, `last-copy` |
 //! | A server loses its role only after a restart or half a second of silence, and only a live server gets a role | [`Failover`](testing::checks::Failover) | `swarm` |
@@ -19,7 +19,7 @@
 //!
 //! Servers keep their data only in memory. If primary and backup crash, the data is lost and the service stops for
 //! good. The store has no quota and refuses no operation. The state travels in one message, so it must fit
-//! [`sim::codec::LIMIT`].
+//! [`seedbed::codec::LIMIT`].
 //!
 //! # Rules
 //!

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use seedbed::models::KvRet;
+use seedbed::rpc;
 use serde::{Deserialize, Serialize};
-use sim::models::KvRet;
-use sim::rpc;
 
 use crate::store::{Request, Store};
 use crate::view::{Server, View};

@@ -8,10 +8,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::Seen;
-use sim::models::{KvOp, KvRet};
-use sim::rpc::{CallOptions, Responder};
-use sim::sync::{Mutex, Notify};
-use sim::{always, node, observe, planted, reachable, rpc, select, sometimes, task, time};
+use seedbed::models::{KvOp, KvRet};
+use seedbed::rpc::{CallOptions, Responder};
+use seedbed::sync::{Mutex, Notify};
+use seedbed::{always, node, observe, planted, reachable, rpc, select, sometimes, task, time};
 
 use crate::Params;
 use crate::events::{Applied, BackingOff, BecamePrimary, Completed, Synced};
@@ -144,7 +144,7 @@ impl Server {
     async fn send_state(&self, view: View) {
         let Some(backup) = view.backup else { return };
         let mut store = self.store.borrow().clone();
-        sim::event::note(Sent { view: view.number, store: store.clone() });
+        seedbed::event::note(Sent { view: view.number, store: store.clone() });
         if planted!("pb.transfer-without-sessions") {
             store.forget_sessions();
         }
@@ -244,7 +244,7 @@ impl Server {
         let mut store = self.store.borrow_mut();
         let answer = store.apply(request);
         observe!(Applied { view, index: store.applied(), digest: store.digest(), confirmed });
-        sim::event::note(Has { index: store.applied(), id: Some(request.id) });
+        seedbed::event::note(Has { index: store.applied(), id: Some(request.id) });
         answer
     }
 
@@ -282,10 +282,10 @@ impl Server {
             *self.store.borrow_mut() = store;
             self.synced.set(view);
             self.initialised.set(true);
-            sim::event::note(Received { view, store: self.store.borrow().clone() });
+            seedbed::event::note(Received { view, store: self.store.borrow().clone() });
             observe!(Synced { view });
             let index = self.store.borrow().applied();
-            sim::event::note(Has { index, id: None });
+            seedbed::event::note(Has { index, id: None });
         }
         Answer::Accepted
     }

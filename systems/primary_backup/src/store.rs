@@ -1,10 +1,10 @@
 //! A server's replicated state: the data, and the table of answered requests that filters out duplicates.
 
 use kit::session::{Replies, RequestId, Seen};
+use seedbed::codec;
+use seedbed::collections::Map;
+use seedbed::models::{KvOp, KvRet};
 use serde::{Deserialize, Serialize};
-use sim::codec;
-use sim::collections::Map;
-use sim::models::{KvOp, KvRet};
 use twox_hash::XxHash3_64;
 
 /// A request, from a client to the primary or from the primary to the backup.
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     fn append(node: u16, number: u64, value: &str) -> Request {
-        let session = Session { node: sim::NodeId::new(node), incarnation: 1, nth: 1 };
+        let session = Session { node: seedbed::NodeId::new(node), incarnation: 1, nth: 1 };
         Request { id: RequestId { session, number }, op: KvOp::Append { key: "k".into(), value: value.into() } }
     }
 

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use seedbed::collections::Map;
+use seedbed::{NodeId, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{NodeId, planted, reachable, sometimes};
 
 /// The interval between a server's pings.
 pub const PING: Duration = Duration::from_millis(100);

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::{codec, event, fs, node, observe, planted, rpc, select, sometimes, time};
+use seedbed::{codec, event, fs, node, observe, planted, rpc, select, sometimes, time};
 use storage::StorageError;
 use storage::error::Context;
 

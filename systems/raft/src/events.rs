@@ -1,6 +1,6 @@
 //! What the servers report beside [`raft::events`].
 
-sim::event! {
+seedbed::event! {
     /// A server acknowledged a client's command as committed.
     "raft.acked" => pub struct Acked {
         /// The index of the command's entry.

@@ -8,8 +8,8 @@
 //!
 //! ```
 //! let text = "[system]\nname = \"raft\"\nservers = 5\n\n[system.raft]\nelection_ticks = 25\npre_vote = false\n";
-//! let scenario = sim::Scenario::parse("example.toml", text).unwrap();
-//! sim::validate(&*raft_log::system(), &scenario).unwrap();
+//! let scenario = seedbed::Scenario::parse("example.toml", text).unwrap();
+//! seedbed::validate(&*raft_log::system(), &scenario).unwrap();
 //! ```
 
 pub mod events;

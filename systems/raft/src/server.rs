@@ -12,10 +12,10 @@ use raft::membership::{Membership, NewMembers};
 use raft::notes::Settled;
 use raft::waiting::{Decided, Waiting};
 use raft::{Id, Index, Term, events};
+use seedbed::rpc::{Incoming, Responder, Server, Service};
+use seedbed::sync::Notify;
+use seedbed::{always, buggify, group, node, observe, planted, select, sometimes, task};
 use serde::{Deserialize, Serialize};
-use sim::rpc::{Incoming, Responder, Server, Service};
-use sim::sync::Notify;
-use sim::{always, buggify, group, node, observe, planted, select, sometimes, task};
 use storage::StorageError;
 
 use crate::Params;
@@ -95,7 +95,7 @@ impl Call {
     fn reply(self, reply: Reply) {
         if reply != Reply::Unknown {
             let is_applied = !matches!(reply, Reply::Refused(_));
-            sim::event::note(Settled { index: self.index, term: self.term, is_applied });
+            seedbed::event::note(Settled { index: self.index, term: self.term, is_applied });
         }
         self.responder.send(&reply);
     }

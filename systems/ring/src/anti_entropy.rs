@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use sim::{NodeId, buggify, observe, planted, rand, time};
+use seedbed::{NodeId, buggify, observe, planted, rand, time};
 
 use crate::events::Synchronized;
 use crate::members::Status;

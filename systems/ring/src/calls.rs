@@ -1,7 +1,7 @@
 //! How a node calls others.
 
 use kit::tasks::Tasks;
-use sim::{NodeId, reachable, rpc};
+use seedbed::{NodeId, reachable, rpc};
 
 use crate::messages::{PORT, Reply, Request, Ring};
 use crate::server::Node;

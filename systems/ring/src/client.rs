@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use kit::retry::{Backoff, Pause, Route};
 use kit::session::Requests;
-use sim::collections::Map;
-use sim::time::Instant;
-use sim::{GroupId, NodeId, OpError, group, planted, rand, time};
+use seedbed::collections::Map;
+use seedbed::time::Instant;
+use seedbed::{GroupId, NodeId, OpError, group, planted, rand, time};
 
 use crate::Params;
 use crate::messages::{PORT, Reply, Request, Ring};
@@ -80,7 +80,7 @@ impl Client {
     pub async fn get(&mut self, key: &str, within: Duration) -> Result<Vec<u64>, OpError> {
         let deadline = time::now() + within;
         let values = self.read(key, deadline).await;
-        sim::sometimes!(values.is_none(), "ring: a client's read times out");
+        seedbed::sometimes!(values.is_none(), "ring: a client's read times out");
         values.ok_or(OpError::Failed)
     }
 
@@ -98,7 +98,7 @@ impl Client {
         let is_fresh = self.params.is_strict() && self.params.conflicts == Conflicts::LastWriterWins;
         if versions.is_empty() && self.known.get_mut(key).is_some_and(|known| is_fresh || is_complete && is_old(known))
         {
-            sim::reachable!("ring: a session forgets a key");
+            seedbed::reachable!("ring: a session forgets a key");
             self.known.remove(key);
         }
         Some(self.remember(key, &versions))
@@ -183,7 +183,7 @@ impl Client {
 
     /// A coordinator for a write, and whether it is a fallback node and not an owner.
     fn choose(&mut self, key: &str) -> Option<(NodeId, bool)> {
-        sim::sometimes!(
+        seedbed::sometimes!(
             self.silent.values().any(|until| *until <= time::now()),
             "ring: a client stops avoiding a node"
         );

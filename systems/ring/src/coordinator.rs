@@ -5,8 +5,8 @@
 //! *joint quorum*: one of the present owners, and one of the next. So does a strict read. See `rebalancing`.
 
 use kit::session::RequestId;
-use sim::collections::Map;
-use sim::{NodeId, buggify, observe, planted, reachable, sometimes};
+use seedbed::collections::Map;
+use seedbed::{NodeId, buggify, observe, planted, reachable, sometimes};
 
 use crate::events::{Hinted, ReadRepaired, Written};
 use crate::members::Status;

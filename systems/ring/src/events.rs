@@ -1,6 +1,6 @@
 //! The events of nodes.
 
-use sim::{NodeId, event};
+use seedbed::{NodeId, event};
 
 use crate::members::Status;
 

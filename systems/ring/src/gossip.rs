@@ -4,9 +4,9 @@
 //! suspected, since only the link may be at fault. A suspect that does not refute in time is declared dead. Membership
 //! tables are piggybacked on the probes whenever they differ.
 
-use sim::collections::Map;
-use sim::time::Instant;
-use sim::{NodeId, observe, planted, rand, reachable, time};
+use seedbed::collections::Map;
+use seedbed::time::Instant;
+use seedbed::{NodeId, observe, planted, rand, reachable, time};
 
 use crate::events::{DeclaredDead, Refuted, StatusChanged, Suspected};
 use crate::members::{Health, Member, Members, Status};

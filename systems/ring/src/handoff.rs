@@ -2,7 +2,7 @@
 //!
 //! A hint is an ordinary copy of a key that the node does not own. So the same task drains a node that leaves.
 
-use sim::{buggify, observe, planted, reachable, sometimes, time};
+use seedbed::{buggify, observe, planted, reachable, sometimes, time};
 
 use crate::anti_entropy::batch;
 use crate::events::HandedOff;

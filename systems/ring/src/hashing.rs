@@ -9,7 +9,7 @@
 //! is skipped (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018). A layout has zones
 //! or a load bound, not both: the nodes of a small zone must own more than others.
 
-use sim::{NodeId, planted};
+use seedbed::{NodeId, planted};
 use twox_hash::XxHash3_64;
 
 /// The parameters of a ring.
@@ -178,7 +178,7 @@ impl<'n> Loads<'n> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use sim::collections::Set;
+    use seedbed::collections::Set;
 
     use super::*;
 
@@ -189,8 +189,9 @@ mod tests {
     }
 
     fn in_run<T: Send + 'static>(code: impl FnOnce() -> T + Send + 'static) -> T {
-        let run =
-            sim::simulate(1, |sim| sim.wait(sim.client("client", async { code() }), std::time::Duration::from_secs(1)));
+        let run = seedbed::simulate(1, |sim| {
+            sim.wait(sim.client("client", async { code() }), std::time::Duration::from_secs(1))
+        });
         run.unwrap().value.unwrap()
     }
 
@@ -200,7 +201,7 @@ mod tests {
         nodes.iter().map(|node| all().filter(|owner| *owner == node).count()).collect()
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn a_new_node_takes_its_share_and_nothing_else_moves() {
         let new = NodeId::new(4);
         let others: Vec<NodeId> = nodes(0..11).into_iter().filter(|node| *node != new).collect();
@@ -216,7 +217,7 @@ mod tests {
         assert!((share * 2 / 3..share * 3 / 2).contains(&gained), "{gained} partitions, a fair share is {share}");
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn a_bound_evens_the_loads_and_moves_little() {
         let all = nodes(0..10);
         let few = Layout { virtual_nodes: 4, ..LAYOUT };

@@ -4,9 +4,9 @@
 //! may mark a node suspect or dead (SWIM: Das, Gupta, Motivala, DSN 2002, section 4.2). The higher *incarnation* wins,
 //! so a suspected node refutes the suspicion by incrementing its own. Merging is commutative, so tables converge.
 
+use seedbed::collections::Map;
+use seedbed::{NodeId, codec};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{NodeId, codec};
 use twox_hash::XxHash3_64;
 
 /// The stage of a node's membership.

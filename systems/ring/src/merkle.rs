@@ -6,8 +6,8 @@
 
 use std::ops::RangeInclusive;
 
+use seedbed::collections::Map;
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
 
 /// A node of the tree: the range of positions with a common prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

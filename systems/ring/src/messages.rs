@@ -1,9 +1,9 @@
 //! The requests to a node.
 
 use kit::session::RequestId;
+use seedbed::NodeId;
+use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
-use sim::NodeId;
-use sim::rpc::Service;
 
 use crate::members::Members;
 use crate::merkle::Span;

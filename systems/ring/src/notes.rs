@@ -1,9 +1,9 @@
-//! What nodes report to the checks without a record in the trace: see [`sim::event::note`].
+//! What nodes report to the checks without a record in the trace: see [`seedbed::event::note`].
 
 use std::rc::Rc;
 
 use kit::session::RequestId;
-use sim::NodeId;
+use seedbed::NodeId;
 
 use crate::Params;
 use crate::store::{Contents, Entries, Record};

@@ -15,8 +15,8 @@
 //!
 //! A node that is being removed is not waited for. With R > 1 and W > 1, each quorum has another node.
 
-use sim::collections::Map;
-use sim::{NodeId, observe, planted, sometimes, time};
+use seedbed::collections::Map;
+use seedbed::{NodeId, observe, planted, sometimes, time};
 
 use crate::events::{Moved, StatusChanged};
 use crate::members::{Member, Members, Status};

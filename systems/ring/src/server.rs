@@ -4,9 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use kit::tasks::Tasks;
-use sim::event::note;
-use sim::rpc::{Incoming, Server};
-use sim::{NodeId, buggify, group, node, observe, planted, reachable, select, task};
+use seedbed::event::note;
+use seedbed::rpc::{Incoming, Server};
+use seedbed::{NodeId, buggify, group, node, observe, planted, reachable, select, task};
 use storage::StorageError;
 
 use crate::Params;
@@ -54,19 +54,19 @@ pub(super) struct Node {
     /// The view with which this task's requests are fenced.
     pub fence: Option<Rc<Rings>>,
     pub monitor: Monitor,
-    pub failed: sim::sync::mpsc::UnboundedSender<StorageError>,
+    pub failed: seedbed::sync::mpsc::UnboundedSender<StorageError>,
 }
 
 impl Node {
     async fn open(
         params: &Rc<Params>,
-    ) -> Result<(Node, sim::sync::mpsc::UnboundedReceiver<StorageError>), StorageError> {
+    ) -> Result<(Node, seedbed::sync::mpsc::UnboundedReceiver<StorageError>), StorageError> {
         note(Opening(params.clone()));
         let top = params.partitions.trailing_zeros() as u8;
         let store = Store::open(top, params.conflicts).await?;
         let all = group::home().nodes();
         let members = store.members().unwrap_or_else(|| Members::initial(&all, params.nodes));
-        let (failed, failure) = sim::sync::mpsc::unbounded_channel();
+        let (failed, failure) = seedbed::sync::mpsc::unbounded_channel();
         let node = Node {
             me: node::this(),
             params: params.clone(),

@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::{Replies, RequestId, Seen};
+use seedbed::collections::Map;
+use seedbed::event::note;
+use seedbed::sync::Mutex;
+use seedbed::time::{Instant, SystemTime};
+use seedbed::{always, buggify, codec, observe, planted, rand};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::event::note;
-use sim::sync::Mutex;
-use sim::time::{Instant, SystemTime};
-use sim::{always, buggify, codec, observe, planted, rand};
 use storage::StorageError;
 use storage::checkpointed::{Checkpointed, Opened};
 use storage::wal::{Marking, Options, Read};
@@ -205,7 +205,7 @@ impl Store {
         let place = place(key);
         let mut copy = self.contents.borrow().copies.get(&place).cloned().unwrap_or_default();
         let actor = *copy.actor.get_or_insert_with(|| match planted!("ring.dots-reused") {
-            true => sim::node::this().index() as u64,
+            true => seedbed::node::this().index() as u64,
             false => rand::between(1, u64::MAX),
         });
         let at = SystemTime::now().as_nanos() as u64;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use sim::{buggify, event, observe, planted, reachable, time};
+use seedbed::{buggify, event, observe, planted, reachable, time};
 
 use crate::events::{PurgeProposed, TombstonesPurged};
 use crate::members::{Members, Status};

@@ -9,9 +9,9 @@
 //! a copy that was removed and comes back never uses a dot again.
 
 use schemars::JsonSchema;
+use seedbed::collections::Map;
+use seedbed::{codec, planted};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{codec, planted};
 use twox_hash::XxHash3_64;
 
 /// A source of dots: a random number.
@@ -164,8 +164,9 @@ mod tests {
     use super::*;
 
     fn in_run<T: Send + 'static>(code: impl FnOnce() -> T + Send + 'static) -> T {
-        let run =
-            sim::simulate(1, |sim| sim.wait(sim.client("client", async { code() }), std::time::Duration::from_secs(1)));
+        let run = seedbed::simulate(1, |sim| {
+            sim.wait(sim.client("client", async { code() }), std::time::Duration::from_secs(1))
+        });
         run.unwrap().value.unwrap()
     }
 
@@ -173,7 +174,7 @@ mod tests {
         Write { context: context.clone(), value: Some(value) }
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn a_write_replaces_what_its_client_has_seen() {
         let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
         one.write(1, &put(&none, 10), 0, keep);
@@ -200,7 +201,7 @@ mod tests {
     }
 
     /// Anti-entropy compares hashes, so they must cover the context too.
-    #[sim::test]
+    #[seedbed::test]
     fn other_versions_have_another_hash() {
         let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
         one.write(1, &put(&none, 10), 0, keep);
@@ -210,7 +211,7 @@ mod tests {
         assert_ne!(one.hash(), other.hash());
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn the_last_writer_wins_by_its_clock() {
         let (mut one, mut other, by_time) = (Versions::default(), Versions::default(), Conflicts::LastWriterWins);
         one.write(1, &put(&Context::default(), 10), 7, by_time);

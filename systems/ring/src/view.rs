@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use sim::event::note;
-use sim::{NodeId, always};
+use seedbed::event::note;
+use seedbed::{NodeId, always};
 
 use crate::Params;
 use crate::hashing::{HashRing, Layout};

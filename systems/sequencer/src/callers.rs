@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft::Term;
 use rsm::{Outcome, Replica, Request, StateMachine, SubmitError};
-use sim::{always, rand, select, time};
+use seedbed::{always, rand, select, time};
 
 use crate::state::{Command, Numbers};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use raft::{Config, Term};
 use rsm::{Limits, Options, PORT, Reads, Replica, service};
-use sim::task::JoinHandle;
-use sim::{Time, always, sometimes, task, time};
+use seedbed::task::JoinHandle;
+use seedbed::{Time, always, sometimes, task, time};
 
 use crate::state::Numbers;
 use crate::{Params, callers, state};

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::{always, event};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{always, event};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Command {
@@ -63,7 +63,7 @@ impl StateMachine for Numbers {
     }
 }
 
-sim::node_local! {
+seedbed::node_local! {
     /// Each state of the node's present replica has a reference.
     static COPIES: RefCell<Rc<()>> = RefCell::default();
 }

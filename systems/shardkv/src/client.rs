@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use kit::retry::{Pause, retry};
 use kv::store;
-use sim::collections::{Map, Set};
-use sim::event::note;
-use sim::models::{StoreOp, StoreRet};
-use sim::time::{Instant, SystemTime};
-use sim::{OpError, always, buggify, planted, sometimes, time};
+use seedbed::collections::{Map, Set};
+use seedbed::event::note;
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::time::{Instant, SystemTime};
+use seedbed::{OpError, always, buggify, planted, sometimes, time};
 
 use crate::config::Config;
 use crate::controller::Controller;

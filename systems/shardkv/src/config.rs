@@ -1,8 +1,8 @@
 //! Configurations: which group owns which shard, and how shards are rebalanced when groups join and leave.
 
+use seedbed::collections::{Map, Set};
+use seedbed::planted;
 use serde::{Deserialize, Serialize};
-use sim::collections::{Map, Set};
-use sim::planted;
 
 use crate::{Gid, ShardId};
 

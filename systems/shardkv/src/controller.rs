@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use rsm::{At, StateMachine};
+use seedbed::collections::{Map, Set};
+use seedbed::event::note;
+use seedbed::{node, observe, planted, reachable};
 use serde::{Deserialize, Serialize};
-use sim::collections::{Map, Set};
-use sim::event::note;
-use sim::{node, observe, planted, reachable};
 use twox_hash::XxHash3_64;
 
 use crate::config::{Cause, Config};
@@ -293,7 +293,7 @@ mod tests {
         Change::Leave(gids.iter().copied().collect())
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn changes_make_configurations_that_all_stay_known() {
         let mut controller = Controller::new(10, [1], OFF);
         for (change, number) in [(join(&[2, 3]), 2), (Change::Move(0, 3), 3), (leave(&[1]), 4)] {
@@ -310,7 +310,7 @@ mod tests {
         assert_eq!(controller.query(&Query::Numbered(5)), Answer::Config(None));
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn what_makes_no_sense_is_refused() {
         let mut controller = Controller::new(10, [1], OFF);
         let mut refused = |change| apply(&mut controller, change, None);
@@ -324,7 +324,7 @@ mod tests {
         assert_eq!(controller.latest().number, 1);
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn a_change_that_was_decided_by_an_older_configuration_is_refused() {
         let mut controller = Controller::new(10, [1], OFF);
         assert_eq!(apply(&mut controller, join(&[2]), Some(1)), Reply::Configured(2));

@@ -1,7 +1,7 @@
 //! The events of the sharded store. Replicas observe what they apply, so each entry of a log is observed once by each
 //! replica, and again by one that applies it again after a restart: checks deduplicate by `index`.
 
-use sim::event;
+use seedbed::event;
 
 use crate::config::{Cause, Config};
 use crate::{ClientId, Gid, ShardId};

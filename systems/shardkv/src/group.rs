@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use kv::store;
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::event::note;
+use seedbed::{always, observe, planted, reachable};
 use serde::{Deserialize, Serialize, Serializer};
-use sim::collections::Map;
-use sim::event::note;
-use sim::{always, observe, planted, reachable};
 use twox_hash::XxHash3_64;
 
 use crate::config::Config;
@@ -17,7 +17,7 @@ use crate::notes::{GroupStep, Holding};
 use crate::shard::{Chunk, Cursor, Limits, Outcome, Shard};
 use crate::{ClientId, Gid, ShardId, notes, shard_of};
 
-sim::node_local! {
+seedbed::node_local! {
     /// The operations that this server executed or answered, by shard, since they were last reported.
     pub(super) static LOAD: RefCell<Map<ShardId, u64>> = RefCell::default();
 }

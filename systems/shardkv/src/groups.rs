@@ -1,6 +1,6 @@
 //! The replica groups: their names and ports, and the clients of each.
 
-use sim::{GroupId, group};
+use seedbed::{GroupId, group};
 
 use crate::controller::Controller;
 use crate::group::Group;

@@ -27,7 +27,7 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | Get, put, append, compare-and-swap and delete are linearizable, across all moves | [`Linearizable`](sim::check::Linearizable) | `reads`, `lost-replies` |
+//! | Get, put, append, compare-and-swap and delete are linearizable, across all moves | [`Linearizable`](seedbed::check::Linearizable) | `reads`, `lost-replies` |
 //! | At any moment at most one group executes commands on a shard | [`checks::OneOwner`](testing::checks::OneOwner) | `partition` |
 //! | Only the owner answers commands and reads, and it never refuses a shard that does not move | [`checks::ServedByOwner`](testing::checks::ServedByOwner) | `reads`, `group-down` |
 //! | A shard arrives whole, with its sessions, and is deleted only after it has arrived | [`checks::Handover`](testing::checks::Handover) | `ping-pong`, `passed-on`, `power-loss` |

@@ -11,9 +11,9 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use seedbed::collections::Map;
+use seedbed::{planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{planted, reachable, sometimes};
 
 use crate::config::Config;
 use crate::{Gid, ShardId};

@@ -1,14 +1,14 @@
 //! What servers, clients and operators report to the metrics and to the reference models in
-//! [`checks`](super::testing::checks). These are [notes](sim::event::note), so they are in no trace.
+//! [`checks`](super::testing::checks). These are [notes](seedbed::event::note), so they are in no trace.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use rsm::{At, Data};
-use sim::event::note;
-use sim::models::StoreRet;
-use sim::time::Instant;
-use sim::{OpError, always, codec};
+use seedbed::event::note;
+use seedbed::models::StoreRet;
+use seedbed::time::Instant;
+use seedbed::{OpError, always, codec};
 use twox_hash::XxHash3_64;
 
 use crate::config::Config;

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use rsm::{Limits, Options, PORT, Replica, service};
-use sim::event::note;
-use sim::{Time, group, node, observe, task, time};
+use seedbed::event::note;
+use seedbed::{Time, group, node, observe, task, time};
 
 use crate::controller::Controller;
 use crate::events::Configured;

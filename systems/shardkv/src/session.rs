@@ -17,9 +17,9 @@ use kit::session;
 use kit::session::{Latest, Seen};
 use kv::store::Reply;
 use rsm::{Session, SessionTable};
+use seedbed::time::{self, Instant, SystemTime};
+use seedbed::{always, planted, reachable};
 use serde::{Deserialize, Serialize};
-use sim::time::{self, Instant, SystemTime};
-use sim::{always, planted, reachable};
 use twox_hash::XxHash3_64;
 
 use crate::ClientId;
@@ -207,7 +207,7 @@ mod tests {
         }
     }
 
-    #[sim::test]
+    #[seedbed::test]
     async fn numbers_ascend_and_keep_their_lead_over_the_wall_clock() {
         let mut numbers = Numbers::new();
         let (first, second) = (numbers.next(), numbers.next());

@@ -6,8 +6,8 @@ use kit::session::{Latest, Seen};
 use kv::store;
 use kv::store::Store;
 use rsm::{At, StateMachine};
+use seedbed::{always, observe, reachable};
 use serde::{Deserialize, Serialize};
-use sim::{always, observe, reachable};
 
 use crate::events::SessionEnded;
 use crate::session::{Moved, Sessions};

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use kit::tasks::Tasks;
 use rsm::{Outcome, Replica, Request};
-use sim::collections::Map;
-use sim::event::note;
-use sim::{Time, buggify, observe, planted, rand, reachable, sometimes, time};
+use seedbed::collections::Map;
+use seedbed::event::note;
+use seedbed::{Time, buggify, observe, planted, rand, reachable, sometimes, time};
 
 use crate::controller::Controller;
 use crate::events::{ReceiverBehind, Throttled};

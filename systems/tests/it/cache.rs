@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex};
 
 use cache::directory::table::{INPUTS, STATES, step};
-use sim::collections::Set;
-use sim::scenario::examine;
-use sim::trace::{Kind, Record, Recorder};
-use sim::{Outcome, RunOptions, Scenario, run};
+use seedbed::collections::Set;
+use seedbed::scenario::examine;
+use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::{Outcome, RunOptions, Scenario, run};
 use testkit::Scenarios;
 
 const SCENARIOS: Scenarios = Scenarios::of(cache::system);

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use sim::trace::{Kind, Recorder};
-use sim::{Outcome, RunOptions, Scenario, validate};
+use seedbed::trace::{Kind, Recorder};
+use seedbed::{Outcome, RunOptions, Scenario, validate};
 use testkit::Scenarios;
 
 const SCENARIOS: Scenarios = Scenarios::of(mapreduce::system);

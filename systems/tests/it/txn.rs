@@ -1,7 +1,7 @@
 //! How long participants wait for a coordinator that is down, and which settings are errors.
 
-use sim::scenario::examine;
-use sim::{RunOptions, Scenario};
+use seedbed::scenario::examine;
+use seedbed::{RunOptions, Scenario};
 use testkit::Scenarios;
 
 const SCENARIOS: Scenarios = Scenarios::of(txn::system);
@@ -9,8 +9,9 @@ const SCENARIOS: Scenarios = Scenarios::of(txn::system);
 /// The longest time in milliseconds that a participant waited for a decision, in several runs of a scenario.
 fn longest_doubt(scenario: &str) -> u64 {
     let scenario = SCENARIOS.load(scenario);
-    let runs = (0..6)
-        .map(|seed| sim::run(&*txn::system(), &scenario, seed, RunOptions::default()).expect("the scenario is right"));
+    let runs = (0..6).map(|seed| {
+        seedbed::run(&*txn::system(), &scenario, seed, RunOptions::default()).expect("the scenario is right")
+    });
     let doubts =
         runs.filter_map(|report| report.metrics.recovery.get("in-doubt").and_then(|of| of.time_ns.percentile(100)));
     doubts.max().expect("a participant was in doubt") / 1_000_000

@@ -11,9 +11,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft::Config;
 use rsm::{At, Client, Options, Replica, StateMachine, Timeouts, servers, service};
+use seedbed::fault::Fault;
+use seedbed::{NodeId, Sim, simulate, time};
 use serde::{Deserialize, Serialize, Serializer};
-use sim::fault::Fault;
-use sim::{NodeId, Sim, simulate, time};
 use storage::snapshot::Snapshots;
 
 const KIB: usize = 1 << 10;
@@ -301,7 +301,7 @@ fn with_a_fresh_follower(sim: &Sim, experiment: impl FnOnce(&Lab)) {
     assert_eq!(lab.bytes(2), 32 * PAGE);
 }
 
-#[sim::test(seeds = 12)]
+#[seedbed::test(seeds = 12)]
 fn a_crash_of_either_side_while_a_snapshot_is_sent_is_survived(sim: &Sim) {
     let seed = sim.seed() % 12;
     with_a_fresh_follower(sim, |lab| {
@@ -321,7 +321,7 @@ fn a_crash_of_either_side_while_a_snapshot_is_sent_is_survived(sim: &Sim) {
 }
 
 /// The leader finds the damage when it reads the piece that is to be sent, restarts, and does without that snapshot.
-#[sim::test(seeds = 4)]
+#[seedbed::test(seeds = 4)]
 fn a_damaged_piece_is_found_and_not_sent(sim: &Sim) {
     with_a_fresh_follower(sim, |lab| {
         let leads = |at: &usize| lab.replica(*at).raft().status().1;
@@ -351,7 +351,7 @@ fn written_per_byte_applied(pages: usize, len: usize, rounds: usize) -> f64 {
         SAVED.set(0);
         lab.fill(pages, &fill, move |count| count == pages * rounds);
         // Entry, time, kind, session and number are in the log with each command.
-        let entry = 24 + sim::codec::encode(&(0u64, 0u32, 0u64, 0u64, &fill)).expect("it is small").len();
+        let entry = 24 + seedbed::codec::encode(&(0u64, 0u32, 0u64, 0u64, &fill)).expect("it is small").len();
         SAVED.get() as f64 / (pages * rounds * entry) as f64
     })
 }

@@ -28,7 +28,7 @@ fn a_state_above_the_limit_of_the_codec_is_never_in_memory_twice() {
         });
         sim.wait(job, LONG).expect("it is saved and loaded")
     });
-    assert!(bytes as u64 > sim::codec::LIMIT, "{bytes} bytes");
+    assert!(bytes as u64 > seedbed::codec::LIMIT, "{bytes} bytes");
     let (disk, _) = disk_alone(bytes.div_ceil(PAGE));
     println!(
         "{bytes} bytes; at most {saving} more to save them, of which the disk takes {disk}; {loading} to load {size}"

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::retry::{Pause, retry};
-use sim::check::transactions::{Access, Key};
-use sim::collections::Map;
-use sim::time::Instant;
-use sim::{OpError, always, buggify, planted, time};
+use seedbed::check::transactions::{Access, Key};
+use seedbed::collections::Map;
+use seedbed::time::Instant;
+use seedbed::{OpError, always, buggify, planted, time};
 
 use crate::clock::Clock;
 use crate::groups::Coordinators;
@@ -210,7 +210,7 @@ impl Transaction<'_> {
     /// Whether it is committed; none if the outcome is unknown.
     async fn commit(self) -> Option<bool> {
         let Mode::ReadWrite(txn, numbers) = self.mode else { return Some(true) };
-        sim::event::note(Asked(txn.id));
+        seedbed::event::note(Asked(txn.id));
         let participants: Vec<ShardId> = numbers.into_keys().collect();
         let request = Request::Commit(txn.id, participants.clone());
         // If the coordinator has crashed, those that have not voted keep their locks until they hear of it.

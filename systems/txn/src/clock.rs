@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use sim::observe;
-use sim::time::{self, SystemTime};
+use seedbed::observe;
+use seedbed::time::{self, SystemTime};
 
 use crate::events::CommitWait;
 use crate::{Params, Ts};

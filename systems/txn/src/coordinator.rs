@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use kit::tasks::Tasks;
 use rsm::{PORT, Replica, service};
-use sim::collections::Map;
-use sim::rpc::{Incoming, Server};
-use sim::time::Instant;
-use sim::{buggify, observe, planted, reachable, sometimes, task, time};
+use seedbed::collections::Map;
+use seedbed::rpc::{Incoming, Server};
+use seedbed::time::Instant;
+use seedbed::{buggify, observe, planted, reachable, sometimes, task, time};
 
 use crate::clock::Clock;
 use crate::decisions::{Commit, Decisions, Stamp};

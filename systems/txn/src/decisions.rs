@@ -2,9 +2,9 @@
 //! abort: Mohan, Lindsay and Obermarck, 1986).
 
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::{always, observe, planted, reachable};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{always, observe, planted, reachable};
 
 use crate::events::{Begun, Committed, Ended};
 use crate::{ShardId, Ts, TxnId};
@@ -177,7 +177,7 @@ mod tests {
         TxnId { incarnation, number: 1 }
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn an_earlier_incarnation_cannot_commit() {
         let commit = |incarnation| Command::Commit(txn(incarnation), Stamp::Index, vec![1]);
         let found = replies([Command::Begin, Command::Begin, commit(1), commit(2), commit(2)]);
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(found, expected);
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn timestamps_ascend() {
         let commit = |incarnation, stamp| Command::Commit(txn(incarnation), stamp, vec![1]);
         let found =

@@ -3,8 +3,8 @@
 
 use std::ops::Range;
 
-use sim::check::transactions::Key;
-use sim::event;
+use seedbed::check::transactions::Key;
+use seedbed::event;
 
 use crate::{ShardId, Ts, TxnId};
 

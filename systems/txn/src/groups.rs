@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use kit::retry::{Backoff, Pause, Route};
-use sim::time::Instant;
-use sim::{GroupId, buggify, group, rand, time};
+use seedbed::time::Instant;
+use seedbed::{GroupId, buggify, group, rand, time};
 
 use crate::messages::{Coordination, Reply, Request};
 use crate::participant::Participant;

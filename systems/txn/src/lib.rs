@@ -24,7 +24,7 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | Transactions are strictly serializable with `locking`, and strong snapshot isolated with `snapshot` | [`Isolated`](sim::check::Isolated) | `write-skew`, `snapshot` |
+//! | Transactions are strictly serializable with `locking`, and strong snapshot isolated with `snapshot` | [`Isolated`](seedbed::check::Isolated) | `write-skew`, `snapshot` |
 //! | No two participants decide differently | [`AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
 //! | A transaction is committed only if all participants have voted yes | [`AtomicCommit`](testing::checks::AtomicCommit) | `participant-crash` |
 //! | A commit is in the coordinator's log before a participant hears of it (two-phase commit) | [`AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
@@ -68,8 +68,8 @@ pub mod termination;
 pub mod testing;
 pub mod variants;
 
+use seedbed::check::transactions::Key;
 use serde::{Deserialize, Serialize};
-use sim::check::transactions::Key;
 pub use testing::{Params, system};
 
 /// The number of a participant, from 1.
@@ -100,7 +100,7 @@ pub struct Txn {
 
 /// The participant that has a key: they take the keys in turn.
 pub fn participant_of(key: Key, participants: ShardId) -> ShardId {
-    if sim::planted!("txn.all-keys-at-one-participant") {
+    if seedbed::planted!("txn.all-keys-at-one-participant") {
         return 1;
     }
     (key % u64::from(participants.max(1))) as ShardId + 1

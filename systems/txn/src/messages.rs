@@ -1,7 +1,7 @@
 //! The requests to the coordinator. Its leader answers them.
 
+use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
-use sim::rpc::Service;
 
 use crate::{ShardId, Ts, TxnId};
 

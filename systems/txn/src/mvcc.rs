@@ -2,10 +2,10 @@
 
 use std::hash::{Hash, Hasher};
 
+use seedbed::check::transactions::{Access, Key, Value};
+use seedbed::collections::Map;
+use seedbed::{always, planted};
 use serde::{Deserialize, Serialize};
-use sim::check::transactions::{Access, Key, Value};
-use sim::collections::Map;
-use sim::{always, planted};
 
 use crate::Ts;
 

@@ -1,6 +1,6 @@
 //! Details for the checks and metrics that would crowd a trace.
 
-use sim::check::transactions::Access;
+use seedbed::check::transactions::Access;
 
 use crate::{ShardId, TxnId};
 

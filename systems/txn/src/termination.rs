@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use kit::tasks::Tasks;
 use rsm::{PORT, Replica, service};
-use sim::collections::Map;
-use sim::time::Instant;
-use sim::{buggify, group, observe, planted, reachable, sometimes, time};
+use seedbed::collections::Map;
+use seedbed::time::Instant;
+use seedbed::{buggify, group, observe, planted, reachable, sometimes, time};
 
 use crate::events::{Blocked, InDoubt, TakeoverDeferred, TakesOver};
 use crate::groups::{Coordinators, PARTICIPANT};
@@ -28,7 +28,7 @@ use crate::participant::{Command, Participant, PreparedTxn, Reply, State, Waterm
 use crate::variants::Protocol;
 use crate::{Params, ShardId, Ts, TxnId, groups, messages};
 
-sim::node_local! {
+seedbed::node_local! {
     /// Whether the participant's log records its last crash, if there was one.
     static READY: Cell<bool> = Cell::new(false);
 }
@@ -40,12 +40,12 @@ pub(super) fn is_ready() -> bool {
 
 /// Runs a server of a participant.
 pub async fn boot(params: Rc<Params>) {
-    sim::event::note(Booted(params.participants));
+    seedbed::event::note(Booted(params.participants));
     let idle = params.idle_timeout.duration();
     let initial = Participant::new(number(), params.deadlock, idle);
     let started = |replica: &Replica<Participant>| {
         READY.with(|ready| ready.set(false));
-        sim::task::spawn(lead(params.clone(), replica.clone()));
+        seedbed::task::spawn(lead(params.clone(), replica.clone()));
     };
     service::run(params.options("participant"), initial, PORT, started).await;
 }

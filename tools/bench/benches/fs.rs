@@ -6,8 +6,8 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use sim::fs::{self, OpenOptions};
-use sim::{rand, simulate};
+use seedbed::fs::{self, OpenOptions};
+use seedbed::{rand, simulate};
 
 const OPERATIONS: u64 = 200_000;
 const RECORD: usize = 100;

@@ -42,8 +42,8 @@ async fn ping(mut stream: impl AsyncRead + AsyncWrite + Unpin, calls: u64) {
 
 mod ours {
     use super::{Duration, HEARTBEAT, LENGTH, NODES, Ping};
-    use sim::net::{TcpListener, TcpStream, UdpSocket};
-    use sim::{NodeId, rpc, simulate, task, time};
+    use seedbed::net::{TcpListener, TcpStream, UdpSocket};
+    use seedbed::{NodeId, rpc, simulate, task, time};
 
     struct Echo;
     impl rpc::Service for Echo {
@@ -308,35 +308,35 @@ fn kernel(c: &mut Criterion) {
 
     let mut group = c.benchmark_group("heartbeats");
     group.throughput(Throughput::Elements(ours::heartbeats()));
-    group.bench_function("sim", |b| b.iter(|| black_box(ours::heartbeats())));
+    group.bench_function("seedbed", |b| b.iter(|| black_box(ours::heartbeats())));
     group.throughput(Throughput::Elements(theirs::heartbeats()));
     group.bench_function("madsim", |b| b.iter(|| black_box(theirs::heartbeats())));
     group.finish();
 
     let mut group = c.benchmark_group("rpc");
     group.throughput(Throughput::Elements(CALLS));
-    group.bench_function("sim", |b| b.iter(|| black_box(ours::ping_pong(CALLS))));
+    group.bench_function("seedbed", |b| b.iter(|| black_box(ours::ping_pong(CALLS))));
     group.bench_function("madsim", |b| b.iter(|| black_box(theirs::ping_pong(CALLS))));
     group.finish();
 
     let mut group = c.benchmark_group("stream");
     group.throughput(Throughput::Elements(CALLS));
-    group.bench_function("sim", |b| b.iter(|| ours::stream(CALLS)));
+    group.bench_function("seedbed", |b| b.iter(|| ours::stream(CALLS)));
     group.bench_function("madsim", |b| b.iter(|| theirs::stream(CALLS)));
     group.finish();
 
     let mut group = c.benchmark_group("sleepers");
-    group.bench_function("sim", |b| b.iter(|| black_box(ours::sleepers())));
+    group.bench_function("seedbed", |b| b.iter(|| black_box(ours::sleepers())));
     group.bench_function("madsim", |b| b.iter(theirs::sleepers));
     group.finish();
 
     let mut group = c.benchmark_group("kill_restart");
-    group.bench_function("sim", |b| b.iter(|| black_box(ours::kill_restart())));
+    group.bench_function("seedbed", |b| b.iter(|| black_box(ours::kill_restart())));
     group.bench_function("madsim", |b| b.iter(theirs::kill_restart));
     group.finish();
 
     let mut group = c.benchmark_group("create_run_drop");
-    group.bench_function("sim", |b| b.iter(ours::create_run_drop));
+    group.bench_function("seedbed", |b| b.iter(ours::create_run_drop));
     group.bench_function("madsim", |b| b.iter(theirs::create_run_drop));
     group.finish();
 }

@@ -12,7 +12,7 @@ use std::hint::black_box;
 use std::process::{self, Command, Stdio};
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use sim::{Outcome, Report, RunOptions, Scenario, run};
+use seedbed::{Outcome, Report, RunOptions, Scenario, run};
 
 const SCENARIO: &str = r#"
 [system]
@@ -109,7 +109,7 @@ const PARTS: [(&str, &str); 19] = [
 /// give a function that was inlined the line of what was inlined into it: then its name says more.
 fn part_of(function: &str, line: &str) -> Option<&'static str> {
     let of = |path: &str| PARTS.iter().find(|(beginning, _)| path.starts_with(beginning)).map(|(_, part)| *part);
-    // `drop_in_place<alloc::vec::Vec<raft::messages::Entry>>`, `<sim::net::Socket as ..>::recv`
+    // `drop_in_place<alloc::vec::Vec<raft::messages::Entry>>`, `<seedbed::net::Socket as ..>::recv`
     let mut names = function.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
     if function.contains("drop_in_place<") {
         // What is stored is the system's also where its key is a node.

@@ -10,7 +10,7 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use sim::{Outcome, RunOptions, Scenario, run};
+use seedbed::{Outcome, RunOptions, Scenario, run};
 
 const ENTRIES: u64 = 10_000;
 const BATCH: u64 = 100;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
-use sim::net::LinkConfig;
-use sim::program::{Executable, Program};
-use sim::{Latency, Simulation, Time};
+use seedbed::net::LinkConfig;
+use seedbed::program::{Executable, Program};
+use seedbed::{Latency, Simulation, Time};
 
 const SERVICES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/services");
 const REQUESTS: u32 = 50_000;

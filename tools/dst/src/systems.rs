@@ -1,6 +1,6 @@
 //! The systems of this repository, which the feature `systems` includes.
 
-use sim::DynSystem;
+use seedbed::DynSystem;
 
 /// The names by which scenarios refer to the systems.
 #[cfg_attr(feature = "systems", allow(dead_code, reason = "only a test reads it then"))]

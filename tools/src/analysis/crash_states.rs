@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use seedbed::Counters;
+use seedbed::scenario::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
 use serde::Serialize;
-use sim::Counters;
-use sim::scenario::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
 
 use crate::base::text::count;
 

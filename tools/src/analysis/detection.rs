@@ -3,7 +3,7 @@
 use std::ops::{ControlFlow, Range};
 
 use anyhow::{Result, bail};
-use sim::Report;
+use seedbed::Report;
 
 use crate::base::exit::BadInput;
 use crate::base::text;

@@ -1,7 +1,7 @@
 //! The run that a search starts from.
 
 use anyhow::{Context, Result};
-use sim::{Failure, Report};
+use seedbed::{Failure, Report};
 
 use crate::base::exit::BadInput;
 use crate::base::text;

@@ -11,10 +11,10 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use seedbed::fs::FileSystem;
+use seedbed::scenario::{IMAGE_STATES, IMAGES_COMPLETE};
+use seedbed::{Report, Reseed, Stamp, Stream};
 use serde::{Deserialize, Serialize};
-use sim::fs::FileSystem;
-use sim::scenario::{IMAGE_STATES, IMAGES_COMPLETE};
-use sim::{Report, Reseed, Stamp, Stream};
 
 use crate::base::cpu;
 use crate::base::exit::BadScenarios;

@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 
 use anyhow::{Result, ensure};
-use sim::{Failure, Reseed, Stream};
+use seedbed::{Failure, Reseed, Stream};
 
 use crate::base::exit::BadInput;
 use crate::base::observer::Progress;

@@ -1,13 +1,13 @@
 //! The percentiles of metrics, as JSON has them.
 //!
-//! [`sim::metric`] defines the metrics. Percentiles cover all operations or faults of all runs; a balance has one value
-//! per run.
+//! [`seedbed::metric`] defines the metrics. Percentiles cover all operations or faults of all runs; a balance has one
+//! value per run.
 
 use std::collections::BTreeMap;
 
+use seedbed::metric::Metrics;
+use seedbed::metric::{Histogram, Recovery, SCALE};
 use serde::{Deserialize, Serialize};
-use sim::metric::Metrics;
-use sim::metric::{Histogram, Recovery, SCALE};
 
 /// Percentiles within one percent, and the exact maximum. All are zero without samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]

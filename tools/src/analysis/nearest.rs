@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
-use sim::{Outcome, Reseed, Scenario, Time};
+use seedbed::{Outcome, Reseed, Scenario, Time};
 
 use crate::analysis::failing::FailingRun;
 use crate::base::exit::BadInput;

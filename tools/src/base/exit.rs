@@ -3,7 +3,7 @@
 use std::fmt;
 use std::process::ExitCode;
 
-use sim::scenario::ScenarioError;
+use seedbed::scenario::ScenarioError;
 
 use crate::base::text;
 

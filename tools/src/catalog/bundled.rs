@@ -12,9 +12,9 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use seedbed::program::Executables;
+use seedbed::{DynSystem, Report};
 use serde::{Deserialize, Serialize};
-use sim::program::Executables;
-use sim::{DynSystem, Report};
 
 use crate::base::exit::BadInput;
 use crate::base::files;

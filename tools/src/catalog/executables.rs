@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use anyhow::{Context, Result};
+use seedbed::DynSystem;
+use seedbed::program::{Executable, Executables};
 use serde::{Deserialize, Serialize};
-use sim::DynSystem;
-use sim::program::{Executable, Executables};
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::BadInput;
@@ -81,7 +81,7 @@ pub(crate) fn adopt(built: &BTreeMap<String, Built>) {
     executables.provide();
 }
 
-/// The XXH3-128 of a file in hexadecimal, as in [`sim::Report::machine_files`].
+/// The XXH3-128 of a file in hexadecimal, as in [`seedbed::Report::machine_files`].
 pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
     Ok(if path.is_dir() { DIRECTORY.to_owned() } else { format!("{:032x}", XxHash3_128::oneshot(&fs::read(path)?)) })
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use sim::{Report, Scenario};
+use seedbed::{Report, Scenario};
 use toml::de::DeTable;
 
 use crate::base::{files, text};

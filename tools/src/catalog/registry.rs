@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
-use sim::scenario::{Draft, suggest};
-use sim::system::{Description, PlantedInfo};
-use sim::{DynSystem, Mutation};
+use seedbed::scenario::{Draft, suggest};
+use seedbed::system::{Description, PlantedInfo};
+use seedbed::{DynSystem, Mutation};
 
 use crate::base::exit::BadInput;
 

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use sim::Scenario;
-use sim::program::Executable;
-use sim::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
-use sim::scenario::{Frozen, Replay};
+use seedbed::Scenario;
+use seedbed::program::Executable;
+use seedbed::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
+use seedbed::scenario::{Frozen, Replay};
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
@@ -52,7 +52,7 @@ pub(crate) struct Loaded<'a> {
     /// The `[replay]` table.
     pub replay: Option<Replay>,
     /// The `[expect]` table, with its implied bounds.
-    pub expect: sim::scenario::Expect,
+    pub expect: seedbed::scenario::Expect,
 }
 
 impl Loaded<'_> {
@@ -198,7 +198,7 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
     match (entry, scenario) {
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
-            let expect = sim::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
+            let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
             Ok(Loaded { scenario, entry, frozen: plan.frozen, replay: plan.replay, expect })
         }
         _ => Err(findings),
@@ -233,8 +233,8 @@ fn unusable(draft: &Draft, entry: &Entry<'_>) -> Vec<Diagnostic> {
 fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
     let system = draft.system();
     let entry = registry.of(draft);
-    let sim::scenario::Examined { scenario, mut findings } =
-        sim::scenario::examine(draft, entry.map(|entry| entry.system));
+    let seedbed::scenario::Examined { scenario, mut findings } =
+        seedbed::scenario::examine(draft, entry.map(|entry| entry.system));
     // A bundle has its own copies of the executables.
     let is_kept = || Path::new(draft.source().path()).with_file_name(bundled::MANIFEST).exists();
     if let Some(entry) = entry.filter(|entry| registry.is_built_in(&entry.description.name))

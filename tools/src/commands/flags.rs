@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use sim::{Size, Stream, Time};
+use seedbed::{Size, Stream, Time};
 
 use crate::commands::console::Console;
 use crate::exec::batch::Batch;

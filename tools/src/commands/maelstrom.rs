@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, FromArgMatches, ValueEnum};
-use sim::Time;
-use sim::check::transactions::Level;
+use seedbed::Time;
+use seedbed::check::transactions::Level;
 use toml::Value;
 use twox_hash::XxHash3_64;
 
@@ -178,7 +178,7 @@ fn strongest(text: &str) -> Result<String, String> {
     let named = |name: &str| {
         let known = Level::all().map(Level::name).collect::<Vec<_>>();
         Level::named(name.trim())
-            .ok_or_else(|| sim::scenario::suggest(name, "models", known.iter().map(String::as_str)))
+            .ok_or_else(|| seedbed::scenario::suggest(name, "models", known.iter().map(String::as_str)))
     };
     let levels = text.split(',').map(named).collect::<Result<Vec<_>, _>>()?;
     let strongest = levels.iter().find(|level| levels.iter().all(|other| level.implies(*other)));

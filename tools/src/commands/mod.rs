@@ -35,7 +35,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use anyhow::{Result, anyhow};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use sim::DynSystem;
+use seedbed::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::base::text;

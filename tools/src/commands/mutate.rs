@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
+use seedbed::system::PlantedInfo;
+use seedbed::{Failure, Mutation, Report};
 use serde::Serialize;
-use sim::system::PlantedInfo;
-use sim::{Failure, Mutation, Report};
 
 use crate::analysis::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
 use crate::base::exit::{BadInput, BadScenarios, Exit};
@@ -109,7 +109,7 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
     let mut vacuous = 0;
     let failed = |report: &Report| {
         vacuous += u64::from(report.is_only_vacuous());
-        let counts = !report.is_only_vacuous() || sim::is_mostly_vacuous(vacuous, seed_count);
+        let counts = !report.is_only_vacuous() || seedbed::is_mostly_vacuous(vacuous, seed_count);
         Some(FailedRun::new(&baseline, report, report.failure.as_ref().filter(|_| counts)?, args.seeds.start))
     };
     if let Some(FailedRun { signature, replay, .. }) = search(&batch, &baseline, args.seeds.clone(), failed)? {

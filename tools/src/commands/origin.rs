@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use sim::Report;
+use seedbed::Report;
 
 use crate::analysis::failing::{FailingRun, unfinished};
 use crate::base::exit::{BadInput, BadScenarios};

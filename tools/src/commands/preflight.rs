@@ -9,8 +9,8 @@ use std::process::{self, Command, Stdio};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use sim::Report;
-use sim::program::Executables;
+use seedbed::Report;
+use seedbed::program::Executables;
 
 use crate::base::observer::Silent;
 use crate::base::stop::Stop;

@@ -1,7 +1,7 @@
 //! `dst schema`: the scenario format as a JSON schema, for editors.
 
 use anyhow::{Context, Result};
-use sim::DynSystem;
+use seedbed::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::catalog::registry::Registry;
@@ -24,7 +24,7 @@ parameters of the systems, so make it again when they change.";
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let entries = registry.entries().iter().chain(registry.built_in());
     let systems: Vec<&dyn DynSystem> = entries.map(|entry| entry.system).collect();
-    let schema = sim::scenario::schema(&systems);
+    let schema = seedbed::scenario::schema(&systems);
     console.print_verbatim(&(serde_json::to_string_pretty(&schema).context("cannot write the schema")? + "\n"))?;
     Ok(Exit::Passed)
 }

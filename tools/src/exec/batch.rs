@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread;
 
 use anyhow::{Result, anyhow};
-use sim::Report;
+use seedbed::Report;
 
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Result, anyhow};
-use sim::scenario::Plan;
-use sim::trace::{Kind, Payload, Record, Recorder};
-use sim::{DynSystem, Failure, Report, RunOptions};
+use seedbed::scenario::Plan;
+use seedbed::trace::{Kind, Payload, Record, Recorder};
+use seedbed::{DynSystem, Failure, Report, RunOptions};
 
 use crate::base::exit::BadScenarios;
 use crate::exec::worker::task::{self, Task};

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anstream::adapter::strip_str;
 use anyhow::Result;
-use sim::Report;
-use sim::trace::Record;
+use seedbed::Report;
+use seedbed::trace::Record;
 
 use crate::exec::recording::{self, RecordOptions, Recording, is_shown};
 use crate::exec::worker::task::Task;

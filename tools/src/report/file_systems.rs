@@ -43,7 +43,7 @@ pub(crate) fn paragraph(found: Option<&FileSystems>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use sim::fs::FileSystem::{Btrfs, Ext4, Posix};
+    use seedbed::fs::FileSystem::{Btrfs, Ext4, Posix};
 
     use super::*;
 

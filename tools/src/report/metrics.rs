@@ -138,7 +138,7 @@ pub(crate) fn head(title: &str) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use sim::metric::{Histogram, Metrics, Recovery};
+    use seedbed::metric::{Histogram, Metrics, Recovery};
 
     use super::*;
 
@@ -151,7 +151,7 @@ mod tests {
     fn metrics() -> Metrics {
         let recovery = |ns, unrecovered| Recovery { time_ns: histogram([ns]), unrecovered };
         Metrics {
-            consistency: Some(sim::metric::Visibility {
+            consistency: Some(seedbed::metric::Visibility {
                 latency_ns: histogram((1..=100).map(|ms| ms * 1_000_000)),
                 never: 2,
             }),
@@ -159,7 +159,7 @@ mod tests {
                 ("crash".to_owned(), recovery(70_000_000, 1)),
                 ("pause".to_owned(), recovery(2_500, 0)),
             ]),
-            balance: Some(sim::metric::Balance {
+            balance: Some(seedbed::metric::Balance {
                 work: "messages".to_owned(),
                 max_over_mean: histogram([1_500_000]),
                 variation: histogram([0]),

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use anstream::adapter::strip_str;
 use anyhow::Result;
-use sim::RunOptions;
-use sim::history::Line;
-use sim::trace::{Record, Recorder};
+use seedbed::RunOptions;
+use seedbed::history::Line;
+use seedbed::trace::{Record, Recorder};
 
 use crate::exec::recording::{self, is_shown};
 use crate::exec::worker::task::{self, Task};

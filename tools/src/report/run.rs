@@ -1,10 +1,10 @@
 //! One run, as text and as JSON: its header, its trace and its result.
 
 use owo_colors::OwoColorize;
+use seedbed::check::linearizable::Explanation;
+use seedbed::trace::{Kind, Record};
+use seedbed::{Outcome, Report, Stamp};
 use serde_json::json;
-use sim::check::linearizable::Explanation;
-use sim::trace::{Kind, Record};
-use sim::{Outcome, Report, Stamp};
 
 use crate::analysis::crash_states::CrashStates;
 use crate::analysis::metrics::Figures;

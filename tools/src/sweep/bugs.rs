@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use seedbed::Report;
 use serde::{Deserialize, Serialize};
-use sim::Report;
 
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
 use crate::exec::batch::Batch;

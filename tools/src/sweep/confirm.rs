@@ -1,7 +1,7 @@
 //! Repeats the best example of each bug in a fresh process before its replay line is printed. A run that differs
 //! depends on more than its seed, so a replay would not reproduce it.
 
-use sim::{Outcome, Report};
+use seedbed::{Outcome, Report};
 
 use super::bugs::Example;
 use super::tally::Tally;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use seedbed::Counters;
 use serde::{Deserialize, Serialize};
-use sim::Counters;
 
 /// The sums by name. Scenarios share most names, so a shard stores each name once.
 #[derive(Clone, Default, Serialize, Deserialize)]

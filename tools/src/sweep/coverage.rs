@@ -1,4 +1,4 @@
-//! Coverage: the situations that the runs of each scenario reached. See [`sim::Report::coverage`].
+//! Coverage: the situations that the runs of each scenario reached. See [`seedbed::Report::coverage`].
 //!
 //! The next run is expected to reach as many new situations as were reached by only one run so far, divided by the
 //! number of runs. This is the estimator of Good and Turing; see Böhme, "STADS: Software Testing as Species

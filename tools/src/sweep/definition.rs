@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use seedbed::scenario::{Bounds, DECLARED};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sim::scenario::{Bounds, DECLARED};
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Build;

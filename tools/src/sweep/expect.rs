@@ -4,9 +4,8 @@
 //! scenario has had the number of runs that the minimum was written for. Only sums and numbers of runs decide, so the
 //! merge of shards agrees with the whole sweep.
 
-use sim::scenario::{Bounds, DECLARED};
-
-use sim::is_mostly_vacuous;
+use seedbed::is_mostly_vacuous;
+use seedbed::scenario::{Bounds, DECLARED};
 
 use super::summary::{ScenarioRow, Summary, Unmet};
 use crate::base::text;
@@ -82,7 +81,8 @@ impl Summary {
 impl ScenarioRow {
     /// The known reasons for a low count.
     fn why(&self) -> String {
-        let faults = self.counters.iter().filter(|(name, _)| sim::fault::Fault::<()>::NAMES.contains(&name.as_str()));
+        let faults =
+            self.counters.iter().filter(|(name, _)| seedbed::fault::Fault::<()>::NAMES.contains(&name.as_str()));
         let faults: Vec<String> = faults.map(|(name, times)| format!("{name} {times}")).collect();
         let mut why = match faults.is_empty() {
             true => "no fault was injected".to_owned(),

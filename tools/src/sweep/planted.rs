@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use seedbed::system::PlantedInfo;
+use seedbed::{Failure, Report};
 use serde::{Deserialize, Serialize};
-use sim::system::PlantedInfo;
-use sim::{Failure, Report};
 
 use crate::exec::subject::Subject;
 use crate::exec::worker::death;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim::probe::{MissedProbe, PROBES, Probe, ProbeKind};
+use seedbed::probe::{MissedProbe, PROBES, Probe, ProbeKind};
 
 use crate::exec::subject::Subject;
 

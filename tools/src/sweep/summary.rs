@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
+use seedbed::Counters;
+use seedbed::fault::Fault;
+use seedbed::metric::Metrics;
+use seedbed::probe::MissedProbe;
+use seedbed::scenario::Bounds;
+use seedbed::scenario::{DECLARED, KNOWN};
 use serde::Serialize;
-use sim::Counters;
-use sim::fault::Fault;
-use sim::metric::Metrics;
-use sim::probe::MissedProbe;
-use sim::scenario::Bounds;
-use sim::scenario::{DECLARED, KNOWN};
 
 use super::coverage::{Saturation, WINDOW};
 use super::definition::{Definition, Swept};

@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use sim::scenario::ScenarioError;
-use sim::{Failure, Outcome, Report};
+use seedbed::scenario::ScenarioError;
+use seedbed::{Failure, Outcome, Report};
 
 use super::definition::{Definition, StopAfter};
 use super::totals::{RunError, Totals, Warning};

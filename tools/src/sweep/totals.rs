@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use seedbed::Outcome;
+use seedbed::metric::Metrics;
+use seedbed::probe::MissedProbe;
 use serde::{Deserialize, Serialize};
-use sim::Outcome;
-use sim::metric::Metrics;
-use sim::probe::MissedProbe;
 
 use super::bugs::Bugs;
 use super::counters::CounterTable;

@@ -1,10 +1,10 @@
-//! The runs of a sweep that have [tested nothing](sim::Report::vacuous).
+//! The runs of a sweep that have [tested nothing](seedbed::Report::vacuous).
 //!
 //! An occasional one is no bug: faults may well keep every write of a short run from succeeding. But a scenario in
 //! which most runs are vacuous gives no evidence, and fails the sweep.
 
+use seedbed::Report;
 use serde::{Deserialize, Serialize};
-use sim::Report;
 
 use crate::base::text::count;
 use crate::exec::subject::Subject;

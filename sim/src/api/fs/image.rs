@@ -88,7 +88,7 @@ pub fn crash_image(node: NodeId, loss: Loss) -> CrashImage {
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::{fs, simulate};
+/// use seedbed::{fs, simulate};
 ///
 /// let run = simulate(1, |sim| {
 ///     let node = sim.node("a", || async { fs::write("f", b"new").await.unwrap() });

@@ -11,7 +11,7 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use sim::{fs, node, simulate};
+//! use seedbed::{fs, node, simulate};
 //!
 //! let run = simulate(1, |sim| {
 //!     let node = sim.node("a", || async {
@@ -153,7 +153,7 @@ pub async fn hard_link(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io
 /// The link is durable after a [`sync_dir`] of that directory, and a crash leaves all or nothing of it.
 ///
 /// ```
-/// use sim::{fs, simulate};
+/// use seedbed::{fs, simulate};
 ///
 /// let run = simulate(1, |sim| {
 ///     sim.node("a", || async {

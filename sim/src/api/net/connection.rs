@@ -30,10 +30,10 @@ use crate::base::{Addr, codec};
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::net::{ConnectionEvent, Connections};
+/// use seedbed::net::{ConnectionEvent, Connections};
 ///
 /// let timeout = Duration::from_millis(100);
-/// let run = sim::simulate(1, |sim| {
+/// let run = seedbed::simulate(1, |sim| {
 ///     let server = sim.node("server", move || async move {
 ///         let mut port = Connections::bind(80, timeout).unwrap();
 ///         loop {

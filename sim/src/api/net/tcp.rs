@@ -36,10 +36,10 @@ fn addr_of(socket: &Socket, address: SocketAddrV4) -> Addr {
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::net::{TcpListener, TcpStream};
+/// use seedbed::net::{TcpListener, TcpStream};
 /// use tokio::io::{AsyncReadExt, AsyncWriteExt};
 ///
-/// let run = sim::simulate(1, |sim| {
+/// let run = seedbed::simulate(1, |sim| {
 ///     let server = sim.node("server", || async {
 ///         let listener = TcpListener::bind(80).unwrap();
 ///         while let Ok((mut stream, _)) = listener.accept().await {

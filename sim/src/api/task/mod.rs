@@ -201,7 +201,7 @@ impl<T> Future for JoinHandle<T> {
 ///     let mut sums = Vec::new();
 ///     for file in files {
 ///         sums.push(file.iter().map(|byte| u32::from(*byte)).sum());
-///         sim::task::yield_now().await;
+///         seedbed::task::yield_now().await;
 ///     }
 ///     sums
 /// }

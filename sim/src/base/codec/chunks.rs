@@ -25,7 +25,7 @@ const SHARE: usize = 16;
 /// most 8 MiB. Only a single string or byte string is never split.
 ///
 /// ```
-/// use sim::codec::{self, Chunks};
+/// use seedbed::codec::{self, Chunks};
 ///
 /// let value: Vec<u64> = (0..1_000_000).collect();
 /// let (mut chunks, mut all) = (Chunks::of(&value), Vec::new());

@@ -8,7 +8,7 @@
 //! can have more than some thousand elements, unless they arrive in ascending order.
 //!
 //! ```
-//! use sim::collections::Map;
+//! use seedbed::collections::Map;
 //!
 //! let mut votes: Map<&str, u32> = Map::new();
 //! for candidate in ["b", "a", "b"] {

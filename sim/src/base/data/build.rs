@@ -9,7 +9,7 @@ use super::{Data, Fields, Name, Named};
 use crate::base::{NodeId, content};
 
 /// The name of the newtype struct that a [`NodeId`] is serialized as.
-pub(crate) const NODE_ID: &str = "sim::NodeId";
+pub(crate) const NODE_ID: &str = "seedbed::NodeId";
 
 /// Collects a value from the calls of its `Serialize`.
 pub(crate) struct Builder {

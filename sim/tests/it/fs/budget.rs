@@ -6,11 +6,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::event::{Crashed, On};
+use seedbed::history::Op;
+use seedbed::system::Protect;
+use seedbed::{Client, Cluster, Manifest, NodeId, Report, RunOptions, Scenario, System, fs, node, observe, time};
 use serde::{Deserialize, Serialize};
-use sim::event::{Crashed, On};
-use sim::history::Op;
-use sim::system::Protect;
-use sim::{Client, Cluster, Manifest, NodeId, Report, RunOptions, Scenario, System, fs, node, observe, time};
 
 struct Copies;
 
@@ -31,7 +31,7 @@ impl Default for Params {
     }
 }
 
-sim::event! {
+seedbed::event! {
     "copies.has" => struct Has { whole: usize, recovers: bool }
 }
 
@@ -90,7 +90,7 @@ impl System for Copies {
     fn describe(m: &mut Manifest<Self>) {
         m.name("copies", "They keep a copy each.").role("copy", copy).client_role("client");
         m.event::<Has>().ops::<Ask>().protected::<Holders>();
-        m.workload("asks", async |cx: Client<Params>, _: sim::NoArgs| {
+        m.workload("asks", async |cx: Client<Params>, _: seedbed::NoArgs| {
             while cx.running() {
                 let call = cx.invoke(Ask);
                 time::sleep(Duration::from_millis(50)).await;
@@ -137,8 +137,8 @@ fn run(system: &str, lines: &str, rules: &[(u64, &str)]) -> Report {
          [[workload]]\nname = \"asks\"\n{rules}"
     );
     let scenario = Scenario::parse("copies.toml", &text).unwrap_or_else(|error| panic!("{error}"));
-    sim::validate(&Copies, &scenario).unwrap_or_else(|error| panic!("{error}"));
-    let report = sim::run(&Copies, &scenario, 1, RunOptions::default()).unwrap();
+    seedbed::validate(&Copies, &scenario).unwrap_or_else(|error| panic!("{error}"));
+    let report = seedbed::run(&Copies, &scenario, 1, RunOptions::default()).unwrap();
     assert_eq!(report.failure, None, "{text}");
     report
 }

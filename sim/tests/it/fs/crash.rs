@@ -7,9 +7,9 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss, OpenOptions, crash_image, durable_bytes};
-use sim::{Latency, NodeId, Sim, Simulation, Time, node, simulate, task, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss, OpenOptions, crash_image, durable_bytes};
+use seedbed::{Latency, NodeId, Sim, Simulation, Time, node, simulate, task, time};
 
 const SEEDS: u64 = 1_000;
 const SECTOR: usize = 512;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, damaged, damaged_disk, damaged_file};
-use sim::{NodeId, Sim, node, simulate};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, damaged, damaged_disk, damaged_file};
+use seedbed::{NodeId, Sim, node, simulate};
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)

@@ -1,8 +1,8 @@
 //! Large holes, reserved space, and very many unsynced changes.
 
-use sim::fault::Fault;
-use sim::fs::{self, DiskConfig, File, FileSystem};
-use sim::{Simulation, Size, node};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, DiskConfig, File, FileSystem};
+use seedbed::{Simulation, Size, node};
 
 use super::crash::{durable, ms};
 use super::program;
@@ -32,7 +32,7 @@ fn a_large_hole_adds_no_crash_states() {
 
 #[test]
 fn changes_in_a_directory_that_is_lost_are_not_all_tried() {
-    let run = sim::simulate(1, |sim| {
+    let run = seedbed::simulate(1, |sim| {
         let node = sim.node("a", async || {
             fs::create_dir("d").await.unwrap();
             for name in 0..60 {
@@ -68,7 +68,7 @@ fn crash_states_are_not_called_all_once_the_disk_has_forgotten_some() {
 
 #[test]
 fn space_that_was_reserved_beyond_the_end_outlasts_a_lost_append() {
-    let main = |sim: &sim::Sim| {
+    let main = |sim: &seedbed::Sim| {
         let node = sim.node("a", async || {
             if node::incarnation() > 1 {
                 let file = fs::OpenOptions::new().write(true).open("f").await.unwrap();

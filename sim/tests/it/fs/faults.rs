@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, DiskConfig, DiskPatch, OpenOptions};
-use sim::{Capacity, Iops, Latency, NodeId, Rate, Sim, Size, Time, simulate, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, DiskConfig, DiskPatch, OpenOptions};
+use seedbed::{Capacity, Iops, Latency, NodeId, Rate, Sim, Size, Time, simulate, time};
 
 type Resolved = Fault<Vec<NodeId>>;
 

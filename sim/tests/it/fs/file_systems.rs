@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::rc::Rc;
 
-use sim::fault::Fault;
-use sim::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
-use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss};
-use sim::{NodeId, Simulation, Size, node, time};
+use seedbed::fault::Fault;
+use seedbed::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
+use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss};
+use seedbed::{NodeId, Simulation, Size, node, time};
 
 use super::crash::{durable, look, ms, put, sectors};
 use super::program;

@@ -5,8 +5,8 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fs::{self, DiskConfig, File, OpenOptions};
-use sim::{Latency, NodeId, Sim, Simulation, Time, node, simulate, time};
+use seedbed::fs::{self, DiskConfig, File, OpenOptions};
+use seedbed::{Latency, NodeId, Sim, Simulation, Time, node, simulate, time};
 
 use super::names::sorted;
 
@@ -155,7 +155,7 @@ fn a_file_is_cut_and_extended_with_zeros() {
 #[test]
 fn a_killed_process_leaves_the_page_cache_as_it_was() {
     incarnations(
-        |sim, node| drop(sim.inject(sim::fault::Fault::Kill(vec![node]))),
+        |sim, node| drop(sim.inject(seedbed::fault::Fault::Kill(vec![node]))),
         async || {
             write("f", b"not synced").await;
             fs::rename("f", "g").await.unwrap();

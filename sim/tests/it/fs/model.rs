@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use sim::Simulation;
-use sim::fs::{self, DiskConfig, File, FileSystem, OpenOptions};
+use seedbed::Simulation;
+use seedbed::fs::{self, DiskConfig, File, FileSystem, OpenOptions};
 
 mod bytes;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use sim::fs::{self, CrashImage, DiskConfig, FileSystem};
-use sim::{Simulation, node, simulate};
+use seedbed::fs::{self, CrashImage, DiskConfig, FileSystem};
+use seedbed::{Simulation, node, simulate};
 
 use super::program;
 

@@ -1,8 +1,8 @@
-//! System calls that `sim::fs` has no function for. A program makes them on the disk of the calling node.
+//! System calls that `seedbed::fs` has no function for. A program makes them on the disk of the calling node.
 
 use std::sync::OnceLock;
 
-use sim::program::Program;
+use seedbed::program::Program;
 
 use crate::programs::subject;
 

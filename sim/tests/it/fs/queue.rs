@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{DiskConfig, DiskPatch, OpenOptions};
-use sim::{Iops, Latency, NodeId, Rate, Sim, Simulation, Time, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{DiskConfig, DiskPatch, OpenOptions};
+use seedbed::{Iops, Latency, NodeId, Rate, Sim, Simulation, Time, time};
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -33,7 +33,7 @@ fn readers(n: u64, config: DiskConfig, meanwhile: impl FnOnce(&Sim) + Send) -> V
                 file.write_all_at(&[7; 1000], 0).await.unwrap();
                 for _ in 0..n {
                     let (file, log) = (file.clone(), log.clone());
-                    sim::task::spawn(async move {
+                    seedbed::task::spawn(async move {
                         file.read_exact_at(&mut [0; 1000], 0).await.unwrap();
                         log.borrow_mut().push(time::now().as_nanos() / 1_000_000);
                     });

@@ -3,8 +3,8 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use sim::fs::{self, Loss};
-use sim::{node, task};
+use seedbed::fs::{self, Loss};
+use seedbed::{node, task};
 
 use super::crash::durable;
 use super::extremes::on_ext4;

@@ -11,8 +11,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use proptest::prelude::*;
-use sim::fs::{self, File, OpenOptions};
-use sim::simulate;
+use seedbed::fs::{self, File, OpenOptions};
+use seedbed::simulate;
 
 pub(crate) const SLOTS: usize = 3;
 

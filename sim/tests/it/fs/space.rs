@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, DiskConfig, DiskPatch, File};
-use sim::{Latency, NodeId, Sim, Simulation, Size, Time, task, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, DiskConfig, DiskPatch, File};
+use seedbed::{Latency, NodeId, Sim, Simulation, Size, Time, task, time};
 
 const NODE: NodeId = NodeId::new(0);
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{DiskConfig, DiskPatch, FileSystem};
-use sim::{Capacity, Latency, NodeId, Simulation, Size, Time};
+use seedbed::fault::Fault;
+use seedbed::fs::{DiskConfig, DiskPatch, FileSystem};
+use seedbed::{Capacity, Latency, NodeId, Simulation, Size, Time};
 
 use super::crash::ms;
 use crate::programs::{output, subject};

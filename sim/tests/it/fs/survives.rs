@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use sim::fs::{self, CrashImage, DiskConfig, File, Loss, OpenOptions, crash_image, survives};
-use sim::{Latency, NodeId, Sim, Simulation, Time, simulate, task, time};
+use seedbed::fs::{self, CrashImage, DiskConfig, File, Loss, OpenOptions, crash_image, survives};
+use seedbed::{Latency, NodeId, Sim, Simulation, Time, simulate, task, time};
 
 const SECTOR: usize = 512;
 const PATHS: [&str; 5] = ["a", "b", "d/a", "d/e/a", "e/b"];

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use sim::fs::{self, DiskConfig, Loss, OpenOptions, crash_image, survives};
-use sim::{Latency, NodeId, Simulation, Time, task, time};
+use seedbed::fs::{self, DiskConfig, Loss, OpenOptions, crash_image, survives};
+use seedbed::{Latency, NodeId, Simulation, Time, task, time};
 
 const SECTOR: usize = 512;
 const NODE: NodeId = NodeId::new(0);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use sim::fs::{self, DiskConfig, DiskPatch, File};
-use sim::{node, time};
+use seedbed::fs::{self, DiskConfig, DiskPatch, File};
+use seedbed::{node, time};
 
 use super::crash::{Found, after_crash, after_crash_on, durable, exactly, look, patched, sectors, text};
 

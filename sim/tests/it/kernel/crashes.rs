@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sim::net::UdpSocket;
-use sim::{Policy, Simulation, simulate, task, time};
+use seedbed::net::UdpSocket;
+use seedbed::{Policy, Simulation, simulate, task, time};
 
 use super::{Notes, OnDrop, ms};
 
@@ -93,7 +93,7 @@ fn nothing_of_an_old_incarnation_reaches_the_new_one() {
             let node = sim.node("a", move || {
                 let log = log.clone();
                 async move {
-                    let incarnation = sim::node::incarnation();
+                    let incarnation = seedbed::node::incarnation();
                     let socket = UdpSocket::bind(1).unwrap();
                     if incarnation == 1 {
                         // A timer, a message to itself, a spawned task and a sync, all in progress at the crash.
@@ -103,16 +103,16 @@ fn nothing_of_an_old_incarnation_reaches_the_new_one() {
                             log.add("the timer of incarnation 1 fired");
                         });
                         task::spawn(async {
-                            let file = sim::fs::File::create("f").await.unwrap();
-                            sim::fs::sync_dir("").await.unwrap();
+                            let file = seedbed::fs::File::create("f").await.unwrap();
+                            seedbed::fs::sync_dir("").await.unwrap();
                             file.write_at(b"old", 0).await.unwrap();
                             time::sleep(ms(4)).await;
                             file.sync_all().await.unwrap();
                         });
                         time::sleep(Duration::from_micros(4_990)).await;
-                        socket.send_to(*b"from incarnation 1", sim::node::this().port(1));
+                        socket.send_to(*b"from incarnation 1", seedbed::node::this().port(1));
                     } else {
-                        let bytes = sim::fs::read("f").await.unwrap();
+                        let bytes = seedbed::fs::read("f").await.unwrap();
                         log.add(format!("incarnation {incarnation} finds {} bytes", bytes.len()));
                     }
                     loop {
@@ -144,7 +144,7 @@ fn a_datagram_of_a_peer_outlives_the_crash_of_its_receiver() {
             async move {
                 let socket = UdpSocket::bind(1).unwrap();
                 socket.recv_from().await;
-                count.set(sim::node::incarnation());
+                count.set(seedbed::node::incarnation());
             }
         });
         sim.node("b", move || async move {
@@ -172,10 +172,10 @@ fn everything_is_dropped_at_the_end_of_a_run() {
                 sim.node(name, move || {
                     let counted = counted.clone();
                     async move {
-                        sim::node_local! { static KEPT: RefCell<Vec<Rc<Counted>>> = RefCell::new(Vec::new()); }
+                        seedbed::node_local! { static KEPT: RefCell<Vec<Rc<Counted>>> = RefCell::new(Vec::new()); }
                         KEPT.with(|kept| kept.borrow_mut().push(counted.clone()));
                         // A cycle through a spawned task and its handle, a channel with a message in it, a leaked loop.
-                        let (send, mut receive) = sim::sync::mpsc::unbounded_channel();
+                        let (send, mut receive) = seedbed::sync::mpsc::unbounded_channel();
                         let _ = send.send(counted.clone());
                         let inner = counted.clone();
                         let handle = task::spawn(async move {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sim::{Policy, Simulation, task, time};
+use seedbed::{Policy, Simulation, task, time};
 
 use super::{ms, only_failure};
 

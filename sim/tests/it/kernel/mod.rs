@@ -10,7 +10,7 @@ mod timers;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use sim::Simulated;
+use seedbed::Simulated;
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -37,7 +37,7 @@ impl<F: FnMut()> Drop for OnDrop<F> {
     }
 }
 
-fn only_failure<R>(run: &Simulated<R>) -> &sim::Failure {
+fn only_failure<R>(run: &Simulated<R>) -> &seedbed::Failure {
     assert_eq!(run.failures.len(), 1, "{:?}", run.failures);
     &run.failures[0]
 }

@@ -1,6 +1,6 @@
 //! No panic is lost.
 
-use sim::{simulate, task, time};
+use seedbed::{simulate, task, time};
 
 use super::{OnDrop, ms, only_failure};
 

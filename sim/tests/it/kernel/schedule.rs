@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::net::UdpSocket;
-use sim::{CpuModel, Policy, Sim, Simulation, simulate, task, time};
+use seedbed::net::UdpSocket;
+use seedbed::{CpuModel, Policy, Sim, Simulation, simulate, task, time};
 
 use super::{Notes, ms};
 
@@ -76,7 +76,7 @@ fn a_poll_takes_cpu_time_and_the_tasks_of_a_node_queue_for_it() {
 
 #[test]
 fn a_paused_node_does_not_run_and_catches_up_when_resumed() {
-    use sim::fault::Fault;
+    use seedbed::fault::Fault;
     let ticks = simulate(1, |sim| {
         let ticks = Rc::new(Cell::new(0));
         let count = ticks.clone();
@@ -110,7 +110,7 @@ fn the_digest_is_the_same_with_and_without_a_recorder_and_in_any_company() {
     let world = |seed: u64, record: bool| {
         let mut simulation = Simulation::builder().seed(seed);
         if record {
-            simulation = simulation.recorder(sim::trace::Recorder::new(Box::new(|_| {})).with_causes());
+            simulation = simulation.recorder(seedbed::trace::Recorder::new(Box::new(|_| {})).with_causes());
         }
         let run = simulation.build().unwrap().run(|sim| {
             for me in 0..3u16 {
@@ -120,9 +120,9 @@ fn the_digest_is_the_same_with_and_without_a_recorder_and_in_any_company() {
                         // std's HashMap order reaches behaviour here: it comes from the seed.
                         let peers: HashMap<u16, ()> = (0..3).map(|peer| (peer, ())).collect();
                         for peer in peers.keys().filter(|&&peer| peer != me) {
-                            socket.send_to(vec![me as u8; 9], sim::NodeId::new(*peer).port(1));
+                            socket.send_to(vec![me as u8; 9], seedbed::NodeId::new(*peer).port(1));
                         }
-                        time::sleep(ms(sim::rand::between(1, 9))).await;
+                        time::sleep(ms(seedbed::rand::between(1, 9))).await;
                         while socket.try_recv_from().is_some() {}
                     }
                 });

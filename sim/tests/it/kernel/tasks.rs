@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use sim::{simulate, task, time};
+use seedbed::{simulate, task, time};
 
 use super::{OnDrop, ms, only_failure};
 
@@ -106,13 +106,13 @@ fn no_user_code_runs_while_a_kernel_structure_is_borrowed() {
         })
     }
     struct Echo;
-    impl sim::rpc::Service for Echo {
+    impl seedbed::rpc::Service for Echo {
         type Request = u8;
         type Reply = u8;
     }
     let run = simulate(1, |sim| {
         let server = sim.node("server", || async {
-            let mut server = sim::rpc::Server::<Echo>::bind(1).unwrap();
+            let mut server = seedbed::rpc::Server::<Echo>::bind(1).unwrap();
             loop {
                 let call = through_nosy(server.recv()).await;
                 call.responder.send(&call.request);
@@ -121,7 +121,7 @@ fn no_user_code_runs_while_a_kernel_structure_is_borrowed() {
         let client = sim.node("client", move || async move {
             for i in 0..100 {
                 through_nosy(time::sleep(ms(1))).await;
-                let reply = sim::rpc::call::<Echo>(server.port(1), &i, ms(20));
+                let reply = seedbed::rpc::call::<Echo>(server.port(1), &i, ms(20));
                 assert_eq!(through_nosy(reply).await, Ok(i));
                 // Cancelled with a nosy waker inside.
                 let _ = time::timeout(Duration::from_nanos(1), through_nosy(time::sleep(ms(50)))).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sim::{Policy, Simulation, simulate, time};
+use seedbed::{Policy, Simulation, simulate, time};
 
 #[test]
 fn timers_cancel_on_drop() {

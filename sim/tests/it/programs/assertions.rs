@@ -1,6 +1,6 @@
 //! Lines that the crate `antithesis_sdk` has written. `.ci/run programs_assertions` tests the crate itself.
 
-use sim::Failure;
+use seedbed::Failure;
 
 use super::*;
 

@@ -22,8 +22,8 @@
 use std::ops::Range;
 use std::process::Command;
 
-use sim::Policy;
-use sim::program::Program;
+use seedbed::Policy;
+use seedbed::program::Program;
 
 use super::{built, run};
 

@@ -1,6 +1,6 @@
 //! What goes wrong in a program is a failure that says what and where.
 
-use sim::Failure;
+use seedbed::Failure;
 
 use super::*;
 
@@ -70,7 +70,7 @@ fn a_deadlock_names_each_thread_and_its_backtrace() {
 
 #[test]
 fn two_executables_of_one_name_are_an_error() {
-    let mut description = sim::system::Description::default();
+    let mut description = seedbed::system::Description::default();
     description.executables.extend(["/old/server", "/new/server"].map(Executable::installed));
     assert_eq!(description.errors(), ["two executables are named `server`, so only the first would run: rename one"]);
 }

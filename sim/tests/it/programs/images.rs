@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use sim::check::Linearizable;
-use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use sim::net::UdpSocket;
-use sim::{Client, Cluster, Manifest, NoArgs, Phase, RunOptions, Scenario, System, node, time};
+use seedbed::check::Linearizable;
+use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
+use seedbed::net::UdpSocket;
+use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, RunOptions, Scenario, System, node, time};
 
 use super::*;
 
@@ -51,7 +51,7 @@ fn a_program_that_renames_before_it_syncs_is_found_and_the_mended_one_passes_on_
              [images]\nrole = 'server'\nstates = 100",
             built("subject")
         );
-        sim::run(&Served, &Scenario::parse("served.toml", &text).unwrap(), 1, RunOptions::default()).unwrap()
+        seedbed::run(&Served, &Scenario::parse("served.toml", &text).unwrap(), 1, RunOptions::default()).unwrap()
     };
     let mended = run("syncs");
     assert_eq!((mended.failure, mended.counters["images.complete"]), (None, 1));

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
-use sim::NodeId;
-use sim::fault::Fault;
-use sim::fs::{self, FileSystem, Loss};
+use seedbed::NodeId;
+use seedbed::fault::Fault;
+use seedbed::fs::{self, FileSystem, Loss};
 
 use super::*;
 
 /// The first byte of each page, in all outcomes of a power loss after `stores THEN`. The durable file was a page of 0.
 fn outcomes(then: &str) -> Vec<Vec<u8>> {
     let program = subject(&format!("stores {then}"));
-    let run = sim::simulate(1, |sim| {
+    let run = seedbed::simulate(1, |sim| {
         let node = serve(sim, program);
         sim.run_for(SECOND);
         let images = fs::crash_images(node, 100).unwrap();
@@ -70,7 +70,7 @@ fn the_end_of_a_program_keeps_its_last_store_and_says_why_it_came() {
     ];
     for (then, how, text, stored) in rows {
         let program = subject(&format!("stores {then}"));
-        let disks = fs::DiskConfig { capacity: sim::Capacity::from_bytes(1 << 20), ..Default::default() };
+        let disks = fs::DiskConfig { capacity: seedbed::Capacity::from_bytes(1 << 20), ..Default::default() };
         let run = Simulation::builder().disks(disks).build().unwrap().run(|sim| {
             let node = serve(sim, program);
             sim.run_for(SECOND);
@@ -87,7 +87,8 @@ fn on_a_full_disk_a_store_to_a_written_page_may_fail() {
     let models_that_fail = |then: &str| {
         let program = subject(&format!("stores {then}"));
         let fails = |model, seed| {
-            let disks = fs::DiskConfig { model, capacity: sim::Capacity::from_bytes(32 << 10), ..Default::default() };
+            let disks =
+                fs::DiskConfig { model, capacity: seedbed::Capacity::from_bytes(32 << 10), ..Default::default() };
             let run = Simulation::builder().seed(seed).disks(disks).build().unwrap().run(|sim| {
                 serve(sim, program.clone());
                 sim.run_for(SECOND);
@@ -142,13 +143,13 @@ fn two_programs_share_pages_futexes_and_record_locks_as_on_linux() {
         for (who, line) in DIALOGUE {
             line.split_whitespace().take(1).for_each(|word| children[who].write_line(word));
             match line.ends_with('&') {
-                true => sim::time::sleep(SECOND).await,
+                true => seedbed::time::sleep(SECOND).await,
                 false => heard.extend(children[who].next_line().await),
             }
         }
         heard
     };
-    let run =
-        sim::simulate(1, |sim| sim.wait(sim.client("a", dialogue(program)), 60 * SECOND).unwrap_or_default()).unwrap();
+    let run = seedbed::simulate(1, |sim| sim.wait(sim.client("a", dialogue(program)), 60 * SECOND).unwrap_or_default())
+        .unwrap();
     assert_eq!((run.failures, run.value), (vec![], real));
 }

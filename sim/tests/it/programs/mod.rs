@@ -13,9 +13,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use sim::program::{Executable, Program};
-use sim::trace::{Kind, Recorder};
-use sim::{Policy, Sim, Simulated, Simulation};
+use seedbed::program::{Executable, Program};
+use seedbed::trace::{Kind, Recorder};
+use seedbed::{Policy, Sim, Simulated, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -65,6 +65,6 @@ fn printed(seed: u64, drive: impl FnOnce(&Sim) + Send) -> Simulated<Vec<String>>
 }
 
 /// Adds the node `a`, which serves a program.
-fn serve(sim: &Sim, program: Program) -> sim::NodeId {
+fn serve(sim: &Sim, program: Program) -> seedbed::NodeId {
     sim.node("a", move || program.clone().serve())
 }

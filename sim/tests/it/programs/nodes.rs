@@ -1,8 +1,8 @@
 //! Faults act on a program as on any node.
 
-use sim::fault::Fault;
-use sim::net::UdpSocket;
-use sim::{Offset, Time, time};
+use seedbed::fault::Fault;
+use seedbed::net::UdpSocket;
+use seedbed::{Offset, Time, time};
 
 use super::*;
 
@@ -11,7 +11,7 @@ const MS: Duration = Duration::from_millis(1);
 #[test]
 fn a_crash_leaves_only_what_was_synced_and_a_kill_all_that_was_written() {
     let program = subject("boots");
-    let after = |seed, fault: fn(Vec<sim::NodeId>) -> Fault<Vec<sim::NodeId>>| {
+    let after = |seed, fault: fn(Vec<seedbed::NodeId>) -> Fault<Vec<seedbed::NodeId>>| {
         let run = printed(seed, |sim| {
             let node = serve(sim, program.clone());
             sim.run_for(SECOND);
@@ -50,10 +50,10 @@ fn terminate_lets_a_server_stop_until_it_is_undone() {
 fn under(
     command: &str,
     seconds: u32,
-    fault: impl Fn(Vec<sim::NodeId>) -> Fault<Vec<sim::NodeId>> + Sync,
+    fault: impl Fn(Vec<seedbed::NodeId>) -> Fault<Vec<seedbed::NodeId>> + Sync,
 ) -> (f64, Vec<String>) {
     let program = subject(command);
-    let run = sim::simulate(1, |sim| {
+    let run = seedbed::simulate(1, |sim| {
         let job = sim.client("a", output(program));
         let fault = sim.inject(fault(vec![job.node()]));
         _ = sim.until(seconds * SECOND, || job.is_done());
@@ -80,7 +80,7 @@ fn pauses_and_slow_processors_delay_threads() {
 #[test]
 fn a_child_has_input_output_and_signals() {
     let program = subject("upper");
-    let run = sim::simulate(1, |sim| {
+    let run = seedbed::simulate(1, |sim| {
         let job = sim.client("a", async move {
             let (mut first, mut second) = (program.clone().spawn(), program.spawn());
             first.write_line("one");
@@ -144,7 +144,7 @@ fn a_client_notices_a_kill_at_once_and_a_loss_of_power_by_its_timeout() {
 #[test]
 fn a_native_node_exchanges_datagrams_with_a_program() {
     let program = subject("datagram");
-    let run = sim::simulate(1, |sim| {
+    let run = seedbed::simulate(1, |sim| {
         let server = sim.client("a", output(program)).node();
         let job = sim.client("b", async move {
             let socket = UdpSocket::bind(7).unwrap();

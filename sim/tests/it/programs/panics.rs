@@ -15,7 +15,7 @@ const NOTICED: [(&str, &str); 5] = [
     ("logged", ":8:5: logged\n  in thread 101 (worker)\n"),
 ];
 
-fn failures_of(program: Program, seed: u64) -> Vec<sim::Failure> {
+fn failures_of(program: Program, seed: u64) -> Vec<seedbed::Failure> {
     let run = printed(seed, |sim| drop(sim.wait(sim.client("a", output(program)), SECOND)));
     assert_eq!(run.value.contains(&"survived".to_owned()), run.failures.is_empty());
     run.failures

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::counting::{Count, Executed, Request, lan, ms, server, unreliable, with_client};
-use sim::fault::{Fault, InFlight};
-use sim::net::{LinkConfig, UdpSocket};
-use sim::rpc::{self, CallOptions, RpcError, Service};
-use sim::{Latency, NodeId, Simulation, Time, node, simulate, task, time};
+use seedbed::fault::{Fault, InFlight};
+use seedbed::net::{LinkConfig, UdpSocket};
+use seedbed::rpc::{self, CallOptions, RpcError, Service};
+use seedbed::{Latency, NodeId, Simulation, Time, node, simulate, task, time};
 
 #[test]
 fn a_plain_call_is_executed_once_and_gets_its_answer() {
@@ -64,7 +64,7 @@ fn ten_thousand_lost_calls_leave_nothing_behind() {
     let after = |lost: u64| {
         Simulation::builder()
             .seed(1)
-            .policy(sim::Policy::Fifo)
+            .policy(seedbed::Policy::Fifo)
             .network(LinkConfig { latency: Latency::Constant(Time::new(ms(1))), ..LinkConfig::default() })
             .build()
             .unwrap()

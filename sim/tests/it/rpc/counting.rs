@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::net::LinkConfig;
+use seedbed::rpc::{Server, Service};
+use seedbed::{Latency, NodeId, Sim, Simulation, Time, task, time};
 use serde::{Deserialize, Serialize};
-use sim::net::LinkConfig;
-use sim::rpc::{Server, Service};
-use sim::{Latency, NodeId, Sim, Simulation, Time, task, time};
 
 pub(crate) fn ms(n: u64) -> Duration {
     Duration::from_millis(n)

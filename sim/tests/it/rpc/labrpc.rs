@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::counting::{Count, Request, lan, ms, unreliable, with_client};
-use sim::fault::Fault;
-use sim::net::LinkPatch;
-use sim::rpc::{self, RpcError};
-use sim::{NodeId, task, time};
+use seedbed::fault::Fault;
+use seedbed::net::LinkPatch;
+use seedbed::rpc::{self, RpcError};
+use seedbed::{NodeId, task, time};
 
 #[test]
 fn counts_seventeen_calls_are_seventeen_requests() {

@@ -1,6 +1,6 @@
 //! Expectations on the availability under faults.
 
-use sim::{Report, RunOptions, Scenario};
+use seedbed::{Report, RunOptions, Scenario};
 
 use super::toy::{run, scenario};
 

@@ -7,10 +7,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::{Fault, InFlight};
-use sim::net::{LinkConfig, LinkPatch, UdpSocket};
-use sim::time::{Instant, SystemTime};
-use sim::{Latency, NodeId, Offset, Rate, Sim, Simulation, Size, Time, buggify, codec, fs, node, simulate, task, time};
+use seedbed::fault::{Fault, InFlight};
+use seedbed::net::{LinkConfig, LinkPatch, UdpSocket};
+use seedbed::time::{Instant, SystemTime};
+use seedbed::{
+    Latency, NodeId, Offset, Rate, Sim, Simulation, Size, Time, buggify, codec, fs, node, simulate, task, time,
+};
 
 type Resolved = Fault<Vec<NodeId>>;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::toy::{run, scenario};
-use sim::fault::Fault;
-use sim::{Report, RunOptions, Scenario};
+use seedbed::fault::Fault;
+use seedbed::{Report, RunOptions, Scenario};
 
 /// Every kind of fault and of trigger, drawn and not, inside of polls and between them.
 const RULES: &str = r#"

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use sim::check::{Invariant, Violation};
-use sim::event::{Booted, Crashed, On};
-use sim::history::Op;
-use sim::system::Selector;
-use sim::{
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::{Booted, Crashed, On};
+use seedbed::history::Op;
+use seedbed::system::Selector;
+use seedbed::{
     Client, Cluster, DynSystem, Manifest, NodeId, Report, RunOptions, Scenario, System, group, node, observe, run, time,
 };
+use serde::{Deserialize, Serialize};
 
-sim::event! {
+seedbed::event! {
     /// A cell counts.
     "cells.counted" => struct Counted {
         /// How far it has come.
@@ -214,14 +214,14 @@ fn an_action_on_a_server_is_an_error() {
     let text = "[system]\nname = \"cells\"\n[[workload]]\nname = \"tick\"\n[[fault]]\nat = \"1s\"\n\
                 do = { action = { name = \"cells.poke\", on = \"a-0\" } }\n";
     let scenario = Scenario::parse("cells.toml", text).unwrap();
-    let error = sim::validate(&Cells, &scenario).unwrap_err().to_string();
+    let error = seedbed::validate(&Cells, &scenario).unwrap_err().to_string();
     assert!(error.contains("`a-0` is not an operator"), "{error}");
 }
 
 #[test]
 fn a_limit_for_a_group_that_there_is_not_is_an_error() {
     let text = "[system]\nname = \"cells\"\n[run]\nmax_down = { aa = 1 }\n[[workload]]\nname = \"tick\"\n";
-    let error = sim::validate(&Cells, &Scenario::parse("cells.toml", text).unwrap()).unwrap_err().to_string();
+    let error = seedbed::validate(&Cells, &Scenario::parse("cells.toml", text).unwrap()).unwrap_err().to_string();
     assert!(
         error.contains("`max_down` has a limit for `aa`, which is no group") && error.contains("did you mean `a`?"),
         "{error}"

@@ -1,8 +1,8 @@
 //! A run returns its history on request, which does not change the run.
 
 use super::toy::{run, scenario};
-use sim::RunOptions;
-use sim::history::{Ended, Line};
+use seedbed::RunOptions;
+use seedbed::history::{Ended, Line};
 
 const RULES: &str = "[[fault]]\nevery = \"300ms\"\nfor = \"200ms\"\ndo = { crash = \"random(server)\" }\n";
 

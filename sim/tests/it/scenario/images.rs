@@ -3,9 +3,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::check::{ImageCheck, Violation};
-use sim::event::On;
-use sim::{
+use seedbed::check::{ImageCheck, Violation};
+use seedbed::event::On;
+use seedbed::{
     Client, Cluster, Manifest, NoArgs, Report, RunOptions, Scenario, System, always, ensure, fs, observe, planted, time,
 };
 
@@ -13,7 +13,7 @@ use super::toy::{Answer, Ask};
 
 struct Log;
 
-sim::event! {
+seedbed::event! {
     "log.acked" => struct Acked { len: usize }
 }
 
@@ -83,7 +83,7 @@ fn scenario(tables: &str) -> Scenario {
 
 fn run(tables: &str, bugs: &[&str]) -> Report {
     let planted = bugs.iter().map(|&bug| bug.to_owned()).collect();
-    sim::run(&Log, &scenario(tables), 1, RunOptions { planted, freeze: true, ..RunOptions::default() }).unwrap()
+    seedbed::run(&Log, &scenario(tables), 1, RunOptions { planted, freeze: true, ..RunOptions::default() }).unwrap()
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn images_find_bugs_without_a_fault_also_in_a_frozen_run() {
         assert!(failure.matches(signature) && failure.at_ns < 40_000_000, "{failure:?}");
         assert_eq!(failure.explanation.contains("and again after change"), needs_two_crashes, "{failure:?}");
         let frozen = Scenario::parse("frozen.toml", &report.frozen.unwrap()).unwrap();
-        assert_eq!(sim::run(&Log, &frozen, 0, RunOptions::default()).unwrap().world, report.world);
+        assert_eq!(seedbed::run(&Log, &frozen, 0, RunOptions::default()).unwrap().world, report.world);
     }
 }
 
@@ -182,7 +182,7 @@ fn blocks(shape: &str, states: u64, seed: u64) -> Report {
         "[system]\nname = 'blocks'\n{shape}\n[run]\nmain = '100ms'\n[disk]\nmodel = 'ext4'\n\
          [images]\nof = 'new'\ncount = 0\nstates = {states}"
     );
-    sim::run(&Blocks, &Scenario::parse("blocks.toml", &text).unwrap(), seed, RunOptions::default()).unwrap()
+    seedbed::run(&Blocks, &Scenario::parse("blocks.toml", &text).unwrap(), seed, RunOptions::default()).unwrap()
 }
 
 /// The states that were opened, whether the bound left some out, and whether they were all.
@@ -228,7 +228,7 @@ fn a_failing_image_is_a_loss_and_passes_if_it_loses_nothing() {
         assert_eq!(report.first_loss_ns, Some(report.failure.unwrap().at_ns));
     }
     let options = RunOptions { planted: vec!["log.no-sync".to_owned()], lossless: true, ..RunOptions::default() };
-    assert_eq!(sim::run(&Log, &scenario(IMAGES), 1, options).unwrap().failure, None);
+    assert_eq!(seedbed::run(&Log, &scenario(IMAGES), 1, options).unwrap().failure, None);
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn unknown_names_are_errors() {
         ("[expect]\nunreachable = ['nope']", "no probe is named `nope`"),
         ("[[fault]]\nat = '1ms'\ndo = { restart_as = { nodes = 'server', version = 'v2' } }", "unknown key `version`"),
     ] {
-        let found = sim::validate(&Log, &scenario(tables)).unwrap_err().to_string();
+        let found = seedbed::validate(&Log, &scenario(tables)).unwrap_err().to_string();
         assert!(found.contains(error), "{found}");
     }
 }

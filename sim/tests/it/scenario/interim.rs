@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sim::check::Linearizable;
-use sim::models::{Register, RegisterOp, RegisterRet};
-use sim::{Client, Cluster, Manifest, NoArgs, Report, RunOptions, Scenario, System, time};
+use seedbed::check::Linearizable;
+use seedbed::models::{Register, RegisterOp, RegisterRet};
+use seedbed::{Client, Cluster, Manifest, NoArgs, Report, RunOptions, Scenario, System, time};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -43,7 +43,7 @@ async fn retry(_: Client<NoArgs>, _: NoArgs) {
 fn run(main: &str, phase: &str, more: &str) -> Report {
     let workloads = format!("workload = [{{ name = 'forget' }}, {{ name = 'retry', phase = '{phase}' }}]");
     let text = format!("system.name = 'stale'\nrun = {{ main = '{main}', quiet = '10s' }}\n{workloads}\n{more}");
-    sim::run(&Stale, &Scenario::parse("stale.toml", &text).unwrap(), 1, RunOptions::default()).unwrap()
+    seedbed::run(&Stale, &Scenario::parse("stale.toml", &text).unwrap(), 1, RunOptions::default()).unwrap()
 }
 
 #[test]

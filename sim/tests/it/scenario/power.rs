@@ -1,6 +1,6 @@
 //! A machine whose process is dead still has power, and a page cache to lose.
 
-use sim::{Report, RunOptions, Scenario};
+use seedbed::{Report, RunOptions, Scenario};
 
 use super::store::Store;
 
@@ -10,7 +10,7 @@ fn run(first: &str, second: &str) -> Report {
         "[system]\nname = 'store'\nforgets = 'file'\n[run]\nmain = '1s'\nmax_down = 'all'\n\
          [[fault]]\nat = '400ms'\nfor = '300ms'\ndo.{first} = 'server'\n[[fault]]\nat = '500ms'\n{second}"
     );
-    sim::run(&Store, &Scenario::parse("store.toml", &text).unwrap(), 1, RunOptions::default()).unwrap()
+    seedbed::run(&Store, &Scenario::parse("store.toml", &text).unwrap(), 1, RunOptions::default()).unwrap()
 }
 
 #[test]

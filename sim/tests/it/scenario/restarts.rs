@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 
-use sim::trace::{Kind, Record, Recorder};
-use sim::{Report, RunOptions, Scenario};
+use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::{Report, RunOptions, Scenario};
 
 use super::images::enumerated;
 use super::store::Store;
@@ -17,7 +17,7 @@ fn run_with(forgets: &str, more: &str, options: RunOptions) -> Report {
         "[system]\nname = 'store'\nforgets = '{forgets}'\n[run]\nmain = '1s'\nmax_down = 'all'\n\
          [network]\nlatency = {{ constant = '50ms' }}\n[images]\nrole = 'server'\n{more}"
     );
-    sim::run(&Store, &Scenario::parse("store.toml", &text).unwrap(), 1, options).unwrap()
+    seedbed::run(&Store, &Scenario::parse("store.toml", &text).unwrap(), 1, options).unwrap()
 }
 
 fn run(forgets: &str, more: &str) -> Report {
@@ -62,7 +62,7 @@ fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
     assert_eq!(Vec::from_iter(records.try_iter()), ["main", "heal", "final"]);
     assert_eq!(traced, run("waiting", more));
     assert_eq!((traced.failure.is_some(), traced.faults.len(), enumerated(&traced)[1]), (true, 1, 1));
-    let again = sim::run(&Store, &frozen, 0, RunOptions::default()).unwrap();
+    let again = seedbed::run(&Store, &frozen, 0, RunOptions::default()).unwrap();
     assert_eq!((again.world, again.counters), (traced.world, traced.counters));
 }
 

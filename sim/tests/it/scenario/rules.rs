@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use super::toy::{Toy, notes_of, passed, run, scenario};
-use sim::trace::{Kind, Record, Recorder};
-use sim::{Report, RunOptions, Scenario};
+use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::{Report, RunOptions, Scenario};
 
 /// What a run did, line by line, and its report.
 fn recorded(system: &str, run_table: &str, rules: &str) -> (Vec<Record>, Report) {
@@ -514,6 +514,6 @@ fn the_faults_of_a_rule_are_counted_if_it_has_a_name() {
 fn arguments_that_an_action_cannot_read_are_an_error_of_the_run_too() {
     let rule = "[[fault]]\nat = \"1s\"\ndo = { action = { name = \"poke\", args = { rond = 1 } } }";
     let scenario = scenario("", "", rule);
-    let error = sim::run(&Toy, &scenario, 1, RunOptions::default()).unwrap_err().to_string();
+    let error = seedbed::run(&Toy, &scenario, 1, RunOptions::default()).unwrap_err().to_string();
     assert!(error.contains("unknown key `rond`"), "{error}");
 }

@@ -3,10 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::check::Linearizable;
+use seedbed::models::{LockOp, LockRet, Register, RegisterOp as Op, RegisterRet as Ret};
+use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System, fs, node, rpc, time};
 use serde::{Deserialize, Serialize};
-use sim::check::Linearizable;
-use sim::models::{LockOp, LockRet, Register, RegisterOp as Op, RegisterRet as Ret};
-use sim::{Client, Cluster, Manifest, NoArgs, Phase, System, fs, node, rpc, time};
 
 pub(crate) struct Store;
 

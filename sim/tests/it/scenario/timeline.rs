@@ -1,7 +1,7 @@
 //! The planned faults are those that happen.
 
 use super::toy::{Toy, run, scenario};
-use sim::{Planned, RunOptions, Scenario, main_begins, timeline};
+use seedbed::{Planned, RunOptions, Scenario, main_begins, timeline};
 
 /// Faults that hit the same nodes whenever they come up, and disturb nobody.
 const RULES: &str = r#"
@@ -50,7 +50,7 @@ fn happened(scenario: &Scenario, seed: u64) -> Vec<String> {
 
 fn as_line(planned: &Planned) -> Option<String> {
     let at = planned.at_ns?;
-    let lasts = planned.lasts_ns.map_or(String::new(), |ns| format!(" for {:#}", sim::Time::from_nanos(ns)));
+    let lasts = planned.lasts_ns.map_or(String::new(), |ns| format!(" for {:#}", seedbed::Time::from_nanos(ns)));
     Some(format!("{}.{:09}s {}: {}{lasts}", at / 1_000_000_000, at % 1_000_000_000, planned.rule, planned.what))
 }
 

@@ -5,16 +5,16 @@ use std::rc::Rc;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use sim::check::{Check, Finished, Invariant, Verdict, Violation};
-use sim::event::{Booted, Crashed, On};
-use sim::history::Op;
-use sim::system::{Protect, Selector};
-use sim::time::SystemTime;
-use sim::{
+use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
+use seedbed::event::{Booted, Crashed, On};
+use seedbed::history::Op;
+use seedbed::system::{Protect, Selector};
+use seedbed::time::SystemTime;
+use seedbed::{
     Client, Cluster, Manifest, NodeId, Report, RunOptions, Scenario, System, buggify, fs, node, observe, planted, rand,
     rpc, task, time,
 };
+use serde::{Deserialize, Serialize};
 
 pub(crate) struct Toy;
 
@@ -38,7 +38,7 @@ impl Default for Params {
     }
 }
 
-sim::event! {
+seedbed::event! {
     "toy.handling" => pub struct Handling { pub value: u64 }
     "toy.handled" => pub struct Handled { pub value: u64 }
     "toy.spawned" => pub struct Spawned { pub value: u64 }
@@ -168,7 +168,7 @@ async fn server(params: Rc<Params>) {
     }
 }
 
-async fn load(cx: Client<Params>, _: sim::NoArgs) {
+async fn load(cx: Client<Params>, _: seedbed::NoArgs) {
     let servers = node::of_role("server");
     let mut value = cx.index as u64 * 1_000_000;
     while cx.running() {
@@ -185,7 +185,7 @@ async fn load(cx: Client<Params>, _: sim::NoArgs) {
 }
 
 /// Every server answers, with its own parameters, and its wall clock is right.
-async fn probe(cx: Client<Params>, _: sim::NoArgs) {
+async fn probe(cx: Client<Params>, _: seedbed::NoArgs) {
     for server in node::of_role("server") {
         let call = cx.invoke(Ask::Ping);
         let options = rpc::CallOptions::timeout(Duration::from_secs(5)).retry(Duration::from_millis(50));
@@ -239,7 +239,7 @@ struct Echo;
 impl Check for Echo {
     const NAME: &'static str = "echo";
     fn check(run: &Finished) -> Result<Verdict, String> {
-        use sim::check::linearizable::Outcome;
+        use seedbed::check::linearizable::Outcome;
         for operation in run.history.of::<Ask>() {
             if let (Ask::Put { value }, Outcome::Ok { at, ret: Answer::Put { value: found } }) =
                 (operation.op, operation.outcome)
@@ -279,7 +279,7 @@ pub(crate) fn scenario(system: &str, run: &str, rules: &str) -> Scenario {
 }
 
 pub(crate) fn run(scenario: &Scenario, seed: u64, options: RunOptions) -> Report {
-    sim::run(&Toy, scenario, seed, options).unwrap_or_else(|error| panic!("{error}"))
+    seedbed::run(&Toy, scenario, seed, options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// The report of a run that passed, under rules.

@@ -9,16 +9,16 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use sim::check::Invariant;
-use sim::event::On;
-use sim::fault::{Fault, Nemesis};
-use sim::history::Op;
-use sim::net::UdpSocket;
-use sim::time::SystemTime;
-use sim::{
+use seedbed::check::Invariant;
+use seedbed::event::On;
+use seedbed::fault::{Fault, Nemesis};
+use seedbed::history::Op;
+use seedbed::net::UdpSocket;
+use seedbed::time::SystemTime;
+use seedbed::{
     Client, Cluster, Manifest, Report, RunOptions, Scenario, System, buggify, codec, fs, node, observe, task, time,
 };
+use serde::{Deserialize, Serialize};
 
 struct Gauges;
 
@@ -37,7 +37,7 @@ impl Default for Params {
     }
 }
 
-sim::event! {
+seedbed::event! {
     "gauge.booted" => struct Booted { run: u64, gauge: u16, incarnation: u32, found: String, batch: u64 }
     "gauge.tick" => struct Tick { run: u64, gauge: u16, monotonic: u64, skew: i64, spin: u64, fired: bool }
     "gauge.heard" => struct Heard { run: u64, from: u16, to: u16, number: u64 }
@@ -114,7 +114,7 @@ impl System for Gauges {
             .event::<Acted>()
             .ops::<Ask>()
             .invariant::<Watch>();
-        m.workload("asks", async |cx: Client<Params>, _: sim::NoArgs| {
+        m.workload("asks", async |cx: Client<Params>, _: seedbed::NoArgs| {
             while cx.running() {
                 let call = cx.invoke(Ask);
                 time::sleep(Duration::from_millis(50)).await;
@@ -177,7 +177,7 @@ async fn gauge(params: Rc<Params>) {
         // Events have at most a millisecond: the hundredth is at one second, whatever the kernel's jitter.
         observe!(Tick { run, gauge: me, monotonic, skew: skew / 1_000_000_000, spin, fired: buggify!("gauge.point") });
         for peer in (0..3).filter(|&peer| peer != me) {
-            socket.send_to(codec::encode(&number).unwrap(), sim::NodeId::new(peer).port(1));
+            socket.send_to(codec::encode(&number).unwrap(), seedbed::NodeId::new(peer).port(1));
         }
     }
 }
@@ -450,8 +450,8 @@ fn run(text: &str) -> (Report, Vec<(u64, Seen)>) {
          [[workload]]\nname = \"asks\"\n{text}"
     );
     let scenario = Scenario::parse("gauges.toml", &source).unwrap_or_else(|error| panic!("{error}"));
-    sim::validate(&Gauges, &scenario).unwrap_or_else(|error| panic!("{error}"));
-    let report = sim::run(&Gauges, &scenario, run, RunOptions::default()).unwrap();
+    seedbed::validate(&Gauges, &scenario).unwrap_or_else(|error| panic!("{error}"));
+    let report = seedbed::run(&Gauges, &scenario, run, RunOptions::default()).unwrap();
     assert_eq!(report.failure, None, "{text}");
     (report, SEEN.lock().unwrap().remove(&run).unwrap())
 }

@@ -5,15 +5,15 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use sim::check::{Check, Finished, Invariant, Verdict, Violation};
-use sim::event::{Booted, On};
-use sim::history::Op;
-use sim::system::Selector;
-use sim::{
+use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
+use seedbed::event::{Booted, On};
+use seedbed::history::Op;
+use seedbed::system::Selector;
+use seedbed::{
     Client, Cluster, Manifest, NodeId, Outcome, Report, RunOptions, Scenario, System, always, node, observe, rpc, task,
     time,
 };
+use serde::{Deserialize, Serialize};
 
 struct Fragile;
 
@@ -29,7 +29,7 @@ impl Params {
     }
 }
 
-sim::event! {
+seedbed::event! {
     "fragile.served" => struct Served { defect: String }
 }
 
@@ -220,7 +220,7 @@ fn run_with(defect: &str, keys: &str, more: &str) -> Report {
          run = {{ setup = \"1s\", main = \"1s\", quiet = \"2s\"{keys} }}\n{more}\n"
     );
     let scenario = Scenario::parse("fragile.toml", &text).unwrap_or_else(|error| panic!("{error}"));
-    sim::run(&Fragile, &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{defect}: {error}"))
+    seedbed::run(&Fragile, &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{defect}: {error}"))
 }
 
 const MAIN: &str = "[[workload]]\nname = \"ask\"\n";
@@ -359,7 +359,7 @@ fn a_known_failure_makes_no_pass_of_a_run_that_it_ends_before_anything_is_tested
 fn a_vacuous_run_cannot_be_declared_or_known() {
     for key in ["known", "fails"] {
         let text = format!("system = {{ name = 'fragile', defect = 'none' }}\nexpect.{key} = ['vacuous:no-write']");
-        let error = sim::validate(&Fragile, &Scenario::parse("fragile.toml", &text).unwrap()).unwrap_err();
+        let error = seedbed::validate(&Fragile, &Scenario::parse("fragile.toml", &text).unwrap()).unwrap_err();
         assert!(error.to_string().contains("a run that tested nothing cannot pass"), "{error}");
     }
     let by_pattern = run("workload does nothing", &format!("{MAIN}[expect]\nknown = ['*']"));
@@ -368,7 +368,7 @@ fn a_vacuous_run_cannot_be_declared_or_known() {
 
 #[test]
 fn a_run_needs_a_write_and_a_read_if_its_clients_try_them() {
-    use sim::models::{RegisterOp, RegisterRet};
+    use seedbed::models::{RegisterOp, RegisterRet};
 
     /// Its operations of the kind that the defect names fail.
     struct Picky;
@@ -381,7 +381,7 @@ fn a_run_needs_a_write_and_a_read_if_its_clients_try_them() {
             cluster.nodes("client", 1);
         }
     }
-    async fn work(cx: Client<Params>, _: sim::NoArgs) {
+    async fn work(cx: Client<Params>, _: seedbed::NoArgs) {
         while cx.running() {
             for op in [RegisterOp::Read, RegisterOp::Write { value: 1 }, RegisterOp::Cas { expected: 1, new: 2 }] {
                 let (is_refused, call) = (cx.params.defect.contains(op.kind()), cx.invoke(op));
@@ -397,7 +397,7 @@ fn a_run_needs_a_write_and_a_read_if_its_clients_try_them() {
     }
     let refusing = |kinds: &str| {
         let scenario = Scenario::parse("picky.toml", &format!("system = {{ name = 'picky', defect = '{kinds}' }}"));
-        sim::run(&Picky, &scenario.unwrap(), 1, RunOptions::default()).unwrap()
+        seedbed::run(&Picky, &scenario.unwrap(), 1, RunOptions::default()).unwrap()
     };
     let no_write = refusing("write cas").failure.unwrap();
     assert_eq!(no_write.signature, "vacuous:no-write");
@@ -460,18 +460,18 @@ fn events_and_operations_that_no_scenario_can_wait_for_are_warned_of() {
     }
     struct Careless;
     impl System for Careless {
-        type Params = sim::NoArgs;
+        type Params = seedbed::NoArgs;
         fn describe(m: &mut Manifest<Self>) {
             m.name("careless", "Declares half of what it does.")
                 .client_role("client")
                 .ops::<Other>()
                 .workload("do", work);
         }
-        fn build(&self, _: &sim::NoArgs, cluster: &mut Cluster) {
+        fn build(&self, _: &seedbed::NoArgs, cluster: &mut Cluster) {
             cluster.nodes("client", 1);
         }
     }
-    async fn work(cx: Client<sim::NoArgs>, _: sim::NoArgs) {
+    async fn work(cx: Client<seedbed::NoArgs>, _: seedbed::NoArgs) {
         while cx.running() {
             observe!(Served { defect: String::new() });
             cx.invoke(Other).ok(());
@@ -479,7 +479,7 @@ fn events_and_operations_that_no_scenario_can_wait_for_are_warned_of() {
         }
     }
     let scenario = Scenario::parse("careless.toml", "system = { name = \"careless\" }\n").unwrap();
-    let report = sim::run(&Careless, &scenario, 1, RunOptions::default()).unwrap();
+    let report = seedbed::run(&Careless, &scenario, 1, RunOptions::default()).unwrap();
     assert_eq!(report.failure, None);
     let said: Vec<&str> = report.warnings.iter().map(|text| text.split(',').next().unwrap()).collect();
     assert_eq!(
@@ -497,24 +497,24 @@ fn a_world_that_waits_for_the_heal_is_no_deadlock() {
         type Reply = u64;
     }
     impl System for Patient {
-        type Params = sim::NoArgs;
+        type Params = seedbed::NoArgs;
         fn describe(m: &mut Manifest<Self>) {
             m.name("patient", "Nobody has a timer.").role("server", serve).client_role("client");
             m.ops::<Ask>().workload("ask", wait);
         }
-        fn build(&self, _: &sim::NoArgs, cluster: &mut Cluster) {
+        fn build(&self, _: &seedbed::NoArgs, cluster: &mut Cluster) {
             cluster.nodes("server", 1).nodes("client", 1);
         }
     }
-    async fn serve(_: Rc<sim::NoArgs>) {
-        let socket = sim::net::UdpSocket::bind(1).unwrap();
+    async fn serve(_: Rc<seedbed::NoArgs>) {
+        let socket = seedbed::net::UdpSocket::bind(1).unwrap();
         loop {
             let ask = socket.recv_from().await;
             socket.send_to(ask.payload, ask.from);
         }
     }
-    async fn wait(cx: Client<sim::NoArgs>, _: sim::NoArgs) {
-        let socket = sim::net::UdpSocket::bind(1).unwrap();
+    async fn wait(cx: Client<seedbed::NoArgs>, _: seedbed::NoArgs) {
+        let socket = seedbed::net::UdpSocket::bind(1).unwrap();
         // Until the server is there.
         time::sleep(Duration::from_millis(1)).await;
         while cx.running() {
@@ -528,7 +528,7 @@ fn a_world_that_waits_for_the_heal_is_no_deadlock() {
         let text =
             format!("system = {{ name = \"patient\" }}\nrun = {{ main = \"100ms\", quiet = \"1s\" }}\n{MAIN}{fault}");
         let scenario = Scenario::parse("patient.toml", &text).unwrap();
-        sim::run(&Patient, &scenario, 1, RunOptions::default()).unwrap().failure.map(|failure| failure.signature)
+        seedbed::run(&Patient, &scenario, 1, RunOptions::default()).unwrap().failure.map(|failure| failure.signature)
     };
     assert_eq!(fails(""), None);
     for fault in ["clog = { from = \"client\", to = \"server\" }", "pause = \"server\"", "pause = \"client\""] {

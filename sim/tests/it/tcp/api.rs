@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
-use sim::net::{KeepAlive, TcpListener, TcpStream};
-use sim::{NodeId, Policy, Sim, Simulation, time};
+use seedbed::net::{KeepAlive, TcpListener, TcpStream};
+use seedbed::{NodeId, Policy, Sim, Simulation, time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::streams::echo_server;

@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use sim::fault::{Fault, InFlight};
-use sim::net::{LinkConfig, Order, TcpListener, TcpStream};
-use sim::{Latency, NodeId, Rate, Sim, Simulation, Size, Time, rand};
+use seedbed::fault::{Fault, InFlight};
+use seedbed::net::{LinkConfig, Order, TcpListener, TcpStream};
+use seedbed::{Latency, NodeId, Rate, Sim, Simulation, Size, Time, rand};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const LENGTH: usize = 600_000;
@@ -20,7 +20,7 @@ pub(super) fn echo_server(sim: &Sim) -> NodeId {
         let listener = TcpListener::bind(80).unwrap();
         loop {
             let (mut from, mut to) = tokio::io::split(listener.accept().await.unwrap().0);
-            sim::task::spawn(async move { tokio::io::copy(&mut from, &mut to).await.ok() });
+            seedbed::task::spawn(async move { tokio::io::copy(&mut from, &mut to).await.ok() });
         }
     })
 }
@@ -46,7 +46,7 @@ async fn read_in_pieces(mut from: impl AsyncRead + Unpin) -> io::Result<Vec<u8>>
         }
         // A slow reader closes the window.
         if rand::below(20) == 0 {
-            sim::time::sleep(ms(300)).await;
+            seedbed::time::sleep(ms(300)).await;
         }
     }
 }

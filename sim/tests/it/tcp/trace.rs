@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use sim::net::TcpStream;
-use sim::trace::{Kind, Record, Recorder};
-use sim::{Policy, Simulation, time};
+use seedbed::net::TcpStream;
+use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::{Policy, Simulation, time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::streams::echo_server;

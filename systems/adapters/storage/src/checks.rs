@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::mem::replace;
 
 use schemars::JsonSchema;
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::{Crashed, On};
+use seedbed::{NodeId, event, fs, node};
 use serde::{Deserialize, Serialize};
 use shell::transaction::STRIDE;
-use sim::check::{Invariant, Violation};
-use sim::event::{Crashed, On};
-use sim::{NodeId, event, fs, node};
 
 /// What an acknowledged commit without a sync survives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]

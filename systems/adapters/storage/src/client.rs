@@ -4,11 +4,11 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::history::{Op, OpClass};
+use seedbed::net::UdpSocket;
+use seedbed::{Client, NoArgs, NodeId, Time, node, rand, rpc};
 use serde::{Deserialize, Serialize};
 use shell::transaction::{COUNTER, STRIDE, Transaction};
-use sim::history::{Op, OpClass};
-use sim::net::UdpSocket;
-use sim::{Client, NoArgs, NodeId, Time, node, rand, rpc};
 
 const PORT: u16 = 1;
 /// A database that boots sends a datagram here, like the reset of a connection. The client need not wait for a timeout
@@ -57,7 +57,7 @@ impl rpc::Service for Calls {
     type Reply = bool;
 }
 
-sim::node_local! {
+seedbed::node_local! {
     static TRANSACTIONS: Cell<u64> = Cell::new(0);
     static RESETS: std::rc::Rc<UdpSocket> = UdpSocket::bind(RESET_PORT).expect("the port is free").into();
 }
@@ -82,7 +82,7 @@ async fn send<P>(cx: &Client<P>, request: Request) -> Option<bool> {
     let database = node::lookup("database-0").expect("the cluster has a database").port(PORT);
     let resets = RESETS.with(Clone::clone);
     let call = cx.invoke(request.clone());
-    let reply = sim::select! {
+    let reply = seedbed::select! {
         reply = rpc::call::<Calls>(database, &request, TIMEOUT) => reply.ok(),
         _ = resets.recv_from() => None,
     };

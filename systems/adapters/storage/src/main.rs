@@ -35,13 +35,13 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use schemars::JsonSchema;
+use seedbed::check::{ImageCheck, Violation};
+use seedbed::event::On;
+use seedbed::program::Executable;
+use seedbed::{Cluster, Manifest, Phase, System, rand};
 use serde::{Deserialize, Serialize};
 use shell::protocol::Call;
 use shell::transaction::WRITERS;
-use sim::check::{ImageCheck, Violation};
-use sim::event::On;
-use sim::program::Executable;
-use sim::{Cluster, Manifest, Phase, System, rand};
 
 use checks::{Durability, Survives, unexpected_error};
 use process::Process;
@@ -112,7 +112,7 @@ impl System for Storage {
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         if self.bin.as_ref() != Some(&params.bin) {
-            let error = sim::scenario::Diagnostic::error("`bin` and `events` must be the same in every run");
+            let error = seedbed::scenario::Diagnostic::error("`bin` and `events` must be the same in every run");
             cluster.refuse(error.help("write them without draws"));
         }
         cluster.nodes("database", 1).nodes("client", params.threads);

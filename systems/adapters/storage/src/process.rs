@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use seedbed::program::Program;
+use seedbed::sync::{mpsc, oneshot};
+use seedbed::task;
 use shell::protocol::{Call, Line, Outcome};
-use sim::program::Program;
-use sim::sync::{mpsc, oneshot};
-use sim::task;
 
 use crate::Params;
 
@@ -36,13 +36,13 @@ impl Process {
                 done.expect("a reply follows a call")(outcome);
             }
             Ok(Line::Event(name)) if !events.contains(&name) => {}
-            Ok(Line::Event(name)) => sim::event::observe_named(&format!("engine.{name}"), toml::Table::new()),
+            Ok(Line::Event(name)) => seedbed::event::observe_named(&format!("engine.{name}"), toml::Table::new()),
             Err(_) => *other.borrow_mut() = line.to_owned(),
         });
         let (input, mut lines) = mpsc::unbounded_channel::<String>();
         task::spawn(async move {
             loop {
-                let line = sim::select! {
+                let line = seedbed::select! {
                     line = lines.recv() => line,
                     code = child.wait() => panic!("the program has exited with code {code}: {}", last.borrow()),
                 };

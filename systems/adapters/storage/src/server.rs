@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use seedbed::sync::{Mutex, RwLock};
+use seedbed::{fs, observe, rand, task};
 use shell::protocol::{Call, Found, Outcome};
 use shell::transaction::WRITERS;
-use sim::sync::{Mutex, RwLock};
-use sim::{fs, observe, rand, task};
 
 use crate::Params;
 use crate::checks::{Attempt, Committed, Failed, Opening, Read, Reading, SyncFailed};
@@ -101,8 +101,8 @@ impl Server {
         let (failed_before, failed_syncs) = (self.failed_before.get(), self.failed_syncs.clone());
         let report = move |outcome: &Outcome| {
             match outcome {
-                Ok(None) => committed.into_iter().for_each(sim::event::observe),
-                Ok(Some(found)) => sim::event::observe(event(writer, all, found)),
+                Ok(None) => committed.into_iter().for_each(seedbed::event::observe),
+                Ok(Some(found)) => seedbed::event::observe(event(writer, all, found)),
                 Err(text) => {
                     let injected = fs::failed_operations() > failed_before;
                     observe!(Failed { call: name.to_owned(), text: text.clone(), injected });

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use check::{Operation, Outcome, eventual};
-use sim::Stamp;
-use sim::check::{Check, Finished, Verdict, Violation};
-use sim::history::Ended;
-use sim::metric::{Consistency, Watch};
-use sim::models::{CounterOp, SetOp};
+use seedbed::Stamp;
+use seedbed::check::{Check, Finished, Verdict, Violation};
+use seedbed::history::Ended;
+use seedbed::metric::{Consistency, Watch};
+use seedbed::models::{CounterOp, SetOp};
 
 use super::requests::{Any, Echo, Generate};
 use super::wire::excerpt;

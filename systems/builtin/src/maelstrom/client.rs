@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::{OpError, Time, history, node, time};
 use serde_json::Value as Json;
-use sim::{OpError, Time, history, node, time};
 
 use super::params::{Params, Workload};
 use super::requests::Request;
@@ -14,7 +14,7 @@ use super::wire::{self, Wire, complain, excerpt};
 /// The codes of errors after which an operation has certainly not happened. All others are indefinite.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
-sim::node_local! {
+seedbed::node_local! {
     /// The last `msg_id`. A late reply to an earlier incarnation must not fit.
     static MSG_ID: Cell<u64> = Cell::new(u64::from(node::incarnation() - 1) * 10_000_000);
 }
@@ -98,7 +98,7 @@ fn outcome<R: Request>(op: &R, request: &Json, reply: &Json) -> Result<Result<R:
 #[test]
 fn an_error_is_definite_or_not_by_its_code() {
     use serde_json::json;
-    let op = sim::models::CounterOp::Add { by: 1 };
+    let op = seedbed::models::CounterOp::Add { by: 1 };
     let of = |code: Json| outcome(&op, &op.body(), &json!({ "type": "error", "in_reply_to": 1, "code": code }));
     assert_eq!([11, 14, 30].map(|code| of(code.into())), [const { Ok(Err(OpError::Failed)) }; 3]);
     assert_eq!([0, 13, 1000].map(|code| of(code.into())), [const { Ok(Err(OpError::Unknown)) }; 3]);

@@ -9,7 +9,7 @@
 //! | `services` | the key/value stores and the timestamp oracle |
 //! | `requests` | the operations of histories as requests and replies |
 //! | `client`, `workloads` | one request, and which requests are made |
-//! | `checks` | the verdicts that `sim::check` does not have, and the latency of broadcasts |
+//! | `checks` | the verdicts that `seedbed::check` does not have, and the latency of broadcasts |
 
 mod checks;
 mod client;
@@ -21,12 +21,12 @@ mod topology;
 mod wire;
 mod workloads;
 
+use seedbed::check::transactions::Txn;
+use seedbed::check::{Isolated, Linearizable};
+use seedbed::models::{CounterOp, SetOp, Store, StoreOp};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Cluster, Manifest, Phase, System};
 use serde::Deserialize;
-use sim::check::transactions::Txn;
-use sim::check::{Isolated, Linearizable};
-use sim::models::{CounterOp, SetOp, Store, StoreOp};
-use sim::scenario::Diagnostic;
-use sim::{Cluster, Manifest, Phase, System};
 use toml::Value;
 
 use params::{Params, Workload};
@@ -45,7 +45,7 @@ pub(crate) struct Maelstrom {
 }
 
 impl Maelstrom {
-    fn executable(&self) -> Option<sim::program::Executable> {
+    fn executable(&self) -> Option<seedbed::program::Executable> {
         crate::programs::executable([&self.command, &self.bin, &self.workspace].map(|it| it.as_ref()?.as_str()))
     }
 }

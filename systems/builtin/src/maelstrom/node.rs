@@ -3,16 +3,16 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use seedbed::net::Datagram;
+use seedbed::program::{Child, Program};
+use seedbed::{codec, node, observe, select};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
-use sim::net::Datagram;
-use sim::program::{Child, Program};
-use sim::{codec, node, observe, select};
 
 use super::params::{Params, Workload};
 use super::wire::{self, INITIALIZER, SERVICES, Wire, complain, excerpt};
 
-sim::event! {
+seedbed::event! {
     /// A node has sent a message to a node or to a service.
     "maelstrom.sent" => pub(super) struct Sent {
         /// The `type` of its body.

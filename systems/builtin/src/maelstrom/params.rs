@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use schemars::JsonSchema;
+use seedbed::check::transactions::{Isolation, Level, Order};
+use seedbed::program::Executable;
+use seedbed::scenario::{Diagnostic, suggest};
+use seedbed::{NodeId, Time};
 use serde::{Deserialize, Serialize};
-use sim::check::transactions::{Isolation, Level, Order};
-use sim::program::Executable;
-use sim::scenario::{Diagnostic, suggest};
-use sim::{NodeId, Time};
 
 use super::services::Services;
 use super::topology::Topology;

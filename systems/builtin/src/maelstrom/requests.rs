@@ -1,10 +1,10 @@
 //! The operations of histories as the requests and replies of Maelstrom's `doc/workloads.md`.
 
+use seedbed::check::transactions::{Access, Txn};
+use seedbed::history::Op;
+use seedbed::models::{CounterOp, CounterRet, SetOp, SetRet, StoreOp, StoreRet};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
-use sim::check::transactions::{Access, Txn};
-use sim::history::Op;
-use sim::models::{CounterOp, CounterRet, SetOp, SetRet, StoreOp, StoreRet};
 
 /// An operation that a node is asked for.
 pub(super) trait Request: Op {
@@ -197,7 +197,7 @@ fn nullable<T>(value: &Json, read: impl Fn(&Json) -> Option<T>) -> Option<Option
 #[test]
 fn a_reply_must_repeat_its_transaction() {
     let accesses = vec![Access::List { key: 1, found: None }, Access::Append { key: 2, value: 3 }];
-    let txn = Txn { level: sim::check::transactions::Level::named("serializable").unwrap(), accesses };
+    let txn = Txn { level: seedbed::check::transactions::Level::named("serializable").unwrap(), accesses };
     let read = |reply: Json| txn.result(&json!({ "txn": reply })).map(|done| done[0].to_string()).ok();
     assert_eq!(read(json!([["r", 1, [7]], ["append", 2, 3]])).unwrap(), "read 1: [7]");
     assert_eq!(read(json!([["r", 1, null], ["append", 2, 3]])).unwrap(), "read 1: []");

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use seedbed::{rand, time};
 use serde_json::{Value as Json, json};
-use sim::{rand, time};
 
 use super::wire::{self, Wire};
 
@@ -152,7 +152,7 @@ mod tests {
         (0..200).map(|_| read().unwrap_or(0)).collect()
     }
 
-    #[sim::test(seeds = 3)]
+    #[seedbed::test(seeds = 3)]
     fn each_store_is_as_weak_as_its_name_and_converges() {
         let mut first = BTreeSet::new();
         let mut goes_back = false;
@@ -169,7 +169,7 @@ mod tests {
         assert!(first.len() > 3 && goes_back, "{first:?}");
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn requests_have_their_replies_and_errors() {
         let mut services = Services::default();
         for (service, request, key, expected) in [

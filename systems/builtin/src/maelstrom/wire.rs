@@ -2,13 +2,13 @@
 
 use std::fmt::Display;
 
+use seedbed::check::{Invariant, Violation};
+use seedbed::codec::{self, Description};
+use seedbed::event::{self, On};
+use seedbed::net::UdpSocket;
+use seedbed::trace::{Data, Fields};
+use seedbed::{Addr, NodeId, node};
 use serde_json::Value as Json;
-use sim::check::{Invariant, Violation};
-use sim::codec::{self, Description};
-use sim::event::{self, On};
-use sim::net::UdpSocket;
-use sim::trace::{Data, Fields};
-use sim::{Addr, NodeId, node};
 
 /// The roles. `node-0` has the id `n0`, and `client-0` has `c1`.
 pub(super) const NODE: &str = "node";

@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::check::transactions::{Access, Txn};
+use seedbed::models::{CounterOp, SetOp, SetRet, StoreOp, StoreRet};
+use seedbed::{Client, NoArgs, event, node, rand, time};
 use serde::{Deserialize, Serialize};
-use sim::check::transactions::{Access, Txn};
-use sim::models::{CounterOp, SetOp, SetRet, StoreOp, StoreRet};
-use sim::{Client, NoArgs, event, node, rand, time};
 
 use super::checks::{CONVERGENCE, Spread};
 use super::client::Connection;

@@ -6,9 +6,9 @@ use std::rc::Rc;
 
 use check::jepsen::Value;
 use schemars::JsonSchema;
+use seedbed::history::{self, Call};
+use seedbed::{Client, node};
 use serde::{Deserialize, Serialize};
-use sim::history::{self, Call};
-use sim::{Client, node};
 
 use super::history::{Answer, Log, Printed};
 use super::nodes::{self, complain};

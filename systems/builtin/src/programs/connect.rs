@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::history::Op;
+use seedbed::net::{self, TcpStream};
+use seedbed::{Client, NoArgs, NodeId, OpError, node, rand, time};
 use serde::{Deserialize, Serialize};
-use sim::history::Op;
-use sim::net::{self, TcpStream};
-use sim::{Client, NoArgs, NodeId, OpError, node, rand, time};
 
 use super::params::{CLIENT, Params};
 

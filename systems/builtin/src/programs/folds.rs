@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
+use seedbed::check::Violation;
+use seedbed::event::{Crashed, Moment, On};
+use seedbed::metric::Watch;
+use seedbed::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
-use sim::check::Violation;
-use sim::event::{Crashed, Moment, On};
-use sim::metric::Watch;
-use sim::{NodeId, Stamp};
 use toml::{Table, Value};
 
 use super::output::event_name;

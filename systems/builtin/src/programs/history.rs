@@ -8,11 +8,11 @@ use std::rc::Rc;
 use check::jepsen::{self, Model, Options, Recorder, Rejected, Value};
 use check::transactions::Level;
 use schemars::JsonSchema;
+use seedbed::check::{Check, Finished, Verdict};
+use seedbed::history::{Op, OpClass};
+use seedbed::scenario::{Diagnostic, suggest};
+use seedbed::trace::Data;
 use serde::{Deserialize, Serialize, Serializer};
-use sim::check::{Check, Finished, Verdict};
-use sim::history::{Op, OpClass};
-use sim::scenario::{Diagnostic, suggest};
-use sim::trace::Data;
 
 /// The model of a client whose lines are no history.
 const NONE: &str = "none";
@@ -100,7 +100,7 @@ impl Log {
     }
 
     pub(super) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
-        self.recorder.borrow_mut().add(client, session, sim::history::now_ns(), event)
+        self.recorder.borrow_mut().add(client, session, seedbed::history::now_ns(), event)
     }
 }
 

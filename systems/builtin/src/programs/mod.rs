@@ -21,13 +21,13 @@ mod template;
 
 use std::collections::BTreeMap;
 
+use seedbed::check::Linearizable;
+use seedbed::models::{Kv, KvOp};
+use seedbed::program::Executable;
+use seedbed::scenario::{Diagnostic, suggest};
+use seedbed::{Cluster, Manifest, Phase, System};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sim::check::Linearizable;
-use sim::models::{Kv, KvOp};
-use sim::program::Executable;
-use sim::scenario::{Diagnostic, suggest};
-use sim::{Cluster, Manifest, Phase, System};
 use toml::{Table, Value};
 
 use folds::{Candidates, Invariant, Metrics, Selector};

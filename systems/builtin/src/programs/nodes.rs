@@ -4,11 +4,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::{self, On};
+use seedbed::program::Program;
+use seedbed::{Client, Time, node, time};
 use serde::{Deserialize, Serialize};
-use sim::check::{Invariant, Violation};
-use sim::event::{self, On};
-use sim::program::Program;
-use sim::{Client, Time, node, time};
 
 use super::connect;
 use super::output::{self, READY};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use regex_lite::Regex;
 use schemars::JsonSchema;
+use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
-use sim::scenario::Diagnostic;
 use toml::{Table, Value};
 
 /// The event of a role's `ready`.
@@ -86,7 +86,7 @@ impl Event {
 pub(super) fn observe(events: &BTreeMap<String, Event>, line: &str) {
     for (key, event) in events {
         if let Some(fields) = event.read(line) {
-            sim::event::observe_named(&event_name(key), fields);
+            seedbed::event::observe_named(&event_name(key), fields);
         }
     }
 }

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use schemars::JsonSchema;
+use seedbed::NodeId;
+use seedbed::scenario::{Diagnostic, suggest};
 use serde::{Deserialize, Serialize};
-use sim::NodeId;
-use sim::scenario::{Diagnostic, suggest};
 
 use super::folds::{Invariant, Metrics, Selector, Use};
 use super::history::Log;

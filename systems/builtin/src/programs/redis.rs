@@ -4,10 +4,10 @@ use std::io;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::models::{KvOp, KvRet};
+use seedbed::net::TcpStream;
+use seedbed::{Client, NoArgs, OpError, Time, node, rand, time};
 use serde::{Deserialize, Serialize};
-use sim::models::{KvOp, KvRet};
-use sim::net::TcpStream;
-use sim::{Client, NoArgs, OpError, Time, node, rand, time};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::connect::{self, TIMEOUT};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
+use seedbed::program::Executable;
+use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
-use sim::program::Executable;
-use sim::scenario::Diagnostic;
 
 use super::connect::Connect;
 use super::history::History;

@@ -1,9 +1,9 @@
 //! Texts with placeholders for a node.
 
 use schemars::JsonSchema;
+use seedbed::scenario::{Diagnostic, suggest};
+use seedbed::{NodeId, group, node};
 use serde::{Deserialize, Deserializer, Serialize};
-use sim::scenario::{Diagnostic, suggest};
-use sim::{NodeId, group, node};
 use toml::Value;
 
 use super::params::{CLIENT, Params};
@@ -11,8 +11,8 @@ use super::params::{CLIENT, Params};
 const PLACEHOLDERS: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
 
 /// A text in which {index}, {name}, {ip}, {nodes} and {peers} stand for the node and its role, and {servers} for all
-/// nodes but the clients. {peers:7000} adds a port to each name, and {{ is a brace. A number or a boolean stands for its
-/// text, so that it can be drawn.
+/// nodes but the clients. {peers:7000} adds a port to each name, and {{ is a brace. A number or a boolean stands for
+/// its text, so that it can be drawn.
 #[derive(Clone, Serialize, JsonSchema)]
 #[schemars(extend("type" = ["string", "number", "boolean"]))]
 pub(super) struct Template(String);

@@ -8,13 +8,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::{self, On};
+use seedbed::history::{self, Op};
+use seedbed::program::{Executable, Program};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System};
 use serde::{Deserialize, Serialize};
-use sim::check::{Invariant, Violation};
-use sim::event::{self, On};
-use sim::history::{self, Op};
-use sim::program::{Executable, Program};
-use sim::scenario::Diagnostic;
-use sim::{Client, Cluster, Manifest, NoArgs, Phase, System};
 
 pub(crate) const NAME: &str = "test";
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use kit::retry::{Backoff, Pause, never};
 use kit::session::Requests;
-use sim::collections::Map;
-use sim::rpc::{Incoming, Server};
-use sim::sync::Notify;
-use sim::time::Instant;
-use sim::{NodeId, OpError, always, buggify, node, observe, planted, rand, reachable, rpc, sometimes, task, time};
+use seedbed::collections::Map;
+use seedbed::rpc::{Incoming, Server};
+use seedbed::sync::Notify;
+use seedbed::time::Instant;
+use seedbed::{NodeId, OpError, always, buggify, node, observe, planted, rand, reachable, rpc, sometimes, task, time};
 
 use super::events::{Lapsed, Read, Step, Wrote};
 use super::messages::{Answer, CACHE_PORT, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
@@ -57,7 +57,7 @@ pub struct Cache {
     changed: Notify,
 }
 
-sim::node_local! {
+seedbed::node_local! {
     static CACHE: OnceCell<Rc<Cache>> = OnceCell::new();
 }
 

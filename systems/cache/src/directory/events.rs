@@ -1,6 +1,6 @@
 //! The events of the directory, and of caches that ask it.
 
-use sim::{NodeId, event};
+use seedbed::{NodeId, event};
 
 use super::table::{Input, State};
 use crate::{Epoch, LineId};

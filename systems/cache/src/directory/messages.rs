@@ -1,8 +1,8 @@
 //! The requests to the directory, and those to the caches.
 
 use kit::session::RequestId;
+use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
-use sim::rpc::Service;
 
 use super::table::Input;
 use crate::{Epoch, LineId};

@@ -12,11 +12,11 @@ use std::rc::Rc;
 
 use kit::session::{Replies, RequestId, Seen};
 use kit::tasks::Tasks;
-use sim::collections::Map;
-use sim::rpc::{Incoming, Server};
-use sim::sync::Mutex;
-use sim::time::Instant;
-use sim::{NodeId, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
+use seedbed::collections::Map;
+use seedbed::rpc::{Incoming, Server};
+use seedbed::sync::Mutex;
+use seedbed::time::Instant;
+use seedbed::{NodeId, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
 
 use super::events::{GracePeriod, Granted, Recalled, Recovered};
 use super::messages::{Answer, CACHE_PORT, Cache, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
@@ -99,7 +99,7 @@ impl Handler {
         let sharers = line.sharers.iter().map(|(sharer, until)| (*sharer, *until));
         let leases = sharers.chain(line.owner.map(|(owner, _, until)| (owner, until)));
         let leases = leases.map(|(node, until)| (node, until.saturating_duration_since(time::now()))).collect();
-        sim::event::note(Listed { line: self.id, owner: line.owner.map(|(owner, ..)| owner), leases });
+        seedbed::event::note(Listed { line: self.id, owner: line.owner.map(|(owner, ..)| owner), leases });
         reply
     }
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use raft::Index;
 use rsm::Clients;
-use sim::collections::Map;
-use sim::time::Instant;
-use sim::{Addr, GroupId, OpError, always, group, observe, planted, rand, reachable, rpc, sometimes, time};
+use seedbed::collections::Map;
+use seedbed::time::Instant;
+use seedbed::{Addr, GroupId, OpError, always, group, observe, planted, rand, reachable, rpc, sometimes, time};
 use twox_hash::XxHash3_64;
 
 use super::database::Database;
@@ -34,7 +34,7 @@ pub struct Client {
     silent: RefCell<Map<Addr, Instant>>,
 }
 
-sim::node_local! {
+seedbed::node_local! {
     static CLIENT: OnceCell<Rc<Client>> = OnceCell::new();
 }
 

@@ -2,9 +2,9 @@
 
 use raft::Index;
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::observe;
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::observe;
 
 use super::events::RowChanged;
 use crate::LineId;

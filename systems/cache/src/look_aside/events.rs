@@ -1,7 +1,7 @@
 //! The events of look-aside caches.
 
 use raft::Index;
-use sim::{NodeId, event};
+use seedbed::{NodeId, event};
 
 use crate::LineId;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use raft::Index;
-use sim::collections::Map;
-use sim::time::Instant;
-use sim::{always, observe, planted, rand, reachable, sometimes};
+use seedbed::collections::Map;
+use seedbed::time::Instant;
+use seedbed::{always, observe, planted, rand, reachable, sometimes};
 
 use super::events::{FillRefused, Filled, Hit, Invalidated, Missed};
 use super::messages::{Copied, Reply, Token};
@@ -76,7 +76,7 @@ impl Lines {
         }
         self.last_token += 1;
         line.token = Some((Token(self.last_token), now));
-        sim::event::note(Issued(Token(self.last_token)));
+        seedbed::event::note(Issued(Token(self.last_token)));
         Some(Token(self.last_token))
     }
 
@@ -147,7 +147,7 @@ mod tests {
 
     /// A server with tokens of one second, and values of ten.
     fn server() -> (Lines, Instant) {
-        (Lines::new(Limits { capacity: 2, ttl: 10 * SECOND, token: SECOND }, 0), sim::time::now())
+        (Lines::new(Limits { capacity: 2, ttl: 10 * SECOND, token: SECOND }, 0), seedbed::time::now())
     }
 
     fn value(lines: &mut Lines, now: Instant) -> Option<u64> {
@@ -157,7 +157,7 @@ mod tests {
         }
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn one_client_fills_a_line() {
         let (mut lines, now) = server();
         let token = lines.token(7, now).unwrap();
@@ -169,7 +169,7 @@ mod tests {
         assert!(lines.token(7, now).is_some() && lines.token(7, now + SECOND).is_some());
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn a_value_from_before_a_change_is_refused() {
         let (mut lines, now) = server();
         let token = lines.token(7, now).unwrap();
@@ -184,7 +184,7 @@ mod tests {
         }
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn a_part_of_the_stream_that_is_missing_is_asked_for() {
         let (mut lines, _) = server();
         assert_eq!(lines.invalidate(5, 6, vec![(7, 6)]), 0);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use raft::Index;
+use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
-use sim::rpc::Service;
 
 use crate::LineId;
 

@@ -49,7 +49,7 @@ pub mod lines;
 pub mod messages;
 pub mod server;
 
-use sim::{GroupId, group};
+use seedbed::{GroupId, group};
 
 /// The role of the database, and its group.
 pub const DATABASE: &str = "database";

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use kit::tasks::Tasks;
 use raft::Index;
 use rsm::{Replica, service};
-use sim::rpc::{Incoming, Server};
-use sim::{Addr, buggify, group, node, observe, planted, reachable, rpc, sometimes, task, time};
+use seedbed::rpc::{Incoming, Server};
+use seedbed::{Addr, buggify, group, node, observe, planted, reachable, rpc, sometimes, task, time};
 
 use super::GUTTER;
 use super::database::Database;
@@ -34,7 +34,7 @@ pub async fn boot(params: Rc<Params>) {
         let Incoming { request, responder, .. } = server.recv().await;
         let now = time::now();
         if let Request::Get(line) | Request::Copy(line) | Request::Fill { line, .. } | Request::Delete(line) = request {
-            sim::event::note(Asked(line));
+            seedbed::event::note(Asked(line));
         }
         let reply = match request {
             Request::Get(line) => lines.get(line, now).unwrap_or_else(|| {

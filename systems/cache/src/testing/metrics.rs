@@ -4,8 +4,8 @@
 //! look-aside caches it ends when the last cache server has the invalidation.
 
 use raft::Index;
-use sim::collections::Map;
-use sim::metric::{Consistency, Watch};
+use seedbed::collections::Map;
+use seedbed::metric::{Consistency, Watch};
 
 use crate::directory::events::Wrote;
 use crate::look_aside::events::{InvalidatedEverywhere, RowChanged};
@@ -16,7 +16,7 @@ struct Begun(u64);
 
 /// Says that a client begins a write.
 pub(crate) fn begun(value: u64) {
-    sim::event::note(Begun(value));
+    seedbed::event::note(Begun(value));
 }
 
 /// See the module. Holds the values that are not invalidated yet.

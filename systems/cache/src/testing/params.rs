@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use sim::Time;
-use sim::scenario::Diagnostic;
+use seedbed::Time;
+use seedbed::scenario::Diagnostic;
 
 use crate::{CLOCK_DRIFT, Protocol};
 

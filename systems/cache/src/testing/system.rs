@@ -1,9 +1,9 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
 use rsm::testing::operator;
-use sim::check::Linearizable;
-use sim::models::{self, StoreOp};
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::check::Linearizable;
+use seedbed::models::{self, StoreOp};
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
     BoundedStaleness, CopiesListed, LatestValue, LocksCover, NumbersAscend, OneServer, ReplayedOnce, SingleWriter,

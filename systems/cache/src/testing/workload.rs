@@ -3,11 +3,11 @@
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
+use seedbed::history::Op;
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, Time, rand, time};
 use serde::{Deserialize, Serialize};
-use sim::history::Op;
-use sim::models::{StoreOp, StoreRet};
-use sim::scenario::Diagnostic;
-use sim::{Client, Time, rand, time};
 
 use super::metrics;
 use crate::client::Cache;

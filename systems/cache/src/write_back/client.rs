@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::retry::{Pause, retry};
-use sim::collections::Map;
-use sim::rpc::{Incoming, Server};
-use sim::sync::Mutex;
-use sim::time::Instant;
-use sim::{NodeId, OpError, buggify, observe, planted, rand, reachable, rpc, sometimes, task, time};
+use seedbed::collections::Map;
+use seedbed::rpc::{Incoming, Server};
+use seedbed::sync::Mutex;
+use seedbed::time::Instant;
+use seedbed::{NodeId, OpError, buggify, observe, planted, rand, reachable, rpc, sometimes, task, time};
 
 use super::events::{Changed, Flushed, Revoked};
 use super::locks::{Mode, SessionId};
@@ -53,7 +53,7 @@ pub struct Cache {
     trims: Cell<bool>,
 }
 
-sim::node_local! {
+seedbed::node_local! {
     static CACHE: OnceCell<Rc<Cache>> = OnceCell::new();
 }
 

@@ -1,6 +1,6 @@
 //! The events of write-back caches.
 
-use sim::event;
+use seedbed::event;
 
 use super::locks::SessionId;
 use crate::LineId;

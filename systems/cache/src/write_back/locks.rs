@@ -10,9 +10,9 @@
 use std::time::Duration;
 
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::{NodeId, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize, Serializer};
-use sim::collections::Map;
-use sim::{NodeId, planted, reachable, sometimes};
 
 use crate::notes::Locked;
 use crate::{Epoch, LineId};
@@ -204,7 +204,7 @@ impl Locks {
         for (line, holders) in &self.lines {
             locks.extend(holders.iter().map(|(session, (mode, epoch))| (*line, *session, *mode, *epoch)));
         }
-        sim::event::note(Locked { index: at.index, sessions, locks });
+        seedbed::event::note(Locked { index: at.index, sessions, locks });
     }
 }
 

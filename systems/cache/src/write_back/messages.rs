@@ -1,7 +1,7 @@
 //! The requests between clients.
 
+use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
-use sim::rpc::Service;
 
 use super::locks::SessionId;
 use crate::{Epoch, LineId};

@@ -22,7 +22,7 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | Reads and writes are linearizable, whoever crashes: no acknowledged write is lost | [`Linearizable`](sim::check::Linearizable) | `write-back-crashes` |
+//! | Reads and writes are linearizable, whoever crashes: no acknowledged write is lost | [`Linearizable`](seedbed::check::Linearizable) | `write-back-crashes` |
 //! | Single writer, multiple readers: while a client writes, no other copy is valid | [`SingleWriter`](crate::testing::checks::SingleWriter) | `write-back-leases` |
 //! | A log is replayed once | [`ReplayedOnce`](crate::testing::checks::ReplayedOnce) | `write-back-crashes` |
 //! | Locks do not conflict, and a lock and a lease cover each valid copy | [`LocksCover`](crate::testing::checks::LocksCover) | `write-back-leases` |

@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use rsm::Clients;
-use sim::collections::Set;
-use sim::sync::Mutex;
-use sim::time::Instant;
-use sim::{group, node, observe, planted, reachable, sometimes, task, time};
+use seedbed::collections::Set;
+use seedbed::sync::Mutex;
+use seedbed::time::Instant;
+use seedbed::{group, node, observe, planted, reachable, sometimes, task, time};
 
 use super::events::{Renewed, ReplayBegun, Replayed, SessionBegun};
 use super::locks::{Locks, SessionId};

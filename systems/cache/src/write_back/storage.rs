@@ -5,9 +5,9 @@
 //! grant.
 
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::{always, observe, planted};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{always, observe, planted};
 
 use super::events::Logged;
 use super::locks::SessionId;
@@ -151,7 +151,7 @@ impl StateMachine for Storage {
         let lost = written.filter(|(line, before)| self.query(line).0 < before.0);
         always!(lost.is_none(), "cache.changes-are-kept", "{lost:?} is replaced by an older version");
         let logs = self.logs.iter().map(|(id, log)| (*id, self.dirty(log).map(|record| record.line).collect()));
-        sim::event::note(Stored { index: at.index, logs: logs.collect() });
+        seedbed::event::note(Stored { index: at.index, logs: logs.collect() });
         reply
     }
 

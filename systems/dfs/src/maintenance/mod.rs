@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use kit::session::{Latest, Seen};
 use rsm::At;
-use sim::collections::Map;
-use sim::{NodeId, always, observe, planted, reachable, sometimes};
+use seedbed::collections::Map;
+use seedbed::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::Handle;
 use crate::chunk::{Chunk, Joining, Origin};

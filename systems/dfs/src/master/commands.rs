@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use seedbed::NodeId;
 use serde::{Deserialize, Serialize};
-use sim::NodeId;
 
 use crate::chunk::Origin;
 use crate::namespace::NameError;

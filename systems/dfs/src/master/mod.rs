@@ -12,9 +12,9 @@ pub use commands::{
     Answer, Claimed, Command, Found, Instructions, Located, Policy, Query, Reply, Report, ReportedReplica,
 };
 use rsm::{At, StateMachine};
+use seedbed::collections::Map;
+use seedbed::{NodeId, always, observe, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::chunk::{Chunk, Lease, Origin};
 use crate::events::{GarbageCollected, Leased, Members, Shared, Trashed};

@@ -31,7 +31,7 @@ pub(crate) fn ids(of: &[u16]) -> Vec<NodeId> {
 impl Fixture {
     /// Runs a test with so many servers, each with space for so many chunks. All have reported.
     pub(crate) fn with(servers: u16, chunks: u64, test: impl FnOnce(&mut Fixture) + Send + 'static) {
-        let run = sim::simulate(1, move |sim| {
+        let run = seedbed::simulate(1, move |sim| {
             // Events are observed on nodes only.
             let test = async move {
                 let policy = Policy {

@@ -1,9 +1,9 @@
 //! The blocks of a replica's file and their checksums (GFS, section 5.2).
 
 use bytes::Bytes;
-use sim::collections::Set;
-use sim::fs::File;
-use sim::planted;
+use seedbed::collections::Set;
+use seedbed::fs::File;
+use seedbed::planted;
 
 use super::{Replica, Store, StoreError, path_of};
 

@@ -19,12 +19,12 @@ use std::time::Duration;
 use blocks::checksum;
 use bytes::Bytes;
 use notes::{Metadata, Stored, Storing, Unreadable};
+use seedbed::collections::Map;
+use seedbed::event::note;
+use seedbed::fs::{self, File, OpenOptions};
+use seedbed::sync::Mutex;
+use seedbed::{codec, observe, planted, time};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::event::note;
-use sim::fs::{self, File, OpenOptions};
-use sim::sync::Mutex;
-use sim::{codec, observe, planted, time};
 use storage::checkpointed::Checkpointed;
 use storage::error::Context;
 use storage::{StorageError, replace};
@@ -105,7 +105,7 @@ pub enum StoreError {
     Disk(#[from] StorageError),
 }
 
-sim::node_local! {
+seedbed::node_local! {
     /// The number of the next file. A store that has failed may still be at work when the next one is open.
     static NEXT_FILE: Cell<u64> = Cell::new(1);
 }

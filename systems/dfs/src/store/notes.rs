@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use sim::collections::Map;
+use seedbed::collections::Map;
 
 use super::blocks::checksum;
 use super::{Replica, path_of};

@@ -4,11 +4,11 @@ use std::cell::{Cell, RefCell};
 use std::io;
 
 use bytes::Bytes;
-use sim::collections::Map;
-use sim::event::note;
-use sim::fs::{self, OpenOptions};
-use sim::sync::Mutex;
-use sim::{codec, observe, planted, reachable, sometimes};
+use seedbed::collections::Map;
+use seedbed::event::note;
+use seedbed::fs::{self, OpenOptions};
+use seedbed::sync::Mutex;
+use seedbed::{codec, observe, planted, reachable, sometimes};
 use storage::checkpointed::{Checkpointed, Opened};
 use storage::error::Context;
 use storage::wal::{Marking, Read};

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use sim::{Sim, node};
+use seedbed::{Sim, node};
 
 use super::*;
 
@@ -14,7 +14,7 @@ fn change(version: Version, serial: u64, offset: u32, bytes: &[u8]) -> Mutation<
     Mutation { version, serial, offset, bytes }
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn a_change_is_made_once_and_only_in_its_version() {
     let store = open().await;
     assert!(matches!(store.write(7, change(5, 1, 0, b"a")).await, Err(StoreError::Missing)));
@@ -32,7 +32,7 @@ async fn a_change_is_made_once_and_only_in_its_version() {
     assert!(matches!(store.read(7, 0, 99).await, Err(StoreError::Missing)));
 }
 
-#[sim::test]
+#[seedbed::test]
 fn what_was_written_is_there_after_crashes(sim: &Sim) {
     const CHANGES: u64 = 60;
     let incarnations = Rc::new(Cell::new(0));
@@ -63,7 +63,7 @@ fn what_was_written_is_there_after_crashes(sim: &Sim) {
     }
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn damage_is_found_and_a_copy_heals_it() {
     let store = open().await;
     store.insert(7, 5, &[1; 200]).await.unwrap();
@@ -83,7 +83,7 @@ async fn damage_is_found_and_a_copy_heals_it() {
     assert!(!store.list()[0].is_damaged);
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn a_failed_change_stops_the_store_and_the_next_opening_completes_the_change() {
     let store = open().await;
     store.insert(7, 5, b"").await.unwrap();

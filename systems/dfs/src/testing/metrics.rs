@@ -1,8 +1,8 @@
 //! The consistency latency of a write, which ends with its acknowledgement, since all members have it by then. And how
 //! long chunks are under-replicated.
 
-use sim::collections::Map;
-use sim::metric::{Consistency, Watch};
+use seedbed::collections::Map;
+use seedbed::metric::{Consistency, Watch};
 
 use crate::Handle;
 use crate::events::Replicas;
@@ -15,12 +15,12 @@ struct Done(u64);
 
 /// Says that a client begins a write.
 pub(crate) fn begun(value: u64) {
-    sim::event::note(Begun(value));
+    seedbed::event::note(Begun(value));
 }
 
 /// Says that a write was acknowledged.
 pub(crate) fn done(value: u64) {
-    sim::event::note(Done(value));
+    seedbed::event::note(Done(value));
 }
 
 /// See the module.

@@ -1,8 +1,8 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
 use rsm::testing::operator;
-use sim::check::Linearizable;
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::check::Linearizable;
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
     ChunksStay, DamageHasACause, FileOp, LastReplica, NameOp, Names, NothingStaleServed, OnAllMembers, OnePrimary,
@@ -74,7 +74,7 @@ impl System for Dfs {
 
 #[cfg(test)]
 mod tests {
-    use sim::{Scenario, validate};
+    use seedbed::{Scenario, validate};
 
     #[test]
     fn a_setting_without_effect_is_an_error() {

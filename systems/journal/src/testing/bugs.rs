@@ -1,7 +1,7 @@
 //! The planted bugs, the oracles that may report them, and the scenarios that find them: the journal's own, and those
 //! of `storage`, which is shown by this system.
 
-use sim::{Manifest, System};
+use seedbed::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("journal.delete-before-snapshot")

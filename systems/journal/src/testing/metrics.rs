@@ -1,6 +1,6 @@
 //! The consistency latency, which with one node is the time until a record is durable.
 
-use sim::metric::{Keyed, OnEach};
+use seedbed::metric::{Keyed, OnEach};
 
 use crate::events::{Acked, Asked};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use seedbed::history::Op;
+use seedbed::{OpError, Time, always, observe, rand, time};
 use serde::Serialize;
-use sim::history::Op;
-use sim::{OpError, Time, always, observe, rand, time};
 
 use crate::Params;
 use crate::client::Client;
@@ -56,7 +56,7 @@ kit::args! {
 }
 
 /// Appends records that all differ, and now and then reads everything.
-pub async fn append(cx: sim::Client<Params>, args: Append) {
+pub async fn append(cx: seedbed::Client<Params>, args: Append) {
     let (mut client, pace) = (Client::default(), args.pace());
     let one = async |_| {
         if rand::chance(args.reads) {
@@ -77,14 +77,14 @@ kit::args! {
 }
 
 /// Appends an empty record, since a journal that only answers reads has not recovered. Then reads everything once.
-pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
+pub async fn read_all(cx: seedbed::Client<Params>, args: ReadAll) {
     let (mut client, within) = (Client::default(), args.deadline.duration());
     write(&cx, &mut client, 0, within).await;
     read(&cx, &client, within).await;
     observe!(Audited {});
 }
 
-async fn write(cx: &sim::Client<Params>, client: &mut Client, len: u64, within: Duration) {
+async fn write(cx: &seedbed::Client<Params>, client: &mut Client, len: u64, within: Duration) {
     let record = client.record(body(len));
     let id = record.id();
     let work = async {
@@ -103,7 +103,7 @@ async fn until_deadline<T>(within: Duration, call: impl Future<Output = Result<T
     result
 }
 
-async fn read(cx: &sim::Client<Params>, client: &Client, within: Duration) {
+async fn read(cx: &seedbed::Client<Params>, client: &Client, within: Duration) {
     let work = async {
         observe!(Reading {});
         let (records, lost) = until_deadline(within, client.read(within)).await?;

@@ -1,7 +1,7 @@
 //! The planted bugs, the oracles that may report them, and the scenarios that find them: those of the store itself, and
 //! those of `rsm`, which this system tests.
 
-use sim::{Manifest, System};
+use seedbed::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("kv.scan-in-pages").breaks(["linearizable"]).found_by("scans", 15).found_by("swarm", 700);

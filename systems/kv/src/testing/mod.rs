@@ -1,5 +1,5 @@
-//! What tests the protocol: the system as `sim` sees it, with its parameters, workloads, checks, metrics and planted
-//! bugs.
+//! What tests the protocol: the system as `seedbed` sees it, with its parameters, workloads, checks, metrics and
+//! planted bugs.
 
 mod bugs;
 mod params;

@@ -7,8 +7,8 @@
 //! | [`tasks`] | tasks that end with their owner |
 //! | [`workload`] | the arguments of workloads, and their pace |
 //!
-//! In every system the outcome of a client operation is a `Result` with [`sim::OpError`], which [`sim::Client::record`]
-//! writes into the history.
+//! In every system the outcome of a client operation is a `Result` with [`seedbed::OpError`], which
+//! [`seedbed::Client::record`] writes into the history.
 
 // `args!` names the crate in an attribute, where `$crate` cannot stand.
 extern crate self as kit;

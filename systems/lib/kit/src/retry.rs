@@ -10,9 +10,9 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use sim::rpc::CallOptions;
-use sim::time::Instant;
-use sim::{Addr, planted, rand, reachable, rpc, sometimes, time};
+use seedbed::rpc::CallOptions;
+use seedbed::time::Instant;
+use seedbed::{Addr, planted, rand, reachable, rpc, sometimes, time};
 
 /// The pause between two attempts, with or without jitter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +52,9 @@ pub fn never() -> Instant {
 /// use std::time::Duration;
 /// use kit::retry::{Pause, retry};
 ///
-/// let run = sim::simulate(1, |sim| {
+/// let run = seedbed::simulate(1, |sim| {
 ///     let third = sim.client("client", async {
-///         let (mut attempts, deadline) = (0, sim::time::now() + Duration::from_secs(1));
+///         let (mut attempts, deadline) = (0, seedbed::time::now() + Duration::from_secs(1));
 ///         retry(deadline, Pause::UpTo(Duration::from_millis(20)), async || {
 ///             attempts += 1;
 ///             if attempts == 3 { ControlFlow::Break(attempts) } else { ControlFlow::Continue(()) }
@@ -198,7 +198,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// Begins with the first of these servers, of which there is at least one: see [`sim::GroupId::addrs`].
+    /// Begins with the first of these servers, of which there is at least one: see [`seedbed::GroupId::addrs`].
     pub fn new(servers: Vec<Addr>) -> Route {
         assert!(!servers.is_empty(), "a client needs servers");
         Route { servers, next: 0, is_round_robin: false }
@@ -255,11 +255,11 @@ fn id_of(server: Addr) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use sim::NodeId;
+    use seedbed::NodeId;
 
     use super::*;
 
-    #[sim::test]
+    #[seedbed::test]
     async fn no_attempt_begins_after_the_deadline() {
         let mut attempts = 0;
         let deadline = time::now() + Duration::from_millis(100);
@@ -282,12 +282,12 @@ mod tests {
 
     /// Runs a client with a first timeout of 10 ms and rounds of two.
     fn with_server(client: impl AsyncFnOnce(&Backoff, Addr) + Send + 'static) {
-        let run = sim::simulate(1, |sim| {
+        let run = seedbed::simulate(1, |sim| {
             let server = sim.node("server", || async {
                 let mut server = rpc::Server::<Delay>::bind(1).unwrap();
                 loop {
                     let call = server.recv().await;
-                    sim::task::spawn(async move {
+                    seedbed::task::spawn(async move {
                         time::sleep(ms(call.request)).await;
                         call.responder.send(&());
                     });
@@ -366,7 +366,7 @@ mod tests {
         });
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn pauses_are_within_their_bounds() {
         let twenty = Duration::from_millis(20);
         for _ in 0..100 {
@@ -387,7 +387,7 @@ mod tests {
         }
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn a_route_follows_names_that_are_news() {
         let servers = || (10..13).map(|node| NodeId::new(node).port(1)).collect();
         let mut route = Route::new(servers());

@@ -10,11 +10,11 @@
 
 use std::cell::Cell;
 
+use seedbed::collections::Map;
+use seedbed::{NodeId, node};
 use serde::{Deserialize, Serialize};
-use sim::collections::Map;
-use sim::{NodeId, node};
 
-sim::node_local! {
+seedbed::node_local! {
     /// The number of sessions that this incarnation has begun.
     static BEGUN: Cell<u32> = Cell::new(0);
 }
@@ -178,8 +178,8 @@ mod tests {
         assert_eq!(replies.seen(id(1, 5)), Seen::New);
     }
 
-    #[sim::test]
-    fn no_two_sessions_have_one_name(sim: &sim::Sim) -> Result<(), sim::WaitError> {
+    #[seedbed::test]
+    fn no_two_sessions_have_one_name(sim: &seedbed::Sim) -> Result<(), seedbed::WaitError> {
         let begin_two = || async { [Session::begin(), Session::begin()] };
         let second = Duration::from_secs(1);
         let there = sim.wait(sim.client("client-0", begin_two()), second)?;
@@ -203,7 +203,7 @@ mod tests {
         Ok(())
     }
 
-    #[sim::test]
+    #[seedbed::test]
     fn requests_of_a_session_are_numbered_from_one() {
         let mut requests = Requests::begin();
         assert_eq!([requests.next_id().number, requests.next_id().number], [1, 2]);

@@ -1,6 +1,6 @@
 //! Several tasks of one owner.
 
-use sim::task::{self, JoinHandle};
+use seedbed::task::{self, JoinHandle};
 
 /// Tasks that run at the same time, and end with their owner: dropping it aborts them.
 ///
@@ -8,7 +8,7 @@ use sim::task::{self, JoinHandle};
 /// use std::time::Duration;
 /// use kit::tasks::Tasks;
 ///
-/// let run = sim::simulate(1, |sim| {
+/// let run = seedbed::simulate(1, |sim| {
 ///     let doubled = sim.client("client", async {
 ///         let mut tasks = Tasks::default();
 ///         (1..4).for_each(|n| tasks.spawn(async move { 2 * n }));

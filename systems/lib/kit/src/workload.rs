@@ -3,10 +3,10 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, Time, node, rand, time};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-use sim::scenario::Diagnostic;
-use sim::{Client, Time, node, rand, time};
 
 /// The pace of a client. Arguments of a workload include it as three of their keys: see [`args!`](crate::args).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,7 +111,7 @@ crate::args! {
 /// ```
 /// use kit::workload::Zipf;
 ///
-/// let run = sim::simulate(1, |sim| {
+/// let run = seedbed::simulate(1, |sim| {
 ///     let drawn = sim.client("client", async {
 ///         let keys = Zipf::new(10, 2);
 ///         (0..100).filter(|_| keys.draw() == 0).count()
@@ -162,7 +162,7 @@ impl Zipf {
 /// `pace` that returns it.
 ///
 /// ```
-/// use sim::Time;
+/// use seedbed::Time;
 ///
 /// kit::args! {
 ///     /// Arguments of `mixed`.
@@ -188,10 +188,10 @@ macro_rules! args {
                 $($(#[$doc])* $field: $type = $default,)*
                 /// The think time between operations: minimum and maximum.
                 #[serde(deserialize_with = "kit::workload::range")]
-                think: (::sim::Time, ::sim::Time) = $think,
+                think: (::seedbed::Time, ::seedbed::Time) = $think,
                 /// The timeout of an operation.
                 #[schemars(extend("minDuration" = "1ms"))]
-                deadline: ::sim::Time = $deadline,
+                deadline: ::seedbed::Time = $deadline,
                 /// The number of operations of a client; 0 is unlimited.
                 ops: u64 = 0,
             }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::scenario::Diagnostic;
+use seedbed::{Time, planted};
 use serde::{Deserialize, Deserializer, Serialize};
-use sim::scenario::Diagnostic;
-use sim::{Time, planted};
 
 /// The configuration of a server. Times are in ticks. Every extension of the paper's basic algorithm can be switched
 /// off.

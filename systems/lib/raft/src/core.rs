@@ -9,8 +9,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use sim::collections::Map;
-use sim::{buggify, planted, reachable};
+use seedbed::collections::Map;
+use seedbed::{buggify, planted, reachable};
 
 use crate::config::Config;
 use crate::follower::{Append, Pipeline};

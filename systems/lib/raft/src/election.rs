@@ -1,8 +1,8 @@
 //! Leader election (sections 5.2 and 5.4.1), pre-vote (thesis, section 9.6) and disruptive servers (thesis, section
 //! 4.2.3).
 
-use sim::collections::Map;
-use sim::{buggify, planted, reachable, sometimes};
+use seedbed::collections::Map;
+use seedbed::{buggify, planted, reachable, sometimes};
 
 use crate::core::{Core, Role};
 use crate::messages::{Body, Id, Position, Term};

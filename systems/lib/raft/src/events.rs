@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use sim::event::note_of;
-use sim::{GroupId, event, observe};
+use seedbed::event::note_of;
+use seedbed::{GroupId, event, observe};
 
 use crate::core::Core;
 use crate::membership::Membership;
@@ -267,7 +267,7 @@ pub fn hash(entry: &Entry) -> u64 {
     match &entry.payload {
         Payload::Noop => 0,
         Payload::Command(command) => hash_of(command),
-        Payload::Membership(_) => hash_of(&sim::codec::encode(&entry.payload).expect("a membership is small")),
+        Payload::Membership(_) => hash_of(&seedbed::codec::encode(&entry.payload).expect("a membership is small")),
     }
 }
 

@@ -5,8 +5,8 @@
 //! would make the leader send the whole window again. If the missing append does not come within a tick or two, it is
 //! lost, and the follower refuses.
 
-use sim::collections::Map;
-use sim::{planted, reachable};
+use seedbed::collections::Map;
+use seedbed::{planted, reachable};
 
 use crate::core::{Core, Role};
 use crate::messages::{Body, Conflict, Entry, Id, Index, Position, Term};

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use sim::{buggify, planted, reachable, sometimes};
+use seedbed::{buggify, planted, reachable, sometimes};
 
 use crate::core::{ChunkWanted, Core, Role};
 use crate::membership::{ChangeError, Membership, NewMembers};

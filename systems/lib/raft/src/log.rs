@@ -3,7 +3,7 @@
 //! The log also answers which membership is in force. A membership is in force from the moment its entry is in the log
 //! until that entry is replaced (section 6), so the log keeps the earlier memberships too.
 
-use sim::{planted, reachable, sometimes};
+use seedbed::{planted, reachable, sometimes};
 
 use crate::membership::Membership;
 use crate::messages::{Conflict, Entry, Id, Index, Payload, Position, SnapshotMeta, Term};

@@ -1,8 +1,8 @@
 //! Cluster membership and its changes by joint consensus (section 6; thesis, section 4.3).
 
+use seedbed::collections::Set;
+use seedbed::planted;
 use serde::{Deserialize, Serialize};
-use sim::collections::Set;
-use sim::planted;
 
 use crate::messages::Id;
 use crate::quorum::{Joint, Majority};

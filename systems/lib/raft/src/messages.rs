@@ -1,8 +1,8 @@
 //! Messages, log entries and persistent state, in the vocabulary of Figure 2.
 
 use bytes::Bytes;
+use seedbed::planted;
 use serde::{Deserialize, Serialize};
-use sim::planted;
 
 use crate::membership::Membership;
 

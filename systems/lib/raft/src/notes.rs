@@ -1,4 +1,4 @@
-//! What servers report to the checks without a record in the trace: see [`sim::event::note`].
+//! What servers report to the checks without a record in the trace: see [`seedbed::event::note`].
 
 use crate::messages::Position;
 use crate::{Index, Term};

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use sim::sometimes;
+use seedbed::sometimes;
 
 use crate::config::Config;
 use crate::messages::{Id, Index, Position};

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use sim::{buggify, planted, reachable, sometimes};
+use seedbed::{buggify, planted, reachable, sometimes};
 
 use crate::core::{Core, ReadReady, Role};
 use crate::messages::{Body, Id, Index};

@@ -2,7 +2,7 @@
 //! acknowledges each chunk, and after an interruption the sender resumes at the last acknowledged byte.
 
 use bytes::Bytes;
-use sim::{planted, reachable, sometimes};
+use seedbed::{planted, reachable, sometimes};
 
 use crate::core::{Core, Role, StoreChunk};
 use crate::messages::{Body, Id, Index, Position, Received, SnapshotMeta, Term};

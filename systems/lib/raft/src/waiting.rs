@@ -4,7 +4,7 @@
 //! that index; it fails if an entry of another term is. A snapshot from the leader can skip over the index, and then
 //! the outcome is unknown.
 
-use sim::collections::Map;
+use seedbed::collections::Map;
 
 use crate::messages::{Index, Term};
 
@@ -67,7 +67,7 @@ impl<T> Waiting<T> {
 
     /// Asserts that no request waits for an entry up to `applied`: its client would get no reply.
     pub fn check_decided(&self, applied: Index) {
-        sim::always!(
+        seedbed::always!(
             self.0.first_key_value().is_none_or(|(index, _)| *index > applied),
             "raft.decided-requests-are-answered"
         );

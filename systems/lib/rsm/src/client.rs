@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use kit::retry::{Backoff, Pause, Route};
-use sim::time::Instant;
-use sim::{Addr, GroupId, OpError, buggify, planted, reachable, rpc, sometimes, time};
+use seedbed::time::Instant;
+use seedbed::{Addr, GroupId, OpError, buggify, planted, reachable, rpc, sometimes, time};
 
 use crate::monitor::{ClientMonitor, Response};
 use crate::notes::{OutcomeKind, RequestKind};

@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 
-use sim::time::Instant;
-use sim::{GroupId, OpError};
+use seedbed::time::Instant;
+use seedbed::{GroupId, OpError};
 
 use crate::{Client, StateMachine, Timeouts};
 

@@ -1,6 +1,6 @@
 //! A system whose servers are one group of replicas: its role, its ports and its parameters.
 
-use sim::{GroupId, group};
+use seedbed::{GroupId, group};
 
 /// The role of the servers, and their group.
 pub const SERVER: &str = "server";
@@ -51,17 +51,17 @@ macro_rules! params {
                 snapshot_bytes: usize = 4_000,
                 /// A session expires when the log has had no command of it for this long.
                 #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
-                session_timeout: ::sim::Time = ::sim::Time::from_secs(60),
+                session_timeout: ::seedbed::Time = ::seedbed::Time::from_secs(60),
                 /// When there are more sessions than this, the least recently used one expires. At most 100,000, since
                 /// sessions are part of snapshots.
                 #[schemars(range(min = 1, max = 100_000))]
                 max_sessions: usize = 10_000,
                 /// A client opens a new session if it has not used its session for this long.
                 #[schemars(extend("maxDuration" = "1h"))]
-                client_session_timeout: ::sim::Time = ::sim::Time::from_secs(20),
+                client_session_timeout: ::seedbed::Time = ::seedbed::Time::from_secs(20),
                 /// How long a client waits for a reply before it tries another server.
                 #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
-                attempt_timeout: ::sim::Time = ::sim::Time::from_millis(500),
+                attempt_timeout: ::seedbed::Time = ::seedbed::Time::from_millis(500),
                 $($own)*
             }
         }

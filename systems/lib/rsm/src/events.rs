@@ -1,6 +1,6 @@
 //! The events of replicas: the beginnings of their waits, at which scenarios can aim faults.
 
-use sim::event;
+use seedbed::event;
 
 event! {
     /// A query begins to wait until its read index is applied, or a snapshot is loaded.

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::task::Poll;
 
 use raft::Term;
-use sim::planted;
-use sim::sync::watch::Receiver;
+use seedbed::planted;
+use seedbed::sync::watch::Receiver;
 
 use crate::{Replica, StateMachine, monitor};
 

@@ -131,9 +131,9 @@ pub struct At {
 
 /// A replicated state.
 ///
-/// The state may be of any size: snapshots divide it into [`Chunks`](sim::codec::Chunks). No command is applied while a
-/// snapshot is written; queries are answered. A loaded state must have the `Debug` text of the saved one: a check
-/// compares the two, to find fields that a snapshot loses.
+/// The state may be of any size: snapshots divide it into [`Chunks`](seedbed::codec::Chunks). No command is applied
+/// while a snapshot is written; queries are answered. A loaded state must have the `Debug` text of the saved one: a
+/// check compares the two, to find fields that a snapshot loses.
 pub trait StateMachine: Data {
     /// A command changes the state.
     type Command: Data;

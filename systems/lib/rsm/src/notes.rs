@@ -1,11 +1,11 @@
-//! What replicas and clients report to checks and metrics without a record in the trace: see [`sim::event::note`].
+//! What replicas and clients report to checks and metrics without a record in the trace: see [`seedbed::event::note`].
 
 use std::fmt::{self, Debug, Write};
 use std::time::Duration;
 
 use raft::{Index, Term};
-use sim::GroupId;
-use sim::time::Instant;
+use seedbed::GroupId;
+use seedbed::time::Instant;
 use twox_hash::XxHash3_64;
 
 use crate::{Limits, Outcome, Request, Sessions, StateMachine};
@@ -145,10 +145,10 @@ fn key(session: u64, number: u64) -> u64 {
 
 /// Notes that a client begins a command of its session.
 pub(crate) fn begun(group: GroupId, session: u64, number: u64) {
-    sim::event::note_of(group, Begun { key: key(session, number) });
+    seedbed::event::note_of(group, Begun { key: key(session, number) });
 }
 
 /// Notes that a replica has executed all entries up to an index, and which command of which session is there.
 pub(crate) fn executed(group: GroupId, index: Index, command: Option<(u64, u64)>) {
-    sim::event::note_of(group, Executed { index, key: command.map(|(session, number)| key(session, number)) });
+    seedbed::event::note_of(group, Executed { index, key: command.map(|(session, number)| key(session, number)) });
 }

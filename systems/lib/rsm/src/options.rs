@@ -3,8 +3,8 @@
 use raft::membership::Membership;
 use raft::{Config, Id, driver};
 use schemars::JsonSchema;
-use sim::scenario::Diagnostic;
-use sim::{NodeId, group, node, planted};
+use seedbed::scenario::Diagnostic;
+use seedbed::{NodeId, group, node, planted};
 
 use crate::Limits;
 use crate::cluster::RAFT_PORT;

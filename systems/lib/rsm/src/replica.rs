@@ -9,11 +9,11 @@ use raft::leader::ProposeError;
 use raft::notes::{Settled, SnapshotState};
 use raft::waiting::{Decided, Waiting};
 use raft::{Id, Index, Term, events};
-use sim::event::note_of;
-use sim::sync::{Notify, oneshot};
-use sim::task::{self, JoinHandle};
-use sim::time::Instant;
-use sim::{always, buggify, codec, observe, planted, reachable, sometimes, time};
+use seedbed::event::note_of;
+use seedbed::sync::{Notify, oneshot};
+use seedbed::task::{self, JoinHandle};
+use seedbed::time::Instant;
+use seedbed::{always, buggify, codec, observe, planted, reachable, sometimes, time};
 use storage::StorageError;
 use storage::snapshot::Snapshot;
 

@@ -6,10 +6,10 @@ use std::pin::pin;
 use raft::driver::{Raft, StartError};
 use raft::membership::NewMembers;
 use raft::{Id, Index, events};
+use seedbed::event::note_of;
+use seedbed::rpc::{Incoming, Server};
+use seedbed::{buggify, observe, select, task, time};
 use serde::{Deserialize, Serialize};
-use sim::event::note_of;
-use sim::rpc::{Incoming, Server};
-use sim::{buggify, observe, select, task, time};
 use storage::StorageError;
 
 use crate::notes::Queried;
@@ -20,7 +20,7 @@ use crate::{Options, StateMachine, monitor, session};
 /// The service of a replicated state machine.
 pub struct Service<S>(PhantomData<S>);
 
-impl<S: StateMachine> sim::rpc::Service for Service<S> {
+impl<S: StateMachine> seedbed::rpc::Service for Service<S> {
     type Request = Request<S>;
     type Reply = Reply<S>;
 }

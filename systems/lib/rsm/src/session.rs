@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kit::session::{Latest, Seen};
 use raft::Index;
+use seedbed::{planted, reachable, time};
 use serde::{Deserialize, Serialize};
-use sim::{planted, reachable, time};
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
 use twox_hash::XxHash3_64;
@@ -259,7 +259,7 @@ impl<S: StateMachine> Sessions<S> {
 
 #[cfg(test)]
 mod tests {
-    use sim::codec;
+    use seedbed::codec;
     use storage::snapshot::Snapshots;
 
     use super::*;
@@ -353,7 +353,7 @@ mod tests {
         Sessions::load(&mut snapshot).await.unwrap()
     }
 
-    #[sim::test]
+    #[seedbed::test]
     async fn a_snapshot_has_the_sessions_and_their_replies() {
         let mut state = counter(9 * BATCH);
         for index in 1..=2 * BATCH as u64 + 1 {

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kit::session::Latest;
+use seedbed::planted;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sim::planted;
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
 

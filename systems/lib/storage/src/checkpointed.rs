@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use sim::task::boxed;
+use seedbed::task::boxed;
 
 use crate::snapshot::{KEPT, Skipped, Snapshot, Snapshots, Writer};
 use crate::wal::{Recovery, Wal};
@@ -64,7 +64,7 @@ impl Checkpointed {
     /// are evidence of a loss.
     pub async fn discard(&self, skipped: &[Skipped]) {
         for skipped in skipped.iter().filter(|_| self.newest().is_some()) {
-            sim::reachable!("storage: the older snapshot replaces a corrupt one");
+            seedbed::reachable!("storage: the older snapshot replaces a corrupt one");
             self.snapshots.remove(skipped.index).await;
         }
     }
@@ -132,7 +132,7 @@ impl Checkpointed {
 
 #[cfg(test)]
 mod tests {
-    use sim::fs::{self, OpenOptions};
+    use seedbed::fs::{self, OpenOptions};
 
     use super::*;
     use crate::wal::{Marking, Read};
@@ -177,7 +177,7 @@ mod tests {
         last
     }
 
-    #[sim::test]
+    #[seedbed::test]
     async fn either_of_the_two_snapshots_may_rot() {
         let mut rotten = Vec::new();
         for round in 1..=6_u64 {

@@ -1,8 +1,8 @@
 //! Durable directory entries, and atomic replacement of files.
 
-use sim::fs::{self, File};
-use sim::planted;
-use sim::task::boxed;
+use seedbed::fs::{self, File};
+use seedbed::planted;
+use seedbed::task::boxed;
 
 use crate::StorageError;
 use crate::error::Context;
@@ -37,7 +37,7 @@ pub(super) async fn sync(dir: &str) -> Result<(), StorageError> {
 pub(super) async fn list_and_clean(dir: &str) -> Result<Vec<String>, StorageError> {
     let mut names = fs::read_dir(dir).await.context("list", dir)?;
     for name in names.extract_if(.., |name| name.ends_with(TEMP_SUFFIX)) {
-        sim::reachable!("storage: a temporary file is removed");
+        seedbed::reachable!("storage: a temporary file is removed");
         remove(&join(dir, &name)).await?;
     }
     Ok(names)
@@ -53,7 +53,7 @@ pub(super) async fn remove(path: &str) -> Result<(), StorageError> {
 ///
 /// ```
 /// # use storage;
-/// use sim::fs::File;
+/// use seedbed::fs::File;
 ///
 /// async fn save(bytes: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
 ///     let file = File::create("settings.tmp").await?;

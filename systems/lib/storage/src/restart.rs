@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sim::{event, observe, reachable, time};
+use seedbed::{event, observe, reachable, time};
 
 use crate::StorageError;
 
@@ -31,7 +31,7 @@ pub async fn back_off(pause: Duration) {
 /// use std::time::Duration;
 /// use storage::{self, StorageError};
 ///
-/// let run = sim::simulate(1, |sim| {
+/// let run = seedbed::simulate(1, |sim| {
 ///     let server = sim.client("server", async {
 ///         let mut starts = 0;
 ///         storage::restart(async || {

@@ -27,12 +27,12 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use seedbed::codec::{self, Chunks};
+use seedbed::fs::{self, File, OpenOptions};
+use seedbed::planted;
+use seedbed::task::boxed;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sim::codec::{self, Chunks};
-use sim::fs::{self, File, OpenOptions};
-use sim::planted;
-use sim::task::boxed;
 
 use crate::directory::{TEMP_SUFFIX, join};
 use crate::error::Context;
@@ -170,7 +170,7 @@ impl Snapshots {
                 Err(error) => return Err(error),
             }
         }
-        sim::sometimes!(!skipped.is_empty(), "storage: all snapshots are corrupt");
+        seedbed::sometimes!(!skipped.is_empty(), "storage: all snapshots are corrupt");
         Ok((None, skipped))
     }
 

@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use sim::fs::File;
-use sim::sometimes;
-use sim::time::{self, Duration};
+use seedbed::fs::File;
+use seedbed::sometimes;
+use seedbed::time::{self, Duration};
 
 use crate::StorageError;
 use crate::error::Context;
@@ -127,7 +127,7 @@ impl Window {
             if !self.read_up_to(buffer, from + SECTOR, TRIES).await? {
                 // XFS fails every call with EIO once it has shut down, although its sectors are intact.
                 self.file.metadata().await.context("inspect", &self.path)?;
-                sim::reachable!("storage: a sector stays unreadable");
+                seedbed::reachable!("storage: a sector stays unreadable");
                 self.bad.insert(self.start + from as u64);
                 pad(buffer);
             }

@@ -8,9 +8,9 @@ use std::cell::{Cell, RefCell};
 use std::fmt::Debug;
 use std::time::Duration;
 
-use sim::net::LinkConfig;
-use sim::seed::{Seed, Sequence};
-use sim::{Injected, Job, NodeId, Sim, Simulated, Simulation, SimulationBuilder};
+use seedbed::net::LinkConfig;
+use seedbed::seed::{Seed, Sequence};
+use seedbed::{Injected, Job, NodeId, Sim, Simulated, Simulation, SimulationBuilder};
 
 use crate::transcript::{self, Transcript};
 

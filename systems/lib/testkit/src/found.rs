@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 
-use sim::system::Description;
+use seedbed::system::Description;
 
 use crate::scenarios::root;
 
@@ -28,7 +28,7 @@ pub(crate) fn scenario_file(system: &str, scenario: &str) -> String {
 /// Reads the recorded seeds. There are none if the file does not exist.
 pub(crate) fn load() -> Seeds {
     let text = fs::read_to_string(root().join(FILE)).unwrap_or_default();
-    sim::scenario::read(FILE, &text).unwrap_or_else(|error| panic!("{error}"))
+    seedbed::scenario::read(FILE, &text).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Records the seed that found a bug, if `DST_RECORD` is set.

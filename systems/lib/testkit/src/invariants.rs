@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::check::Invariant;
-use sim::time;
+use seedbed::check::Invariant;
+use seedbed::time;
 
 /// A sequence of events, each with the index of its server.
 pub type EventSequence = Vec<(usize, Box<dyn Fn() + Send>)>;
@@ -16,7 +16,7 @@ pub fn at(server: usize, what: impl Fn() + Send + 'static) -> (usize, Box<dyn Fn
 
 /// The signatures of the violations that an invariant finds in a history.
 pub fn violations_of<I: Invariant>(history: EventSequence) -> Vec<String> {
-    let run = sim::simulate(1, move |sim| {
+    let run = seedbed::simulate(1, move |sim| {
         sim.watch::<I>();
         let servers = history.iter().map(|(server, _)| *server).max().unwrap_or(0);
         let history = Rc::new(history);

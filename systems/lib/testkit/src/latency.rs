@@ -1,7 +1,7 @@
 //! For the tests that a system measures consistency latency, and that the latency grows when it should.
 
-use sim::metric::{Histogram, Metrics, Visibility};
-use sim::{DynSystem, Scenario};
+use seedbed::metric::{Histogram, Metrics, Visibility};
+use seedbed::{DynSystem, Scenario};
 
 use crate::Scenarios;
 

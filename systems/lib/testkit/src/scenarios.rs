@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use sim::{DynSystem, Outcome, Report, RunOptions, Scenario};
+use seedbed::{DynSystem, Outcome, Report, RunOptions, Scenario};
 
 /// The root of the repository.
 pub(crate) fn root() -> PathBuf {
@@ -44,7 +44,7 @@ impl Scenarios {
 
     /// Runs a scenario with options.
     pub fn run_with(self, scenario: &Scenario, seed: u64, options: RunOptions) -> Report {
-        sim::run(&*self.0(), scenario, seed, options).unwrap_or_else(|error| panic!("{error}"))
+        seedbed::run(&*self.0(), scenario, seed, options).unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// Runs a scenario, and panics unless the run passes.

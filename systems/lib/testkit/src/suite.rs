@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use libtest_mimic::{Arguments, Trial};
+use seedbed::event::EVENTS;
+use seedbed::system::{PlantedInfo, Search};
+use seedbed::testing::Test;
+use seedbed::{DynSystem, Outcome, RunOptions, Scenario, is_mostly_vacuous};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sim::event::EVENTS;
-use sim::system::{PlantedInfo, Search};
-use sim::testing::Test;
-use sim::{DynSystem, Outcome, RunOptions, Scenario, is_mostly_vacuous};
 use storage::snapshot::Snapshots;
 
 use crate::any::any;
@@ -34,7 +34,7 @@ const STATES: u64 = 256;
 ///
 /// | test | shows |
 /// |---|---|
-/// | `scenario::NAME` | the scenario passes, as a test of [`sim::scenario_tests!`] and with the same variables |
+/// | `scenario::NAME` | the scenario passes, as a test of [`seedbed::scenario_tests!`] and with the same variables |
 /// | `corners::NAME` | ignored by default: the swarm passes with its draws [pinned to their extremes](Scenario::corners) |
 /// | `planted::BUG::SCENARIO` | the scenario finds the bug, by a declared oracle and within the declared seeds |
 /// | `declarations` | the declarations have no errors, and a swarm finds each planted bug |
@@ -203,7 +203,7 @@ fn survives_a_snapshot<S: Serialize + DeserializeOwned + PartialEq + Debug + 'st
             assert_eq!(loaded, state, "seed {seed}");
         }
     };
-    let run = sim::simulate(1, |sim| sim.wait(sim.client("client", saved_and_loaded()), Duration::from_secs(120)));
+    let run = seedbed::simulate(1, |sim| sim.wait(sim.client("client", saved_and_loaded()), Duration::from_secs(120)));
     let run = run.expect("the world runs");
     assert_eq!(run.failures, []);
     run.value.expect("it ends");

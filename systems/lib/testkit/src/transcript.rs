@@ -7,10 +7,10 @@ use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use sim::fs::DiskConfig;
-use sim::net::LinkConfig;
-use sim::trace::{Kind as Of, Record, Recorder};
-use sim::{Latency, Policy, Simulation, SimulationBuilder, Time};
+use seedbed::fs::DiskConfig;
+use seedbed::net::LinkConfig;
+use seedbed::trace::{Kind as Of, Record, Recorder};
+use seedbed::{Latency, Policy, Simulation, SimulationBuilder, Time};
 
 /// A simulation with fixed latencies and FIFO scheduling: a message takes a millisecond, and so does a write.
 pub fn fixed_1ms() -> SimulationBuilder {

@@ -1,10 +1,10 @@
 //! The checks of leases and fencing tokens, as the clients see them.
 
-use sim::check::ordered::{self, Access};
-use sim::check::{Check, Finished, Invariant, Verdict, Violation};
-use sim::collections::Map;
-use sim::event::{Crashed, On};
-use sim::{NodeId, ensure};
+use seedbed::check::ordered::{self, Access};
+use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
+use seedbed::collections::Map;
+use seedbed::event::{Crashed, On};
+use seedbed::{NodeId, ensure};
 
 use super::workload::Acquire;
 use crate::events::{Acquired, Released};

@@ -1,7 +1,7 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
 use rsm::testing::operator;
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{MutualExclusion, TokensAscend};
 use super::workload::Acquire;

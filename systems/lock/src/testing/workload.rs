@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use seedbed::history::Op;
+use seedbed::{Client, Time, rand, time};
 use serde::Serialize;
-use sim::history::Op;
-use sim::{Client, Time, rand, time};
 
 use crate::Params;
 use crate::client::{Held, acquire, release};

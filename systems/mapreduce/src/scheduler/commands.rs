@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use seedbed::NodeId;
+use seedbed::collections::Set;
 use serde::{Deserialize, Serialize};
-use sim::NodeId;
-use sim::collections::Set;
 
 use crate::JobId;
 use crate::job::Counters;

@@ -12,10 +12,10 @@ pub use commands::{
 };
 use kit::session::{Latest, Seen};
 use rsm::{At, StateMachine};
+use seedbed::collections::{Map, Set};
+use seedbed::event::note;
+use seedbed::{NodeId, always, observe, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::collections::{Map, Set};
-use sim::event::note;
-use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::JobId;
 use crate::events::{Committed, Finished, Skipped, Started, Submitted};

@@ -30,7 +30,7 @@ impl Log {
 fn with(test: impl FnOnce(Log) + Send + 'static) {
     let second = Duration::from_secs(1);
     let policy = Policy { silence: second, straggler_percent: 0, straggler_least: second };
-    let run = sim::simulate(1, move |sim| {
+    let run = seedbed::simulate(1, move |sim| {
         sim.wait(sim.client("scheduler", async move { test(Log(Scheduler::new(policy), 0)) }), second)
     });
     let run = run.expect("the world runs");

@@ -1,12 +1,12 @@
 //! The checks, judged from what clients get, and from what servers report.
 
+use seedbed::check::linearizable::{Operation, Outcome};
+use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, On};
+use seedbed::history::Op;
+use seedbed::{NodeId, ensure, fs};
 use serde::Serialize;
-use sim::check::linearizable::{Operation, Outcome};
-use sim::check::{Check, Finished, Invariant, Verdict, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, On};
-use sim::history::Op;
-use sim::{NodeId, ensure, fs};
 
 use crate::JobId;
 use crate::events::{self, Committed, Fetched, Renamed, Started};
@@ -189,8 +189,8 @@ impl Invariant for OutputsStay {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
-    use sim::observe;
+    use seedbed::event::note;
+    use seedbed::observe;
     use testkit::invariants::{at, violations_of};
 
     use super::*;

@@ -1,6 +1,6 @@
 //! The completion time of jobs: until all of the output has its final names.
 
-use sim::metric::{Consistency, Watch};
+use seedbed::metric::{Consistency, Watch};
 
 /// A client begins a job.
 struct Begun(u64);
@@ -10,12 +10,12 @@ struct Done(u64);
 
 /// Says that a client begins a job, which it knows by this number.
 pub(crate) fn begun(number: u64) {
-    sim::event::note(Begun(number));
+    seedbed::event::note(Begun(number));
 }
 
 /// Says that a job is finished.
 pub(crate) fn done(number: u64) {
-    sim::event::note(Done(number));
+    seedbed::event::note(Done(number));
 }
 
 /// See the module.

@@ -1,7 +1,7 @@
 //! The parameters of the system: the keys of `[system]` in a scenario.
 
-use sim::Time;
-use sim::scenario::Diagnostic;
+use seedbed::Time;
+use seedbed::scenario::Diagnostic;
 
 use crate::scheduler::Policy;
 

@@ -1,4 +1,4 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
 use dfs::events::{
     Acked, Applied, CloneFailed, Cloning, Confirmed, Damaged, Dropped, Excluded, Freezing, GarbageCollected,
@@ -9,7 +9,7 @@ use dfs::testing::checks::{
     ChunksStay, DamageHasACause, LastReplica, NothingStaleServed, OnAllMembers, OnePrimary, ReplicasRecover,
 };
 use rsm::testing::operator;
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{CommittedOnce, Locality, OutputsStay, Run, SameAsSequential};
 use super::metrics::Completion;

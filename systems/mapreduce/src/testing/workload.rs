@@ -6,10 +6,10 @@ use std::time::Duration;
 use dfs::client::Error;
 use dfs::namespace::NameError;
 use kit::workload::Zipf;
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client as Context, OpError, Time, always, rand, time};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-use sim::scenario::Diagnostic;
-use sim::{Client as Context, OpError, Time, always, rand, time};
 use twox_hash::XxHash3_64;
 
 use super::checks::{JobResult, Run};
@@ -107,7 +107,7 @@ pub async fn jobs(cx: Context<Params>, args: Jobs) {
     pace.run(&cx, async |number| drop(run(&cx, &mut client, &args, number).await)).await;
 }
 
-sim::node_local! {
+seedbed::node_local! {
     /// The jobs of this client that have ended.
     static ENDED: RefCell<Vec<JobId>> = RefCell::default();
 

@@ -3,8 +3,8 @@
 //! Servers keep their data in memory, so a crashed server has lost it.
 
 use kit::session::RequestId;
-use sim::event::Crashed;
-use sim::metric::{Consistency, InOrder, Watch};
+use seedbed::event::Crashed;
+use seedbed::metric::{Consistency, InOrder, Watch};
 use twox_hash::XxHash3_64;
 
 use crate::events::ViewDecided;

@@ -1,4 +1,4 @@
-//! What tests the protocol: the `sim::System`, with its parameters, workloads, checks, metrics and planted bugs.
+//! What tests the protocol: the `seedbed::System`, with its parameters, workloads, checks, metrics and planted bugs.
 
 mod bugs;
 pub mod checks;

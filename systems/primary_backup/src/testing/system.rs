@@ -1,8 +1,8 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
-use sim::check::Linearizable;
-use sim::models::{Kv, KvOp};
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::check::Linearizable;
+use seedbed::models::{Kv, KvOp};
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
     Backup, Failover, LastCopy, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, StateRestored, ViewOrder,

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use kit::retry::{Attempt, Backoff, Pause, never};
 use kit::workload::ReadAll;
-use sim::models::KvOp;
-use sim::scenario::Diagnostic;
-use sim::{NoArgs, Time, node, rand};
+use seedbed::models::KvOp;
+use seedbed::scenario::Diagnostic;
+use seedbed::{NoArgs, Time, node, rand};
 
 use crate::Params;
 use crate::client::Client;
@@ -33,7 +33,7 @@ kit::args! {
 
 impl Mixed {
     /// Refuses an argument of writes if there are none.
-    pub(super) fn is_consistent(_: &sim::Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
+    pub(super) fn is_consistent(_: &seedbed::Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
         let argument = if args.reads < 1.0 {
             return Ok(());
         } else if args.extremes > 0.0 {
@@ -48,7 +48,7 @@ impl Mixed {
 }
 
 /// Gets, puts and appends on a few keys. Values are unique, or empty.
-pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
+pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
     let (mut client, pace) = (Client::default(), args.pace());
     let one = async |number| {
         let key = format!("k{}", rand::below(args.keys));
@@ -69,7 +69,7 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
 }
 
 /// Reads every key once.
-pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
+pub async fn read_all(cx: seedbed::Client<Params>, args: ReadAll) {
     let mut client = Client::default();
     for key in 0..args.keys {
         let op = KvOp::Get { key: format!("k{key}") };
@@ -79,7 +79,7 @@ pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
 
 /// Waits until there is a backup that could take over: the state in which a fault can strike without losing data
 /// that nobody else has.
-pub async fn settle(cx: sim::Client<Params>, _: NoArgs) {
+pub async fn settle(cx: seedbed::Client<Params>, _: NoArgs) {
     let service = node::lookup("view-0").expect("there is a view service").port(VIEW_PORT);
     let ask = async |attempt: Attempt<'_>| match attempt.call::<ViewService>(service, &ViewRequest::Get).await {
         Some(reply) if reply.ready || cx.params.servers < 2 && reply.view.primary.is_some() => {

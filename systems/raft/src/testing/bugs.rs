@@ -1,7 +1,7 @@
 //! The planted bugs, the oracles that may report it, and the scenarios that find
 //! it.
 
-use sim::{Manifest, System};
+use seedbed::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     votes_and_terms(m);

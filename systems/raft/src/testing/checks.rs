@@ -1,14 +1,14 @@
 //! The checks of what clients are told: acknowledged commands are applied, and the history is linearizable.
 //!
-//! An append returns the index of its command, a read returns the last applied index: see [`sim::check::ordered`].
+//! An append returns the index of its command, a read returns the last applied index: see [`seedbed::check::ordered`].
 
 use raft::Index;
 use raft::events::Applied;
-use sim::check::linearizable::Operation;
-use sim::check::ordered::{self, Access};
-use sim::check::{Check, Finished, Invariant, Verdict, Violation};
-use sim::collections::Map;
-use sim::event::On;
+use seedbed::check::linearizable::Operation;
+use seedbed::check::ordered::{self, Access};
+use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
 
 use super::workload::LogOp;
 use crate::events::Acked;
@@ -56,8 +56,8 @@ fn judge(history: &[Operation<LogOp, Index>]) -> Result<(), Violation> {
 
 #[cfg(test)]
 mod tests {
-    use sim::check::linearizable::Outcome;
-    use sim::observe;
+    use seedbed::check::linearizable::Outcome;
+    use seedbed::observe;
     use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;

@@ -1,10 +1,10 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
 use raft::testing::checks::CertainOutcomes;
 use raft::testing::metrics::AppliedByAll;
 use raft::testing::operator::{MembershipArgs, TransferArgs};
-use sim::scenario::Diagnostic;
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{AckedIsApplied, Ordered};
 use super::workload;

@@ -7,9 +7,9 @@ use kit::retry::{Attempt, Backoff, Pause, Route};
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs};
 use raft::testing::{metrics, operator};
 use raft::{Index, events};
+use seedbed::history::Op;
+use seedbed::{Client, GroupId, NoArgs, NodeId, OpError, Time, group, rand, time};
 use serde::Serialize;
-use sim::history::Op;
-use sim::{Client, GroupId, NoArgs, NodeId, OpError, Time, group, rand, time};
 
 use crate::Params;
 use crate::server::{LogService, PORTS, Reply, Request};
@@ -141,7 +141,7 @@ impl LogClient {
         let LogClient { route, backoff } = self;
         let is_append = match request {
             Request::Append(command) => {
-                sim::event::note_of(servers(), metrics::Asked { hash: events::hash_of(command) });
+                seedbed::event::note_of(servers(), metrics::Asked { hash: events::hash_of(command) });
                 true
             }
             _ => false,

@@ -1,8 +1,8 @@
 //! The rules of the failure detector and of gossip (SWIM, sections 3 and 4).
 
-use sim::collections::{Map, Set};
-use sim::time::{self, Instant};
-use sim::{NodeId, always};
+use seedbed::collections::{Map, Set};
+use seedbed::time::{self, Instant};
+use seedbed::{NodeId, always};
 
 use crate::gossip::INDIRECT_PROBES;
 use crate::members::{Health, Member, Members, Status};

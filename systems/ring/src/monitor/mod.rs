@@ -20,8 +20,8 @@ pub(crate) mod versions;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use sim::event::note;
-use sim::{NodeId, always};
+use seedbed::event::note;
+use seedbed::{NodeId, always};
 
 use crate::members::{Members, Status};
 use crate::messages::{Reply, Request};

@@ -1,8 +1,8 @@
 //! The rules of a coordinator (Dynamo, sections 4.5 and 4.6).
 
-use sim::collections::{Map, Set};
-use sim::event::note;
-use sim::{NodeId, always, group};
+use seedbed::collections::{Map, Set};
+use seedbed::event::note;
+use seedbed::{NodeId, always, group};
 
 use super::{Call, versions};
 use crate::members::Status;

@@ -1,6 +1,6 @@
 //! The rules of joins, leaves and removals.
 
-use sim::{NodeId, always};
+use seedbed::{NodeId, always};
 
 use crate::members::Status;
 use crate::messages::Request;

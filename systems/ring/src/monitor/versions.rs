@@ -1,7 +1,7 @@
 //! The rules of dotted version vectors.
 
-use sim::always;
-use sim::collections::Map;
+use seedbed::always;
+use seedbed::collections::Map;
 
 use crate::version::{Actor, Conflicts, Context, Dot, Sibling, Versions, Write};
 

@@ -1,6 +1,6 @@
 //! The planted bugs, the oracles that may report them, and the scenarios that find them.
 
-use sim::{Manifest, System};
+use seedbed::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("ring.write-replaces-all")

@@ -1,8 +1,8 @@
 //! When a write is visible everywhere it must be: all owners of its key have it, or something that has replaced it.
 
-use sim::NodeId;
-use sim::collections::{Map, Set};
-use sim::metric::{Consistency, Watch};
+use seedbed::NodeId;
+use seedbed::collections::{Map, Set};
+use seedbed::metric::{Consistency, Watch};
 
 use crate::events::{Stored, Written};
 
@@ -11,7 +11,7 @@ struct Begun(u64);
 
 /// Says that a client begins a write.
 pub(crate) fn begun(value: u64) {
-    sim::event::note(Begun(value));
+    seedbed::event::note(Begun(value));
 }
 
 /// See the module. A value that was replaced before an owner had it counts as never visible.

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use kit::retry::{Backoff, Pause};
 use schemars::JsonSchema;
+use seedbed::collections::Set;
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, NodeId, rand, time};
 use serde::{Deserialize, Serialize};
-use sim::collections::Set;
-use sim::scenario::Diagnostic;
-use sim::{Client, NodeId, rand, time};
 
 use super::workload::{Settled, settled};
 use crate::Params;
@@ -38,7 +38,7 @@ const ATTEMPT: Duration = Duration::from_millis(200);
 /// The pause before an operator looks again.
 const PAUSE: Duration = Duration::from_millis(50);
 
-sim::node_local! {
+seedbed::node_local! {
     /// Whether a node is leaving or being removed.
     static SHRINKS: Cell<bool> = Cell::new(false);
 }

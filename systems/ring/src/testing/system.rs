@@ -1,6 +1,6 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
     AntiEntropy, FreshReads, NoResurrection, NothingLost, OnQuorum, Placement, RestoredState, RingOp, SafeDeletion,

@@ -1,6 +1,6 @@
 //! What the scenarios do not show: that wrong settings are errors, and that each check can fail.
 
-use sim::{RunOptions, Scenario};
+use seedbed::{RunOptions, Scenario};
 
 /// A scenario with more keys in `[system]`.
 fn with(text: &str, system: &str) -> Scenario {
@@ -27,7 +27,7 @@ fn settings_that_cannot_take_effect_are_errors() {
         ("", workload("mixed", "{ deletes = 1.5 }"), "expected 0 to 1, found 1.5"),
     ] {
         let scenario = with(&format!("[system]\nname = 'ring'\n{rest}"), system);
-        let error = sim::run(&*crate::system(), &scenario, 0, RunOptions::default()).unwrap_err().to_string();
+        let error = seedbed::run(&*crate::system(), &scenario, 0, RunOptions::default()).unwrap_err().to_string();
         assert!(error.contains(says), "{error}");
     }
 }
@@ -36,7 +36,7 @@ fn settings_that_cannot_take_effect_are_errors() {
 fn a_run_without_the_last_read_is_no_pass() {
     let text = "[system]\nname = 'ring'\n[run]\nmain = '200ms'\n\
                 [[workload]]\nname = 'settle'\nphase = 'final'\nenabled = false";
-    let report = sim::run(&*crate::system(), &with(text, ""), 0, RunOptions::default()).unwrap();
+    let report = seedbed::run(&*crate::system(), &with(text, ""), 0, RunOptions::default()).unwrap();
     assert_eq!(report.failure.unwrap().signature, "unknown:nothing-lost");
 }
 
@@ -61,7 +61,7 @@ fn each_check_finds_a_bug_by_itself() {
         let scenario = with(text, system);
         let is_found = (0..300).any(|seed| {
             let options = RunOptions { planted: vec![bug.into()], checks: vec![check.into()], ..RunOptions::default() };
-            let report = sim::run(&*crate::system(), &scenario, seed, options).unwrap();
+            let report = seedbed::run(&*crate::system(), &scenario, seed, options).unwrap();
             report.violations().any(|failure| failure.signature.starts_with(check))
         });
         assert!(is_found, "{check} does not find {bug} with `{system}`");

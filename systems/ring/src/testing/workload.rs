@@ -1,8 +1,8 @@
 //! What clients do.
 
 use kit::workload::{Pace, Registers};
-use sim::collections::{Map, Set};
-use sim::{NodeId, Time, rand, rpc, time};
+use seedbed::collections::{Map, Set};
+use seedbed::{NodeId, Time, rand, rpc, time};
 
 use super::checks::RingOp;
 use super::metrics;
@@ -14,7 +14,7 @@ use crate::messages::{PORT, Reply, Request, Ring};
 use crate::version::Conflicts;
 
 /// Gets and puts. A put replaces what its client has last seen of the key.
-pub async fn registers(cx: sim::Client<Params>, args: Registers) {
+pub async fn registers(cx: seedbed::Client<Params>, args: Registers) {
     run(cx, args.pace(), args.keys, args.reads, 0.0).await;
 }
 
@@ -34,11 +34,11 @@ kit::args! {
 }
 
 /// Gets, puts and deletes.
-pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
+pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
     run(cx, args.pace(), args.keys, args.reads, args.deletes).await;
 }
 
-async fn run(cx: sim::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {
+async fn run(cx: seedbed::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {
     let (mut client, is_strict) = (Client::new(&cx.params), cx.params.is_strict());
     let by_time = cx.params.conflicts == Conflicts::LastWriterWins;
     let once = async |number: u64| {
@@ -77,7 +77,7 @@ kit::args! {
 /// Waits for convergence: all nodes agree on the members, none has a key that it does not own, no member is considered
 /// dead, and the owners of each key have equal versions. The last read returns those. A ring that never converges fails
 /// the run.
-pub async fn settle(cx: sim::Client<Params>, args: Settle) {
+pub async fn settle(cx: seedbed::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }

@@ -1,6 +1,6 @@
 //! The planted bugs of `rsm` that `kv` cannot show, the oracles that may report them, and the scenarios that find them.
 
-use sim::{Manifest, System};
+use seedbed::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("rsm.leader-gives-up-when-busy").breaks(["always:sequencer.leader-executes"]).found_by("swarm", 15);

@@ -1,6 +1,6 @@
 //! The parameters of the system: the keys of `[system]` in a scenario.
 
-use sim::Time;
+use seedbed::Time;
 
 rsm::params! {
     /// The keys of `[system]`.

@@ -1,10 +1,10 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
 use rsm::testing::{ExecutedByAll, operator};
-use sim::check::Linearizable;
-use sim::models::{Counter, CounterOp};
-use sim::scenario::Diagnostic;
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::check::Linearizable;
+use seedbed::models::{Counter, CounterOp};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::workload::conformance;
 use super::{bugs, workload};

@@ -5,10 +5,10 @@
 //! ([`NotSeen`]).
 
 use raft::testing::metrics::{ByMembers, Groups};
-use sim::GroupId;
-use sim::collections::{Map, Set};
-use sim::event::Moment;
-use sim::metric::{Consistency, Spans, Watch};
+use seedbed::GroupId;
+use seedbed::collections::{Map, Set};
+use seedbed::event::Moment;
+use seedbed::metric::{Consistency, Spans, Watch};
 
 use crate::ShardId;
 use crate::events::{Installed, ReadServed, Released, Served};

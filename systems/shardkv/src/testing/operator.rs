@@ -11,11 +11,11 @@
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::collections::{Map, Set};
+use seedbed::event::note;
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, always, rand, reachable, time};
 use serde::{Deserialize, Serialize};
-use sim::collections::{Map, Set};
-use sim::event::note;
-use sim::scenario::Diagnostic;
-use sim::{Client, always, rand, reachable, time};
 
 use crate::config::Config;
 use crate::controller::{Answer, Change, Command, Query, Refusal, Reply};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kv::store;
-use sim::Time;
-use sim::scenario::Diagnostic;
+use seedbed::Time;
+use seedbed::scenario::Diagnostic;
 
 use crate::load::Policy;
 use crate::shard::Limits;

@@ -1,8 +1,8 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
-use sim::check::Linearizable;
-use sim::models::{self, StoreOp};
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::check::Linearizable;
+use seedbed::models::{self, StoreOp};
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
     Balanced, ChangedOnce, ClientRules, ControllerModel, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce,

@@ -1,6 +1,6 @@
 //! Wrong parameters and arguments are an error of the scenario, with their place.
 
-use sim::{Scenario, validate};
+use seedbed::{Scenario, validate};
 
 /// The error of a scenario that continues `[system]` with this text.
 fn said(text: &str) -> Option<String> {

@@ -14,10 +14,10 @@ use primary_backup::messages::{Answer, Call, PORT, Service, VIEW_PORT, ViewReply
 use primary_backup::store::Request;
 use primary_backup::view::{FAILURE_TIMEOUT, PING};
 use primary_backup::{server, view_service};
-use sim::fault::{Fault, InFlight};
-use sim::models::{KvOp, KvRet};
-use sim::net::LinkConfig;
-use sim::{Job, NodeId, Simulated, node, rand, rpc, time};
+use seedbed::fault::{Fault, InFlight};
+use seedbed::models::{KvOp, KvRet};
+use seedbed::net::LinkConfig;
+use seedbed::{Job, NodeId, Simulated, node, rand, rpc, time};
 use testkit::experiments;
 use testkit::experiments::{Driver, has_value, ms, simulation, unreliable};
 

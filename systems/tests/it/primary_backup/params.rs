@@ -1,7 +1,7 @@
 //! Parameters that a system cannot read, in its table or in a fault that would give them to it, are an error of the
 //! scenario, with their place.
 
-use sim::{Scenario, validate};
+use seedbed::{Scenario, validate};
 
 #[test]
 fn an_argument_without_effect_is_an_error() {

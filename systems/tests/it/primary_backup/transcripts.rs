@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 
-use sim::trace::{Kind, Record, Recorder};
-use sim::{Outcome, Report, RunOptions, Scenario, run};
+use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::{Outcome, Report, RunOptions, Scenario, run};
 
 /// What would only repeat itself: pings, retries, and the events of what the lines about nodes say.
 const LEFT_OUT: [&str; 3] = ["pb.heard", "pb.backing_off", "sim."];

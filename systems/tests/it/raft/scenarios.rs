@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "the tests read scenario files")]
 
-use sim::{RunOptions, Scenario, run};
+use seedbed::{RunOptions, Scenario, run};
 use testkit::latency::{measured, p50_ms, slow};
 
 /// A server that lost its disk and starts as a new one would vote twice, and not have what it said it has.

@@ -7,12 +7,12 @@ use std::time::Duration;
 use raft::membership::Membership;
 use raft::{Config, Id, driver};
 use rsm::{At, Limits, Options, Reads, StateMachine, Timeouts, service};
-use serde::{Deserialize, Serialize};
-use sim::history::Op;
-use sim::{
+use seedbed::history::Op;
+use seedbed::{
     Client, Cluster, GroupId, Manifest, NodeId, Outcome, Report, RunOptions, Scenario, System, group, node, planted,
     rand, run, task, time,
 };
+use serde::{Deserialize, Serialize};
 
 /// Counts. A planted bug of one replica of the group `two`: it adds one too many.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

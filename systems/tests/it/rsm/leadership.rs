@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use raft::{Config, Term};
 use rsm::{Options, Replica, Stopped, service};
-use sim::fault::Fault;
-use sim::{NodeId, Sim, rpc, task, time};
+use seedbed::fault::Fault;
+use seedbed::{NodeId, Sim, rpc, task, time};
 use testkit::experiments::ms;
 
 use super::counter::Counter;
@@ -84,7 +84,7 @@ async fn acts(id: u64, replica: Replica<Counter>, log: Log) {
 
 /// While a leader is paused the others elect another. When the pause is over, the first thing that it does is to look
 /// at its clock.
-#[sim::test(seeds = 20)]
+#[seedbed::test(seeds = 20)]
 fn a_paused_leader_learns_of_the_loss_before_it_acts(sim: &Sim) {
     let lab = Lab::new(sim, acts);
     let mut term = 0;
@@ -113,7 +113,7 @@ fn a_paused_leader_learns_of_the_loss_before_it_acts(sim: &Sim) {
 }
 
 /// A watcher that does not look while leadership goes away and comes back finds both.
-#[sim::test(seeds = 6)]
+#[seedbed::test(seeds = 6)]
 fn two_leaderships_in_a_row_are_told_apart(sim: &Sim) {
     /// Looks every few seconds only.
     async fn looks_late(id: u64, replica: Replica<Counter>, log: Log) {
@@ -155,7 +155,7 @@ fn two_leaderships_in_a_row_are_told_apart(sim: &Sim) {
     assert!(of[2].0 > first && of[2].1 == "gained", "{of:?}");
 }
 
-#[sim::test]
+#[seedbed::test]
 fn a_watch_ends_with_its_replica(sim: &Sim) {
     async fn closes(_: u64, replica: Replica<Counter>, log: Log) {
         let mut leadership = replica.leadership();

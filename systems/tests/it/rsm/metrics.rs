@@ -6,9 +6,9 @@ use std::time::Duration;
 use raft::membership::Membership;
 use raft::{Config, Id, driver};
 use rsm::{Limits, Options, Reads, Timeouts, service};
+use seedbed::history::Op;
+use seedbed::{Client, Cluster, Manifest, System, group, node, time};
 use serde::{Deserialize, Serialize};
-use sim::history::Op;
-use sim::{Client, Cluster, Manifest, System, group, node, time};
 use testkit::latency::{measured, p50_ms, slow};
 
 use super::counter::Counter;

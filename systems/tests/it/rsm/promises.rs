@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use raft::Config;
 use rsm::{Client, Options, Reads, Replica, Request, SubmitError, Timeouts, service};
-use sim::net::LinkConfig;
-use sim::{Job, NodeId, OpError, Simulated, time};
+use seedbed::net::LinkConfig;
+use seedbed::{Job, NodeId, OpError, Simulated, time};
 use testkit::experiments;
 use testkit::experiments::{Driver, has_value, ms, simulation};
 
@@ -115,7 +115,7 @@ impl<'a> Lab<'a> {
     }
 
     /// Cuts a server off from the others, and not from clients.
-    fn cut(&self, server: usize) -> sim::Injected {
+    fn cut(&self, server: usize) -> seedbed::Injected {
         let (alone, rest) = self.servers.iter().partition::<Vec<NodeId>, _>(|node| **node == self.servers[server]);
         self.sim.partition([alone, rest])
     }
@@ -196,7 +196,7 @@ fn a_leader_that_is_cut_off_executes_nothing() {
                     lab.client(async move |_| {
                         let request = Request::<Counter>::Execute { session: 1, number: 1, command: 1 };
                         let request = service::Request::Client(request);
-                        sim::rpc::call::<service::Service<Counter>>(server, &request, Duration::from_secs(60)).await
+                        seedbed::rpc::call::<service::Service<Counter>>(server, &request, Duration::from_secs(60)).await
                     })
                 })
                 .collect();

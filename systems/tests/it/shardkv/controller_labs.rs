@@ -1,10 +1,10 @@
 //! The behaviours of the classic lab "shard controller", by their names there.
 
+use seedbed::collections::Map;
+use seedbed::net::LinkConfig;
 use shardkv::Gid;
 use shardkv::config::Config;
 use shardkv::controller::{Change, Query, Reply};
-use sim::collections::Map;
-use sim::net::LinkConfig;
 
 use super::lab::*;
 

@@ -7,16 +7,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rsm::Replica;
+use seedbed::collections::Map;
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::net::LinkConfig;
+use seedbed::{Job, NodeId, Simulated, Time, fs, time};
 use shardkv::client::Client;
 use shardkv::config::Config;
 use shardkv::controller::{Answer, Change, Command, Query, Reply};
 use shardkv::group::Group;
 use shardkv::testing::workload;
 use shardkv::{Gid, Params, groups, server, shard_of};
-use sim::collections::Map;
-use sim::models::{StoreOp, StoreRet};
-use sim::net::LinkConfig;
-use sim::{Job, NodeId, Simulated, Time, fs, time};
 use testkit::experiments;
 use testkit::experiments::{Driver, has_value, simulation};
 pub(crate) use testkit::experiments::{ms, unreliable};
@@ -74,7 +74,7 @@ impl<'a> Lab<'a> {
                 let boot = move || {
                     let replicas = replicas.clone();
                     let started = move |replica: &Replica<Group>| {
-                        replicas.borrow_mut().insert(sim::node::this(), replica.clone());
+                        replicas.borrow_mut().insert(seedbed::node::this(), replica.clone());
                     };
                     server::serve_shards(params.clone(), started)
                 };

@@ -1,10 +1,10 @@
 //! The behaviours of parts B and C of the lab of 2025: operators that are cut off, and operators that act at once.
 
+use seedbed::fault::{Fault, InFlight};
+use seedbed::net::LinkConfig;
+use seedbed::{rand, time};
 use shardkv::controller::{Change, Command, Query, Refusal, Reply};
 use shardkv::groups;
-use sim::fault::{Fault, InFlight};
-use sim::net::LinkConfig;
-use sim::{rand, time};
 
 use super::lab::*;
 

@@ -1,7 +1,7 @@
 //! What is measured of moving shards, and which settings are errors.
 
-use sim::scenario::examine;
-use sim::{RunOptions, Scenario};
+use seedbed::scenario::examine;
+use seedbed::{RunOptions, Scenario};
 use testkit::Scenarios;
 
 const SCENARIOS: Scenarios = Scenarios::of(shardkv::system);
@@ -9,8 +9,8 @@ const SCENARIOS: Scenarios = Scenarios::of(shardkv::system);
 #[test]
 fn a_move_is_measured_from_the_entry_that_gives_the_shard_up() {
     let scenario = SCENARIOS.load("join-leave");
-    let report =
-        sim::run(&*shardkv::system(), &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
+    let report = seedbed::run(&*shardkv::system(), &scenario, 1, RunOptions::default())
+        .unwrap_or_else(|error| panic!("{error}"));
     let of = |kind: &str| report.metrics.recovery[kind].clone();
     let given_up = report.counters["shardkv.released"];
     // Each of three replicas observes it.

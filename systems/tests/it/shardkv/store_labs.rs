@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use kv::store;
+use seedbed::check::linearizable::{Linearizability, Operation, Outcome, check};
+use seedbed::collections::Map;
+use seedbed::models::{Store, StoreOp};
+use seedbed::net::LinkConfig;
+use seedbed::{Job, OpError, Time, rand, time};
 use shardkv::client::Client;
 use shardkv::controller::Change;
 use shardkv::group::{Command, NotServed, Reply};
 use shardkv::{Gid, Params, groups, shard_of};
-use sim::check::linearizable::{Linearizability, Operation, Outcome, check};
-use sim::collections::Map;
-use sim::models::{Store, StoreOp};
-use sim::net::LinkConfig;
-use sim::{Job, OpError, Time, rand, time};
 
 use super::lab::*;
 

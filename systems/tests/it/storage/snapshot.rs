@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, DiskConfig, OpenOptions};
-use sim::{Simulation, rand, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, DiskConfig, OpenOptions};
+use seedbed::{Simulation, rand, time};
 use storage::snapshot::{Snapshot, Snapshots};
 use storage::{StorageError, snapshot};
 
@@ -37,7 +37,7 @@ fn path(index: u64) -> String {
     format!("snapshots/snapshot-{index:016x}")
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn the_newest_is_read_and_the_one_before_is_kept() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     assert!(snapshots.latest().await.unwrap().0.is_none());
@@ -61,7 +61,7 @@ async fn the_newest_is_read_and_the_one_before_is_kept() {
     assert_eq!(snapshots.latest().await.unwrap().0.unwrap().index(), 40);
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn one_that_is_damaged_anywhere_is_skipped_with_a_reason() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     save(&snapshots, 1).await.unwrap();
@@ -85,7 +85,7 @@ async fn one_that_is_damaged_anywhere_is_skipped_with_a_reason() {
     assert_eq!(snapshots.latest().await.unwrap().0.unwrap().index(), 1);
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn values_and_bytes_are_read_as_they_were_written() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     let mut writer = snapshots.create(1).await.unwrap();
@@ -109,7 +109,7 @@ async fn values_and_bytes_are_read_as_they_were_written() {
 }
 
 /// A leader reads pieces of its snapshot in any order, and never a damaged one.
-#[sim::test]
+#[seedbed::test]
 async fn any_part_is_found_by_its_offset() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     save(&snapshots, 11).await.unwrap();
@@ -137,7 +137,7 @@ async fn any_part_is_found_by_its_offset() {
     }
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn a_discarded_snapshot_leaves_no_temporary_file() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     // Two of one index at a time: one of one's own, and one from elsewhere.

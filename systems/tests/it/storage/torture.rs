@@ -11,10 +11,10 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, CrashImage, DiskConfig, Loss};
-use sim::seed::{Draw, Seed, Sequence};
-use sim::{Capacity, NodeId, Simulation, rand, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, CrashImage, DiskConfig, Loss};
+use seedbed::seed::{Draw, Seed, Sequence};
+use seedbed::{Capacity, NodeId, Simulation, rand, time};
 use storage::wal::{Finding, HEADER, Location, Marking, Options, Read, Recovery, Wal};
 use storage::{StorageError, wal};
 
@@ -99,7 +99,7 @@ impl Model {
     }
 
     fn look_at_marks(&mut self) {
-        let node = sim::node::this();
+        let node = seedbed::node::this();
         let image = fs::crash_image(node, Loss::Everything);
         let Some((path, _)) = image.files().find(|(path, _)| path.contains("/mark-")) else { return };
         let damaged = |at: u64| fs::damaged(node, path, at, at + 512);
@@ -117,7 +117,7 @@ impl Model {
     /// Holds what a recovery shows against what may be there. From now on it is what is there. `quiet`: nothing was
     /// damaged meanwhile.
     fn recovered(&mut self, recovery: &Recovery, contents: Contents, quiet: bool) {
-        self.look(sim::node::this());
+        self.look(seedbed::node::this());
         let seen = &mut self.seen;
         seen.opens += 1;
         for finding in &recovery.findings {
@@ -136,7 +136,7 @@ impl Model {
 
     fn problem(&self, recovery: &Recovery, contents: &Contents, quiet: bool) -> Option<String> {
         let state = &self.now;
-        let image = fs::crash_image(sim::node::this(), Loss::Everything);
+        let image = fs::crash_image(seedbed::node::this(), Loss::Everything);
         let (first, last) = (recovery.first, recovery.last);
         if !(state.first.0..=state.first.1).contains(&first) {
             return Some(format!("it begins with {first}"));
@@ -336,7 +336,7 @@ fn torture(seed: u64, torture: Torture) -> Result<Seen, String> {
     }
 }
 
-fn strike(sim: &sim::Sim, node: NodeId, draw: Draw, damage: Option<&str>) {
+fn strike(sim: &seedbed::Sim, node: NodeId, draw: Draw, damage: Option<&str>) {
     let files = damage.unwrap_or_default().to_owned();
     match draw.below(6) {
         0..=2 => sim.crash(node),

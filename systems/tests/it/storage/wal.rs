@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, DiskConfig, DiskPatch, FileSystem, OpenOptions};
-use sim::{Capacity, Latency, NodeId, Sim, Simulation, Time, node, simulate, task, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, DiskConfig, DiskPatch, FileSystem, OpenOptions};
+use seedbed::{Capacity, Latency, NodeId, Sim, Simulation, Time, node, simulate, task, time};
 use storage::StorageError;
 use storage::wal::{Finding, Location, Marking, Options, Read, Recovery, Wal};
 
@@ -279,7 +279,7 @@ fn many_callers_share_a_sync() {
     });
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn a_caller_that_stops_waiting_stops_nothing() {
     let (wal, _) = open().await;
     let index = wal.append(b"a").unwrap();
@@ -289,7 +289,7 @@ async fn a_caller_that_stops_waiting_stops_nothing() {
     wal.sync(index).await.unwrap();
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn a_log_has_one_writer() {
     let (wal, _) = open().await;
     let second = Wal::open(options()).await.unwrap_err();
@@ -305,7 +305,7 @@ async fn a_log_has_one_writer() {
     assert_eq!((recovery.last, wal.durable()), (1, 1));
 }
 
-#[sim::test]
+#[seedbed::test]
 async fn what_makes_no_sense_is_an_error() {
     let (wal, _) = open().await;
     let long = wal.append(&[0; 1025]).unwrap_err();

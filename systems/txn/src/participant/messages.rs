@@ -1,7 +1,7 @@
 //! The commands and queries of a participant, and their replies.
 
+use seedbed::check::transactions::Access;
 use serde::{Deserialize, Serialize};
-use sim::check::transactions::Access;
 
 use crate::{ShardId, Ts, Txn, TxnId};
 

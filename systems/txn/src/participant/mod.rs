@@ -9,10 +9,10 @@ use std::time::Duration;
 use kit::session::{Latest, Seen};
 pub use messages::{Command, Prepare, Query, Reply, State, Vote, Watermarks};
 use rsm::{At, StateMachine};
+use seedbed::check::transactions::{Access, Key};
+use seedbed::collections::Map;
+use seedbed::{always, observe, planted, reachable};
 use serde::{Deserialize, Serialize, Serializer};
-use sim::check::transactions::{Access, Key};
-use sim::collections::Map;
-use sim::{always, observe, planted, reachable};
 use twox_hash::XxHash3_64;
 
 use crate::events::{
@@ -232,7 +232,7 @@ impl Participant {
         let Local::Active(work) = local else { return Reply::Aborted };
         work.used = at.now;
         let (participant, is_snapshot) = (self.number, work.txn.snapshot.is_some());
-        sim::event::note(Accessed { index: at.index, participant, txn: id, access: access.clone(), is_snapshot });
+        seedbed::event::note(Accessed { index: at.index, participant, txn: id, access: access.clone(), is_snapshot });
         let done = self.versions.read(&access, work.txn.snapshot.unwrap_or(Ts::MAX), &work.writes);
         match &done {
             Access::Append { key, value } => work.writes.entry(*key).or_default().append(*value),

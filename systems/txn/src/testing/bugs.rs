@@ -1,7 +1,7 @@
 //! The planted bugs, the oracles that may report them, and the scenarios that find them. Each protocol has a swarm of
 //! its own, since they promise different things.
 
-use sim::{Manifest, System};
+use seedbed::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     // The decision.

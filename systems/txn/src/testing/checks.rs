@@ -1,14 +1,14 @@
 //! The checks, judged from what the servers apply and what clients saw.
 
 use rsm::testing::FirstApply;
+use seedbed::check::linearizable::Outcome;
+use seedbed::check::transactions::{Access, Key};
+use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, Moment, On};
+use seedbed::history::{Op, OpClass};
+use seedbed::{NodeId, ensure};
 use serde::Serialize;
-use sim::check::linearizable::Outcome;
-use sim::check::transactions::{Access, Key};
-use sim::check::{Check, Finished, Invariant, Verdict, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, Moment, On};
-use sim::history::{Op, OpClass};
-use sim::{NodeId, ensure};
 
 use crate::events::{
     Aborted, Begun, Collected, Committed, DeadlockVictim, Decided, Ended, PreCommitted, Prepared, Recovering, Refused,

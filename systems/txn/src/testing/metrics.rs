@@ -1,9 +1,9 @@
 //! The consistency latency, until all participants have installed a transaction's writes ([`Installed`]), and the time
 //! that participants are blocked in doubt ([`Blocked`]).
 
-use sim::collections::{Map, Set};
-use sim::event::Moment;
-use sim::metric::{Consistency, Watch};
+use seedbed::collections::{Map, Set};
+use seedbed::event::Moment;
+use seedbed::metric::{Consistency, Watch};
 
 use crate::events::{Committed, Decided, InDoubt, Prepared};
 use crate::notes::Asked;

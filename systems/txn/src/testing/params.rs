@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sim::Time;
-use sim::check::transactions::{Isolation, Level, Order};
-use sim::scenario::Diagnostic;
+use seedbed::Time;
+use seedbed::check::transactions::{Isolation, Level, Order};
+use seedbed::scenario::Diagnostic;
 
 use crate::ShardId;
 use crate::variants::{Concurrency, Deadlock, Protocol, Timestamps};

@@ -1,9 +1,9 @@
-//! The system as `sim` sees it.
+//! The system as `seedbed` sees it.
 
 use rsm::testing::operator;
-use sim::check::Isolated;
-use sim::check::transactions::Txn;
-use sim::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::check::Isolated;
+use seedbed::check::transactions::Txn;
+use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst, Placement, TwoPhaseLocking};
 use super::metrics::{Blocked, Installed};

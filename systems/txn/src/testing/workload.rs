@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use kit::workload::Zipf;
 use schemars::JsonSchema;
+use seedbed::check::transactions::{Access, Key, Txn as TxnOp};
+use seedbed::scenario::Diagnostic;
+use seedbed::{OpError, Time, group, rand, time};
 use serde::{Deserialize, Serialize};
-use sim::check::transactions::{Access, Key, Txn as TxnOp};
-use sim::scenario::Diagnostic;
-use sim::{OpError, Time, group, rand, time};
 
 use super::checks::Bank;
 use crate::client::{Aborted, Client, Transaction};
@@ -88,16 +88,16 @@ impl Mixed {
 }
 
 /// Appends to lists, and reads them.
-pub async fn lists(cx: sim::Client<Params>, args: Mixed) {
+pub async fn lists(cx: seedbed::Client<Params>, args: Mixed) {
     mixed(cx, args, LISTS).await;
 }
 
 /// Writes registers, and reads them.
-pub async fn registers(cx: sim::Client<Params>, args: Mixed) {
+pub async fn registers(cx: seedbed::Client<Params>, args: Mixed) {
     mixed(cx, args, REGISTERS).await;
 }
 
-async fn mixed(cx: sim::Client<Params>, args: Mixed, first: Key) {
+async fn mixed(cx: seedbed::Client<Params>, args: Mixed, first: Key) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let keys = Zipf::new(args.keys, args.zipf);
     let once = async |number: u64| {
@@ -140,7 +140,7 @@ async fn mixed(cx: sim::Client<Params>, args: Mixed, first: Key) {
 
 /// Executes a transaction whose accesses are known, and writes it into the history.
 async fn record(
-    cx: &sim::Client<Params>,
+    cx: &seedbed::Client<Params>,
     client: &mut Client,
     accesses: Vec<Access>,
     within: Duration,
@@ -170,7 +170,7 @@ kit::args! {
 }
 
 /// Only an audit shows the sum to [`Conserved`](super::checks::Conserved).
-pub(super) fn has_audits(_: &sim::Client<Params>, args: Accounts) -> Result<(), Diagnostic> {
+pub(super) fn has_audits(_: &seedbed::Client<Params>, args: Accounts) -> Result<(), Diagnostic> {
     if args.audits == 0.0 {
         return Err(Diagnostic::error("without audits nothing checks the accounts").help("set `audits` above 0"));
     }
@@ -185,7 +185,7 @@ async fn balance(transaction: &mut Transaction<'_>, account: u64) -> Result<u64,
 }
 
 /// Moves money between accounts, and adds them up.
-pub async fn bank(cx: sim::Client<Params>, args: Accounts) {
+pub async fn bank(cx: seedbed::Client<Params>, args: Accounts) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let accounts = args.accounts;
     let once = async |_| {
@@ -229,7 +229,7 @@ kit::args! {
 /// Reads all keys and writes one at each participant, and tries until that is committed. Then it waits until no
 /// participant has an active or prepared transaction, and the coordinator has no record of a commit: a leaked lock or
 /// record is a failure.
-pub async fn settle(cx: sim::Client<Params>, args: Settle) {
+pub async fn settle(cx: seedbed::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }

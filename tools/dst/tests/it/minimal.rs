@@ -13,8 +13,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use seedbed::{DynSystem, RunOptions, Scenario};
 use serde_json::Value as Json;
-use sim::{DynSystem, RunOptions, Scenario};
 use toml::{Table, Value};
 
 use crate::root;
@@ -53,12 +53,13 @@ fn shrink(bug: &Bug, jobs: &str) -> Result<Json, String> {
 fn removable(shrunk: &Json) -> Vec<String> {
     let system =
         crate::systems::all().into_iter().find(|system| shrunk["system"] == system.description().name).unwrap();
-    // `None` unless the run has the identity and is no larger than the original; otherwise whether the run is vacuous too.
+    // `None` unless the run has the identity and is no larger than the original; otherwise whether the run is vacuous
+    // too.
     let run = |table: &Table| {
         let scenario = Scenario::parse("minimal.toml", &table.to_string()).ok()?;
         let options =
             RunOptions { planted: serde_json::from_value(shrunk["planted"].clone()).unwrap(), ..RunOptions::default() };
-        let report = sim::run(&*system, &scenario, shrunk["seed"].as_u64().unwrap(), options).ok()?;
+        let report = seedbed::run(&*system, &scenario, shrunk["seed"].as_u64().unwrap(), options).ok()?;
         let is_vacuous = report.vacuous.as_ref().is_some_and(|vacuous| vacuous.matches("vacuous:no-operation-*"));
         let operations: u64 =
             ["ops_ok", "ops_failed", "ops_unknown"].iter().filter_map(|name| report.counters.get(*name)).sum();
@@ -160,7 +161,7 @@ fn a_failure_that_depends_on_exact_timing_shrinks() {
     let (system, scenario) = (journal::system(), Scenario::load(&file).unwrap());
     let fails = |seed: &u64| {
         let options = RunOptions { planted: vec![name.to_owned()], ..RunOptions::default() };
-        let failure = sim::run(&*system, &scenario, *seed, options).unwrap().failure;
+        let failure = seedbed::run(&*system, &scenario, *seed, options).unwrap().failure;
         failure.is_some_and(|failure| failure.signature.starts_with("durable"))
     };
     let seed = (0..SWARM_SEEDS).find(fails).expect("some seed finds the bug");

@@ -197,7 +197,7 @@ fn a_new_system_has_the_harness_from_a_folder_or_from_git() {
         assert_eq!(text.contains("path ="), flags.is_empty(), "{text}");
         text.parse::<toml::Table>().unwrap().remove("dependencies").unwrap()
     };
-    assert_eq!(dependencies("here", "")["sim"]["path"].as_str(), crate::root().join("sim").to_str());
+    assert_eq!(dependencies("here", "")["seedbed"]["path"].as_str(), crate::root().join("sim").to_str());
     let url = "https://example.com/first_lock.git";
-    assert_eq!(dependencies("anywhere", &format!("--git {url}"))["sim"]["git"].as_str(), Some(url));
+    assert_eq!(dependencies("anywhere", &format!("--git {url}"))["seedbed"]["git"].as_str(), Some(url));
 }

@@ -1,12 +1,12 @@
 //! The case that is being reduced: a scenario without draws, as tables that a pass can edit.
 
 use anyhow::{Context, Result};
+use seedbed::fs::DiskConfig;
+use seedbed::net::LinkConfig;
+use seedbed::scenario::RunTable;
+use seedbed::system::Suggested;
+use seedbed::{Phase, Time};
 use serde::Serialize;
-use sim::fs::DiskConfig;
-use sim::net::LinkConfig;
-use sim::scenario::RunTable;
-use sim::system::Suggested;
-use sim::{Phase, Time};
 use toml::ser::ValueSerializer;
 use toml::{Table, Value};
 
@@ -80,7 +80,7 @@ impl Case {
     /// Removes default values from the arguments of workloads and actions.
     fn drop_default_args(&mut self, entry: &Entry<'_>) {
         let Ok(instance) = entry.system.instantiate(self.params()) else { return };
-        let drop_from = |task: &mut Table, defaults: &dyn Fn(&str) -> Result<Table, sim::system::ReadError>| {
+        let drop_from = |task: &mut Table, defaults: &dyn Fn(&str) -> Result<Table, seedbed::system::ReadError>| {
             let defaults = task.get("name").and_then(Value::as_str).and_then(|name| defaults(name).ok());
             if let (Some(Value::Table(args)), Some(defaults)) = (task.get_mut("args"), defaults) {
                 drop_defaults(args, &defaults);

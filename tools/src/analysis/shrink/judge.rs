@@ -7,7 +7,7 @@ use std::ops::{ControlFlow, Range};
 use std::time::Instant;
 
 use anyhow::{Result, anyhow};
-use sim::{Report, Scenario};
+use seedbed::{Report, Scenario};
 use twox_hash::XxHash3_128;
 
 use super::case::Case;

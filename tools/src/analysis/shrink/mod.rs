@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use sim::{Failure, Report};
+use seedbed::{Failure, Report};
 
 use crate::analysis::failing::FailingRun;
 use crate::catalog::registry::Entry;

@@ -5,7 +5,7 @@
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
-use sim::{Failure, Scenario};
+use seedbed::{Failure, Scenario};
 use toml::Value;
 
 use crate::analysis::failing::FailingRun;

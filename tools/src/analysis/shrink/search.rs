@@ -1,7 +1,7 @@
 //! The search: first simpler cases with the same seed, then other seeds, then event triggers and role names.
 
 use anyhow::Result;
-use sim::Report;
+use seedbed::Report;
 use toml::Value;
 
 use super::Original;

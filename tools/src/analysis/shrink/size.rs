@@ -1,7 +1,7 @@
 //! The size of a case and of its run.
 
+use seedbed::Report;
 use serde::Serialize;
-use sim::Report;
 
 use super::case::Case;
 use super::passes::nodes;

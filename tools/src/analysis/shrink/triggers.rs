@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 
 use anyhow::Result;
-use sim::Report;
-use sim::system::NodeSpec;
+use seedbed::Report;
+use seedbed::system::NodeSpec;
 use toml::Value;
 
 use super::case::{Case, nanos, rename, time};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use sim::Scenario;
-use sim::probe::{PROBES, Probe, ProbeKind};
-use sim::scenario::{Diagnostic, ScenarioError, Source, suggest};
-use sim::system::PlantedInfo;
+use seedbed::Scenario;
+use seedbed::probe::{PROBES, Probe, ProbeKind};
+use seedbed::scenario::{Diagnostic, ScenarioError, Source, suggest};
+use seedbed::system::PlantedInfo;
 
 use crate::base::text;
 use crate::catalog::registry::{Entry, Registry};

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
+use seedbed::scenario::{Level, ScenarioError};
 use serde_json::json;
-use sim::scenario::{Level, ScenarioError};
 
 use crate::base::exit::Exit;
 use crate::base::text;

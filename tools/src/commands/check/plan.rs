@@ -5,10 +5,10 @@
 
 use anyhow::Result;
 use owo_colors::OwoColorize;
+use seedbed::scenario::Plan;
+use seedbed::scenario::WorkloadTable;
+use seedbed::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
 use serde_json::json;
-use sim::scenario::Plan;
-use sim::scenario::WorkloadTable;
-use sim::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
 
 use super::CheckArgs;
 use crate::base::exit::{BadInput, BadScenarios, Exit};

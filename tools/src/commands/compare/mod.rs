@@ -17,10 +17,10 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
+use seedbed::history::Ended;
+use seedbed::metric::Histogram;
+use seedbed::{Outcome, RunOptions};
 use serde::Serialize;
-use sim::history::Ended;
-use sim::metric::Histogram;
-use sim::{Outcome, RunOptions};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::catalog::executables;
@@ -99,7 +99,7 @@ pub(crate) struct Stats {
 pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let own = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
     if registry.get(&args.with).is_none() {
-        let known = sim::scenario::suggest(&args.with, "systems", registry.names());
+        let known = seedbed::scenario::suggest(&args.with, "systems", registry.names());
         return Err(BadInput::error(format!("unknown system `{}`", args.with), known));
     }
     if own.entry.description.name == args.with {

@@ -3,8 +3,8 @@
 use std::mem;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use sim::history::Line;
-use sim::trace::{Fault, FaultClass, Kind, Payload, Record, Recorder};
+use seedbed::history::Line;
+use seedbed::trace::{Fault, FaultClass, Kind, Payload, Record, Recorder};
 
 /// A place in a run, as a client sees the run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedbed::history::{Ended, Line};
 use serde_json::Value;
-use sim::history::{Ended, Line};
 
 /// Operations, by their places in the history.
 #[derive(Debug, Default, PartialEq)]

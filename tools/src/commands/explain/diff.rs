@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
+use seedbed::program::Executables;
 use serde_json::json;
-use sim::program::Executables;
 
 use super::ExplainArgs;
 use crate::analysis::nearest::{self, Side};

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use clap::Args;
+use seedbed::{Failure, Stream};
 use serde_json::json;
-use sim::{Failure, Stream};
 
 use super::ExplainArgs;
 use crate::analysis::failing;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use clap::Args;
 use owo_colors::OwoColorize;
+use seedbed::Scenario;
+use seedbed::scenario::{ScenarioError, What, suggest};
 use serde::Serialize;
-use sim::Scenario;
-use sim::scenario::{ScenarioError, What, suggest};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
@@ -87,7 +87,7 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
         systems: systems.iter().map(|entry| System::of(entry)).collect(),
         scenarios,
         faults: What::names().collect(),
-        mutations: sim::Mutation::ALL.iter().map(|mutation| mutation.name()).collect(),
+        mutations: seedbed::Mutation::ALL.iter().map(|mutation| mutation.name()).collect(),
     };
     let width = console.width();
     if args.json {

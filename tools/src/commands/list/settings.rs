@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
+use seedbed::DynSystem;
 use serde::Serialize;
 use serde_json::Value;
-use sim::DynSystem;
 
 /// The parameters and arguments of a system.
 #[derive(Serialize)]

@@ -1,9 +1,9 @@
 //! The description of one system: every name that its scenarios can use.
 
 use owo_colors::OwoColorize;
+use seedbed::system::{Description, EventInfo, PlantedInfo};
 use serde::Serialize;
 use serde_json::Value;
-use sim::system::{Description, EventInfo, PlantedInfo};
 
 use super::settings::{Setting, Settings};
 use super::widest;

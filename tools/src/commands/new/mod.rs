@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use sim::scenario::suggest;
+use seedbed::scenario::suggest;
 
 use self::scenario::Faults;
 use self::system::Harness;
@@ -49,7 +49,7 @@ pub(crate) struct NewSystemArgs {
     /// The folder to write, instead of NAME here
     #[arg(long = "into", value_name = "DIR")]
     pub folder: Option<PathBuf>,
-    /// The folder that has the crates `sim` and `tools`, instead of where this program was built
+    /// The folder that has the crates `seedbed` and `tools`, instead of where this program was built
     #[arg(long, value_name = "DIR")]
     pub source: Option<PathBuf>,
     /// Depend on Seedbed in this git repository and not in a folder, so that other machines can build the crate
@@ -194,7 +194,7 @@ fn harness(args: &NewSystemArgs) -> Result<Harness> {
     let source = args.source.clone().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
     let source = source.canonicalize().ok().filter(|source| source.join("sim/Cargo.toml").is_file());
     let Some(source) = source.as_deref().and_then(Path::to_str) else {
-        let help = "name the folder that has the crates `sim` and `tools`: --source DIR";
+        let help = "name the folder that has the crates `seedbed` and `tools`: --source DIR";
         return Err(BadInput::error("the source of the harness is not where this program was built", help));
     };
     Ok(Harness::Folder(source.to_owned()))

@@ -5,9 +5,9 @@
 use std::fmt::Write;
 
 use anyhow::Result;
-use sim::Phase;
-use sim::scenario::RunTable;
-use sim::system::{Description, EventInfo, Instance, Suggested};
+use seedbed::Phase;
+use seedbed::scenario::RunTable;
+use seedbed::system::{Description, EventInfo, Instance, Suggested};
 use toml::{Table, Value};
 
 use crate::base::exit::BadInput;
@@ -208,9 +208,9 @@ fn quoted(text: &str) -> String {
 mod tests {
     use std::rc::Rc;
 
+    use seedbed::scenario::{Draft, Source, examine};
+    use seedbed::{Client, Cluster, DynSystem, Manifest, System};
     use serde::{Deserialize, Serialize};
-    use sim::scenario::{Draft, Source, examine};
-    use sim::{Client, Cluster, DynSystem, Manifest, System};
 
     use super::*;
     use crate::catalog::registry::Registry;
@@ -229,7 +229,7 @@ mod tests {
         type Params = Params;
         fn describe(m: &mut Manifest<Self>) {
             m.name("bare", "Nothing.").role("node", async |_: Rc<Params>| {}).client_role("client");
-            m.workload("load", async |_: Client<Params>, _: sim::NoArgs| {});
+            m.workload("load", async |_: Client<Params>, _: seedbed::NoArgs| {});
         }
         fn build(&self, params: &Params, cluster: &mut Cluster) {
             cluster.nodes("node", params.nodes).nodes("client", params.clients);

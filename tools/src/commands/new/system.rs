@@ -68,7 +68,7 @@ const TAKEN: [&str; 53] = [
     "abstract", "as", "async", "await", "become", "box", "break", "const", "continue", "crate", "do", "dyn", "else",
     "enum", "extern", "false", "final", "fn", "for", "if", "impl", "in", "let", "loop", "macro", "match", "mod",
     "move", "mut", "pub", "ref", "return", "self", "static", "struct", "super", "test", "trait", "true", "try", "type",
-    "unsafe", "use", "where", "while", "yield", "alloc", "core", "std", "schemars", "serde", "sim", "tools",
+    "unsafe", "use", "where", "while", "yield", "alloc", "core", "std", "schemars", "seedbed", "serde", "tools",
 ];
 
 /// Places and texts of the files of a system of this name.
@@ -95,7 +95,7 @@ mod tests {
         assert!(is_name("my_lock") && is_name("kv2"));
         // The last are types of the harness, and of the example itself.
         for name in [
-            "", "My", "2kv", "a-b", "self", "while", "sim", "serde", "a/b", "..", "été", "system", "manifest",
+            "", "My", "2kv", "a-b", "self", "while", "seedbed", "serde", "a/b", "..", "été", "system", "manifest",
             "request",
         ] {
             assert!(!is_name(name), "{name}");

@@ -13,11 +13,11 @@ use std::{env, fs, thread};
 use anyhow::{Context, Result};
 use backtrace::Backtrace;
 use owo_colors::OwoColorize;
+use seedbed::Stamp;
+use seedbed::program::{self, RunningThread};
+use seedbed::scenario::suggest;
+use seedbed::trace::{Kind, Payload, Record};
 use signal_hook::consts::SIGTRAP;
-use sim::Stamp;
-use sim::program::{self, RunningThread};
-use sim::scenario::suggest;
-use sim::trace::{Kind, Payload, Record};
 
 use super::debugger;
 use crate::base::exit::BadInput;

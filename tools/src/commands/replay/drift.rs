@@ -1,6 +1,6 @@
 //! Compares the replay of a frozen or kept run with the original.
 
-use sim::Report;
+use seedbed::Report;
 
 use super::ReplayArgs;
 use crate::base::text;

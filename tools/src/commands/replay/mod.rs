@@ -16,11 +16,11 @@ use anyhow::Result;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use owo_colors::OwoColorize;
+use seedbed::fs::FileSystem;
+use seedbed::scenario::suggest;
+use seedbed::trace::Kind;
+use seedbed::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 use serde_json::json;
-use sim::fs::FileSystem;
-use sim::scenario::suggest;
-use sim::trace::Kind;
-use sim::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 
 use crate::analysis::file_systems;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
@@ -206,7 +206,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         model: args.file_system,
         ..RunOptions::default()
     };
-    let report = sim::run(loaded.entry.system, &loaded.scenario, seed, options).map_err(|error| match error {
+    let report = seedbed::run(loaded.entry.system, &loaded.scenario, seed, options).map_err(|error| match error {
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
     })?;

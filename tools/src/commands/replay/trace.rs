@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Result;
+use seedbed::trace::{Kind, Record, Recorder};
 use serde_json::json;
-use sim::trace::{Kind, Record, Recorder};
 
 use super::ReplayArgs;
 use super::breakpoint::Breakpoint;

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 use owo_colors::OwoColorize;
+use seedbed::Report;
+use seedbed::scenario::ScenarioError;
 use serde_json::json;
-use sim::Report;
-use sim::scenario::ScenarioError;
 
 use super::gauge::TerminalGauge;
 use crate::base::exit::BadScenarios;

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use sim::{Outcome, Report};
+use seedbed::{Outcome, Report};
 
 use super::Done;
 use super::schedule::Job;
@@ -172,7 +172,7 @@ pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: 
 
 #[cfg(test)]
 mod tests {
-    use sim::Failure;
+    use seedbed::Failure;
 
     use super::*;
     use crate::exec::worker::death::{HANG, TIMEOUT};

@@ -8,8 +8,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use sim::program::Executables;
-use sim::{Outcome, Report};
+use seedbed::program::Executables;
+use seedbed::{Outcome, Report};
 
 use super::death;
 use crate::catalog::executables::{DIRECTORY, hash_of};

@@ -5,9 +5,9 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use sim::boundary::FATAL_PREFIX;
-use sim::scenario::{DECLARED, KNOWN};
-use sim::{Failure, Outcome, Report};
+use seedbed::boundary::FATAL_PREFIX;
+use seedbed::scenario::{DECLARED, KNOWN};
+use seedbed::{Failure, Outcome, Report};
 
 use super::task::Task;
 use super::watchdog::{Overrun, hang_after};

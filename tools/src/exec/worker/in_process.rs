@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use sim::trace::{Kind, Record, Recorder};
-use sim::{Report, RunOptions};
+use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::{Report, RunOptions};
 use twox_hash::XxHash3_64;
 
 use super::line::TraceLine;

@@ -1,8 +1,8 @@
 //! The records of a trace as a worker keeps them and sends them to its parent.
 
+use seedbed::trace::{Payload, Record};
+use seedbed::{Phase, Stamp};
 use serde::{Deserialize, Serialize};
-use sim::trace::{Payload, Record};
-use sim::{Phase, Stamp};
 
 /// A record, reduced to what shrinking and the comparison of traces need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -37,8 +37,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use sim::Report;
-use sim::scenario::ScenarioError;
+use seedbed::Report;
+use seedbed::scenario::ScenarioError;
 
 use crate::base::exit::BadScenarios;
 use line::TraceLine;

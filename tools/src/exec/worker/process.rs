@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
-use sim::program::Executables;
+use seedbed::program::Executables;
 
 use super::changes::Watched;
 use super::output::{Output, Shown};

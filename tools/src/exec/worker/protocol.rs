@@ -8,12 +8,12 @@ use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::time::Duration;
 
+use seedbed::fs::FileSystem;
+use seedbed::program::Executables;
+use seedbed::scenario::Diagnostic;
+use seedbed::{Report, Reseed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sim::fs::FileSystem;
-use sim::program::Executables;
-use sim::scenario::Diagnostic;
-use sim::{Report, Reseed};
 
 use super::line::TraceLine;
 use super::watchdog::Overrun;
@@ -150,7 +150,7 @@ pub(crate) enum End {
 /// If the value exceeds the codec's limit.
 pub(crate) fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; 4];
-    sim::codec::encode_into(&mut bytes, value).map_err(io::Error::other)?;
+    seedbed::codec::encode_into(&mut bytes, value).map_err(io::Error::other)?;
     let length = u32::try_from(bytes.len() - 4).map_err(io::Error::other)?;
     bytes[..4].copy_from_slice(&length.to_le_bytes());
     Ok(bytes)
@@ -183,11 +183,11 @@ impl Inbox {
     pub(crate) fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
         let Some((length, rest)) = self.bytes.split_first_chunk::<4>() else { return Ok(None) };
         let length = u32::from_le_bytes(*length) as usize;
-        if length as u64 > sim::codec::LIMIT {
+        if length as u64 > seedbed::codec::LIMIT {
             return Err(format!("an answer of {length} bytes"));
         }
         let Some(value) = rest.get(..length) else { return Ok(None) };
-        let value = sim::codec::decode(value).map_err(|error| error.to_string())?;
+        let value = seedbed::codec::decode(value).map_err(|error| error.to_string())?;
         self.bytes.drain(..4 + length);
         Ok(Some(value))
     }

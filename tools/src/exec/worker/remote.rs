@@ -8,8 +8,8 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-use sim::scenario::ScenarioError;
-use sim::{Failure, Report};
+use seedbed::scenario::ScenarioError;
+use seedbed::{Failure, Report};
 
 use super::death::{self, Death};
 use super::line::TraceLine;

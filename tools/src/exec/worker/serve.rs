@@ -16,7 +16,7 @@ use std::{process, thread};
 
 use anyhow::{Context, Result, anyhow};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use sim::{Report, Scenario};
+use seedbed::{Report, Scenario};
 
 use super::in_process::InProcess;
 use super::limits::limit_memory;
@@ -49,7 +49,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     let stream = connection()?;
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
-    sim::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that locates a hang")?;
+    seedbed::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that locates a hang")?;
     let requests = read_requests(stream.try_clone()?);
     let Ok(Request::Setup(setup)) = requests.recv() else {
         return Err(anyhow!("the worker got a request before its setup"));
@@ -166,7 +166,7 @@ fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writ
             let _ = io::stdout().flush();
             match made {
                 Some((ran, took)) => {
-                    let is_last = sim::boundary::is_panic_hook_taken();
+                    let is_last = seedbed::boundary::is_panic_hook_taken();
                     Reply::Ran { seed, took_ns: took.as_nanos() as u64, end: end(ran), is_last }
                 }
                 None => Reply::Cannot("the sweep has ended".to_owned()),

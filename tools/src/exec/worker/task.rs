@@ -3,10 +3,10 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use sim::boundary::HarnessError;
-use sim::fs::FileSystem;
-use sim::scenario::Replay;
-use sim::{DynSystem, Reseed, RunError, RunOptions, Scenario};
+use seedbed::boundary::HarnessError;
+use seedbed::fs::FileSystem;
+use seedbed::scenario::Replay;
+use seedbed::{DynSystem, Reseed, RunError, RunOptions, Scenario};
 
 use super::{RunResult, watchdog};
 use crate::base::text;
@@ -61,7 +61,7 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
         on_image: Some(watchdog::begin_image),
         ..options
     };
-    match catch_unwind(AssertUnwindSafe(|| sim::run(task.system, &task.scenario, seed, options))) {
+    match catch_unwind(AssertUnwindSafe(|| seedbed::run(task.system, &task.scenario, seed, options))) {
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),
         Ok(Err(RunError::Harness(HarnessError::Machine(why)))) => RunResult::NoWorker(why),

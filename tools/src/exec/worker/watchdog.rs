@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use nix::time::{ClockId, clock_gettime};
+use seedbed::boundary::{self, Activity};
 use serde::{Deserialize, Serialize};
-use sim::boundary::{self, Activity};
 
 /// A shorter computation is no hang, however short the limit is.
 const SHORTEST_HANG: Duration = Duration::from_secs(3);

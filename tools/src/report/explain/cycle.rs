@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use sim::check::transactions::{Cycle, Involved};
+use seedbed::check::transactions::{Cycle, Involved};
 
 use super::linearization::{Clock, escaped};
 
@@ -102,7 +102,7 @@ fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use sim::check::transactions::{Access, Status, Transaction, check};
+    use seedbed::check::transactions::{Access, Status, Transaction, check};
 
     use super::super::linearization::virtual_time;
     use super::*;

@@ -6,8 +6,8 @@
 
 use std::fmt::Write as _;
 
-use sim::Stamp;
-use sim::check::linearizable::{Explanation, Step};
+use seedbed::Stamp;
+use seedbed::check::linearizable::{Explanation, Step};
 
 /// Width of a column, and of the names to the left, in pixels.
 const COLUMN: usize = 30;
@@ -193,8 +193,8 @@ pub(crate) fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use sim::check::linearizable::{Linearizability, Operation, Outcome, check};
-    use sim::models::{Kv, KvOp, KvRet};
+    use seedbed::check::linearizable::{Linearizability, Operation, Outcome, check};
+    use seedbed::models::{Kv, KvOp, KvRet};
 
     use super::*;
 

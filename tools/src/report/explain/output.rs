@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use sim::Stamp;
-use sim::trace::{Payload, Record, Stream};
+use seedbed::Stamp;
+use seedbed::trace::{Payload, Record, Stream};
 
 use super::linearization::escaped;
 use crate::base::text;

@@ -7,9 +7,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use seedbed::history::Ended;
+use seedbed::trace::{Kind, Payload};
 use serde::Serialize;
-use sim::history::Ended;
-use sim::trace::{Kind, Payload};
 
 use super::spans::{self, Span};
 use crate::base::text;
@@ -159,7 +159,7 @@ fn operations(run: &Recording) -> Vec<Op> {
         points.insert((step.process, step.invoked_ns), (step.place, earliest));
     }
     let cycle = run.failure().and_then(|failure| failure.cycle()).map_or(&[][..], |cycle| &cycle.transactions);
-    let op = |line: &sim::history::Line| {
+    let op = |line: &seedbed::history::Line| {
         let node = run.node(&line.node)?;
         let step = points.get(&(line.process, line.invoked_ns));
         let is_in_cycle = cycle.iter().any(|txn| (txn.process, txn.invoked_ns) == (line.process, line.invoked_ns));

@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::path::Path;
 
 use anyhow::Result;
-use sim::check::Details;
-use sim::{Outcome, Stamp};
+use seedbed::check::Details;
+use seedbed::{Outcome, Stamp};
 
 use super::cycle;
 use super::linearization::{self, Clock, escaped, virtual_time};

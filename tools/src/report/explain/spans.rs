@@ -1,7 +1,7 @@
 //! The intervals of a run: faults, crashes, pauses and roles.
 
+use seedbed::trace::{Data, Down, Event, Fault, FaultClass, Payload};
 use serde::Serialize;
-use sim::trace::{Data, Down, Event, Fault, FaultClass, Payload};
 
 use crate::exec::recording::Recording;
 

@@ -1,7 +1,7 @@
 //! The system's protocol events, one JSON object per line.
 
+use seedbed::trace::{Data, Record};
 use serde_json::json;
-use sim::trace::{Data, Record};
 
 use crate::exec::recording::Recording;
 

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use sim::trace::{Kind, Message, Segment};
+use seedbed::trace::{Kind, Message, Segment};
 
 use crate::exec::recording::Recording;
 

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use seedbed::trace::{Kind, Payload, Record};
 use serde_json::{Value, json};
-use sim::trace::{Kind, Payload, Record};
 
 use crate::exec::recording::Recording;
 use crate::report::explain::spans::{self, SpanKind};

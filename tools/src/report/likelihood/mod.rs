@@ -2,7 +2,7 @@
 
 pub(crate) mod svg;
 
-use sim::{Failure, Stamp, Stream, Time};
+use seedbed::{Failure, Stamp, Stream, Time};
 
 use crate::analysis::likelihood::Sample;
 use crate::base::text::{self, one_line};

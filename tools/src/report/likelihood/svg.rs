@@ -1,6 +1,6 @@
 //! The chart in the page of `explain`: the failure rate over the time of reseeding, with the faults on the axis.
 
-use sim::Stamp;
+use seedbed::Stamp;
 
 use super::{Chart, fault_time};
 use crate::base::text::short;

@@ -8,7 +8,7 @@ pub(crate) mod screen;
 use std::path::Path;
 
 use anyhow::Result;
-use sim::Stamp;
+use seedbed::Stamp;
 
 use crate::base::exit::BadInput;
 use crate::base::files::Destination;

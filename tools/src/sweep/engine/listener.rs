@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use sim::Report;
-use sim::scenario::ScenarioError;
+use seedbed::Report;
+use seedbed::scenario::ScenarioError;
 
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::Result;
-use sim::scenario::KNOWN;
+use seedbed::scenario::KNOWN;
 
 use super::{SweepFolder, find};
 use crate::analysis::metrics::Figures;
@@ -27,8 +27,8 @@ const EXPLAINED: usize = 10;
 const SHORT_BYTES: usize = 200;
 
 impl SweepFolder {
-    /// Records the judged summary of the whole sweep, and adds to it what the earlier records say. This never changes the
-    /// verdict: what goes wrong is a warning.
+    /// Records the judged summary of the whole sweep, and adds to it what the earlier records say. This never changes
+    /// the verdict: what goes wrong is a warning.
     pub(crate) fn add_to_trends(&self, summary: &mut Summary) {
         let (Some(results), Some(record)) = (self.results(), self.record(summary)) else { return };
         let (folder, mut warnings) = (results.join(RECORDS), Vec::new());

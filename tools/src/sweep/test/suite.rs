@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use sim::program::{Executables, TestTarget};
-use sim::{Scenario, Time};
+use seedbed::program::{Executables, TestTarget};
+use seedbed::{Scenario, Time};
 
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::supervisor;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use std::{fs, slice};
 
 use anyhow::{Context, Result, ensure};
-use sim::trace::{Kind, Payload, Record, Recorder};
-use sim::{Failure, Outcome, Report, RunOptions};
+use seedbed::trace::{Kind, Payload, Record, Recorder};
+use seedbed::{Failure, Outcome, Report, RunOptions};
 
 use super::suite::Suite;
 use crate::base::exit::{BadInput, BadScenarios};
@@ -150,7 +150,7 @@ impl Trial<'_> {
         let began = Instant::now();
         let scenario = suite.scenario(test)?;
         let system = self.registry.of(scenario.draft()).context("the system `test` is built in")?.system;
-        sim::validate(system, &scenario).map_err(BadScenarios::from)?;
+        seedbed::validate(system, &scenario).map_err(BadScenarios::from)?;
         let task = Task::new(scenario, system, Vec::new());
         let seeds = self.seeds.clone().unwrap_or(0..SEEDS);
         let findings = self.run_seeds(&task, seeds.clone(), began)?;

@@ -179,7 +179,7 @@ impl Swept {
 
 impl<'a> Track<'a> {
     fn new(commits: &'a [Commit], system: &'a str, signature: &str, path: &'a str) -> Track<'a> {
-        let failure = sim::Failure::new(signature, 0, "");
+        let failure = seedbed::Failure::new(signature, 0, "");
         let mut track = Track { path, is_frozen: true, swept: Vec::new() };
         for (at, commit) in commits.iter().enumerate() {
             for (sweep, system) in commit.of(system) {

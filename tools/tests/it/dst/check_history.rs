@@ -3,11 +3,11 @@
 use std::fs;
 use std::time::Duration;
 
+use seedbed::check::Linearizable;
+use seedbed::models::{CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
+use seedbed::{Client, Cluster, Manifest, NoArgs, System, time};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sim::check::Linearizable;
-use sim::models::{CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
-use sim::{Client, Cluster, Manifest, NoArgs, System, time};
 use tools::Exit;
 
 use super::{dst, dst_of};

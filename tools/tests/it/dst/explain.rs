@@ -217,7 +217,8 @@ fn the_chart_of_the_page_has_the_samples_of_likelihood() {
     let samples = measured["moments"].as_array().unwrap();
     assert_eq!(text.matches("<circle data-at=").count(), samples.len());
     for sample in samples {
-        let title = format!("{}: {} of 8 runs fail", sim::Stamp(sample["at_ns"].as_u64().unwrap()), sample["failed"]);
+        let title =
+            format!("{}: {} of 8 runs fail", seedbed::Stamp(sample["at_ns"].as_u64().unwrap()), sample["failed"]);
         assert!(text.contains(&title), "{title}");
     }
 }

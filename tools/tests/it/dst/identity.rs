@@ -4,12 +4,12 @@ use std::fs;
 use std::hint::black_box;
 use std::time::Duration;
 
+use seedbed::check::{Invariant, Linearizable, Violation};
+use seedbed::event::On;
+use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
+use seedbed::{Client, Cluster, Manifest, System, always, ensure, planted, rand, time};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sim::check::{Invariant, Linearizable, Violation};
-use sim::event::On;
-use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use sim::{Client, Cluster, Manifest, System, always, ensure, planted, rand, time};
 use tempfile::TempDir;
 use tools::Exit;
 
@@ -37,7 +37,7 @@ impl Default for Params {
     }
 }
 
-sim::event! {
+seedbed::event! {
     /// A rule is broken.
     "twins.broken" => struct Broken {
         second: bool,
@@ -74,7 +74,7 @@ impl System for Twins {
     }
 }
 
-async fn reads(cx: Client<Params>, _: sim::NoArgs) {
+async fn reads(cx: Client<Params>, _: seedbed::NoArgs) {
     let wrong_read = || cx.invoke(Op::Read).ok(Ret::Value(Some(7)));
     let Params { fails, after, second, about } = &*cx.params;
     for done in (0..).take_while(|_| cx.running()) {
@@ -94,11 +94,11 @@ async fn reads(cx: Client<Params>, _: sim::NoArgs) {
             "unwrap" => black_box(None).unwrap(),
             "always" if *second => always!(false, "twins.holds"),
             "always" => always!(false, "twins.holds"),
-            "invariant" => sim::observe!(Broken { second: *second, about: about.clone() }),
+            "invariant" => seedbed::observe!(Broken { second: *second, about: about.clone() }),
             "history" if *second => cx.invoke(Op::Cas { expected: 1, new: 2 }).ok(Ret::Swapped(true)),
             "history" => wrong_read(),
             "unless second" if !*second => wrong_read(),
-            "by chance" if rand::chance(0.5) => sim::observe!(Broken { second: *second, about: about.clone() }),
+            "by chance" if rand::chance(0.5) => seedbed::observe!(Broken { second: *second, about: about.clone() }),
             "disk" => use_disk().await.unwrap(),
             _ => {}
         }
@@ -106,11 +106,11 @@ async fn reads(cx: Client<Params>, _: sim::NoArgs) {
 }
 
 async fn use_disk() -> std::io::Result<()> {
-    let file = sim::fs::File::create("/log").await?;
+    let file = seedbed::fs::File::create("/log").await?;
     file.write_all_at(&[1; 10_000], 0).await?;
     file.sync_all().await?;
     time::sleep(Duration::from_millis(100)).await;
-    sim::fs::read("/log").await.map(drop)
+    seedbed::fs::read("/log").await.map(drop)
 }
 
 /// A folder with the scenario `s.toml`. In a command, `@` stands for the folder.

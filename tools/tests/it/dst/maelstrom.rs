@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use seedbed::program::Executable;
 use serde_json::Value;
-use sim::program::Executable;
 use tempfile::TempDir;
 use tools::Exit;
 

@@ -32,8 +32,8 @@ mod width;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
+use seedbed::DynSystem;
 use serde_json::Value;
-use sim::DynSystem;
 use tools::{Console, Exit};
 
 /// What a command wrote, and how it ended.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedbed::DynSystem;
 use serde_json::{Value, json};
-use sim::DynSystem;
 use tools::Exit;
 
 use super::merge::Results;

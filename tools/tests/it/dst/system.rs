@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use seedbed::check::Linearizable;
+use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
+use seedbed::{Client, Cluster, DynSystem, Manifest, System, node, planted, rand, rpc, sometimes, time};
 use serde::{Deserialize, Serialize};
-use sim::check::Linearizable;
-use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use sim::{Client, Cluster, DynSystem, Manifest, System, node, planted, rand, rpc, sometimes, time};
 
 /// Forgets everything in a crash.
 pub(crate) struct Forgetful;
@@ -32,7 +32,7 @@ impl rpc::Service for Forgetful {
     type Reply = Ret;
 }
 
-sim::event! {
+seedbed::event! {
     /// The server has taken a value.
     "forgetful.stored" => struct Stored {
         value: i64,
@@ -79,7 +79,7 @@ async fn server(_: Rc<Params>) {
         let reply = match call.request {
             Op::Write { value } => {
                 assert!(!planted!("forgetful.panics"), "a bug");
-                sim::observe!(Stored { value });
+                seedbed::observe!(Stored { value });
                 register.set(Some(value));
                 Ret::Done
             }
@@ -115,10 +115,10 @@ async fn mixed(cx: Client<Params>, mix: Mix) {
 }
 
 /// Nothing is tested by it.
-async fn idle(_: Client<Params>, _: sim::NoArgs) {}
+async fn idle(_: Client<Params>, _: seedbed::NoArgs) {}
 
 /// What it does depends on more than the seed.
-async fn leaky(cx: Client<Params>, _: sim::NoArgs) {
+async fn leaky(cx: Client<Params>, _: seedbed::NoArgs) {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     let value = RUNS.fetch_add(1, Ordering::Relaxed) as i64;
     while cx.running() {
@@ -128,7 +128,7 @@ async fn leaky(cx: Client<Params>, _: sim::NoArgs) {
 }
 
 /// It panics the first time in a process, and never again.
-async fn once(cx: Client<Params>, _: sim::NoArgs) {
+async fn once(cx: Client<Params>, _: seedbed::NoArgs) {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     assert!(RUNS.fetch_add(1, Ordering::Relaxed) > 0, "the first time");
     mixed(cx, Mix::default()).await;

@@ -4,10 +4,10 @@ use std::fs;
 use std::process::Command;
 use std::rc::Rc;
 
-use sim::check::Linearizable;
-use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use sim::net::{TcpListener, TcpStream};
-use sim::{Client, Cluster, Manifest, NoArgs, System, node};
+use seedbed::check::Linearizable;
+use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
+use seedbed::net::{TcpListener, TcpStream};
+use seedbed::{Client, Cluster, Manifest, NoArgs, System, node};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tools::Exit;
 

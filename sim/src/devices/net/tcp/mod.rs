@@ -1,4 +1,4 @@
-//! TCP as Linux has it: the stack of one machine. The documentation of `sim::net` lists its behaviour.
+//! TCP as Linux has it: the stack of one machine. The documentation of `seedbed::net` lists its behaviour.
 //!
 //! A [`Stack`] is a plain value. Each call gets the time in a [`Context`], and leaves segments and alarms in its
 //! [`Outbox`]. Where a function follows one of Linux, its comment has the name.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use sim::fs::FileSystem;
+use seedbed::fs::FileSystem;
 
 const SECTOR: usize = 512;
 

@@ -9,7 +9,7 @@ mod replay;
 
 use std::collections::BTreeSet;
 
-use sim::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
+use seedbed::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
 
 use replay::replay;
 

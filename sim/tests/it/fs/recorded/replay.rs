@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::fault::Fault;
-use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, FileSystem, Loss};
-use sim::program::Program;
-use sim::{Capacity, NodeId, Simulation, time};
+use seedbed::fault::Fault;
+use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, FileSystem, Loss};
+use seedbed::program::Program;
+use seedbed::{Capacity, NodeId, Simulation, time};
 
 use super::calls::runs;
 use crate::programs::subject;

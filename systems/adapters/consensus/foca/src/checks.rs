@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::On;
+use seedbed::{NodeId, event};
 use serde::Serialize;
-use sim::check::{Invariant, Violation};
-use sim::event::On;
-use sim::{NodeId, event};
 
 use crate::Id;
 

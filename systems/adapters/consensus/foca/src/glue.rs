@@ -22,7 +22,7 @@ pub fn start(id: Id, params: &Params) -> Foca {
     config.periodic_gossip.iter_mut().for_each(|task| task.frequency = PERIOD);
     config.periodic_announce.iter_mut().for_each(|task| task.frequency = PERIOD * 5);
     config.periodic_announce_to_down_members.iter_mut().for_each(|task| task.frequency = PERIOD * 7);
-    let random = SmallRng::seed_from_u64(sim::rand::below(u64::MAX));
+    let random = SmallRng::seed_from_u64(seedbed::rand::below(u64::MAX));
     Foca::with_custom_broadcast(id, config, random, PostcardCodec, Broadcasts::default())
 }
 
@@ -31,9 +31,9 @@ impl Identity for Id {
         Some(self.next())
     }
 
-    type Addr = sim::NodeId;
+    type Addr = seedbed::NodeId;
 
-    fn addr(&self) -> sim::NodeId {
+    fn addr(&self) -> seedbed::NodeId {
         self.node
     }
 
@@ -57,7 +57,7 @@ impl Runtime<Id> for Outbox {
     }
 
     fn submit_after(&mut self, timer: Timer<Id>, after: Duration) {
-        let due = sim::time::now() + after;
+        let due = seedbed::time::now() + after;
         self.timers.insert(self.timers.partition_point(|(other, _)| *other <= due), (due, timer));
     }
 }
@@ -88,6 +88,6 @@ impl BroadcastHandler<Id> for Broadcasts {
 }
 
 pub fn publish(foca: &mut Foca) -> Result<(), foca::Error> {
-    let (topic, version) = (sim::rand::below(3) as u8, sim::time::now().as_nanos());
+    let (topic, version) = (seedbed::rand::below(3) as u8, seedbed::time::now().as_nanos());
     foca.add_broadcast(&[&[topic][..], &version.to_be_bytes()].concat()).map(drop)
 }

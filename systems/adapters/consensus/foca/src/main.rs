@@ -13,9 +13,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use foca::{Codec, Header, Message, PostcardCodec, Timer};
+use seedbed::net::UdpSocket;
+use seedbed::{Client, Cluster, Manifest, NoArgs, NodeId, Phase, System, node, observe, rpc, select, time};
 use serde::{Deserialize, Serialize};
-use sim::net::UdpSocket;
-use sim::{Client, Cluster, Manifest, NoArgs, NodeId, Phase, System, node, observe, rpc, select, time};
 
 use checks::{Change, Changed, Failed, Membership, Sent};
 
@@ -82,7 +82,7 @@ impl rpc::Service for Swim {
 }
 
 fn random(nodes: &[NodeId]) -> NodeId {
-    nodes[sim::rand::below(nodes.len() as u64) as usize]
+    nodes[seedbed::rand::below(nodes.len() as u64) as usize]
 }
 
 fn kind(packet: &[u8]) -> &'static str {
@@ -167,7 +167,7 @@ async fn agree() -> Result<bool, rpc::RpcError> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Converge;
 
-impl sim::history::Op for Converge {
+impl seedbed::history::Op for Converge {
     type Ret = ();
     const KINDS: &'static [&'static str] = &["converge"];
 

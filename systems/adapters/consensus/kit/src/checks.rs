@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use sim::check::{Invariant, Violation};
-use sim::event::On;
-use sim::system::Selector;
-use sim::{NodeId, event};
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::On;
+use seedbed::system::Selector;
+use seedbed::{NodeId, event};
 
 use crate::Command;
 

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::models::{RegisterOp, RegisterRet};
+use seedbed::{Client, NoArgs, OpError, node, rand, rpc, time};
 use serde::{Deserialize, Serialize};
-use sim::models::{RegisterOp, RegisterRet};
-use sim::{Client, NoArgs, OpError, node, rand, rpc, time};
 
 use crate::links::node_of;
 use crate::{Admin, ServerId};
@@ -40,7 +40,7 @@ fn servers() -> u64 {
 
 /// Reads, or writes a unique value. Returns the members as the server knows them.
 async fn ask<P>(cx: &Client<P>, server: ServerId, reads: bool, timeout_ms: u64) -> Option<Vec<ServerId>> {
-    sim::node_local! {
+    seedbed::node_local! {
         static COUNT: Cell<i64> = Cell::new(0);
     }
     let writer = i64::from(node::incarnation() - 1) * 100 + node::this().index() as i64;

@@ -3,9 +3,9 @@
 
 use std::io;
 
+use seedbed::{codec, fs, planted};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sim::{codec, fs, planted};
 
 const PATH: &str = "journal";
 

@@ -24,11 +24,11 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 
 use schemars::JsonSchema;
+use seedbed::check::Linearizable;
+use seedbed::models::{Register, RegisterOp};
+use seedbed::{Cluster, Manifest, Phase, System};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sim::check::Linearizable;
-use sim::models::{Register, RegisterOp};
-use sim::{Cluster, Manifest, Phase, System};
 
 pub use checks::{Decided, Round, State};
 

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use seedbed::net::{ConnectionEvent, Connections, UdpSocket};
+use seedbed::{NodeId, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sim::net::{ConnectionEvent, Connections, UdpSocket};
-use sim::{NodeId, codec};
 
 use crate::{Input, ServerId};
 

@@ -6,8 +6,8 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::models::RegisterRet;
-use sim::{node, observe, planted, rpc, select, time};
+use seedbed::models::RegisterRet;
+use seedbed::{node, observe, planted, rpc, select, time};
 
 use crate::checks::Elected;
 use crate::clients::{Calls, PORT, Reply, Request};

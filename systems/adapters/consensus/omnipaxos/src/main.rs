@@ -13,8 +13,8 @@ use consensus_kit::{Admin, Command, Decided, Input, Params, Replica, ServerId, S
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::util::{FlexibleQuorum, LogEntry};
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
+use seedbed::{always, rand, reachable};
 use serde::{Deserialize, Serialize};
-use sim::{always, rand, reachable};
 
 use store::{Entry, SNAPSHOTS, Store, Write};
 

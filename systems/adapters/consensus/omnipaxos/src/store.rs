@@ -7,8 +7,8 @@ use std::rc::Rc;
 use consensus_kit::Command;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{self, StopSign, Storage, StorageOp, StorageResult};
+use seedbed::always;
 use serde::{Deserialize, Serialize};
-use sim::always;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entry(pub Command);
@@ -16,7 +16,7 @@ pub struct Entry(pub Command);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Snapshot(pub Vec<Command>);
 
-sim::node_local! {
+seedbed::node_local! {
     /// The answer of `use_snapshots`, which has no `self`.
     pub static SNAPSHOTS: Cell<bool> = Cell::new(false);
 }

@@ -11,8 +11,8 @@ use consensus_kit::{Admin, Command, Decided, Input, Params, Replica, ServerId, S
 use protobuf::Message as _;
 use raft::prelude::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType, Message, MessageType};
 use raft::{NO_LIMIT, RawNode, SnapshotStatus, StateRole};
+use seedbed::{codec, rand, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::{codec, rand, reachable, sometimes};
 
 use store::{Proto, Store, Write};
 

@@ -3,8 +3,8 @@
 use consensus_kit::Command;
 use raft::prelude::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Result, Storage, StorageError};
+use seedbed::{always, buggify, codec};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
-use sim::{always, buggify, codec};
 
 /// Lets serde carry a value in the crate's own encoding.
 #[derive(Clone, Debug)]

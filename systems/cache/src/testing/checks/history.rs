@@ -1,8 +1,8 @@
 //! The check of what clients read with a directory or a look-aside cache, judged from the history alone.
 
-use sim::check::linearizable::{Operation, Outcome};
-use sim::check::{Check, Finished, Verdict, Violation};
-use sim::collections::Map;
+use seedbed::check::linearizable::{Operation, Outcome};
+use seedbed::check::{Check, Finished, Verdict, Violation};
+use seedbed::collections::Map;
 
 use crate::LineId;
 use crate::testing::workload::{CacheOp, MaxAge};

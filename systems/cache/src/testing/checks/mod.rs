@@ -5,10 +5,10 @@ mod state;
 
 pub use history::ValidReads;
 use raft::Index;
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, Moment, On};
-use sim::{NodeId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, Moment, On};
+use seedbed::{NodeId, ensure};
 pub use state::{CopiesListed, LocksCover, NumbersAscend, OneServer};
 
 use crate::directory::events::{Read, Recovered, Wrote};
@@ -206,7 +206,7 @@ impl Invariant for BoundedStaleness {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
     use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;

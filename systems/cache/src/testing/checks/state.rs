@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use rsm::testing::FirstApply;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::{Moment, On};
-use sim::{GroupId, NodeId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::{Moment, On};
+use seedbed::{GroupId, NodeId, ensure};
 
 use super::{Copies, end};
 use crate::directory::events::{Granted, Wrote};
@@ -194,8 +194,8 @@ impl Invariant for NumbersAscend {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
-    use sim::observe;
+    use seedbed::event::note;
+    use seedbed::observe;
     use testkit::invariants::{at, violations_of};
 
     use super::*;

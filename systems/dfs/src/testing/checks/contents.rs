@@ -1,10 +1,10 @@
 //! The checks of file contents, judged from the history of clients.
 
+use seedbed::check::linearizable::{Operation, Outcome};
+use seedbed::check::{Check, Finished, Verdict, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::history::{Op, OpClass};
 use serde::Serialize;
-use sim::check::linearizable::{Operation, Outcome};
-use sim::check::{Check, Finished, Verdict, Violation};
-use sim::collections::{Map, Set};
-use sim::history::{Op, OpClass};
 
 /// An operation on the content of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]

@@ -4,12 +4,12 @@
 
 use std::ops::Range;
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, On};
-use sim::fs::{self, Loss};
-use sim::system::Protect;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, On};
+use seedbed::fs::{self, Loss};
+use seedbed::system::Protect;
 
 use crate::events::{Acked, CloneFailed, Cloning, Dropped, GarbageCollected, Members, Replicas};
 use crate::store::notes::{LeastReplicas, Metadata, Recovered, Stored, Unreadable};
@@ -215,8 +215,8 @@ fn subsets(nodes: &[NodeId], count: usize) -> Vec<Vec<NodeId>> {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
-    use sim::observe;
+    use seedbed::event::note;
+    use seedbed::observe;
     use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;
@@ -257,7 +257,7 @@ mod tests {
     #[test]
     fn a_chunk_is_lost_if_one_block_is_corrupt_in_all_replicas() {
         let explanation = |corrupt: [&'static [u32]; 2]| {
-            let run = sim::simulate(1, move |sim| {
+            let run = seedbed::simulate(1, move |sim| {
                 let mut check = ChunksStay { chunks: Map::from([(7, 2)]), ..ChunksStay::default() };
                 for (name, starts) in ["a", "b"].into_iter().zip(corrupt) {
                     let (node, blocks) = (sim.node(name, || async {}), starts.iter().map(|from| *from..from + 64));

@@ -1,9 +1,9 @@
 //! The sequential specification of the namespace, for the check of linearizability: a set of paths.
 
+use seedbed::check::linearizable::{Keys, Model};
+use seedbed::collections::Set;
+use seedbed::history::Op;
 use serde::Serialize;
-use sim::check::linearizable::{Keys, Model};
-use sim::collections::Set;
-use sim::history::Op;
 
 use crate::namespace::NameError;
 

@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, On};
-use sim::{NodeId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, On};
+use seedbed::{NodeId, ensure};
 
 use crate::events::{Acked, Confirmed, Dropped, GarbageCollected, Replicas};
 use crate::maintenance::IMBALANCE;
@@ -140,8 +140,8 @@ impl Invariant for Placement {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
-    use sim::observe;
+    use seedbed::event::note;
+    use seedbed::observe;
     use testkit::invariants::{EventSequence, at, violations_of};
 
     use super::*;

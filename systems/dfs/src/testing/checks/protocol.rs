@@ -1,9 +1,9 @@
 //! The invariants of the protocol between the servers.
 
-use sim::check::Invariant;
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, On};
-use sim::{NodeId, ensure, fs};
+use seedbed::check::Invariant;
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, On};
+use seedbed::{NodeId, ensure, fs};
 
 use crate::events::{Acked, Applied, Confirmed, Damaged, Dropped, HoldsLease, Leased, Replicas, Verified};
 use crate::{CLOCK_DRIFT, Handle, Version};
@@ -168,7 +168,7 @@ impl Invariant for DamageHasACause {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
     use testkit::invariants::{at, violations_of};
 
     use super::*;

@@ -1,11 +1,11 @@
 //! The invariant of what a chunkserver recovers from its disk. Other replicas and re-replication hide most errors of
 //! recovery from clients.
 
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, On};
-use sim::fs::{self, Loss};
-use sim::{NodeId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, On};
+use seedbed::fs::{self, Loss};
+use seedbed::{NodeId, ensure};
 
 use crate::Handle;
 use crate::store::notes::{Metadata, Recovered, Recovering, Stored, Storing};
@@ -77,7 +77,7 @@ impl Invariant for ReplicasRecover {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
+    use seedbed::event::note;
     use testkit::invariants::{at, violations_of};
 
     use super::*;

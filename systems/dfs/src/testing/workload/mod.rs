@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use recorded::Recorded;
-use sim::scenario::Diagnostic;
-use sim::{Client as Context, OpError, Time, always, event, node, observe, rand, time};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client as Context, OpError, Time, always, event, node, observe, rand, time};
 
 use super::checks::{Audit, NameOp, NameRet};
 use super::system::CHUNKSERVER;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sim::{Client as Context, OpError, rand};
+use seedbed::{Client as Context, OpError, rand};
 
 use crate::Params;
 use crate::client::{Client, Error};

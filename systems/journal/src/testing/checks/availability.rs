@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use kit::session::Session;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
-use sim::time::{self, Instant};
-use sim::{NodeId, ensure, fs};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
+use seedbed::time::{self, Instant};
+use seedbed::{NodeId, ensure, fs};
 use storage::StorageError;
 
 use crate::Params;

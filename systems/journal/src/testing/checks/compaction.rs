@@ -1,9 +1,9 @@
 //! The invariant that compaction bounds the journal's disk usage.
 
-use sim::check::{Invariant, Violation};
-use sim::ensure;
-use sim::event::On;
-use sim::fs::CrashImage;
+use seedbed::check::{Invariant, Violation};
+use seedbed::ensure;
+use seedbed::event::On;
+use seedbed::fs::CrashImage;
 use storage::wal;
 
 use super::files;
@@ -89,7 +89,7 @@ impl Invariant for Compaction {
         on.event::<SnapshotFailed>(|this, moment, _| {
             ensure!(std::mem::take(&mut this.is_compacting), about = "overlap", "compacts a log that has failed");
             // Nothing can be removed from a file system that has ended.
-            if sim::fs::aborted(moment.node) { Ok(()) } else { audit(&files::cached(moment.node), 0) }
+            if seedbed::fs::aborted(moment.node) { Ok(()) } else { audit(&files::cached(moment.node), 0) }
         });
         on.event::<Compacted>(|this, moment, _| {
             this.is_compacting = false;

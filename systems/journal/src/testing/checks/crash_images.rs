@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use sim::check::{ImageCheck, Violation};
-use sim::collections::Map;
-use sim::ensure;
-use sim::event::On;
+use seedbed::check::{ImageCheck, Violation};
+use seedbed::collections::Map;
+use seedbed::ensure;
+use seedbed::event::On;
 use storage::StorageError;
 use storage::checkpointed::Checkpointed;
 use storage::wal::{Finding, Marking, Options};

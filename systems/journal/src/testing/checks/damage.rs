@@ -1,10 +1,10 @@
 //! The invariant that a recovery classifies damage correctly: as torn, corrupt or ambiguous.
 
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::On;
-use sim::fs::{self, CrashImage};
-use sim::{NodeId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::On;
+use seedbed::fs::{self, CrashImage};
+use seedbed::{NodeId, ensure};
 use storage::wal;
 use storage::wal::{Finding, Marking, Recovery};
 
@@ -95,7 +95,7 @@ impl Invariant for DamageClassified {
             this.marking = params.marking;
             Ok(())
         });
-        on.fold::<sim::event::Crashed>(|this, _, event| {
+        on.fold::<seedbed::event::Crashed>(|this, _, event| {
             if event.wiped {
                 (this.settled, this.promised) = (0, 0);
             }

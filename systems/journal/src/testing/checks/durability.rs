@@ -3,11 +3,11 @@
 //! Neither trusts the journal. The client that sent a record says what it is. The simulator says whether it would
 //! survive a power loss at this moment, and what a fault has destroyed.
 
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, Moment, On};
-use sim::system::Protect;
-use sim::{NodeId, node};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, Moment, On};
+use seedbed::system::Protect;
+use seedbed::{NodeId, node};
 
 use super::ledger::{Ledger, Place};
 use crate::events::{Acked, Answered, Asked, Audited, Contents, Listed, LostRecords, Reading, Recovered, Recovering};
@@ -27,7 +27,7 @@ impl Durable {
     fn show(&mut self, node: NodeId, (index, record): (u64, u64)) -> Result<(), Violation> {
         if self.ledger.get(index).is_none() {
             self.ledger.keep(index, record, None);
-            sim::ensure!(
+            seedbed::ensure!(
                 !self.ledger.is_gone(node, index),
                 about = "shown",
                 "returns record {index}, which a crash may still lose"
@@ -212,8 +212,8 @@ mod tests {
     use std::pin::Pin;
     use std::time::Duration;
 
-    use sim::fault::Fault;
-    use sim::{Sim, fs, observe, time};
+    use seedbed::fault::Fault;
+    use seedbed::{Sim, fs, observe, time};
     use storage::wal::{Location, Marking, Options, Wal};
 
     use super::*;
@@ -226,7 +226,7 @@ mod tests {
 
     /// The failures of an invariant for a script on the journal's node, followed by a fault.
     fn verdict<I: Invariant>(script: Script, then: fn(&Sim, NodeId)) -> Vec<String> {
-        let run = sim::simulate(1, move |sim| {
+        let run = seedbed::simulate(1, move |sim| {
             sim.watch::<I>();
             let journal = sim.node("journal-0", script);
             sim.run_for(Duration::from_secs(1));

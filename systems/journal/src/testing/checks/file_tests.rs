@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::Requests;
-use sim::check::{ImageCheck, Invariant};
-use sim::event::note;
-use sim::{fs, observe};
+use seedbed::check::{ImageCheck, Invariant};
+use seedbed::event::note;
+use seedbed::{fs, observe};
 use storage::StorageError;
 use storage::wal::{Finding, Recovery};
 
@@ -24,7 +24,7 @@ use crate::{Params, recovery};
 /// The signature with which an invariant fails on a script. The script begins with three acknowledged records, each in
 /// its own segment.
 fn verdict<I: Invariant>(script: impl AsyncFn(Open) + Copy + Send + 'static) -> String {
-    let run = sim::simulate(1, move |sim| {
+    let run = seedbed::simulate(1, move |sim| {
         sim.watch::<I>();
         sim.node("journal-0", move || async move {
             let params = Params { segment: 1, snapshot_every: 2, ..Params::default() };

@@ -1,7 +1,7 @@
 //! The journal's files, as the checks see them in an image of the disk.
 
-use sim::NodeId;
-use sim::fs::{self, CrashImage, Loss};
+use seedbed::NodeId;
+use seedbed::fs::{self, CrashImage, Loss};
 use storage::wal::HEADER;
 use storage::{snapshot, wal};
 

@@ -3,9 +3,9 @@
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-use sim::NodeId;
-use sim::collections::{Map, Set};
-use sim::fs::{self, CrashImage, Loss};
+use seedbed::NodeId;
+use seedbed::collections::{Map, Set};
+use seedbed::fs::{self, CrashImage, Loss};
 use storage::wal::HEADER;
 use storage::{snapshot, wal};
 

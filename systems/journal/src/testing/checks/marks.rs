@@ -1,8 +1,8 @@
 //! The invariant that the log's marks are durable, so that a recovery can distinguish corruption from a torn tail.
 
-use sim::check::{Invariant, Violation};
-use sim::event::On;
-use sim::{NodeId, ensure, fs};
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::On;
+use seedbed::{NodeId, ensure, fs};
 use storage::wal;
 use storage::wal::{Mark, MarkWritten, Marking};
 

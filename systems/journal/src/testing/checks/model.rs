@@ -1,8 +1,8 @@
 //! The reference model: a list of records in memory.
 
-use sim::check::{Invariant, Violation};
-use sim::event::On;
-use sim::{NodeId, ensure, fs};
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::On;
+use seedbed::{NodeId, ensure, fs};
 use storage::snapshot;
 
 use super::files;

@@ -3,10 +3,10 @@
 //! Nothing can excuse a violation of these, so they are judged from the history alone, disk faults or not. That nothing
 //! is *missing* is another matter: see [`super::ReadBack`].
 
-use sim::check::linearizable::{Operation, Outcome};
-use sim::check::ordered::{self, Access};
-use sim::check::{Check, Finished, Verdict, Violation};
-use sim::collections::{Map, Set};
+use seedbed::check::linearizable::{Operation, Outcome};
+use seedbed::check::ordered::{self, Access};
+use seedbed::check::{Check, Finished, Verdict, Violation};
+use seedbed::collections::{Map, Set};
 
 use crate::events::Contents;
 use crate::testing::workload::{JournalOp, JournalRet};

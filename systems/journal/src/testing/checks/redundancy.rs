@@ -1,9 +1,9 @@
 //! The invariant that one corrupt snapshot loses no record.
 
-use sim::check::{Invariant, Violation};
-use sim::collections::Set;
-use sim::event::{Crashed, On};
-use sim::{NodeId, ensure, fs};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Set;
+use seedbed::event::{Crashed, On};
+use seedbed::{NodeId, ensure, fs};
 use storage::wal::Recovery;
 
 use super::files;

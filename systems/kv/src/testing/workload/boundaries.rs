@@ -4,10 +4,10 @@
 //! To linearizability a refusal is only an operation without effect. Whether the refusal was correct depends on all
 //! keys, so this client must be the only writer.
 
-use sim::collections::Map;
-use sim::models::{StoreOp, StoreRet};
-use sim::scenario::Diagnostic;
-use sim::{OpError, Time, always, rand, sometimes, time};
+use seedbed::collections::Map;
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::scenario::Diagnostic;
+use seedbed::{OpError, Time, always, rand, sometimes, time};
 
 use crate::Params;
 use crate::client::Client;
@@ -101,7 +101,7 @@ fn text(bytes: usize) -> String {
 }
 
 /// The model knows only the writes of its own client, and not the limit of a log entry, which may hold two values.
-pub(in crate::testing) fn fits_the_model(cx: &sim::Client<Params>, _: Boundaries) -> Result<(), Diagnostic> {
+pub(in crate::testing) fn fits_the_model(cx: &seedbed::Client<Params>, _: Boundaries) -> Result<(), Diagnostic> {
     const LONGEST: usize = 500_000;
     match cx.count {
         1 if cx.params.max_value.min(cx.params.max_bytes) > LONGEST => {
@@ -116,7 +116,7 @@ pub(in crate::testing) fn fits_the_model(cx: &sim::Client<Params>, _: Boundaries
 }
 
 /// Performs random operations, and expects the model's results until an outcome is unknown.
-pub async fn boundaries(cx: sim::Client<Params>, args: Boundaries) {
+pub async fn boundaries(cx: seedbed::Client<Params>, args: Boundaries) {
     let (mut client, pace) = (Client::new(&cx.params), args.pace());
     let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
     let mut is_exact = true;

@@ -4,8 +4,8 @@ pub mod boundaries;
 
 use kit::workload::{ReadAll, Registers};
 use rsm::testing::operator;
-use sim::models::{StoreOp, StoreRet};
-use sim::{Time, rand};
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::{Time, rand};
 
 use crate::Params;
 use crate::client::Client;
@@ -44,7 +44,7 @@ kit::args! {
 const END: &str = "l";
 
 /// All operations, on a few keys; each written value is unique.
-pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
+pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
     let (mut client, pace) = (Client::new(&cx.params), args.pace());
     // What was last read, for compare-and-swaps that succeed now and then.
     let mut seen: Option<String> = None;
@@ -74,7 +74,7 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
 }
 
 /// Gets and puts.
-pub async fn registers(cx: sim::Client<Params>, args: Registers) {
+pub async fn registers(cx: seedbed::Client<Params>, args: Registers) {
     let (mut client, pace) = (Client::new(&cx.params), args.pace());
     let once = async |number| {
         let key = key(rand::below(args.keys));
@@ -89,7 +89,7 @@ pub async fn registers(cx: sim::Client<Params>, args: Registers) {
 
 /// Writes and reads every key once. The first client then waits, without a deadline, until all members have converged:
 /// a cluster that does not converge after the faults have healed is a liveness failure.
-pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
+pub async fn read_all(cx: seedbed::Client<Params>, args: ReadAll) {
     let mut client = Client::new(&cx.params);
     for at in 0..args.keys {
         let append = StoreOp::Append { key: key(at), value: format!("{}.last;", cx.index) };

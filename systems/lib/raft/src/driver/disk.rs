@@ -7,8 +7,8 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
+use seedbed::{GroupId, codec, observe, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use sim::{GroupId, codec, observe, reachable, sometimes};
 use storage::checkpointed::{Checkpointed, Opened};
 use storage::snapshot::{Skipped, Snapshot};
 use storage::wal::{Finding, Location, Marking, Read};
@@ -272,7 +272,7 @@ mod tests {
         open().await.restored.entries.iter().map(|entry| entry.index).collect()
     }
 
-    #[sim::test]
+    #[seedbed::test]
     async fn entries_follow_a_leaders_snapshot_also_if_some_came_while_it_was_written() {
         let mut disk = open().await.disk;
         disk.append(&persist(&[1, 2, 3])).unwrap();
@@ -284,7 +284,7 @@ mod tests {
         assert_eq!(found_after(disk).await, [6, 7]);
     }
 
-    #[sim::test]
+    #[seedbed::test]
     async fn a_leaders_snapshot_that_the_log_does_not_know_yet_replaces_the_log_for_good() {
         let mut disk = open().await.disk;
         let last = disk.append(&persist(&[1, 2, 3])).unwrap();

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use sim::sync::mpsc;
-use sim::{buggify, planted, rand, time};
+use seedbed::sync::mpsc;
+use seedbed::{buggify, planted, rand, time};
 use storage::StorageError;
 
 use super::Raft;

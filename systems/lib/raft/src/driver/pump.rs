@@ -3,8 +3,8 @@
 
 use std::rc::Rc;
 
-use sim::net::UdpSocket;
-use sim::{NodeId, codec, observe};
+use seedbed::net::UdpSocket;
+use seedbed::{NodeId, codec, observe};
 
 use super::jobs::Job;
 use super::{Apply, Raft};

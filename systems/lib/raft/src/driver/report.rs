@@ -1,6 +1,6 @@
 //! The events of a server, derived from the output of its core.
 
-use sim::observe;
+use seedbed::observe;
 
 use super::{Raft, monitor};
 use crate::core::Output;

@@ -8,9 +8,9 @@
 //! Every read verifies the checksum ([`storage::snapshot`]). A server that finds damage in its own snapshot or
 //! in a received one stops, and restarts from the previous snapshot and its log.
 
-use sim::collections::Map;
-use sim::task::boxed;
-use sim::{always, buggify, observe, planted};
+use seedbed::collections::Map;
+use seedbed::task::boxed;
+use seedbed::{always, buggify, observe, planted};
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
 
@@ -183,7 +183,7 @@ impl Raft {
         if is_newer {
             let core = &self.0.state.borrow().core;
             observe!(group: self.group(), events::Installed { index, term, last: core.log().last().index });
-            sim::event::note_of(self.group(), SnapshotLoaded(core.log().snapshot().last));
+            seedbed::event::note_of(self.group(), SnapshotLoaded(core.log().snapshot().last));
             events::memberships(self.group(), core);
             let _ = self.0.applies.send(Apply::Snapshot { index, term, state: Some(Box::new(snapshot)) });
         }

@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use sim::planted;
-use sim::time::{self, Instant};
+use seedbed::planted;
+use seedbed::time::{self, Instant};
 
 use super::{Raft, State};
 

@@ -1,7 +1,7 @@
 //! A majority of each of two sets of voters.
 
+use seedbed::planted;
 use serde::{Deserialize, Serialize};
-use sim::planted;
 
 use super::{Majority, VoteResult};
 use crate::Id;

@@ -1,8 +1,8 @@
 //! A majority: more than half of a set of voters.
 
+use seedbed::collections::Set;
+use seedbed::planted;
 use serde::{Deserialize, Serialize};
-use sim::collections::Set;
-use sim::planted;
 
 use super::VoteResult;
 use crate::Id;

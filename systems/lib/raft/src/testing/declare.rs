@@ -1,8 +1,8 @@
 //! The declarations of every system on Raft: events, the selector `leader`, the protection of disks, and the
 //! invariants.
 
-use sim::system::PerGroup;
-use sim::{Manifest, System};
+use seedbed::system::PerGroup;
+use seedbed::{Manifest, System};
 
 use super::checks::{
     CommittedOnDisks, Durability, DurableVote, ElectionSafety, FastBackup, FreshReads, Leader, LeaderAppendOnly,
@@ -12,7 +12,7 @@ use super::checks::{
 use crate::events::BecameLeader;
 
 /// Declares the events, selectors, protections and invariants, for each group of nodes that runs Raft: see
-/// [`sim::group`].
+/// [`seedbed::group`].
 pub fn declare<S: System>(m: &mut Manifest<S>) {
     m.events_in_module_of::<BecameLeader>().event::<storage::BackingOff>();
     declare_folds(&mut m.per_group());

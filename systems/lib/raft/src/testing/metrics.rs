@@ -5,10 +5,10 @@
 //! must apply the entry after its restart. A member that applied the entry and then crashed counts, unless it lost its
 //! disk.
 
-use sim::collections::Set;
-use sim::event::{Crashed, Moment};
-use sim::metric::{Consistency, InOrder, Spans, Watch};
-use sim::{GroupId, NodeId};
+use seedbed::collections::Set;
+use seedbed::event::{Crashed, Moment};
+use seedbed::metric::{Consistency, InOrder, Spans, Watch};
+use seedbed::{GroupId, NodeId};
 
 use crate::events::{Applied, Installed, Members, MembersApplied};
 use crate::{Id, Index};

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use kit::retry::{Attempt, Backoff, Pause, never};
 use schemars::JsonSchema;
+use seedbed::collections::{Map, Set};
+use seedbed::scenario::Diagnostic;
+use seedbed::{GroupId, group, rand};
 use serde::{Deserialize, Serialize};
-use sim::collections::{Map, Set};
-use sim::scenario::Diagnostic;
-use sim::{GroupId, group, rand};
 
 use crate::Index;
 
@@ -27,7 +27,7 @@ pub struct TransferArgs {
 }
 
 impl TransferArgs {
-    /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
+    /// The arguments for [`Manifest::positions`](seedbed::Manifest::positions).
     pub const POSITIONS: &[&str] = &["to"];
 
     /// The id of the target, drawn from the group by default.
@@ -54,10 +54,10 @@ pub struct MembershipArgs {
 }
 
 impl MembershipArgs {
-    /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
+    /// The arguments for [`Manifest::positions`](seedbed::Manifest::positions).
     pub const POSITIONS: &[&str] = &["voters", "learners"];
 
-    /// For [`Manifest::precondition`](sim::Manifest::precondition).
+    /// For [`Manifest::precondition`](seedbed::Manifest::precondition).
     ///
     /// # Errors
     ///
@@ -94,7 +94,7 @@ impl MembershipArgs {
 /// # Panics
 ///
 /// If there is no such group. The check of a scenario has reported it, if the action is a
-/// [`group_action`](sim::Manifest::group_action).
+/// [`group_action`](seedbed::Manifest::group_action).
 pub fn group_of(named: &Option<String>, roles: &[&str]) -> GroupId {
     if let Some(name) = named {
         return group::lookup(name).unwrap_or_else(|| panic!("there is no group `{name}` to act on"));
@@ -204,7 +204,7 @@ mod tests {
 
     /// The servers that an operator asks, in a group of twenty whose servers give these answers.
     fn asked(seed: u64, answer: fn(u64) -> Result<(), Option<u64>>) -> Vec<u64> {
-        let run = sim::simulate(seed, move |sim| {
+        let run = seedbed::simulate(seed, move |sim| {
             for nth in 0..20 {
                 sim.node_in_role("server", &format!("server-{nth}"), || async {});
             }

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use sim::time::{self, Instant};
-use sim::{Addr, OpError, always, sometimes};
+use seedbed::time::{self, Instant};
+use seedbed::{Addr, OpError, always, sometimes};
 
 use crate::Timeouts;
 use crate::notes::{OutcomeKind, RequestKind};
@@ -144,7 +144,7 @@ impl ClientMonitor {
 
 #[cfg(test)]
 mod tests {
-    use sim::NodeId;
+    use seedbed::NodeId;
 
     use super::*;
 
@@ -163,7 +163,7 @@ mod tests {
 
     /// The rule that a client breaks by `then`, after its first command has had that result.
     fn broken(response: Response, then: fn(&mut ClientMonitor)) -> String {
-        let run = sim::simulate(1, move |sim| {
+        let run = seedbed::simulate(1, move |sim| {
             sim.node("client", move || async move {
                 let monitor = &mut ClientMonitor::new(Timeouts::default(), 3);
                 attempt(next(monitor), RequestKind::Open, Response::Done(OutcomeKind::Opened(7)));

@@ -6,7 +6,7 @@ use std::pin::pin;
 
 use raft::driver::Raft;
 use raft::{Index, Term};
-use sim::{always, sometimes, time};
+use seedbed::{always, sometimes, time};
 
 use crate::replica::REQUEST_TIMEOUT;
 use crate::{Options, Outcome, Reads, Replica, Request, StateMachine, SubmitError};

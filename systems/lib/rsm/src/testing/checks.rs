@@ -6,12 +6,12 @@ use std::time::Duration;
 use raft::events::Applied;
 use raft::testing::checks::CertainOutcomes;
 use raft::{Index, Term};
-use sim::check::Invariant;
-use sim::collections::Map;
-use sim::event::On;
-use sim::system::PerGroup;
-use sim::time::{self, Instant};
-use sim::{Manifest, NodeId, System, ensure};
+use seedbed::check::Invariant;
+use seedbed::collections::Map;
+use seedbed::event::On;
+use seedbed::system::PerGroup;
+use seedbed::time::{self, Instant};
+use seedbed::{Manifest, NodeId, System, ensure};
 
 use crate::At;
 use crate::events::QueryWaiting;
@@ -120,7 +120,7 @@ impl Invariant for SessionRules {
 /// The log time follows the monotonic clock of each leader. Otherwise it only catches up with the entries of earlier
 /// leaders.
 ///
-/// A state machine may [`note`](sim::event::note) the [`At`] of a command, which is then compared with the entry.
+/// A state machine may [`note`](seedbed::event::note) the [`At`] of a command, which is then compared with the entry.
 #[derive(Default)]
 pub struct LogTime {
     applied: Duration,
@@ -191,8 +191,8 @@ impl Invariant for FreshQueries {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
-    use sim::observe;
+    use seedbed::event::note;
+    use seedbed::observe;
     use testkit::invariants::{at, violations_of};
 
     use super::*;

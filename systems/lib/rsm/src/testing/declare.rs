@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use sim::{Manifest, System};
+use seedbed::{Manifest, System};
 
 use super::{ExecutedByAll, checks};
 use crate::{Options, PORT, SERVER, StateMachine, service};

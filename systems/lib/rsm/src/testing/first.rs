@@ -1,8 +1,8 @@
 //! Deduplication for checks. Each entry is applied by every replica of a group, and again after a restart.
 
-use sim::collections::Map;
-use sim::event::Moment;
-use sim::{GroupId, NodeId};
+use seedbed::collections::Map;
+use seedbed::event::Moment;
+use seedbed::{GroupId, NodeId};
 
 /// Distinguishes the first application of an entry in a group from later ones.
 #[derive(Default)]

@@ -7,8 +7,8 @@
 //! and its number.
 
 use raft::testing::metrics::{ByMembers, Groups};
-use sim::GroupId;
-use sim::metric::{Consistency, Watch};
+use seedbed::GroupId;
+use seedbed::metric::{Consistency, Watch};
 
 use crate::notes::{Begun, Executed};
 

@@ -3,9 +3,9 @@
 
 use raft::testing::operator;
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs, group_of};
+use seedbed::task::boxed;
+use seedbed::{Addr, Client, GroupId, Manifest, NodeId, System};
 use serde::{Deserialize, Serialize};
-use sim::task::boxed;
-use sim::{Addr, Client, GroupId, Manifest, NodeId, System};
 
 use crate::service::{Admin, Reply, Request, Service};
 use crate::{At, PORT, StateMachine};

@@ -13,7 +13,7 @@
 //!
 //! Only torn records are truncated, and their numbers are used again. Numbers of corrupt and ambiguous records are not.
 
-use sim::{planted, sometimes};
+use seedbed::{planted, sometimes};
 
 use super::format::HEADER;
 use super::{Finding, Recovery};

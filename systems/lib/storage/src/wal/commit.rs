@@ -17,9 +17,9 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
-use sim::fs::OpenOptions;
-use sim::sync::Notify;
-use sim::{buggify, planted, rand, time};
+use seedbed::fs::OpenOptions;
+use seedbed::sync::Notify;
+use seedbed::{buggify, planted, rand, time};
 
 use super::format::Kind;
 use super::lock::Lock;
@@ -168,7 +168,7 @@ pub(super) async fn run(shared: Rc<Shared>, lock: Lock) {
             continue;
         }
         if let Err(error) = step(&shared).await {
-            sim::sometimes!(error.is_full(), "wal: a full disk poisons the log");
+            seedbed::sometimes!(error.is_full(), "wal: a full disk poisons the log");
             *shared.failed.borrow_mut() = Some(error);
             break;
         }

@@ -18,7 +18,7 @@
 //! in the file and at the offset where it was written. Old blocks that a file system reuses, and misdirected writes,
 //! contain records that were valid elsewhere.
 
-use sim::rand;
+use seedbed::rand;
 
 use crate::checksum;
 

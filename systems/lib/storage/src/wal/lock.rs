@@ -9,7 +9,7 @@ use std::rc::Rc;
 use super::commit::Shared;
 use crate::StorageError;
 
-sim::node_local! {
+seedbed::node_local! {
     static OPEN: RefCell<BTreeMap<String, Holder>> = RefCell::default();
 }
 

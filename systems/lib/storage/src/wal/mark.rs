@@ -21,8 +21,8 @@
 
 use std::rc::Rc;
 
-use sim::fs::{File, OpenOptions};
-use sim::{event, planted, rand, sometimes};
+use seedbed::fs::{File, OpenOptions};
+use seedbed::{event, planted, rand, sometimes};
 
 use super::format::hex;
 use crate::directory::{TEMP_SUFFIX, join};

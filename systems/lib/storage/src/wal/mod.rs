@@ -31,9 +31,9 @@ use lock::Lock;
 pub use mark::{Mark, MarkWritten, decode_mark};
 pub use reader::Reader;
 use schemars::JsonSchema;
+use seedbed::task;
+use seedbed::task::boxed;
 use serde::{Deserialize, Serialize};
-use sim::task;
-use sim::task::boxed;
 
 use crate::StorageError;
 
@@ -64,7 +64,8 @@ pub enum Marking {
     AfterBatch,
 }
 
-/// The findings when a log was opened. Checks get them as a [note](sim::event::note), before the log repairs anything.
+/// The findings when a log was opened. Checks get them as a [note](seedbed::event::note), before the log repairs
+/// anything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovery {
     /// The first record.

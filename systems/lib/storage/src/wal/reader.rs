@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use sim::task::boxed;
+use seedbed::task::boxed;
 
 use super::Read;
 use super::commit::Shared;
@@ -50,7 +50,7 @@ impl Reader {
             // Unless the log was truncated in the meantime, the record was damaged after the log was opened.
             let mut log = self.shared.log.borrow_mut();
             if log.find(index).is_some_and(|(now, at)| now.name == segment.name && at == place) {
-                sim::reachable!("wal: a record is damaged after the log was opened");
+                seedbed::reachable!("wal: a record is damaged after the log was opened");
                 log.mark_lost(index);
             }
         }

@@ -16,7 +16,7 @@
 //!    superseded, or before the first record. This step comes last because the mark with the first record may have been
 //!    in the page cache only; without the mark, removed files would leave a hole.
 
-use sim::{event, planted, reachable, sometimes};
+use seedbed::{event, planted, reachable, sometimes};
 
 use super::classify::{Facts, classify};
 use super::format::Name;

@@ -4,7 +4,7 @@
 //! otherwise the scan searches for the next valid header at each multiple of the alignment. A header is valid only at
 //! its own offset in its own segment, so a payload that looks like a header is not taken for one.
 
-use sim::{planted, reachable, sometimes};
+use seedbed::{planted, reachable, sometimes};
 
 use super::format;
 use super::format::{ALIGN, HEADER, Header, Kind, Name};

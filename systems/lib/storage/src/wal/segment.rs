@@ -13,8 +13,8 @@
 
 use std::rc::Rc;
 
-use sim::fs::{self, File, OpenOptions};
-use sim::planted;
+use seedbed::fs::{self, File, OpenOptions};
+use seedbed::planted;
 
 use super::format::{HEADER, Kind, Name};
 use super::{Location, format};

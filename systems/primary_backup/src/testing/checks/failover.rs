@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
-use sim::{NodeId, ensure, time};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
+use seedbed::{NodeId, ensure, time};
 
 use crate::events::Heard;
 use crate::notes::{Started, Stepped};
@@ -105,7 +105,7 @@ mod tests {
     /// The verdict at one second on a step from primary 0 and backup 1. Three servers were last seen at these
     /// milliseconds.
     fn verdict(seen: [u64; 3], next: Option<(u32, u32)>) -> String {
-        let run = sim::simulate(1, move |sim| {
+        let run = seedbed::simulate(1, move |sim| {
             let nodes = ["a", "b", "c"].map(|name| sim.node(name, || async {}));
             let server = |index: u32| Some(Server { node: nodes[index as usize], incarnation: 1 });
             let view = |number, (primary, backup)| View { number, primary: server(primary), backup: server(backup) };

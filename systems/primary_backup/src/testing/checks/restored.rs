@@ -1,10 +1,10 @@
 //! The invariant of state that a node gets from its disk or from another node. A missing part of it does harm only
 //! after further faults, which few runs have.
 
-use sim::check::Invariant;
-use sim::collections::Map;
-use sim::ensure;
-use sim::event::On;
+use seedbed::check::Invariant;
+use seedbed::collections::Map;
+use seedbed::ensure;
+use seedbed::event::On;
 
 use crate::notes::{Announced, Received, Sent, Started, Stepped};
 use crate::store::Store;
@@ -52,7 +52,7 @@ impl Invariant for StateRestored {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
+    use seedbed::event::note;
     use testkit::invariants::{at, violations_of};
 
     use super::*;

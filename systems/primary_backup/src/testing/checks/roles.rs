@@ -1,9 +1,9 @@
 //! The selectors by which scenarios aim faults at a role, and the protection of the last copy of the data.
 
-use sim::collections::Map;
-use sim::event::{Crashed, On};
-use sim::system::{Protect, Selector};
-use sim::{NodeId, time};
+use seedbed::collections::Map;
+use seedbed::event::{Crashed, On};
+use seedbed::system::{Protect, Selector};
+use seedbed::{NodeId, time};
 
 use crate::events::{Heard, Proposed, Ready, ViewDecided};
 use crate::view::{ALIVE_WINDOW, FAILURE_TIMEOUT};

@@ -1,9 +1,9 @@
 //! The invariants of safety: folds over the events.
 
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
-use sim::{NodeId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
+use seedbed::{NodeId, ensure};
 
 use crate::events::{Acked, Applied, BecamePrimary, Completed, ViewDecided};
 
@@ -121,11 +121,11 @@ mod tests {
 
     /// The number of violations that the invariant finds in events of (view, index, digest, confirmed).
     fn violations(events: &'static [(u64, u64, u64, bool)]) -> usize {
-        let run = sim::simulate(1, move |sim| {
+        let run = seedbed::simulate(1, move |sim| {
             sim.watch::<ReplicasAgree>();
             sim.node("a", move || async move {
                 for &(view, index, digest, confirmed) in events {
-                    sim::observe!(Applied { view, index, digest, confirmed });
+                    seedbed::observe!(Applied { view, index, digest, confirmed });
                 }
             });
             sim.run_for(std::time::Duration::from_millis(1));
@@ -149,7 +149,7 @@ mod tests {
     fn primary_and_backup_are_on_different_nodes() {
         let server = |incarnation| Some(Server { node: NodeId::new(0), incarnation });
         let view = View { number: 1, primary: server(1), backup: server(2) };
-        let history = vec![testkit::invariants::at(0, move || sim::observe!(ViewDecided::new(&view)))];
+        let history = vec![testkit::invariants::at(0, move || seedbed::observe!(ViewDecided::new(&view)))];
         assert_eq!(testkit::invariants::violations_of::<ViewOrder>(history), ["view-order:node"]);
     }
 

@@ -1,9 +1,9 @@
 //! Anti-entropy: see [`AntiEntropy`].
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
 
 use super::replicas::Replicas;
 use crate::notes::{Applied, ExchangeBegan, ExchangeEnded, Restored};

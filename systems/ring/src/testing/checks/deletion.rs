@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::On;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::On;
 
 use super::replicas::Replicas;
 use crate::members::Status;

@@ -1,11 +1,11 @@
 //! The checks of what clients did and saw.
 
+use seedbed::check::linearizable::{Operation, Outcome};
+use seedbed::check::sessions::{self, Access, Write};
+use seedbed::check::{Check, Finished, Verdict, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::history::{Op, OpClass};
 use serde::Serialize;
-use sim::check::linearizable::{Operation, Outcome};
-use sim::check::sessions::{self, Access, Write};
-use sim::check::{Check, Finished, Verdict, Violation};
-use sim::collections::{Map, Set};
-use sim::history::{Op, OpClass};
 
 /// An operation of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use sim::collections::{Map, Set};
-use sim::event::{Crashed, On};
-use sim::time::{self, Instant};
-use sim::{NodeId, fs};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Crashed, On};
+use seedbed::time::{self, Instant};
+use seedbed::{NodeId, fs};
 
 use crate::Params;
 use crate::notes::{Applied, Opening, Restored};

@@ -1,10 +1,10 @@
 //! State that is read from a disk: see [`RestoredState`].
 
 use kit::session::{RequestId, Seen, Session};
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::On;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::On;
 
 use super::replicas::watch_damage;
 use crate::members::Members;

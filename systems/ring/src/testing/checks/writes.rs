@@ -1,10 +1,10 @@
 //! Clients' writes and their dots: see [`UniqueWrites`].
 
 use kit::session::{RequestId, Session};
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::On;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::On;
 
 use super::replicas::watch_damage;
 use crate::notes::{Applied, Refused, Restored};

@@ -7,8 +7,8 @@ use raft::Index;
 use raft::testing::operator::{any, servers};
 use rsm::service::{Admin, Reply, Service};
 use rsm::{Outcome, PORT, Reads, Request, service};
-use sim::scenario::Diagnostic;
-use sim::{Client, NoArgs, NodeId, Time, always, rand, rpc, time};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, NoArgs, NodeId, Time, always, rand, rpc, time};
 
 use crate::Params;
 use crate::state::{Command, Numbers};
@@ -123,7 +123,7 @@ async fn operations(leader: u64, follower: u64, all: &[u64]) {
     expect!(admin(leader, Admin::Transfer(follower)), Reply::Begun);
     time::sleep(SETTLE).await;
     expect!(ask(follower, Request::Open), Reply::Done(Outcome::Opened(_)));
-    sim::reachable!("sequencer: each kind of request was sent");
+    seedbed::reachable!("sequencer: each kind of request was sent");
 }
 
 fn echo(len: usize) -> Command {
@@ -148,6 +148,6 @@ async fn admin(server: u64, request: Admin) -> Option<Reply<Numbers>> {
     rpc::call::<Service<Numbers>>(address(server), &service::Request::Admin(request), SETTLE).await.ok()
 }
 
-fn address(server: u64) -> sim::Addr {
+fn address(server: u64) -> seedbed::Addr {
     NodeId::new(server as u16).port(PORT)
 }

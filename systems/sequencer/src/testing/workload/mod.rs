@@ -9,8 +9,8 @@ use kit::retry::Route;
 use rsm::service::{Reply, Service};
 use rsm::testing::operator;
 use rsm::{Outcome, Request, service};
-use sim::models::{CounterOp, CounterRet};
-use sim::{Client, NoArgs, OpError, Time, always, rand, rpc, sometimes, task, time};
+use seedbed::models::{CounterOp, CounterRet};
+use seedbed::{Client, NoArgs, OpError, Time, always, rand, rpc, sometimes, task, time};
 
 use crate::Params;
 use crate::state::{Command, Numbers};

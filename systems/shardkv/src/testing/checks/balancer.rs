@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use sim::check::Violation;
-use sim::collections::Map;
-use sim::ensure;
+use seedbed::check::Violation;
+use seedbed::collections::Map;
+use seedbed::ensure;
 
 use crate::config::Config;
 use crate::load::Report;

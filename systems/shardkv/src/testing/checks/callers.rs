@@ -1,12 +1,12 @@
 //! What clients, operators and reporting leaders send and conclude, compared with the logs.
 
 use rsm::testing::FirstApply;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::{Moment, On};
-use sim::models::StoreRet;
-use sim::time::Instant;
-use sim::{NodeId, OpError, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::{Moment, On};
+use seedbed::models::StoreRet;
+use seedbed::time::Instant;
+use seedbed::{NodeId, OpError, ensure};
 
 use crate::controller::{Command, Refusal, Reply};
 use crate::events::{ReadServed, Served};

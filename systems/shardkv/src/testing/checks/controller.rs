@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use raft::events::BecameLeader;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
-use sim::{GroupId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
+use seedbed::{GroupId, ensure};
 
 use super::balancer::Balancer;
 use crate::config::{Cause, Config};

@@ -11,11 +11,11 @@ mod shards;
 pub use callers::{ChangedOnce, ClientRules, LoadCountedOnce};
 pub use controller::ControllerModel;
 use rsm::testing::FirstApply;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::On;
+use seedbed::{GroupId, ensure};
 pub use shards::ShardModel;
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::On;
-use sim::{GroupId, ensure};
 
 use crate::config::{Cause, fewest_moves};
 use crate::events::{

@@ -6,10 +6,10 @@ use std::time::Duration;
 use kv::store;
 use kv::store::Store;
 use rsm::{At, StateMachine};
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::On;
-use sim::{GroupId, ensure};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::On;
+use seedbed::{GroupId, ensure};
 
 use crate::config::Config;
 use crate::group::{Command, NotServed, Progress, Reply};

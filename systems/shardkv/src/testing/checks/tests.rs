@@ -5,8 +5,8 @@ use std::time::Duration;
 use kit::session::Latest;
 use kv::store;
 use rsm::At;
-use sim::event::note;
-use sim::{OpError, Time, observe, time};
+use seedbed::event::note;
+use seedbed::{OpError, Time, observe, time};
 
 use super::*;
 use crate::config::Config;
@@ -28,7 +28,7 @@ macro_rules! at {
 }
 
 fn rejects<I: Invariant>(history: Vec<Step>) -> bool {
-    let run = sim::simulate(1, move |sim| {
+    let run = seedbed::simulate(1, move |sim| {
         sim.watch::<I>();
         let servers = ["shard-1", "shard-2"]
             .map(|group| sim.node_in_group(group, SHARD, &format!("{group}-0"), std::future::pending::<()>));

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use kit::workload::Zipf;
 use rsm::testing::operator;
-use sim::collections::Map;
-use sim::event::note;
-use sim::models::{StoreOp, StoreRet};
-use sim::scenario::Diagnostic;
-use sim::{OpError, Time, always, observe, rand, time};
+use seedbed::collections::Map;
+use seedbed::event::note;
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::scenario::Diagnostic;
+use seedbed::{OpError, Time, always, observe, rand, time};
 
 use crate::client::Client;
 use crate::events::{Settled, Unaffected};
@@ -58,7 +58,7 @@ type Share = fn(&Mixed) -> f64;
 
 impl Mixed {
     /// Whether each argument has an effect. A share that is 0 asks for none.
-    pub(super) fn fits(cx: &sim::Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
+    pub(super) fn fits(cx: &seedbed::Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
         let default = Mixed::default();
         let is_set = |of: Share| of(&args) != of(&default) && of(&args) > 0.0;
         // Each of these shares is drawn only if those before it are not.
@@ -97,7 +97,7 @@ impl Mixed {
 const GRACE: Duration = Duration::from_millis(61);
 
 /// All operations; each value but the empty one is written once.
-pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
+pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let keys = Zipf::new(args.keys, args.zipf);
     let filler = ".".repeat(args.value_bytes);
@@ -138,7 +138,7 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
 
 /// Performs an operation, and records it for the checks.
 pub(super) async fn perform(
-    cx: &sim::Client<Params>,
+    cx: &seedbed::Client<Params>,
     client: &mut Client,
     op: StoreOp,
     anywhere: bool,
@@ -151,7 +151,7 @@ pub(super) async fn perform(
 }
 
 /// Retries an operation until it completes.
-async fn until_done(cx: &sim::Client<Params>, client: &mut Client, within: Duration, op: StoreOp) {
+async fn until_done(cx: &seedbed::Client<Params>, client: &mut Client, within: Duration, op: StoreOp) {
     while perform(cx, client, op.clone(), false, within).await.is_err() {
         time::sleep(Duration::from_millis(50)).await;
     }
@@ -181,7 +181,7 @@ impl Steady {
     }
 
     /// Whether the shard that moves exists, and another one has a key.
-    pub(super) fn fits(cx: &sim::Client<Params>, args: Steady) -> Result<(), Diagnostic> {
+    pub(super) fn fits(cx: &seedbed::Client<Params>, args: Steady) -> Result<(), Diagnostic> {
         let (shard, last) = (args.without, cx.params.shards - 1);
         Err(if shard > last {
             Diagnostic::error(format!("there is no shard {shard} to leave out"))
@@ -196,7 +196,7 @@ impl Steady {
 }
 
 /// Puts and gets of keys in shards that stay. Observes whether they took about as long while another shard moved.
-pub async fn steady(cx: sim::Client<Params>, args: Steady) {
+pub async fn steady(cx: seedbed::Client<Params>, args: Steady) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let moves = time::now() + args.move_after.duration();
     let keys = args.staying(&cx.params);
@@ -241,7 +241,7 @@ kit::args! {
 /// Reads and deletes every key. The first client then waits until all groups have adopted the latest configuration and
 /// hold exactly the shards that they own. There is no deadline: groups that do not converge after the faults have
 /// healed are a liveness failure.
-pub async fn settle(cx: sim::Client<Params>, args: Settle) {
+pub async fn settle(cx: seedbed::Client<Params>, args: Settle) {
     let mut client = Client::new(cx.params.clone());
     for at in 0..args.keys {
         let within = args.deadline.duration();

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use kit::workload::Zipf;
-use sim::models::StoreOp;
-use sim::scenario::Diagnostic;
-use sim::time::Instant;
-use sim::{Time, always, observe, rand, time};
+use seedbed::models::StoreOp;
+use seedbed::scenario::Diagnostic;
+use seedbed::time::Instant;
+use seedbed::{Time, always, observe, rand, time};
 
 use super::{key, perform};
 use crate::client::Client;
@@ -39,7 +39,7 @@ kit::args! {
 
 impl Skewed {
     /// Whether there are moves to judge, and the load on which the oracle relies.
-    pub(in crate::testing) fn fits(cx: &sim::Client<Params>, args: Skewed) -> Result<(), Diagnostic> {
+    pub(in crate::testing) fn fits(cx: &seedbed::Client<Params>, args: Skewed) -> Result<(), Diagnostic> {
         let why = if cx.params.moves_per_minute == 0 {
             Diagnostic::error("`skewed` judges moves by load, and there are none").help("set `moves_per_minute`")
         } else if cx.count < 2 {
@@ -61,7 +61,7 @@ impl Skewed {
 }
 
 /// Gets and puts of keys by Zipf's law. The first client makes no operations: it judges the controller's moves.
-pub async fn skewed(cx: sim::Client<Params>, args: Skewed) {
+pub async fn skewed(cx: seedbed::Client<Params>, args: Skewed) {
     if cx.index == 0 {
         return watch(&cx, &args).await;
     }
@@ -160,7 +160,7 @@ impl Offered {
 }
 
 /// Follows the configurations until the phase is over, judges them, and observes the balance of each.
-async fn watch(cx: &sim::Client<Params>, args: &Skewed) {
+async fn watch(cx: &seedbed::Client<Params>, args: &Skewed) {
     let (mut controller, began) = (groups::controller_client(&cx.params), time::now());
     let (report, busy) = (cx.params.report_interval.duration(), cx.params.hysteresis_percent as f64 / 100.0);
     let mut hottest = args.hottest(began);
@@ -217,7 +217,8 @@ mod tests {
     }
 
     fn objects(judge: impl FnOnce() + Send + 'static) -> bool {
-        let run = sim::simulate(1, |sim| sim.wait(sim.client("judge", async { judge() }), Duration::from_secs(1)).ok());
+        let run =
+            seedbed::simulate(1, |sim| sim.wait(sim.client("judge", async { judge() }), Duration::from_secs(1)).ok());
         !run.unwrap().failures.is_empty()
     }
 

@@ -4,8 +4,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use sim::check::linearizable::Outcome;
-use sim::{rand, time};
+use seedbed::check::linearizable::Outcome;
+use seedbed::{rand, time};
 
 use super::handle::ClientHandle;
 use super::lab::{ELECTION, Lab, Result, ensure, ms};

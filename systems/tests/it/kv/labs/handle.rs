@@ -5,9 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kv::client::Client;
-use sim::check::linearizable::{Model, Operation, Outcome};
-use sim::models::{self, StoreOp, StoreRet};
-use sim::{OpError, time};
+use seedbed::check::linearizable::{Model, Operation, Outcome};
+use seedbed::models::{self, StoreOp, StoreRet};
+use seedbed::{OpError, time};
 use testkit::transcript::Transcript;
 
 use super::lab::Result;

@@ -11,10 +11,10 @@ use kv::{Params, server};
 use raft::testing::checks::SameState;
 use raft::{Config, Term};
 use rsm::{PORT, Reads, Replica, service};
-use sim::check::linearizable::{Linearizability, Operation, Outcome, check};
-use sim::models::{self, StoreOp, StoreRet};
-use sim::net::LinkConfig;
-use sim::{Job, Latency, NodeId, Time};
+use seedbed::check::linearizable::{Linearizability, Operation, Outcome, check};
+use seedbed::models::{self, StoreOp, StoreRet};
+use seedbed::net::LinkConfig;
+use seedbed::{Job, Latency, NodeId, Time};
 use testkit::experiments::{self, Driver, simulation, value_of};
 pub(crate) use testkit::experiments::{Result, ensure, ms};
 

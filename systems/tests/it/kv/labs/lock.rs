@@ -1,6 +1,6 @@
 //! A lock made of compare-and-swap: nobody holds it while another does.
 
-use sim::time;
+use seedbed::time;
 
 use super::handle::ClientHandle;
 use super::lab::{Lab, LabConfig, Result, assert_detects, assert_holds, ensure, ms, servers};

@@ -1,6 +1,6 @@
 //! Each command is executed once, however often it is sent.
 
-use sim::{rand, time};
+use seedbed::{rand, time};
 
 use super::lab::{Lab, Result, assert_detects, assert_holds, ensure, ms, servers};
 

@@ -8,8 +8,8 @@ use raft::Id;
 use raft::membership::Membership;
 use raft::testing::operator::{MembershipArgs, TransferArgs};
 use rsm::testing::operator;
-use sim::Job;
-use sim::check::linearizable::Outcome;
+use seedbed::Job;
+use seedbed::check::linearizable::Outcome;
 
 use super::generic::{Generic, agree, client};
 use super::lab::{Lab, Result, assert_holds, ensure, ms, servers};

@@ -8,7 +8,7 @@ use kv::Params;
 use kv::store::{Command, Store};
 use rsm::service::{Reply, Service};
 use rsm::{PORT, Request, service};
-use sim::{NodeId, Time, rpc, time};
+use seedbed::{NodeId, Time, rpc, time};
 
 use super::handle::ClientHandle;
 use super::lab::{ELECTION, Lab, Result, assert_detects, assert_holds, ensure, ms, servers};

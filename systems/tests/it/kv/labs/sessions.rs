@@ -6,8 +6,8 @@ use kv::store;
 use kv::store::{Answer, Command, Query, Store};
 use rsm::service::{Reply, Service};
 use rsm::{Outcome, PORT, Request, StateMachine, service};
-use sim::models::{StoreOp, StoreRet};
-use sim::{Addr, OpError, Time, rpc, time};
+use seedbed::models::{StoreOp, StoreRet};
+use seedbed::{Addr, OpError, Time, rpc, time};
 
 use super::generic::agree;
 use super::handle::ClientHandle;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sim::time;
+use seedbed::time;
 
 use super::lab::{Lab, LabConfig, Result, assert_holds, servers};
 

@@ -3,8 +3,8 @@
 //! Messages take a millisecond, and so does a write. What a change of the protocol does to it shows in the snapshot's
 //! diff.
 
-use sim::fault::{Fault, InFlight};
-use sim::time;
+use seedbed::fault::{Fault, InFlight};
+use seedbed::time;
 use testkit::experiments::transcribe;
 
 use super::generic::agree;

@@ -7,8 +7,8 @@ use raft::core::{Core, Output, Persist, Restored};
 use raft::membership::Membership;
 use raft::messages::{Entry, HardState, Message, Payload, Position, SnapshotMeta};
 use raft::{Config, Id, Index, Term};
-use sim::collections::{Map, Set};
-use sim::seed::{Seed, Sequence};
+use seedbed::collections::{Map, Set};
+use seedbed::seed::{Seed, Sequence};
 
 /// The random choices of one run, from its seed alone.
 pub(crate) struct Rng(Sequence);
@@ -328,13 +328,13 @@ impl Cluster {
 }
 
 fn encode(applied: &[(Index, Bytes)]) -> Vec<u8> {
-    sim::codec::encode(&applied.iter().map(|(index, bytes)| (*index, bytes.to_vec())).collect::<Vec<_>>()).unwrap()
+    seedbed::codec::encode(&applied.iter().map(|(index, bytes)| (*index, bytes.to_vec())).collect::<Vec<_>>()).unwrap()
 }
 
 fn decode(state: &[u8]) -> Vec<(Index, Bytes)> {
     if state.is_empty() {
         return Vec::new();
     }
-    let applied: Vec<(Index, Vec<u8>)> = sim::codec::decode(state).unwrap();
+    let applied: Vec<(Index, Vec<u8>)> = seedbed::codec::decode(state).unwrap();
     applied.into_iter().map(|(index, bytes)| (index, Bytes::from(bytes))).collect()
 }

@@ -95,8 +95,8 @@ fn chaos(seed: u64) -> Cluster {
     cluster
 }
 
-#[sim::test(seeds = 200)]
-fn whatever_happens_servers_agree_and_go_on_when_all_is_healed(sim: &sim::Sim) {
+#[seedbed::test(seeds = 200)]
+fn whatever_happens_servers_agree_and_go_on_when_all_is_healed(sim: &seedbed::Sim) {
     let mut cluster = chaos(sim.seed());
     if !goes_on(&mut cluster) {
         for (id, server) in &cluster.servers {

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use raft::Index;
-use sim::{task, time};
+use seedbed::{task, time};
 
 use super::lab::{Kind, Lab, assert_detects, assert_holds, servers};
 use super::tester::{ELECTION, Result, Servers, ensure, ms};

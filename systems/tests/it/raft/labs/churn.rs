@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::net::LinkConfig;
-use sim::{Latency, Time, rand, time};
+use seedbed::net::LinkConfig;
+use seedbed::{Latency, Time, rand, time};
 
 use super::lab::{Lab, LabConfig, assert_detects, assert_holds, servers};
 use super::tester::{ELECTION, Result, Servers, ensure, ms};

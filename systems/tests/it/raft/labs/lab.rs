@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft::{Config, Index, Term};
-use sim::fault::Fault;
-use sim::fs::DiskConfig;
-use sim::net::{LinkConfig, LinkPatch};
-use sim::{Injected, Job, Latency, NodeId, Simulated, Time};
+use seedbed::fault::Fault;
+use seedbed::fs::DiskConfig;
+use seedbed::net::{LinkConfig, LinkPatch};
+use seedbed::{Injected, Job, Latency, NodeId, Simulated, Time};
 use testkit::experiments::{self, Driver, simulation, value_of};
 
 use super::record::Record;

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use raft::Term;
-use sim::collections::Map;
-use sim::fs::DiskConfig;
-use sim::{Latency, Time};
+use seedbed::collections::Map;
+use seedbed::fs::DiskConfig;
+use seedbed::{Latency, Time};
 
 use super::lab::{Lab, LabConfig, assert_detects, assert_holds, servers};
 use super::tester::{Result, ensure, ms};

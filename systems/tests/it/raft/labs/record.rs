@@ -1,7 +1,7 @@
 //! What the servers applied, and whether they agree about it.
 
 use raft::Index;
-use sim::collections::Set;
+use seedbed::collections::Set;
 
 /// What an entry says: a command, or nothing.
 pub(crate) type Content = Option<Vec<u8>>;

@@ -6,9 +6,9 @@ use std::rc::Rc;
 use raft::driver::{Apply, EmptyDisk, Options, Raft};
 use raft::membership::{Membership, NewMembers};
 use raft::{Config, Id, Index, Term};
+use seedbed::rpc::{Server, Service};
+use seedbed::{always, group, node, select};
 use serde::{Deserialize, Serialize};
-use sim::rpc::{Server, Service};
-use sim::{always, group, node, select};
 
 use super::record::{Content, Record};
 

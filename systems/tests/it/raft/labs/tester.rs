@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft::{Index, Term};
-use sim::collections::Map;
-use sim::{NodeId, rand, rpc, task, time};
+use seedbed::collections::Map;
+use seedbed::{NodeId, rand, rpc, task, time};
 pub(crate) use testkit::experiments::{Result, ensure, ms};
 
 use super::record::Record;

@@ -4,7 +4,7 @@
 
 use std::rc::Rc;
 
-use sim::task;
+use seedbed::task;
 use testkit::experiments::transcribe;
 
 use super::figure_8::{Then, figure_8};

@@ -90,7 +90,7 @@ fn an_editor_finds_documentation_and_defaults() {
 fn beyond(bound: &Value, step: i64) -> Option<Value> {
     match bound.as_str() {
         Some(duration) => {
-            let nanos = duration.parse::<sim::Time>().unwrap().nanos().checked_add_signed(step)?;
+            let nanos = duration.parse::<seedbed::Time>().unwrap().nanos().checked_add_signed(step)?;
             Some(format!("{nanos}ns").into())
         }
         None => Some(bound.as_u64()?.checked_add_signed(step)?.into()),

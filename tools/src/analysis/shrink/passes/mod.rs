@@ -18,7 +18,7 @@ mod settings;
 mod times;
 mod work;
 
-use sim::Report;
+use seedbed::Report;
 
 use super::case::Case;
 use crate::catalog::registry::Entry;

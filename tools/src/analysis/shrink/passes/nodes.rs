@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sim::system::NodeSpec;
+use seedbed::system::NodeSpec;
 use toml::{Table, Value};
 
 use super::{Context, Pass};

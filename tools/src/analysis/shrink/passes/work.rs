@@ -68,7 +68,7 @@ const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 
 
 impl Pass for Time {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let default = sim::scenario::RunTable::default().main.nanos();
+        let default = seedbed::scenario::RunTable::default().main.nanos();
         let now = case.section("run").get("main").and_then(nanos).unwrap_or(default);
         let shorter = LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(|ns| *ns < now);
         let with = |ns: u64| {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use sim::trace::Payload;
+use seedbed::trace::Payload;
 
 use super::Narrator;
 use super::message::truncated;

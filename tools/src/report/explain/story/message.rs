@@ -1,6 +1,6 @@
 //! The parts of a message that a story mentions.
 
-use sim::trace::{Data, Message};
+use seedbed::trace::{Data, Message};
 
 /// The length limit of a message in a sentence.
 const MAX_CHARS: usize = 100;

@@ -23,9 +23,9 @@ mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim::Stamp;
-use sim::history::Line;
-use sim::trace::Kind;
+use seedbed::Stamp;
+use seedbed::history::Line;
+use seedbed::trace::Kind;
 
 use super::linearization::escaped;
 use crate::exec::recording::Recording;

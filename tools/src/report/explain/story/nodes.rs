@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim::trace::{Data, FaultClass, Kind, Payload, Preemption};
+use seedbed::trace::{Data, FaultClass, Kind, Payload, Preemption};
 
 use super::message::{body_text, truncated, walk};
 use super::{Narrator, Sentence};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim::Stamp;
-use sim::history::{Ended, Line};
-use sim::trace::{Data, Kind, Payload, Record};
+use seedbed::Stamp;
+use seedbed::history::{Ended, Line};
+use seedbed::trace::{Data, Kind, Payload, Record};
 
 use super::message::{body, carrier, list, numbers, truncated};
 use super::{Narrator, Sentence};

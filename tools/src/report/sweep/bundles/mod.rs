@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use sim::Report;
+use seedbed::Report;
 use tempfile::TempDir;
 use twox_hash::XxHash3_64;
 
@@ -342,19 +342,19 @@ mod tests {
 
     struct Idle;
 
-    impl sim::System for Idle {
-        type Params = sim::NoArgs;
-        fn describe(m: &mut sim::Manifest<Self>) {
+    impl seedbed::System for Idle {
+        type Params = seedbed::NoArgs;
+        fn describe(m: &mut seedbed::Manifest<Self>) {
             m.name("idle", "A server that does nothing.").role("server", async |_| {});
         }
-        fn build(&self, _: &sim::NoArgs, cluster: &mut sim::Cluster) {
+        fn build(&self, _: &seedbed::NoArgs, cluster: &mut seedbed::Cluster) {
             cluster.nodes("server", 1);
         }
     }
 
     #[test]
     fn a_run_that_ends_its_process_is_not_made_again() {
-        let systems: [Box<dyn sim::DynSystem>; 1] = [Box::new(Idle)];
+        let systems: [Box<dyn seedbed::DynSystem>; 1] = [Box::new(Idle)];
         let registry = Registry::new(&systems);
         let out = tempfile::tempdir().unwrap();
         let path = out.path().join("idle.toml");

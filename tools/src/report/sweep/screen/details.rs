@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use comfy_table::{Cell, Color};
 use owo_colors::OwoColorize;
-use sim::fault::Fault as Kind;
-use sim::scenario::{DECLARED, KNOWN};
+use seedbed::fault::Fault as Kind;
+use seedbed::scenario::{DECLARED, KNOWN};
 
 use super::{colored, numbers};
 use crate::base::text;

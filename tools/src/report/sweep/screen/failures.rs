@@ -1,7 +1,7 @@
 //! What went wrong in a sweep: bugs, unmet expectations, planted bugs, and failures of the harness.
 
 use owo_colors::OwoColorize;
-use sim::Stamp;
+use seedbed::Stamp;
 
 use crate::base::text::{self, count};
 use crate::report::file_systems;

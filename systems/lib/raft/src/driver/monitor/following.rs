@@ -1,6 +1,6 @@
 //! The rules for a follower's log (Figure 2, AppendEntries; Figure 13).
 
-use sim::always;
+use seedbed::always;
 
 use crate::Index;
 use crate::core::Core;
@@ -54,7 +54,8 @@ fn has(log: &Log, position: Position) -> bool {
     position.index < log.snapshot().last.index || log.contains(position)
 }
 
-/// [`Core::installed`]: the entries after a snapshot stay exactly if the log has its last entry (Figure 13, steps 6 and 7).
+/// [`Core::installed`]: the entries after a snapshot stay exactly if the log has its last entry (Figure 13, steps 6 and
+/// 7).
 pub(crate) fn installed(core: &mut Core, meta: SnapshotMeta) -> bool {
     let log = core.log();
     let expected = match has(log, meta.last) {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use sim::{always, sometimes};
+use seedbed::{always, sometimes};
 
 use super::is_quorum;
 use crate::core::{Core, Output};

@@ -26,7 +26,7 @@ use std::mem::discriminant;
 
 use following::LogBefore;
 use leading::Leading;
-use sim::{GroupId, always, observe};
+use seedbed::{GroupId, always, observe};
 use voting::{Before, Voting};
 
 use crate::core::{Core, Output, Role};

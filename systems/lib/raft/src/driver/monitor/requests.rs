@@ -1,7 +1,7 @@
 //! Requests to a leader, each compared with its result.
 
 use bytes::Bytes;
-use sim::{always, sometimes};
+use seedbed::{always, sometimes};
 
 use crate::core::Core;
 use crate::leader::ProposeError;
@@ -9,8 +9,8 @@ use crate::membership::{ChangeError, NewMembers};
 use crate::messages::{Entry, Payload};
 use crate::{Id, Index, Term};
 
-/// [`Core::propose`]: a leader refuses a command during a transfer, and exactly if its uncommitted commands would exceed the limit. The
-/// first entry of a term is exempt.
+/// [`Core::propose`]: a leader refuses a command during a transfer, and exactly if its uncommitted commands would
+/// exceed the limit. The first entry of a term is exempt.
 pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), ProposeError> {
     let (log, limit) = (core.log(), core.config.max_uncommitted_bytes);
     let size = |entry: &Entry| if let Payload::Command(bytes) = &entry.payload { bytes.len() } else { 0 };
@@ -30,7 +30,8 @@ pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), 
     result
 }
 
-/// [`Core::change_membership`]: an accepted change is the only one, promotes no lagging server, and leads to the requested membership.
+/// [`Core::change_membership`]: an accepted change is the only one, promotes no lagging server, and leads to the
+/// requested membership.
 pub(crate) fn change_membership(core: &mut Core, target: &NewMembers) -> Result<Index, ChangeError> {
     let (log, old) = (core.log(), core.membership());
     let is_settled = log.membership_index() <= log.commit_index() && log.term(log.commit_index()) == Some(core.term());

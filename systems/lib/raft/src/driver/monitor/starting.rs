@@ -1,6 +1,6 @@
 //! The rules for the state with which a server starts.
 
-use sim::{always, rand};
+use seedbed::{always, rand};
 
 use crate::config::Config;
 use crate::core::{Core, Restored};

@@ -1,7 +1,7 @@
 //! The rules for terms and votes (Figure 2), pre-votes (thesis, section 9.6) and disruptive servers (thesis, section
 //! 4.2.3).
 
-use sim::{always, sometimes};
+use seedbed::{always, sometimes};
 
 use super::{is_quorum, may_campaign};
 use crate::core::{Core, Role};

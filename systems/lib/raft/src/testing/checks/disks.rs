@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
-use sim::{NodeId, fs};
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
+use seedbed::{NodeId, fs};
 
 use super::memberships::{Memberships, Voters};
 use crate::driver::position_in;
@@ -93,7 +93,7 @@ impl Invariant for CommittedOnDisks {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, at, committed, violations_of};

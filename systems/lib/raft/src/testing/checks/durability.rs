@@ -1,10 +1,10 @@
 //! The state of each server: votes, terms, indexes and durable entries must survive crashes and never go back.
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::{Booted, Crashed, On};
-use sim::fs::{self, Loss};
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::{Booted, Crashed, On};
+use seedbed::fs::{self, Loss};
 use storage::snapshot;
 
 use crate::events::{Acted, Appended, BecameLeader, Committed, Compacted, Installed, LogLost, Restored, Voted, Wrote};
@@ -210,7 +210,7 @@ impl Invariant for Durability {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, appended, at, committed, violations_of};

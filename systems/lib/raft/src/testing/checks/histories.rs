@@ -1,6 +1,6 @@
 //! Events for the tests of the checks.
 
-use sim::observe;
+use seedbed::observe;
 pub(super) use testkit::invariants::{EventSequence, at, violations_of};
 
 use crate::events::{Appended, Committed};

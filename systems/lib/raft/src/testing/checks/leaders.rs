@@ -1,10 +1,10 @@
 //! Election Safety and Leader Completeness, and the selector `leader`.
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::{Crashed, On};
-use sim::system::Selector;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::{Crashed, On};
+use seedbed::system::Selector;
 
 use crate::events::{Appended, BecameLeader, Committed, Installed, Restored};
 
@@ -105,7 +105,7 @@ impl Selector for Leader {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, appended, at, committed, violations_of};

@@ -1,9 +1,9 @@
 //! A leader and a single follower: fast backup of `nextIndex`, and the target of a leadership transfer.
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
 
 use crate::events::{Installed, NextIndexDecreased, Restored, TimeoutNowSent, Wrote};
 
@@ -73,7 +73,7 @@ impl Invariant for TransferTargetUpToDate {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, at, violations_of};

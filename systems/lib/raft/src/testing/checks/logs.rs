@@ -1,9 +1,9 @@
 //! Leader Append-Only, Log Matching and State Machine Safety (Figure 3).
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::{Booted, On};
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::{Booted, On};
 
 use crate::events::{Appended, Applied, Installed, Restored};
 use crate::messages::Position;
@@ -115,7 +115,7 @@ impl Invariant for StateMachineSafety {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, appended, at, violations_of};
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn a_snapshot_ends_with_an_applied_entry() {
         for (index, term, violations) in [(0, 0, 0), (1, 2, 0), (1, 1, 1), (2, 2, 1), (2, 0, 1)] {
-            let loads = move || sim::event::note(SnapshotLoaded(Position { index, term }));
+            let loads = move || seedbed::event::note(SnapshotLoaded(Position { index, term }));
             let history = vec![at(0, || observe!(Applied { index: 1, term: 2, hash: 0 })), at(1, loads)];
             assert_eq!(
                 violations_of::<StateMachineSafety>(history),

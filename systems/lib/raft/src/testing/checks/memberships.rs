@@ -1,7 +1,7 @@
 //! The memberships in each server's log, rebuilt from its entries, independently of the server's own view.
 
-use sim::NodeId;
-use sim::collections::Map;
+use seedbed::NodeId;
+use seedbed::collections::Map;
 
 /// A membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

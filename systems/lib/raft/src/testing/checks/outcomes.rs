@@ -1,8 +1,8 @@
 //! The replies to proposals.
 
-use sim::check::Invariant;
-use sim::ensure;
-use sim::event::On;
+use seedbed::check::Invariant;
+use seedbed::ensure;
+use seedbed::event::On;
 
 use crate::Term;
 use crate::events::Applied;
@@ -43,8 +43,8 @@ impl Invariant for CertainOutcomes {
 
 #[cfg(test)]
 mod tests {
-    use sim::event::note;
-    use sim::observe;
+    use seedbed::event::note;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{at, violations_of};

@@ -1,9 +1,9 @@
 //! Protection from faults: see [`MajorityOfDisks`].
 
-use sim::collections::Set;
-use sim::event::On;
-use sim::system::Protect;
-use sim::{GroupId, NodeId};
+use seedbed::collections::Set;
+use seedbed::event::On;
+use seedbed::system::Protect;
+use seedbed::{GroupId, NodeId};
 
 use crate::events::{LogLost, Members};
 

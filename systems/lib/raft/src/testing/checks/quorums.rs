@@ -1,8 +1,8 @@
 //! Quorums: leaders have one, and successive memberships have no disjoint ones.
 
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::event::On;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::event::On;
 
 use super::memberships::{Memberships, Voters};
 use crate::events::{Appended, BecameLeader, Members, MembersApplied, Voted};
@@ -76,7 +76,7 @@ impl Invariant for Quorums {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, at, violations_of};

@@ -1,9 +1,9 @@
 //! Read indexes: see [`FreshReads`].
 
-use sim::NodeId;
-use sim::check::{Invariant, Violation};
-use sim::collections::Map;
-use sim::event::On;
+use seedbed::NodeId;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::Map;
+use seedbed::event::On;
 
 use crate::events::{Committed, ReadIndexReceived, ReadIndexRequested};
 
@@ -38,7 +38,7 @@ impl Invariant for FreshReads {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, at, committed, violations_of};

@@ -1,9 +1,9 @@
 //! Replicated states: see [`SameState`].
 
-use sim::check::{Invariant, Violation};
-use sim::collections::{Map, Set};
-use sim::ensure;
-use sim::event::On;
+use seedbed::check::{Invariant, Violation};
+use seedbed::collections::{Map, Set};
+use seedbed::ensure;
+use seedbed::event::On;
 
 use crate::events::State;
 use crate::notes::SnapshotState;
@@ -46,7 +46,7 @@ impl Invariant for SameState {
 
 #[cfg(test)]
 mod tests {
-    use sim::observe;
+    use seedbed::observe;
 
     use super::*;
     use crate::testing::checks::histories::{EventSequence, at, violations_of};
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_gives_the_state_that_was_written() {
-        let state = |hash, is_loaded| move || sim::event::note(SnapshotState { index: 3, hash, is_loaded });
+        let state = |hash, is_loaded| move || seedbed::event::note(SnapshotState { index: 3, hash, is_loaded });
         let history = |hash| -> EventSequence { vec![at(0, state(7, false)), at(1, state(hash, true))] };
         assert!(violations_of::<SameState>(history(7)).is_empty());
         assert_eq!(violations_of::<SameState>(history(8)), ["same-state:loaded"]);
