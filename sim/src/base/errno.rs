@@ -19,6 +19,13 @@ impl From<io::Error> for Errno {
     }
 }
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+impl From<platform::loader::BadAddress> for Errno {
+    fn from(_: platform::loader::BadAddress) -> Errno {
+        Errno(libc::EFAULT)
+    }
+}
+
 impl fmt::Display for Errno {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         io::Error::from(*self).fmt(f)

@@ -43,7 +43,7 @@ pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHoo
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
         Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
         Fault::Terminate(nodes) => {
-            let has_no_server = |node: &NodeId| !world::processes(*node).iter().any(|process| process.terminate());
+            let has_no_server = |node: &NodeId| !world::programs(*node).iter().any(|process| process.terminate());
             world::crash(&nodes.iter().copied().filter(has_no_server).collect::<Vec<_>>(), Crash::Process);
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),

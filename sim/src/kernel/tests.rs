@@ -3,15 +3,29 @@
 use std::panic::Location;
 use std::task::Waker;
 
+use platform::waker::{VTable, WakeByToken};
+
 use super::*;
 use crate::base::seed::Draw;
 use crate::base::slab::Id;
 
 const NODE: NodeId = NodeId::new(0);
 
+/// No waker of this kind is ever made, so all wakers are foreign to the kernel.
+struct Unused;
+
+static UNUSED: VTable = VTable::new::<Unused>();
+
+impl WakeByToken for Unused {
+    fn wake(_: usize) {}
+
+    fn on_clone() -> &'static VTable {
+        &UNUSED
+    }
+}
+
 fn kernel() -> Kernel {
-    // The null pointer of `Waker::noop` belongs to run 0, so that waker is foreign.
-    let mut kernel = Kernel::new(Seed(1), Wakers { vtable: Waker::noop().vtable(), run: 1 });
+    let mut kernel = Kernel::new(Seed(1), Wakers { vtable: &UNUSED, run: 1 });
     kernel.configure(Policy::Fifo, CpuModel::default());
     kernel.add_cpu();
     kernel.start_cpu(NODE);

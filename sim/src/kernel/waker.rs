@@ -1,10 +1,11 @@
 //! Wakers without allocation: a waker *is* the id of its task.
 //!
-//! The data pointer holds slot, generation and run, packed into 64 bits, and points to nothing. A clone is a copy, and
-//! a drop does nothing. A waker that outlives its task, its run or its thread finds no such task, and its wake is
-//! ignored.
+//! The token of a waker holds the slot and the generation of the task, and the number of the run. A waker that outlives
+//! its task, its run or its thread finds no such task, and its wake is ignored.
 
-use std::task::{RawWakerVTable, Waker};
+use std::task::Waker;
+
+use platform::waker::VTable;
 
 use super::Kernel;
 use super::tasks::{DeferredDrop, TaskId};
@@ -18,31 +19,31 @@ const MASK: u64 = (1 << BITS) - 1;
 #[derive(Clone, Copy)]
 pub(crate) struct Wakers {
     /// Comes from the owner of the kernel, since a wake must find the kernel.
-    pub vtable: &'static RawWakerVTable,
+    pub vtable: &'static VTable,
     /// Distinguishes this run's wakers from those of other runs.
     pub run: u16,
 }
 
 impl Wakers {
-    /// The data pointer of a task's waker.
+    /// The token of a task's waker.
     #[inline]
-    pub(crate) fn pack(self, task: TaskId) -> *const () {
+    pub(crate) fn pack(self, task: TaskId) -> usize {
         assert!(u64::from(task.slot()) <= MASK);
         let bits = u64::from(task.slot()) | u64::from(task.generation()) << BITS | u64::from(self.run) << (2 * BITS);
-        std::ptr::without_provenance(bits as usize)
+        bits as usize
     }
 
-    /// The task of a data pointer, if the task belongs to this run.
+    /// The task of a token, if the task belongs to this run.
     #[inline]
-    pub(crate) fn unpack(self, data: *const ()) -> Option<TaskId> {
-        let bits = data.addr() as u64;
+    pub(crate) fn unpack(self, token: usize) -> Option<TaskId> {
+        let bits = token as u64;
         (bits >> (2 * BITS) == u64::from(self.run))
             .then_some(TaskId::new((bits & MASK) as u32, (bits >> BITS & MASK) as u32))
     }
 
     #[inline]
     fn task_of(self, waker: &Waker) -> Option<TaskId> {
-        if std::ptr::eq(waker.vtable(), self.vtable) { self.unpack(waker.data()) } else { None }
+        self.unpack(self.vtable.token_of(waker)?)
     }
 
     /// Keeps a borrowed waker.

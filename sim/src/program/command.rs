@@ -5,13 +5,17 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use loader::LoadError;
+use platform::loader::LoadError;
 
 use super::Executables;
 use super::executable::file_name;
 use crate::api::node;
 use crate::base::Failure;
-use crate::linux::{End, Process, Root, Spawn, assertions};
+use crate::linux::exec;
+use crate::linux::machine::files::Root;
+use crate::linux::monitor::{assertions, failures};
+use crate::linux::process::{ExitStatus, Process, Spawn};
+use crate::trace::OutputStream;
 use crate::world::{self, Crash};
 
 /// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
@@ -172,7 +176,7 @@ impl Program {
     }
 
     /// As [`serve`](Program::serve), with a function that [watches](Child::watch) the output.
-    pub async fn serve_watched(mut self, watcher: impl Fn(&str, bool) + 'static) {
+    pub async fn serve_watched(mut self, watcher: impl Fn(&str, OutputStream) + 'static) {
         self.0.is_read = false;
         let talk = async |child: &mut Child| {
             child.watch(watcher);
@@ -189,10 +193,10 @@ impl Program {
         talk(&mut child).await;
         if let Some(process) = &child.0 {
             match process.ended().await {
-                End::Exited(0 | 143) | End::Signaled(libc::SIGTERM) if process.is_terminating() => {
+                ExitStatus::Exited(0 | 143) | ExitStatus::Signaled(libc::SIGTERM) if process.is_terminating.get() => {
                     world::crash(&[node::this()], Crash::Process);
                 }
-                end => process.fail_ended(end),
+                status => failures::fail_ended(process, status),
             }
         }
         pending().await
@@ -214,7 +218,7 @@ impl Program {
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
         let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
             (self.0.path, self.0.root) = (path, Root { folder: root, unread });
-            Process::spawn(self.0)
+            exec::spawn(self.0)
         });
         let fail = |why| {
             if let LoadError::Machine(why) = why {
@@ -238,24 +242,30 @@ pub struct Child(Option<Rc<Process>>);
 impl Child {
     /// Writes a line to standard input, and adds the line break. It never blocks.
     pub fn write_line(&mut self, line: &str) {
-        self.0.iter().for_each(|process| process.feed(Some(&[line.as_bytes(), b"\n"].concat())));
+        if let Some(process) = &self.0
+            && let Some(input) = &*process.input.borrow()
+        {
+            input.push(&[line.as_bytes(), b"\n"].concat());
+        }
     }
 
-    /// Calls a function with each further line of output, without its colours, and with whether it is of standard
-    /// error. The call happens inside of the program's `write`. So a fault that it triggers comes before the thread's
+    /// Calls a function with each further line of output, without its colours, and with the stream that has it.
+    /// The call happens inside of the program's `write`. So a fault that it triggers comes before the thread's
     /// next step, and an operation that it records begins before its request is sent.
     ///
     /// The JSON lines of `setup_complete` and `send_event` of [Antithesis' SDK](super#assertions) come too, as if they
     /// were of standard error.
-    pub fn watch(&mut self, watcher: impl Fn(&str, bool) + 'static) {
+    pub fn watch(&mut self, watcher: impl Fn(&str, OutputStream) + 'static) {
         if let Some(process) = &self.0 {
-            process.watch(Some(Rc::new(watcher)));
+            process.console.watcher.replace(Some(Rc::new(watcher)));
         }
     }
 
     /// Closes standard input.
     pub fn close_stdin(&mut self) {
-        self.0.iter().for_each(|process| process.feed(None));
+        if let Some(process) = &self.0 {
+            process.input.take();
+        }
     }
 
     /// The next line of standard output, without its line break; `None` once the program has ended. Cancel-safe.
@@ -267,8 +277,8 @@ impl Child {
     /// Waits for the end, and returns the exit code, or 128 plus the number of the signal. Cancel-safe.
     pub async fn wait(&mut self) -> i32 {
         match self.process().await.ended().await {
-            End::Exited(code) => code.into(),
-            End::Signaled(signal) => 128 + signal,
+            ExitStatus::Exited(code) => code.into(),
+            ExitStatus::Signaled(signal) => 128 + signal,
         }
     }
 
@@ -280,7 +290,9 @@ impl Child {
     pub fn signal(&self, signal: i32) {
         assert!((1..=64).contains(&signal), "a signal has a number from 1 to 64, found {signal}");
         assert!(signal != libc::SIGSTOP, "a program cannot be stopped by a signal: use the fault `pause`");
-        self.0.iter().for_each(|process| process.send(signal));
+        if let Some(process) = &self.0 {
+            process.send(signal);
+        }
     }
 
     /// Without a process the run has failed, or the node has crashed.
@@ -293,8 +305,8 @@ impl Drop for Child {
     fn drop(&mut self) {
         if let Some(process) = &self.0 {
             // The watcher must not get half a line.
-            process.watch(None);
-            process.end(End::Signaled(libc::SIGKILL));
+            process.console.watcher.take();
+            process.end(ExitStatus::Signaled(libc::SIGKILL));
         }
     }
 }

@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+use crate::{linux::monitor::backtraces, linux::process::Thread, world::Passthrough};
+
 /// A thread of a program, in the middle of a system call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunningThread {
@@ -14,8 +17,14 @@ pub struct RunningThread {
 /// The thread whose call the simulator is answering, if there is one. It has no effect on the run.
 pub fn running_thread() -> Option<RunningThread> {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    if let Some((backtrace, objects)) = crate::linux::Thread::running().and_then(|thread| thread.inspect()) {
-        return Some(RunningThread { backtrace, objects });
+    if let Some(thread) = Thread::running() {
+        let _passthrough = Passthrough::begin();
+        let objects = thread.process.memory.space()?.objects();
+        let frames = backtraces::show(&backtraces::frames(&thread));
+        return Some(RunningThread {
+            backtrace: format!("{} of {}{frames}", thread.title(), thread.process.name()),
+            objects,
+        });
     }
     None
 }
@@ -24,7 +33,9 @@ pub fn running_thread() -> Option<RunningThread> {
 /// It has no effect on the run.
 pub fn stop_debugger() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    if let Some(thread) = crate::linux::Thread::running() {
-        thread.stop_debugger();
+    if let Some(thread) = Thread::running()
+        && let Some(space) = thread.process.memory.space()
+    {
+        thread.context().stop_debugger(&space);
     }
 }

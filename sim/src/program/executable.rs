@@ -111,7 +111,7 @@ impl Executable {
 
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
-        loader::check_platform().map_err(|error| ExecutableError(error.to_string()))?;
+        platform::loader::check_platform().map_err(|error| ExecutableError(error.to_string()))?;
         let path = match &self.source {
             Source::Cargo(folder, bin) => super::cargo::build(folder, bin)?,
             Source::Tests(folder, flags) => {
@@ -127,7 +127,7 @@ impl Executable {
         };
         // Libraries are searched beside the file itself, not beside a link to it.
         let path = path.canonicalize().unwrap_or(path);
-        crate::linux::Process::open(&crate::linux::Root::default(), &path)
+        crate::linux::exec::Binary::open(&crate::linux::machine::files::Root::default(), &path)
             .map_err(|error| ExecutableError(error.to_string()))?;
         Ok(path)
     }

@@ -26,7 +26,7 @@
 //! # System calls
 //!
 //! A call is answered, declined with an errno that Linux could give too, or refused, which fails the run. None reaches
-//! the machine. `sim/src/linux/table.rs` lists each call.
+//! the machine. `sim/linux/src/syscalls/table.rs` lists each call.
 //!
 //! | family | answered | declined | refused |
 //! |---|---|---|---|

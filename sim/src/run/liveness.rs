@@ -70,7 +70,7 @@ fn programs(clients: &[NodeId]) -> String {
     });
     let nodes = clients.iter().take(MAX_PROGRAMS / 2).chain(&others);
     let processes =
-        nodes.flat_map(|&node| world::processes(node).into_iter().filter_map(move |process| process.describe(node)));
+        nodes.flat_map(|&node| world::programs(node).into_iter().filter_map(move |process| process.describe(node)));
     // A server that is restarted again and again is mostly down, and has no threads to show.
     let exits: Vec<String> = world::with(|world| {
         let exits = world.nodes.iter().filter_map(|node| node.last_exit.as_ref());

@@ -142,7 +142,7 @@ impl<'a> Prepared<'a> {
     /// Shows the invariants what servers have printed last without a line break, which they would otherwise never see.
     fn end_lines(&self) {
         for node in (0..self.nodes.len() as u16).map(NodeId::new) {
-            for process in world::processes(node).into_iter().filter(|process| process.has_abandoned_line()) {
+            for process in world::programs(node).into_iter().filter(|process| process.has_abandoned_line()) {
                 let (ending, deadline) = (process.clone(), world::now() + self.run.plan.run.quiet.nanos());
                 let task = async move {
                     ending.end_line();

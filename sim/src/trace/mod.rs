@@ -7,6 +7,6 @@ pub(crate) mod record;
 pub(crate) mod segment;
 
 pub use crate::base::data::{Data, Fields, Name, Named};
-pub use payload::{Down, Event, Fault, FaultClass, Message, Payload, Preemption, Stream, Task};
+pub use payload::{Down, Event, Fault, FaultClass, Message, OutputStream, Payload, Preemption, Task};
 pub use record::{Kind, Record, Recorder, Sink};
 pub use segment::Segment;

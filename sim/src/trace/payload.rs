@@ -46,7 +46,7 @@ pub enum Payload {
     /// A program printed a line.
     Output {
         /// Where it printed the line.
-        stream: Stream,
+        stream: OutputStream,
         /// The line, without its end.
         line: String,
     },
@@ -153,7 +153,7 @@ pub struct Event {
 
 /// An output stream of a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stream {
+pub enum OutputStream {
     /// Standard output.
     Stdout,
     /// Standard error.

@@ -103,7 +103,8 @@ impl World {
                         self.next_window();
                     }
                     self.std_clock.set(self.kernel.now);
-                    return Next::Poll(future, waker::of_current(&self.kernel, spins));
+                    let waker = if spins { waker::of_spinning(&self.kernel) } else { waker::of_current(&self.kernel) };
+                    return Next::Poll(future, waker);
                 }
                 Step::Deliver(message) => {
                     if let Some(waker) = self.deliver(message.cast()) {

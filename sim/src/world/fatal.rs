@@ -1,7 +1,5 @@
 //! Failures that end the process of a run. No report can follow, so each failure is one line on stderr.
 
-#![allow(unsafe_code)]
-
 use std::fmt::Display;
 use std::sync::OnceLock;
 
@@ -52,22 +50,14 @@ pub(crate) fn running() -> String {
 pub(crate) fn report(signature: &str, text: &str) {
     // Earlier output may have stopped in the middle of a line.
     let line = format!(" \n{FATAL_PREFIX}{signature}] {}\n", text.replace('\n', " "));
-    let mut rest = line.as_bytes();
-    while !rest.is_empty() {
-        // SAFETY: pointer and length are those of a slice.
-        match unsafe { libc::write(libc::STDERR_FILENO, rest.as_ptr().cast(), rest.len()) } {
-            written @ 1.. => rest = &rest[written as usize..],
-            _ => return,
-        }
-    }
+    platform::fatal::write_to_stderr(line.as_bytes());
 }
 
 /// Reports, and ends the process with code 1 without running any handler.
 pub(crate) fn exit(signature: &str, text: &str) -> ! {
     let _passthrough = Passthrough::begin();
     report(signature, text);
-    // SAFETY: the function has no preconditions.
-    unsafe { libc::_exit(1) }
+    platform::fatal::exit(1)
 }
 
 /// Ends the process from a signal handler. The line is the running task, `predicate`, and the interrupted source line.

@@ -63,7 +63,7 @@ pub(crate) use events::{
 };
 pub(crate) use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
-pub(crate) use nodes::{Process, RoleMain, processes};
+pub(crate) use nodes::{RoleMain, RunningProgram, programs};
 pub(crate) use outputs::Outputs;
 pub(crate) use panics::guarded;
 

@@ -16,7 +16,7 @@ use crate::kernel::BoxFuture;
 pub(crate) type RoleMain = Rc<dyn Fn() -> BoxFuture>;
 
 /// A program that runs on a node, as faults and failures see it. Call its methods with the world released.
-pub(crate) trait Process {
+pub(crate) trait RunningProgram {
     /// Asks it to stop if it is the node's server, and says whether it is.
     fn terminate(&self) -> bool;
 
@@ -31,8 +31,8 @@ pub(crate) trait Process {
 }
 
 /// The programs that run on a node.
-pub(crate) fn processes(node: NodeId) -> Vec<Rc<dyn Process>> {
-    super::with(|world| world.node(node).processes.iter().filter_map(Weak::upgrade).collect())
+pub(crate) fn programs(node: NodeId) -> Vec<Rc<dyn RunningProgram>> {
+    super::with(|world| world.node(node).programs.iter().filter_map(Weak::upgrade).collect())
 }
 
 /// A node, apart from its CPU and its disk.
@@ -57,7 +57,7 @@ pub(crate) struct Node {
     /// The values of `node_local!`, by the address of their variable.
     pub locals: Vec<(usize, Rc<dyn Any>)>,
     /// Its tasks own them.
-    pub processes: Vec<Weak<dyn Process>>,
+    pub programs: Vec<Weak<dyn RunningProgram>>,
 }
 
 impl Node {
@@ -104,7 +104,7 @@ impl World {
             random: self.seed.key(Purpose::Node, name),
             draws: 0,
             locals: Vec::new(),
-            processes: Vec::new(),
+            programs: Vec::new(),
         });
         self.kernel.add_cpu();
         self.net.add_node(name);

@@ -1,57 +1,68 @@
-//! The vtable of task wakers. Its functions act on the world of the calling thread, and do nothing without a world.
+//! The wakers of tasks. They act on the world of the calling thread, and do nothing without a world.
 
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::task::{RawWaker, RawWakerVTable, Waker};
+use std::task::Waker;
+
+use platform::waker::{VTable, WakeByToken};
 
 use super::{Passthrough, caller, context, try_with};
 use crate::kernel::{Kernel, Wakers};
 
-static VTABLE: RawWakerVTable = RawWakerVTable::new(clone, wake, wake, |_| {});
-/// As [`VTABLE`], and notes the source line that clones or wakes the waker.
-static LOCATING: RawWakerVTable = RawWakerVTable::new(clone_locating, wake_locating, wake_locating, |_| {});
+static PLAIN: VTable = VTable::new::<Plain>();
+static LOCATING: VTable = VTable::new::<Locating>();
 
 /// Distinguishes the wakers of different runs. Its value affects nothing else.
 static RUNS: AtomicU16 = AtomicU16::new(0);
 
 pub(super) fn of_new_run() -> Wakers {
-    Wakers { vtable: &VTABLE, run: RUNS.fetch_add(1, Ordering::Relaxed) }
+    Wakers { vtable: &PLAIN, run: RUNS.fetch_add(1, Ordering::Relaxed) }
 }
 
-/// The waker of the current task. With `locates`, the waker notes where the task awaits.
+/// The waker of the current task.
 #[inline]
-#[allow(unsafe_code)]
-pub(super) fn of_current(kernel: &Kernel, locates: bool) -> ManuallyDrop<Waker> {
-    let vtable = if locates { &LOCATING } else { &VTABLE };
-    // SAFETY: the functions never dereference the data; they only read its address, which is plain bits.
-    // They are thread-safe because they act on the calling thread's own world and on nothing else.
-    ManuallyDrop::new(unsafe { Waker::new(kernel.wakers.pack(kernel.current.task), vtable) })
+pub(super) fn of_current(kernel: &Kernel) -> ManuallyDrop<Waker> {
+    ManuallyDrop::new(PLAIN.waker(kernel.wakers.pack(kernel.current.task)))
 }
 
-fn clone(data: *const ()) -> RawWaker {
-    RawWaker::new(data, &VTABLE)
+/// The waker of the current task if that is close to a livelock. It notes the source line at which the task awaits.
+#[cold]
+pub(super) fn of_spinning(kernel: &Kernel) -> ManuallyDrop<Waker> {
+    ManuallyDrop::new(LOCATING.waker(kernel.wakers.pack(kernel.current.task)))
 }
 
-fn wake(data: *const ()) {
-    try_with(|world| {
-        if let Some(task) = world.kernel.wakers.unpack(data) {
-            world.kernel.wake(task);
-        }
-    });
+struct Plain;
+
+impl WakeByToken for Plain {
+    fn wake(token: usize) {
+        try_with(|world| {
+            if let Some(task) = world.kernel.wakers.unpack(token) {
+                world.kernel.wake(task);
+            }
+        });
+    }
+
+    fn on_clone() -> &'static VTable {
+        &PLAIN
+    }
+}
+
+struct Locating;
+
+impl WakeByToken for Locating {
+    fn wake(token: usize) {
+        locate();
+        Plain::wake(token);
+    }
+
+    fn on_clone() -> &'static VTable {
+        locate();
+        &PLAIN
+    }
 }
 
 fn locate() {
     let _passthrough = Passthrough::begin();
     let place = caller::awaiting();
     context(|context| context.awaiting.set(place));
-}
-
-fn clone_locating(data: *const ()) -> RawWaker {
-    locate();
-    clone(data)
-}
-
-fn wake_locating(data: *const ()) {
-    locate();
-    wake(data);
 }

@@ -1,107 +1,163 @@
-//! The calls on the address space. The image does the work.
+//! The memory of a process: its address space, and the shared [mappings](super::mappings) of files in it.
 
-use libc::{MAP_ANONYMOUS, MAP_PRIVATE, PROT_READ, PROT_WRITE};
-use loader::{Image, LoadError, PAGE, Source};
+use std::cell::{Ref, RefCell};
+use std::io;
+use std::ops::Range;
+use std::rc::Rc;
 
-use super::mappings::pages;
+use libc::PROT_WRITE;
+use platform::loader::{self, AddressSpace, LoadError, MapRequest, Memory, PAGE, Source};
+
+use super::mappings::{Mapping, Mappings, clean, pages};
+use crate::api::fs;
 use crate::base::Errno;
-use crate::linux::descriptors::Object;
-use crate::linux::errno::*;
-use crate::linux::files::ReadOnly;
-use crate::linux::{Result, Thread, require};
-use crate::world;
+use crate::linux::abi::errno::*;
+use crate::linux::abi::{Result, require};
+use crate::linux::fd::OpenFile;
+use crate::world::{self, Passthrough};
 
-impl Thread {
-    pub(super) fn image<T>(&self, change: impl FnOnce(&mut Image) -> std::result::Result<T, i32>) -> Result<T> {
-        self.change_image(change).inspect_err(|&error| self.blame_machine(error, Source::Zeros))
+pub(crate) struct VirtualMemory {
+    /// Absent once the process has ended.
+    space: RefCell<Option<AddressSpace>>,
+    pub mappings: Mappings,
+}
+
+/// The page cache has not taken a dirty page of a shared mapping, as on a full disk.
+pub(crate) struct FailedStore {
+    pub address: usize,
+    pub error: io::Error,
+}
+
+impl VirtualMemory {
+    pub(super) fn new(space: AddressSpace) -> VirtualMemory {
+        VirtualMemory { space: RefCell::new(Some(space)), mappings: Mappings::default() }
     }
 
-    fn change_image<T>(&self, change: impl FnOnce(&mut Image) -> std::result::Result<T, i32>) -> Result<T> {
-        change(self.process.image.borrow_mut().as_mut().expect("a process ends after its threads")).map_err(Errno)
+    /// The address space, unless the process has ended.
+    #[inline]
+    pub(crate) fn space(&self) -> Option<Ref<'_, AddressSpace>> {
+        Ref::filter_map(self.space.borrow(), Option::as_ref).ok()
     }
 
-    /// Voids the run if the machine has denied a change of the image.
-    #[cold]
-    fn blame_machine(&self, Errno(errno): Errno, source: Source<'_>) {
-        if loader::is_denial(errno) {
-            let call = self.call.get().map_or("mprotect", |call| call.name());
-            world::fail_machine(match source {
-                Source::Elf(file, _) => file.cannot_map(errno),
-                _ => LoadError::denied(call, &std::io::Error::from_raw_os_error(errno)),
-            });
+    pub(crate) fn unmap_all(&self) {
+        self.space.take();
+    }
+
+    /// Changes the address space by the system call with this name. If the machine denies that call, the run is void.
+    pub(crate) fn change<T>(&self, call: &str, change: impl FnOnce(&mut AddressSpace) -> SpaceResult<T>) -> Result<T> {
+        self.try_change(change, |errno| LoadError::denied(call, &io::Error::from_raw_os_error(errno)))
+    }
+
+    fn try_change<T>(
+        &self,
+        change: impl FnOnce(&mut AddressSpace) -> SpaceResult<T>,
+        explain_denial: impl FnOnce(i32) -> LoadError,
+    ) -> Result<T> {
+        let result = change(self.space.borrow_mut().as_mut().expect("a process ends after its threads"));
+        if let Err(errno) = result
+            && loader::is_denial(errno)
+        {
+            world::fail_machine(explain_denial(errno));
         }
+        result.map_err(Errno)
     }
 
-    /// Maps pages, in place of those that were there.
-    pub(super) fn map(&self, range: (usize, usize), how: (i32, i32), source: Source<'_>) -> Result {
-        let mapped = self.change_image(|image| image.mmap(range, how, source));
-        let address = mapped.inspect_err(|&error| self.blame_machine(error, source))?;
-        self.process.mappings.remove(&pages(address, range.1));
+    /// Maps pages in place of those that were there, and returns their address.
+    pub(crate) fn map(&self, request: MapRequest, source: Source<'_>) -> Result {
+        let map = |space: &mut AddressSpace| space.mmap(request, source);
+        let address = match source {
+            Source::Elf(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
+            Source::Zeros | Source::Shared(..) => self.change("mmap", map)?,
+        };
+        self.mappings.remove(&pages(address, request.len));
         Ok(address)
     }
 
-    pub(crate) async fn mmap(
-        &self,
-        range: (usize, usize),
-        (protection, flags): (i32, i32),
-        number: i32,
-        offset: u64,
-    ) -> Result {
-        require(range.1 > 0 && offset.is_multiple_of(PAGE as u64), EINVAL)?;
-        if flags & MAP_ANONYMOUS != 0 {
-            return self.map(range, (protection, flags), Source::Zeros);
-        }
-        let (file, is_private) = (self.file(number)?, flags & libc::MAP_TYPE == MAP_PRIVATE);
-        require(file.is_readable() && (is_private || file.is_writable() || protection & PROT_WRITE == 0), EACCES)?;
-        match &file.object {
-            Object::ReadOnly(ReadOnly::Machine { file, .. }) if file.read()?.is_elf() => {
-                self.map(range, (protection, flags), Source::Elf(file.read()?, offset))
+    /// Maps a file of the disk with `MAP_SHARED`, and returns the address.
+    pub(crate) fn map_shared(&self, request: MapRequest, open: &Rc<OpenFile>, file: &fs::File, offset: u64) -> Result {
+        let mirror = file.mirror(|| {
+            let _passthrough = Passthrough::begin();
+            loader::memory_file()
+        });
+        let mirror = mirror.map_err(|error| {
+            world::fail_machine(LoadError::denied("a file from memfd_create for each mapped file", &error));
+            ENODEV
+        })?;
+        let MapRequest { len, protection, .. } = request;
+        let address =
+            self.map(MapRequest { protection: clean(protection), ..request }, Source::Shared(&mirror, offset))?;
+        let range = pages(address, len);
+        self.mappings.extend([Mapping {
+            range,
+            offset,
+            protection,
+            file: file.clone(),
+            open: open.clone(),
+            _mirror: mirror,
+        }]);
+        Ok(address)
+    }
+
+    /// mprotect(2), of any memory. The pages of shared mappings stay read-only until their next store.
+    pub(crate) fn mprotect(&self, address: usize, len: usize, protection: i32) -> Result<()> {
+        let range = pages(address, len);
+        let mut shared = self.mappings.within(&range);
+        require(protection & PROT_WRITE == 0 || shared.iter().all(|mapping| mapping.open.is_writable()), EACCES)?;
+        let result = self.change("mprotect", |space| space.mprotect(address, len, protection));
+        // A call that fails may have changed some pages, so their protection is restored in either case.
+        for mapping in &mut shared {
+            if result.is_ok() {
+                mapping.protection = protection;
             }
-            Object::Regular(regular) if !is_private => {
-                regular.note_read();
-                self.map_shared(range, (protection, flags), (&file, &regular.file), offset)
-            }
-            // A private mapping need not show later writes to its file, so a copy will do.
-            Object::Regular(_) | Object::ReadOnly(_) => {
-                let mut bytes = Vec::new();
-                self.read_file(&file, offset, range.1, &mut bytes).await?;
-                let address = self.map(range, (PROT_READ | PROT_WRITE, flags), Source::Zeros)?;
-                self.memory.write_bytes(address, &bytes)?;
-                self.image(|image| image.mprotect(address, range.1, protection)).map(|()| address)
-            }
-            Object::Directory(_) | Object::Stream(_) => Err(ENODEV),
+            self.protect(&mapping.range, clean(mapping.protection));
         }
+        self.mappings.remove(&range);
+        self.mappings.extend(shared);
+        result
     }
 
-    pub(crate) fn munmap(&self, address: usize, len: usize) -> Result {
-        self.image(|image| image.munmap(address, len))?;
-        self.process.mappings.remove(&pages(address, len));
-        Ok(0)
+    fn protect(&self, range: &Range<usize>, protection: i32) {
+        self.change("mprotect", |space| space.mprotect(range.start, range.len(), protection))
+            .expect("the pages are mapped");
     }
 
-    pub(crate) fn mremap(&self, address: usize, len: usize, new_len: usize, flags: i32) -> Result {
-        if flags & !libc::MREMAP_MAYMOVE != 0 {
-            return Err(self.refuse("only the flag `MREMAP_MAYMOVE` is simulated"));
+    /// Makes the clean pages of these bytes dirty, where the program may write. Returns whether there were any.
+    pub(crate) fn make_dirty(&self, address: usize, len: usize) -> bool {
+        let mappings = &self.mappings;
+        let before = mappings.dirty.borrow().len();
+        for mapping in mappings.within(&pages(address, len)).iter().filter(|it| it.protection & PROT_WRITE != 0) {
+            self.protect(&mapping.range, mapping.protection);
+            mappings.dirty.borrow_mut().extend(mapping.range.clone().step_by(PAGE));
         }
-        let new = self.image(|image| image.mremap(address, len, new_len, flags != 0))?;
-        self.process.mappings.remap(pages(address, len), pages(new, new_len));
-        Ok(new)
+        mappings.dirty.borrow().len() > before
     }
 
-    pub(crate) fn madvise(&self, address: usize, len: usize, advice: i32) -> Result {
-        let is_shared = self.process.mappings.overlap(&pages(address, len));
-        match advice {
-            libc::MADV_FREE if is_shared => Err(EINVAL),
-            libc::MADV_REMOVE if is_shared => Err(self.refuse("`MADV_REMOVE` is not simulated: use `fallocate`")),
-            // Linux discards freed pages when it needs memory, which would depend on the machine.
-            libc::MADV_DONTNEED | libc::MADV_FREE => self.image(|image| image.discard(address, len)).map(|()| 0),
-            // The hints of Linux 5. Later advice, such as guard regions, has effects that callers probe for.
-            0..=libc::MADV_POPULATE_WRITE => Ok(0),
-            _ => Err(EINVAL),
+    #[inline]
+    pub(crate) fn dirty_pages(&self) -> usize {
+        self.mappings.dirty.borrow().len()
+    }
+
+    /// Writes the dirty pages to the page cache, and makes them read-only again. Returns the first error.
+    pub(crate) async fn save_stores(&self, memory: Memory) -> std::result::Result<(), FailedStore> {
+        // All pages are read first, since a write may evict other pages.
+        let mut dirty = Vec::new();
+        for address in self.mappings.dirty.take() {
+            let mut bytes = Vec::new();
+            // A page beyond the end of its file has no bytes.
+            _ = memory.read_bytes(address, PAGE, &mut bytes);
+            dirty.extend(self.mappings.at(address).map(|page| (page, bytes)));
         }
-    }
-
-    pub(crate) fn brk(&self, wanted: usize) -> Result {
-        self.image(|image| Ok(image.brk(wanted)))
+        let mut result = Ok(());
+        for (page, mut bytes) in dirty {
+            let stored = page.file.store(&mut bytes, page.offset).await;
+            result = result.and(stored.map_err(|error| FailedStore { address: page.range.start, error }));
+            // What has not reached the file must not stay in the mapping, such as bytes beyond its end.
+            _ = memory.write_bytes(page.range.start, &bytes);
+            self.protect(&page.range, clean(page.protection));
+        }
+        result
     }
 }
+
+/// The errors of an address space are Linux's numbers.
+type SpaceResult<T> = std::result::Result<T, i32>;

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use check::jepsen::Value;
 use schemars::JsonSchema;
 use seedbed::history::{self, Call};
+use seedbed::trace::OutputStream;
 use seedbed::{Client, node};
 use serde::{Deserialize, Serialize};
 
@@ -31,8 +32,10 @@ pub(super) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     let log = params.log.get_or_init(|| Rc::new(Log::new(params.roles[CLIENT].history.clone().unwrap_or_default())));
     let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), open: BTreeMap::new() });
     child.close_stdin();
-    child.watch(move |line, is_error| {
-        if !is_error && let Err(expected) = session.borrow_mut().record(line) {
+    child.watch(move |line, stream| {
+        if stream == OutputStream::Stdout
+            && let Err(expected) = session.borrow_mut().record(line)
+        {
             let line = line.chars().take(400).collect::<String>();
             let help = "print all else to standard error, or set `history.model = \"none\"`";
             complain("bad-history", format!("{expected}\n  in the line: {line}\n  {help}"));

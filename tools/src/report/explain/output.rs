@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use seedbed::Stamp;
-use seedbed::trace::{Payload, Record, Stream};
+use seedbed::trace::{OutputStream, Payload, Record};
 
 use super::linearization::escaped;
 use crate::base::text;
@@ -20,7 +20,7 @@ pub(super) fn of<'a>(run: &'a Recording, node: &'a str) -> impl DoubleEndedItera
 
 /// Whether a program has printed the line of this record to standard error.
 pub(super) fn is_stderr(record: &Record) -> bool {
-    matches!(record.payload, Payload::Output { stream: Stream::Stderr, .. })
+    matches!(record.payload, Payload::Output { stream: OutputStream::Stderr, .. })
 }
 
 /// A list for each node that has printed; each line leads to its event. Empty if no node has.

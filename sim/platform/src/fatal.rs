@@ -1,0 +1,18 @@
+//! The last actions of a process that cannot continue. They take no lock, so a signal handler may use them.
+
+/// Writes to standard error, past the lock and the buffer of std. An error ends the attempt silently.
+pub fn write_to_stderr(mut bytes: &[u8]) {
+    while !bytes.is_empty() {
+        // SAFETY: pointer and length are those of a slice.
+        match unsafe { libc::write(libc::STDERR_FILENO, bytes.as_ptr().cast(), bytes.len()) } {
+            written @ 1.. => bytes = &bytes[written as usize..],
+            _ => return,
+        }
+    }
+}
+
+/// Ends the process as _exit(2) does, without destructors and exit handlers.
+pub fn exit(code: i32) -> ! {
+    // SAFETY: the function has no preconditions.
+    unsafe { libc::_exit(code) }
+}

@@ -1,0 +1,30 @@
+//! Other architectures run no programs.
+
+use crate::loader::{Context, Counters, LoadError, Memory};
+
+/// Raw system calls cannot be trapped here.
+pub fn trap_system_calls() -> bool {
+    false
+}
+
+pub(crate) unsafe fn prepare_thread(_: Option<i32>) -> Result<(), LoadError> {
+    check_platform()
+}
+
+/// Checks that this machine can run programs.
+pub fn check_platform() -> Result<(), LoadError> {
+    let found = std::env::consts::ARCH;
+    Err(LoadError::Machine(format!("programs run only on x86-64, and this machine is {found}: use an x86-64 machine")))
+}
+
+pub(crate) unsafe fn switch(_: &mut Context, _: Memory, _: &mut Counters) -> Option<(i32, usize)> {
+    unreachable!("there is no address space")
+}
+
+pub(crate) unsafe extern "C" fn breakpoint() {}
+
+pub(crate) unsafe fn copy(to: *mut u8, from: *const u8, len: usize) -> usize {
+    // SAFETY: without address spaces, all memory is the simulator's, and its pointers are valid.
+    unsafe { to.copy_from(from, len) };
+    0
+}

@@ -1,0 +1,200 @@
+//! The switch between the simulator and a thread of a program.
+//!
+//! A switch exchanges the registers, the stack and the base of FS. While FS is the program's, no Rust code may run: it
+//! would use the wrong thread-locals. So all ways back are assembly, and end in [`leave`]. They leave no address of the
+//! simulator in the program's memory or general registers, since those addresses differ between processes.
+
+mod signals;
+
+use std::arch::{asm, naked_asm};
+use std::mem::offset_of;
+use std::sync::OnceLock;
+
+pub use signals::trap_system_calls;
+
+use crate::loader::context::Registers;
+use crate::loader::{BUDGET, CLOCK, Context, Counters, GATE, LoadError, Memory, PAGE, PAGE_OF_SIMULATOR};
+
+/// The suspended simulator. Only the thread that has address spaces uses it.
+#[repr(C)]
+struct Host {
+    stack: usize,
+    fs: usize,
+    continuation: usize,
+    /// The registers of the running thread, and its first instruction.
+    registers: usize,
+    target: usize,
+    mxcsr: u32,
+}
+
+static mut HOST: Host = Host { stack: 0, fs: 0, continuation: 0, registers: 0, target: 0, mxcsr: 0x1F80 };
+
+/// Checks that this machine can run programs. The calling thread must not be one that traps its calls.
+pub fn check_platform() -> Result<(), LoadError> {
+    // SAFETY: the call takes numbers, and switches off what is off.
+    require(unsafe { libc::prctl(signals::PR_SET_SYSCALL_USER_DISPATCH, 0usize, 0usize, 0usize, 0usize) } == 0)
+}
+
+/// `has_dispatch` is the result of the latest call, whose error is still in `errno`.
+fn require(has_dispatch: bool) -> Result<(), LoadError> {
+    const HWCAP2_FSGSBASE: u64 = 2;
+    let error = std::io::Error::last_os_error();
+    if !has_dispatch && error.raw_os_error().is_some_and(crate::loader::is_denial) {
+        return Err(LoadError::denied("prctl(PR_SET_SYSCALL_USER_DISPATCH)", &error));
+    }
+    // SAFETY: the call only reads a value of the process.
+    if has_dispatch && unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE != 0 {
+        return Ok(());
+    }
+    let help = "use Linux 5.11 or later, without valgrind, gVisor or an emulator";
+    let text = format!("programs need Syscall User Dispatch and FSGSBASE, and this machine lacks one: {help}");
+    Err(LoadError::Machine(text))
+}
+
+/// Prepares the calling thread for programs.
+///
+/// # Safety
+///
+/// No other thread runs programs from now on.
+pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadError> {
+    static HAS_PAGE: OnceLock<bool> = OnceLock::new();
+    require(trap_system_calls())?;
+    let map_page = || {
+        let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
+        // SAFETY: the call replaces no mapping.
+        let page =
+            unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
+        page as usize == PAGE_OF_SIMULATOR
+    };
+    if !HAS_PAGE.get_or_init(map_page) {
+        let help = "which is in use: run without sanitizers";
+        return Err(LoadError::Machine(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
+    }
+    // SAFETY: the page is mapped, the processor has the instruction, and the caller is alone with `HOST`.
+    unsafe {
+        (GATE as *mut usize).write(gate as *const () as usize);
+        asm!("rdfsbase {}", out(reg) HOST.fs);
+    }
+    signals::catch(interrupt)
+}
+
+/// Runs a thread up to a call, which gives `None`, or up to another signal, which gives its number and address.
+///
+/// It jumps and is inlined, so that the processor's predictions of returns stay right on both sides.
+///
+/// # Safety
+///
+/// The calling thread was the last to call [`prepare_thread`].
+#[inline(always)]
+pub(crate) unsafe fn switch(thread: &mut Context, memory: Memory, counters: &mut Counters) -> Option<(i32, usize)> {
+    let vectors = if thread.is_trapped { &raw const *thread.vectors } else { std::ptr::null() };
+    let (signal, information, context): (i32, *const libc::siginfo_t, *const libc::ucontext_t);
+    // SAFETY: `leave` comes back with this stack and these thread-locals. All other registers are saved or declared.
+    unsafe {
+        (BUDGET as *mut i64).write_volatile(counters.budget);
+        (CLOCK as *mut u64).write_volatile(counters.clock);
+        asm!(
+            "push rbp; push rbx",
+            "lea rax, [rip + 2f]; mov [rip + {host} + {continuation}], rax",
+            "mov [rip + {host} + {stack}], rsp; mov [rip + {host} + {registers}], rdi",
+            "jmp {enter}",
+            "2: pop rbx; pop rbp",
+            host = sym HOST,
+            enter = sym enter,
+            continuation = const offset_of!(Host, continuation),
+            stack = const offset_of!(Host, stack),
+            registers = const offset_of!(Host, registers),
+            inlateout("rdi") &raw mut thread.registers => _,
+            inlateout("rsi") vectors => information,
+            lateout("eax") signal,
+            lateout("rdx") context,
+            out("r12") _, out("r13") _, out("r14") _, out("r15") _,
+            clobber_abi("C"),
+        );
+        counters.budget = (BUDGET as *const i64).read_volatile();
+        counters.clock = (CLOCK as *const u64).read_volatile();
+    }
+    thread.is_trapped = signal != 0;
+    // SAFETY: the kernel has just written both structs, and no other signal has come since.
+    if thread.is_trapped { unsafe { signals::save(thread, memory, information, context) } } else { None }
+}
+
+/// Loads the [`Registers`] at `rdi`. With vector registers at `rsi` it loads those and the flags, and otherwise clears
+/// what the simulator has left there.
+#[unsafe(naked)]
+unsafe extern "C" fn enter() {
+    naked_asm!(
+        "test rsi, rsi; jz 2f",
+        // x87, SSE, AVX, AVX-512 and APX.
+        "mov eax, 0x800E7; xor edx, edx; xrstor64 [rsi]",
+        // The flags that a program sets: those of arithmetic, and the direction.
+        "mov rax, [rdi + 8 * 17]; and eax, 0xCD5; push rax; popfq",
+        "jmp 3f",
+        "2: ldmxcsr [rdi + {mxcsr}]; fldcw [rdi + {fcw}]",
+        ".irp n, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15; pxor xmm\\n, xmm\\n; .endr",
+        "3: mov rax, [rdi + {fs}]; wrfsbase rax",
+        "mov rax, [rdi + 8 * 16]; mov [rip + {host} + {target}], rax",
+        ".irp n, 8, 9, 10, 11, 12, 13, 14, 15; mov r\\n, [rdi + 8 * (\\n - 8)]; .endr",
+        "mov rsi, [rdi + 8 * 9]; mov rbp, [rdi + 8 * 10]; mov rbx, [rdi + 8 * 11]; mov rdx, [rdi + 8 * 12]",
+        "mov rax, [rdi + 8 * 13]; mov rcx, [rdi + 8 * 14]; mov rsp, [rdi + 8 * 15]; mov rdi, [rdi + 8 * 8]",
+        "jmp [rip + {host} + {target}]",
+        host = sym HOST,
+        target = const offset_of!(Host, target),
+        fs = const offset_of!(Registers, fs),
+        mxcsr = const offset_of!(Registers, mxcsr),
+        fcw = const offset_of!(Registers, fcw),
+    )
+}
+
+/// The way back without a signal: see `guest/abi.rs`.
+#[unsafe(naked)]
+unsafe extern "C" fn gate() {
+    naked_asm!(
+        "mov r11, [rip + {host} + {registers}]",
+        ".irp n, 8, 9, 10, 12, 13, 14, 15; mov [r11 + 8 * (\\n - 8)], r\\n; .endr",
+        "mov [r11 + 8 * 8], rdi; mov [r11 + 8 * 9], rsi; mov [r11 + 8 * 10], rbp; mov [r11 + 8 * 11], rbx",
+        "mov [r11 + 8 * 12], rdx; mov [r11 + 8 * 13], rax; mov [r11 + 8 * 15], rsp; mov [r11 + 8 * 16], rcx",
+        "stmxcsr [r11 + {mxcsr}]; fnstcw [r11 + {fcw}]",
+        "ldmxcsr [rip + {host} + {own_mxcsr}]",
+        "xor eax, eax; jmp {leave}",
+        host = sym HOST,
+        leave = sym leave,
+        registers = const offset_of!(Host, registers),
+        own_mxcsr = const offset_of!(Host, mxcsr),
+        mxcsr = const offset_of!(Registers, mxcsr),
+        fcw = const offset_of!(Registers, fcw),
+    )
+}
+
+/// Traps, and returns to the simulator. To a debugger it is a function without a frame, which returns to `rcx`.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn breakpoint() {
+    naked_asm!(".cfi_startproc; .cfi_def_cfa rsp, 0; .cfi_register rip, rcx", "int3; jmp {}", ".cfi_endproc", sym gate)
+}
+
+/// Continues [`switch`], with the signal in `eax`, and the arguments of its handler in `rsi` and `rdx`.
+#[unsafe(naked)]
+unsafe extern "C" fn leave() {
+    naked_asm!(
+        "mov rsp, [rip + {host} + {stack}]",
+        "mov rcx, [rip + {host} + {fs}]; wrfsbase rcx",
+        "jmp [rip + {host} + {continuation}]",
+        host = sym HOST,
+        stack = const offset_of!(Host, stack),
+        fs = const offset_of!(Host, fs),
+        continuation = const offset_of!(Host, continuation),
+    )
+}
+
+/// Copies bytes, and returns how many are left. After a fault, the handler skips the second instruction.
+///
+/// # Safety
+///
+/// Each range is valid for its access, or lies in an address space.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn copy(to: *mut u8, from: *const u8, len: usize) -> usize {
+    naked_asm!("mov rcx, rdx", "rep movsb", "mov rax, rcx", "ret")
+}
+
+/// The offset and the length of `rep movsb` in [`copy`].
+const COPYING: (usize, usize) = (3, 2);

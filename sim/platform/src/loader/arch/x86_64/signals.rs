@@ -1,0 +1,171 @@
+//! The signals by which a program returns to the simulator: system calls, faults, and reads of the counter.
+//!
+//! One handler stands in front of those that the process had. If a program was running, the handler never returns: it
+//! switches to the simulator, which copies the registers out of the signal's frame.
+
+use std::arch::naked_asm;
+use std::cell::RefCell;
+use std::ffi::{c_int, c_void};
+use std::io;
+use std::sync::OnceLock;
+
+use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_t, ucontext_t};
+
+use super::{COPYING, copy, leave};
+use crate::loader::context::{RIP, complete_counter_read, counter_read};
+use crate::loader::{ADDRESSES, Context, LoadError, Memory};
+
+// From `linux/prctl.h`.
+pub(super) const PR_SET_SYSCALL_USER_DISPATCH: c_int = 59;
+const PR_SYS_DISPATCH_ON: usize = 1;
+
+const SYNCHRONOUS: [c_int; 6] = [SIGSYS, SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP];
+
+/// The action that each signal had before.
+static PREVIOUS: [OnceLock<sigaction>; 65] = [const { OnceLock::new() }; 65];
+
+/// The size of the alternate signal stack. The one that std installs is too small to symbolize a backtrace.
+const SIGNAL_STACK_SIZE: usize = 512 << 10;
+
+thread_local! {
+    static SIGNAL_STACK: RefCell<Vec<u8>> = RefCell::new(Vec::with_capacity(SIGNAL_STACK_SIZE));
+}
+
+/// Turns each system call of this thread into a `SIGSYS`, until the thread ends. Only the calls of the simulator's
+/// shared libraries pass. Returns whether Linux can do that: Syscall User Dispatch came with 5.11.
+///
+/// The process must have a handler for the calls of its own executable.
+pub fn trap_system_calls() -> bool {
+    unsafe extern "C" {
+        // The linker puts the executable between these two.
+        static __executable_start: u8;
+        static _end: u8;
+    }
+    let trapped = [(&raw const __executable_start).addr()..(&raw const _end).addr(), ADDRESSES];
+    // SAFETY: the call only reads a value of the process.
+    let libraries = unsafe { libc::getauxval(libc::AT_BASE) } as usize;
+    // The widest range around the libraries. Where they lie depends on the limit of the stack.
+    let start = trapped.iter().map(|range| range.end).filter(|end| *end <= libraries).max().unwrap_or(1);
+    let end = trapped.iter().map(|range| range.start).filter(|start| *start > libraries).min().unwrap_or(usize::MAX);
+    // SAFETY: the call takes numbers, and no selector.
+    libraries != 0
+        && unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, end - start, 0usize) } == 0
+}
+
+/// Installs the handler, and makes this thread's `rdtsc` a fault. All other signals go to other threads from now on:
+/// their handlers would run with the thread-locals of a program.
+pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
+    let check =
+        |call, result| if result == 0 { Ok(()) } else { Err(LoadError::denied(call, &io::Error::last_os_error())) };
+    // SAFETY: all fields of these structs may be zero, and the handler has the type that `SA_SIGINFO` asks for. The
+    // alternate stack is a thread-local, so it lives as long as the thread runs code.
+    unsafe {
+        let ss_sp = SIGNAL_STACK.with_borrow_mut(|stack| stack.as_mut_ptr().cast());
+        let stack = libc::stack_t { ss_sp, ss_flags: 0, ss_size: SIGNAL_STACK_SIZE };
+        check("sigaltstack", libc::sigaltstack(&raw const stack, std::ptr::null_mut()))?;
+        let mut blocked: libc::sigset_t = std::mem::zeroed();
+        libc::sigfillset(&raw mut blocked);
+        for signal in SYNCHRONOUS.into_iter().chain(interrupt) {
+            libc::sigdelset(&raw mut blocked, signal);
+            let mut installed = Ok(());
+            PREVIOUS[signal as usize].get_or_init(|| {
+                let (mut action, mut previous): (sigaction, sigaction) = std::mem::zeroed();
+                action.sa_sigaction = on_signal as *const () as usize;
+                action.sa_flags = libc::SA_SIGINFO
+                    | match signal {
+                        // The previous handler may make calls that trap again.
+                        SIGSYS => libc::SA_NODEFER,
+                        // Only the return of a handler would unblock the signal.
+                        _ if SYNCHRONOUS.contains(&signal) => libc::SA_NODEFER | libc::SA_ONSTACK,
+                        _ => libc::SA_RESTART | libc::SA_ONSTACK,
+                    };
+                libc::sigaction(signal, std::ptr::null(), &raw mut previous);
+                installed = check("sigaction", libc::sigaction(signal, &raw const action, std::ptr::null_mut()));
+                previous
+            });
+            installed?;
+        }
+        // On Linux this changes only the calling thread, and unlike `pthread_sigmask` it sets `errno`.
+        check("sigprocmask", libc::sigprocmask(libc::SIG_SETMASK, &raw const blocked, std::ptr::null_mut()))?;
+        check("prctl(PR_SET_TSC)", libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV))
+    }
+}
+
+/// A program was running if the thread pointer lies in an address space.
+#[unsafe(naked)]
+unsafe extern "C" fn on_signal() {
+    naked_asm!(
+        "rdfsbase rax; shr rax, 44; sub eax, {first}; cmp eax, {count}; jae {in_simulator}",
+        "mov eax, edi; jmp {leave}",
+        first = const ADDRESSES.start >> 44,
+        count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
+        in_simulator = sym in_simulator,
+        leave = sym leave,
+    )
+}
+
+/// Handles a signal that has interrupted the simulator's own code.
+unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, context: *mut ucontext_t) {
+    // SAFETY: the kernel passes valid structs, whose registers are words.
+    let (general, code) =
+        unsafe { (&mut *(&raw mut (*context).uc_mcontext.gregs).cast::<[usize; 18]>(), (*information).si_code) };
+    if matches!(signal, SIGSEGV | SIGBUS) && general[RIP] == copy as *const () as usize + COPYING.0 {
+        general[RIP] += COPYING.1;
+        return;
+    }
+    // The vDSO reads the counter for the real clocks.
+    if (signal, code) == (SIGSEGV, libc::SI_KERNEL)
+        // SAFETY: a bad address only ends the copy.
+        && let Some(len) = counter_read(unsafe { Memory::of_simulator() }, general[RIP])
+    {
+        // SAFETY: the calls take numbers, and the instruction is allowed between them.
+        unsafe {
+            libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_ENABLE);
+            complete_counter_read(general, len, std::arch::x86_64::_rdtsc());
+            libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV);
+        }
+        return;
+    }
+    let previous = PREVIOUS[signal as usize].wait();
+    // SAFETY: the action is one that the process had. A handler without `SA_SIGINFO` ignores the further arguments.
+    unsafe {
+        if let libc::SIG_DFL | libc::SIG_IGN = previous.sa_sigaction {
+            libc::sigaction(signal, previous, std::ptr::null_mut());
+            libc::raise(signal);
+        } else {
+            let handler: extern "C" fn(c_int, *mut siginfo_t, *mut c_void) = std::mem::transmute(previous.sa_sigaction);
+            handler(signal, information, context.cast());
+        }
+    }
+}
+
+/// Moves the registers from a signal's frame to the thread. Returns the signal and its address unless it is a call.
+///
+/// # Safety
+///
+/// The pointers are the arguments of the handler, and the frame is intact.
+#[inline(never)]
+pub(super) unsafe fn save(
+    thread: &mut Context,
+    memory: Memory,
+    information: *const siginfo_t,
+    context: *const ucontext_t,
+) -> Option<(c_int, usize)> {
+    /// The offset of `_fpx_sw_bytes.extended_size` in the saved vector registers.
+    const EXTENDED_SIZE: usize = 468;
+    // SAFETY: guaranteed by the caller. The frame ends with the vector registers, and states their size.
+    unsafe {
+        let (signal, address) = ((*information).si_signo, (*information).si_addr().addr());
+        let vectors = (*context).uc_mcontext.fpregs;
+        let len = vectors.byte_add(EXTENDED_SIZE).cast::<u32>().read() as usize;
+        thread.registers.general = (&raw const (*context).uc_mcontext.gregs).cast::<[usize; 18]>().read();
+        (thread.registers.mxcsr, thread.registers.fcw) = ((*vectors).mxcsr, (*vectors).cwd.into());
+        thread.vectors.0.as_mut_ptr().copy_from_nonoverlapping(vectors.cast(), len.min(thread.vectors.0.len()));
+        // The frame has addresses of the simulator, which a program could write out as uninitialised bytes.
+        let frame = context.addr() - size_of::<usize>()..vectors.addr() + len;
+        if memory.start <= frame.start && frame.end <= memory.end {
+            (frame.start as *mut u8).write_bytes(0, frame.len());
+        }
+        (signal != SIGSYS).then_some((signal, address))
+    }
+}

@@ -1,0 +1,164 @@
+//! Files of the machine that programs read: executables, libraries and others.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use object::LittleEndian as Le;
+use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64};
+use object::read::elf::{FileHeader, ProgramHeader};
+
+use crate::loader::{Frame, LoadError};
+
+/// A file that is mapped for reading. It keeps its contents if its name is given to another file, which is how
+/// linkers and package managers replace files.
+#[derive(Debug)]
+pub struct MappedFile {
+    path: PathBuf,
+    /// Only ELF files stay open: a process may have few descriptors, and a mounted folder many files.
+    pub(crate) file: Option<File>,
+    address: usize,
+    len: usize,
+    /// The functions at each address that a backtrace has had.
+    pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
+}
+
+/// An empty file in the memory of the machine, which ends with its last descriptor and mapping.
+pub fn memory_file() -> io::Result<File> {
+    // SAFETY: the name is a C string.
+    match unsafe { libc::memfd_create(c"seedbed".as_ptr(), libc::MFD_CLOEXEC) } {
+        -1 => Err(io::Error::last_os_error()),
+        // SAFETY: nothing else owns the new descriptor.
+        descriptor => Ok(unsafe { File::from_raw_fd(descriptor) }),
+    }
+}
+
+/// The headers of an ELF file.
+pub(crate) struct Elf<'a> {
+    pub header: &'a FileHeader64<Le>,
+    pub segments: &'a [ProgramHeader64<Le>],
+}
+
+impl Elf<'_> {
+    pub(crate) fn loads(&self) -> impl Iterator<Item = &ProgramHeader64<Le>> {
+        self.segments.iter().filter(|segment| segment.p_type(Le) == PT_LOAD)
+    }
+
+    /// The virtual address, as the file states it, of the byte at an offset.
+    pub(crate) fn address_of(&self, offset: u64) -> Option<u64> {
+        self.loads().find_map(|load| {
+            let within = offset.checked_sub(load.p_offset(Le)).filter(|within| *within < load.p_filesz(Le))?;
+            load.p_vaddr(Le).checked_add(within)
+        })
+    }
+}
+
+impl MappedFile {
+    /// Opens a regular file.
+    pub fn open(path: &Path) -> io::Result<MappedFile> {
+        MappedFile::of(path, File::open(path)?)
+    }
+
+    /// The library that takes frequent calls past the trap: see `guest/preload.rs`.
+    pub fn preloaded_library() -> io::Result<MappedFile> {
+        let mut file = memory_file()?;
+        file.write_all(include_bytes!(concat!(env!("OUT_DIR"), "/preload.so")))?;
+        MappedFile::of(Path::new(""), file)
+    }
+
+    fn of(path: &Path, file: File) -> io::Result<MappedFile> {
+        let len = file.metadata()?.len() as usize;
+        // SAFETY: the kernel chooses free addresses. A mapping cannot be empty.
+        let address =
+            unsafe { libc::mmap(0 as _, len.max(1), libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0) };
+        if address == libc::MAP_FAILED {
+            return Err(io::Error::last_os_error());
+        }
+        let mut mapped =
+            MappedFile { path: path.to_owned(), file: None, address: address as usize, len, frames: Mutex::default() };
+        mapped.file = mapped.is_elf().then_some(file);
+        Ok(mapped)
+    }
+
+    /// Whether it is an executable or a library, which [`AddressSpace::mmap`](crate::loader::AddressSpace::mmap) can
+    /// map.
+    pub fn is_elf(&self) -> bool {
+        self.bytes().starts_with(b"\x7fELF")
+    }
+
+    /// The path by which it was opened; empty for the preloaded library.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The contents.
+    pub fn bytes(&self) -> &[u8] {
+        // SAFETY: the mapping lives as long as `self`. Nobody writes to an executable while it runs.
+        unsafe { std::slice::from_raw_parts(self.address as *const u8, self.len) }
+    }
+
+    /// Checks that the file is a program that can be loaded, and returns its dynamic linker unless it is static.
+    pub fn interpreter(&self) -> Result<Option<&str>, LoadError> {
+        let mut paths = self.elf()?.segments.iter().map(|segment| segment.interpreter(Le, self.bytes()));
+        let path = paths.find_map(Result::transpose).map(|path| path.ok().and_then(|path| str::from_utf8(path).ok()));
+        path.map(|path| path.ok_or_else(|| self.error("is damaged: its dynamic linker has no valid path"))).transpose()
+    }
+
+    fn error(&self, what: &str) -> LoadError {
+        LoadError::Program(format!("{} {what}", self.path.display()))
+    }
+
+    /// Explains an error of [`AddressSpace::mmap`](crate::loader::AddressSpace::mmap) with this file.
+    pub fn cannot_map(&self, errno: i32) -> LoadError {
+        let error = io::Error::from_raw_os_error(errno);
+        if !crate::loader::is_denial(errno) {
+            return self.error(&format!("cannot be mapped: {error}"));
+        }
+        if self.path.as_os_str().is_empty() {
+            return LoadError::denied("mmap of a file from memfd_create as code", &error);
+        }
+        let help = "move it to a file system that is not mounted with `noexec`, or allow that in the security policy";
+        LoadError::Machine(format!("this machine does not map {} as code: {error}; {help}", self.path.display()))
+    }
+
+    pub(crate) fn elf(&self) -> Result<Elf<'_>, LoadError> {
+        let bytes = self.bytes();
+        if bytes.starts_with(b"#!") {
+            return Err(self.error("is a script, expected an executable: name the program that the script starts"));
+        }
+        let header = FileHeader64::<Le>::parse(bytes).ok().filter(|header| header.e_machine(Le) == EM_X86_64);
+        let Some(header) = header else {
+            return Err(self.error("is not an ELF executable for x86-64: build it for x86_64-unknown-linux-gnu"));
+        };
+        if header.e_type(Le) == ET_EXEC {
+            return Err(self.error(
+                "needs fixed addresses, expected a position-independent executable: build it with `-fPIE -pie`, or \
+                 with rustc's default relocation model",
+            ));
+        }
+        let elf = Elf { header, segments: header.program_headers(Le, bytes).unwrap_or_default() };
+        let is_whole = |load: &ProgramHeader64<Le>| {
+            let is_small = load.p_vaddr(Le).saturating_add(load.p_memsz(Le)) < 1 << 33;
+            let is_aligned =
+                load.p_vaddr(Le).wrapping_sub(load.p_offset(Le)).is_multiple_of(crate::loader::PAGE as u64);
+            is_small && is_aligned && load.p_filesz(Le) <= load.p_memsz(Le) && load.data(Le, bytes).is_ok()
+        };
+        if header.e_type(Le) != ET_DYN {
+            return Err(self.error("is an object file, expected an executable: link it"));
+        }
+        if elf.loads().next().is_none() || !elf.loads().all(is_whole) {
+            return Err(self.error("is truncated or damaged: build or install it again"));
+        }
+        Ok(elf)
+    }
+}
+
+impl Drop for MappedFile {
+    fn drop(&mut self) {
+        // SAFETY: the mapping is this value's, and no borrow of it is left.
+        unsafe { libc::munmap(self.address as _, self.len.max(1)) };
+    }
+}

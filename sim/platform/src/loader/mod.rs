@@ -1,0 +1,84 @@
+//! Loads executables into this process, and runs their threads up to the next system call.
+//!
+//! The loader knows no simulation and answers no system call: that is left to its caller.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `file` | a [`MappedFile`] of the machine, and its ELF headers |
+//! | `address_space` | an [`AddressSpace`]: a range of addresses with its mappings |
+//! | `exec` | what execve(2) does to a new address space |
+//! | `memory` | reads and writes through a program's pointers, which may be bad |
+//! | `context` | a [`Context`]: the registers of a thread, which run until a [`Trap`] |
+//! | `arch` | the switch between simulator and program, and the handlers of signals |
+//! | `backtrace` | the stack of a suspended thread |
+//! | `../../guest` | code inside of programs: the preloaded library, and the counted atomics |
+//!
+//! # How a program returns control
+//!
+//! A thread runs on the stack and with the thread-locals that its own C library has made. Linux's Syscall User Dispatch
+//! turns each of its system calls into a signal, and the handler switches back to the caller of [`Context::resume`].
+//! Faults and `rdtsc` come the same way. The preloaded library and the counted atomics jump back without a signal.
+//!
+//! # Safety
+//!
+//! A program shares the address space of the simulator. Its system calls cannot reach beyond its own range, but its
+//! instructions can. So the interface is safe for programs that are not hostile, as `/proc/self/mem` is for files.
+
+mod address_space;
+#[cfg_attr(target_arch = "x86_64", path = "arch/x86_64/mod.rs")]
+#[cfg_attr(not(target_arch = "x86_64"), path = "arch/other.rs")]
+mod arch;
+mod backtrace;
+mod context;
+mod exec;
+mod file;
+mod memory;
+
+use std::ops::Range;
+
+pub use address_space::{AddressSpace, MapRequest, SLOTS, Source};
+pub use arch::{check_platform, trap_system_calls};
+pub use backtrace::Frame;
+pub use context::{Context, Counters, Trap};
+pub use exec::{Exec, STACK};
+pub use file::{MappedFile, memory_file};
+pub use memory::{BadAddress, Memory, Plain};
+
+include!("../../guest/abi.rs");
+
+/// The size of a page in bytes.
+pub const PAGE: usize = 4096;
+
+/// The addresses of all address spaces. Linux puts nothing there, under any layout.
+const ADDRESSES: Range<usize> = PAGE_OF_SIMULATOR..0x5000_0000_0000;
+
+/// An object file with the functions that counted atomics call. Programs are linked with it.
+pub const ATOMICS_OBJECT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/atomics.o"));
+
+/// Why a program cannot be loaded, and what to do.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LoadError {
+    /// The program is not one that can run.
+    #[error("{0}")]
+    Program(String),
+    /// The machine lacks or denies something that any program would need.
+    #[error("{0}")]
+    Machine(String),
+}
+
+impl LoadError {
+    /// The machine has failed a call of the simulator with this error.
+    pub fn denied(call: &str, error: &std::io::Error) -> LoadError {
+        let help = match error.raw_os_error() {
+            Some(libc::EMFILE) => "raise `ulimit -n`",
+            Some(libc::EPERM | libc::EACCES | libc::ENOSYS) => "allow it in the seccomp filter or the security policy",
+            _ => "use another machine",
+        };
+        LoadError::Machine(format!("programs need {call}, and this machine answers \"{error}\": {help}"))
+    }
+}
+
+/// Whether an error of an [`AddressSpace`] is due to the machine. No argument of a program causes one of these.
+pub fn is_denial(errno: i32) -> bool {
+    matches!(errno, libc::EPERM | libc::EACCES | libc::ENOSYS | libc::EAGAIN | libc::ENFILE)
+}

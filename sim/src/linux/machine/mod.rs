@@ -1,0 +1,9 @@
+//! The real machine, as far as programs see it.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `files` | the executables, libraries and mounted directories that programs read |
+//! | `declined` | the errors that a program gets where it might succeed on the machine, for the report of the run |
+
+pub(crate) mod declined;
+pub(crate) mod files;
