@@ -99,7 +99,7 @@ fn end(index: Option<usize>, how: Ended, hash: u64, ret: Option<Rc<dyn Value>>) 
     world::try_with(|world| {
         // A crashed node reports nothing, so the outcome stays unknown.
         let how = if world.kernel.current.alive { how } else { Ended::Unknown };
-        world.kernel.halted |= world.halts_at_progress && how == Ended::Ok;
+        world.kernel.halted |= world.halts.at_progress && how == Ended::Ok;
         if how != Ended::Unknown {
             world.count_output(true);
         }

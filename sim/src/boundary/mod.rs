@@ -113,7 +113,7 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
         let _entered = world::enter(config);
         let ended = panics::catch(program);
         world::end();
-        if let Some(why) = world::with(|world| world.machine_error.take()) {
+        if let Some(why) = world::with(|world| world.machine.error.take()) {
             return Err(HarnessError::Machine(why));
         }
         ended.map_err(|panic| HarnessError::Panic(panic.message()))

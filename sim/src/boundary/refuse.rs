@@ -64,7 +64,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
         }
         // Only the first refusal is reported.
         if world.kernel.halted {
-            world.refused += 1;
+            world.failures.later_refusals += 1;
             return true;
         }
         let caller = caller();
@@ -80,8 +80,10 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
     };
     // A call while the world is borrowed comes from the simulator or its recorder, and passes.
     let is_refused = with_if_released(ask).unwrap_or(false);
-    if let Some(failure) =
-        with_if_released(|world| (world.refused > MAX_REFUSALS).then(|| world.failures[0].clone())).flatten()
+    if let Some(failure) = with_if_released(|world| {
+        (world.failures.later_refusals > MAX_REFUSALS).then(|| world.failures.found[0].clone())
+    })
+    .flatten()
     {
         fatal::exit(&failure.signature, &format!("{}; the call was retried endlessly", failure.explanation));
     }

@@ -182,7 +182,7 @@ impl Sim {
         }
         // The end of the job is no failure, so the kernel may continue.
         job.result.awaited.set(false);
-        world::with(|world| world.kernel.halted = !world.failures.is_empty());
+        world::with(|world| world.kernel.halted = !world.failures.found.is_empty());
         job.result.value.take().ok_or_else(|| not_done(timeout))
     }
 

@@ -134,8 +134,8 @@ impl Sim {
     #[must_use = "the fault is undone when the guard is dropped"]
     pub fn inject(&self, fault: Fault<Vec<NodeId>>) -> Injected {
         let id = world::with(|world| {
-            world.injected += 1;
-            world.injected
+            world.faults.injected += 1;
+            world.faults.injected
         });
         let text = world::with(|world| fault::describe(world, &fault));
         fault::apply(id, &fault, &text, &NoSystem);

@@ -90,13 +90,14 @@ impl Simulation {
     pub fn run<R: Send>(self, program: impl FnOnce(&Sim) -> R + Send) -> Result<Simulated<R>, HarnessError> {
         boundary::enter(self.0, || {
             let value = program(&Sim { _private: () });
+            world::with(|world| world.assert_invariants());
             world::end();
             world::with(|world| Simulated {
                 value,
                 digest: world.kernel.digest.value(),
                 events: world.kernel.digest.events(),
                 virtual_ns: world.kernel.now,
-                failures: std::mem::take(&mut world.failures),
+                failures: std::mem::take(&mut world.failures.found),
             })
         })
     }

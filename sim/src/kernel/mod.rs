@@ -112,6 +112,13 @@ impl Kernel {
         kernel
     }
 
+    /// Checks the invariants of the event queue.
+    pub(crate) fn assert_invariants(&self) {
+        let queued = self.queue.assert_invariants(|timer| self.timers.contains(timer));
+        assert_eq!(queued, self.timers.len(), "each pending timer has one event");
+        assert!(self.queue.next_at() >= self.now, "an event lies in the past");
+    }
+
     /// Adds an event at the current time to the digest.
     #[inline]
     pub(crate) fn hash(&mut self, tag: Tag, subject: u64, value: u64) {

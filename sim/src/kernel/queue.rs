@@ -230,6 +230,25 @@ impl Queue {
         self.cancelled -= 1;
     }
 
+    /// Checks the order of the list and the count of cancelled timers. Returns the number of entries of pending timers.
+    pub(super) fn assert_invariants(&self, is_pending: impl Fn(TimerId) -> bool) -> usize {
+        let len = usize::from(self.list.len);
+        assert!((0..len).all(|n| self.list.key(n) < self.list.key(n + 1)), "the list of events is not sorted");
+        assert!((len..SLOTS).all(|n| self.list.key(n) == VACANT.key), "a slot outside of the list is not vacant");
+
+        let listed = self.list.slots.iter().filter(|entry| entry.key != VACANT.key);
+        let (mut pending, mut cancelled) = (0, 0);
+        for entry in listed.chain(&self.heap) {
+            match entry.event {
+                Event::Timer(timer) if is_pending(timer) => pending += 1,
+                Event::Timer(_) => cancelled += 1,
+                Event::Deliver(_) | Event::Wake(_) | Event::CpuFree(_) => {}
+            }
+        }
+        assert_eq!(cancelled, self.cancelled, "the queue has miscounted its cancelled timers");
+        pending
+    }
+
     fn len(&self) -> usize {
         usize::from(self.list.len) + self.heap.len()
     }
@@ -270,6 +289,7 @@ mod tests {
                     prop_assert_eq!(queue.pop(), next.map(|((at, ..), n)| (at, Event::Deliver(Id::new(n, 0)))));
                 }
                 prop_assert_eq!(queue.live(), model.len());
+                queue.assert_invariants(|_| false);
             }
             while let Some(((at, ..), n)) = model.pop_first() {
                 prop_assert_eq!(queue.pop(), Some((at, Event::Deliver(Id::new(n, 0)))));
@@ -308,7 +328,16 @@ mod tests {
                     queue.cancelled(|timer| timers.contains(timer));
                 }
                 prop_assert_eq!(queue.live(), model.len());
+                prop_assert_eq!(queue.assert_invariants(|timer| timers.contains(timer)), model.len());
             }
         }
+    }
+
+    #[test]
+    #[should_panic(expected = "miscounted its cancelled timers")]
+    fn a_cancellation_that_was_not_noted_breaks_an_invariant() {
+        let mut queue = Queue::default();
+        queue.push(1, 0, Event::Timer(Id::new(0, 0)));
+        queue.assert_invariants(|_| false);
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn is_unknown(failure: &Failure) -> bool {
 
 impl<'a> Ended<'a> {
     pub(super) fn judge(mut self) -> Judged<'a> {
-        let take_failures = || world::with(|world| std::mem::take(&mut world.failures));
+        let take_failures = || world::with(|world| std::mem::take(&mut world.failures.found));
         let (prepared, finished) = (&self.prepared, &self.finished);
         let mut failures = take_failures();
         let expect = &prepared.run.plan.expect;
@@ -61,7 +61,7 @@ impl<'a> Ended<'a> {
         if failures.first().is_some_and(|first| is_known(first) && !first.matches_any(&harmless)) {
             failures.truncate(1);
         }
-        let mut known = world::with(|world| std::mem::take(&mut world.tolerated));
+        let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
         known.extend(failures.extract_if(.., |failure| is_known(failure)));
         self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };

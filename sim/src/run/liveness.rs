@@ -36,9 +36,9 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
         history::peek(|history| clients.iter().copied().filter(|&node| !history.has_ok_since(node, healed)).collect())
     };
     let watch = Watch::begin();
-    world::with(|world| world.halts_at_progress = true);
+    world::with(|world| world.halts.at_progress = true);
     let live = run.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
-    world::with(|world| world.halts_at_progress = false);
+    world::with(|world| world.halts.at_progress = false);
     let without = waiting();
     if without.is_empty() || world::has_failed() {
         return;

@@ -164,7 +164,7 @@ impl<'a> Prepared<'a> {
                 world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
             counters.append(&mut world.probes.named_events);
             let mut warnings = warnings::all(&self.run.description, &returned, &counters, &history);
-            if world.failures.is_empty() {
+            if world.failures.found.is_empty() {
                 warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
             }
             world.effects.add_to(&mut counters);
@@ -191,9 +191,10 @@ impl<'a> Prepared<'a> {
                 held_probes,
                 missed_probes: world.probes.of_programs.missed(),
                 warnings,
-                machine_files: std::mem::take(&mut world.machine_files),
+                machine_files: std::mem::take(&mut world.machine.files),
             }
         });
+        world::with(|world| world.assert_invariants());
         world::end();
         ended
     }

@@ -2,22 +2,47 @@
 
 use std::io;
 
-use super::{World, with};
+use super::{Config, World, with};
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::devices::disk::{Counts, CrashState, Disk};
+use crate::devices::disk::{Counts, CrashState, Disk, DiskConfig};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{Kind, Payload};
+
+/// The disks of all nodes.
+pub(crate) struct Disks {
+    pub by_node: Vec<Disk>,
+    /// The settings of each disk while no fault is active.
+    pub(super) config: DiskConfig,
+    /// Whether a power loss keeps all unsynced data.
+    is_lossless: bool,
+    /// Whether the last operation changed its disk, and the disk listener has not been called for it yet.
+    pub has_changed: bool,
+    /// The time of the first power loss that met unsynced data.
+    pub first_loss_ns: Option<u64>,
+}
+
+impl Disks {
+    pub(super) fn new(config: &Config) -> Disks {
+        Disks {
+            by_node: Vec::new(),
+            config: config.disks,
+            is_lossless: config.lossless,
+            has_changed: false,
+            first_loss_ns: None,
+        }
+    }
+}
 
 impl World {
     #[inline]
     pub(crate) fn disk_of(&mut self, node: NodeId) -> &mut Disk {
-        &mut self.disks[node.index()]
+        &mut self.disks.by_node[node.index()]
     }
 
     /// Prepares a disk for a loss of power or an image. Returns whether anything can be lost.
     pub(crate) fn before_power_loss(&mut self, node: NodeId) -> bool {
-        if self.is_lossless {
+        if self.disks.is_lossless {
             self.disk_of(node).sync_all();
         }
         !self.disk_of(node).is_clean()
@@ -26,7 +51,7 @@ impl World {
     /// Applies a power loss to the node's disk.
     pub(super) fn crash_disk(&mut self, node: NodeId, state: Option<&CrashState>) {
         if self.before_power_loss(node) {
-            self.first_loss_ns.get_or_insert(self.kernel.now);
+            self.disks.first_loss_ns.get_or_insert(self.kernel.now);
         }
         let (counts, hash) = self.disk_of(node).crash(state);
         self.effects.unsynced_bytes += counts.bytes;
@@ -65,7 +90,7 @@ impl World {
     pub(crate) fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
         let here = self.kernel.here();
         self.effects.disk_ops += 1;
-        self.disk_changed = op != "read";
+        self.disks.has_changed = op != "read";
         let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ GOLDEN_RATIO);
         self.kernel.hash(Tag::Disk, u64::from(here.0), hash);
         self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
@@ -140,7 +165,7 @@ fn disk_fault(kind: &str, details: std::fmt::Arguments<'_>) -> (String, Payload)
 pub(crate) fn announce_disk_change() -> bool {
     let due = with(|world| {
         let listener = world.listeners.disk.as_ref()?;
-        std::mem::take(&mut world.disk_changed).then(|| (listener.clone(), world.kernel.here()))
+        std::mem::take(&mut world.disks.has_changed).then(|| (listener.clone(), world.kernel.here()))
     });
     due.is_none_or(|(listener, node)| {
         listener(node);

@@ -98,7 +98,7 @@ impl World {
             progress::step();
             match self.kernel.next() {
                 Step::Poll { future, spins } => {
-                    self.observations = 0;
+                    self.faults.observations = 0;
                     if self.kernel.digest.events() >= self.window.ends {
                         self.next_window();
                     }

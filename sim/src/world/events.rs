@@ -50,12 +50,12 @@ impl World {
         if !self.kernel.current.alive {
             return None;
         }
-        self.observations += 1;
+        self.faults.observations += 1;
         if let Some(group) = group {
             self.node(node).join(group);
         }
         let moment = self.moment(node, group);
-        Some(Observation { moment, has_fault: self.exact_fault == Some((moment.poll, moment.observation)) })
+        Some(Observation { moment, has_fault: self.faults.next_exact == Some((moment.poll, moment.observation)) })
     }
 
     /// The current time and place on a node. Its coordinates (poll, observation) let a frozen fault fire at the same
@@ -68,7 +68,7 @@ impl World {
             group: group.unwrap_or_else(|| self.nodes[node.index()].home()),
             incarnation: self.kernel.incarnation(node),
             poll: self.kernel.polls,
-            observation: if self.kernel.current.node == NodeId::HOST { 0 } else { self.observations },
+            observation: if self.kernel.current.node == NodeId::HOST { 0 } else { self.faults.observations },
         }
     }
 

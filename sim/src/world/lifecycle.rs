@@ -39,13 +39,13 @@ impl World {
     /// Hands a node whose process has ended to the supervisor, which kills what is left and boots it again.
     pub(crate) fn restart_later(&mut self, node: NodeId, why: String) {
         self.node(node).last_exit = Some(why);
-        self.to_restart.push(node);
+        self.halts.to_restart.push(node);
         self.kernel.halted = true;
     }
 
     /// Whether the machine of a node is on. It stays on when its process is killed, and keeps its page cache.
     pub(crate) fn has_power(&self, node: NodeId) -> bool {
-        self.nodes[node.index()].machine.is_on
+        self.nodes[node.index()].net_stack.is_on
     }
 
     /// Crashes one node, and returns the event to announce. A node whose process is dead can still lose power, and one
@@ -110,7 +110,7 @@ pub(crate) fn boot(node: NodeId) {
     let incarnation = with(|world| {
         let main = world.node(node).main.clone().filter(|_| !world.kernel.is_up(node))?;
         let incarnation = world.kernel.start_cpu(node);
-        world.node(node).machine.is_on = true;
+        world.node(node).net_stack.is_on = true;
         world.kernel.hash(Tag::Boot, u64::from(node.0), u64::from(incarnation));
         world.record_with(node, Kind::Node, |_| {
             (format!("boot (incarnation {incarnation})"), Payload::Boot { incarnation })
@@ -150,9 +150,9 @@ pub(crate) fn end() {
 /// Gives the links and the disks the settings of a phase of a scenario.
 pub(crate) fn begin_phase(phase: Phase) {
     let foreign: Vec<Waker> = with(|world| {
-        let (now, config) = (world.kernel.now, world.disk_config.during(phase));
+        let (now, config) = (world.kernel.now, world.disks.config.during(phase));
         world.net.begin_phase(now, phase);
-        let wakers: Vec<Waker> = world.disks.iter_mut().flat_map(|disk| disk.rebase(now, config)).collect();
+        let wakers: Vec<Waker> = world.disks.by_node.iter_mut().flat_map(|disk| disk.rebase(now, config)).collect();
         wakers.into_iter().filter_map(|waker| world.kernel.wake_waker(waker)).collect()
     });
     foreign.into_iter().for_each(Waker::wake);

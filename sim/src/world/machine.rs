@@ -1,10 +1,33 @@
-//! What the programs of a run have learned about the files of the real machine. A copy of the run needs the contents of
-//! the files that were read, but only the names and lengths of the others.
+//! What the programs of a run have used of the real machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::base::NodeId;
+use super::try_with;
+use crate::base::{Failure, NodeId};
+
+#[derive(Default)]
+pub(crate) struct MachineUse {
+    pub files: MachineFiles,
+    /// The calls that were declined, although the machine might have answered them: see `Report::declined`.
+    pub declined: BTreeSet<String>,
+    /// The first trouble on the machine. It voids the run: see [`fail_machine`].
+    pub error: Option<String>,
+}
+
+/// Halts the run, if there is one, because the machine has failed the simulator. Whatever the code under test does from
+/// now on is not its fault, so the run ends with an error of the harness in place of a report.
+#[cold]
+pub(crate) fn fail_machine(why: impl ToString) {
+    try_with(|world| {
+        if world.machine.error.is_none() {
+            let mut why = why.to_string();
+            world.kernel.secrets.mask(&mut why);
+            world.machine.error = Some(why.clone());
+            world.fail(Failure::new("machine", world.kernel.now, why));
+        }
+    });
+}
 
 /// What stands for the hash of a directory.
 const DIRECTORY: u128 = 0;
@@ -17,6 +40,8 @@ pub(crate) struct Original {
     pub hash: Option<u128>,
 }
 
+/// The files that programs have found. A copy of the run needs the contents of those that were read, but only the names
+/// and lengths of the others.
 #[derive(Default)]
 pub(crate) struct MachineFiles {
     /// The hash of each file that was read.

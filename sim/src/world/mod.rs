@@ -12,7 +12,8 @@
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `outputs` | the messages and results after which crash images are taken |
-//! | `machine` | the files of the real machine that programs have found or read |
+//! | `machine` | what programs have used of the real machine |
+//! | `failures` | the failures of the run, and the violations that are tolerated |
 //! | `mutation`, `requests` | mutations: planted bugs in the simulated environment, and their effects on sockets |
 //! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
@@ -39,6 +40,7 @@ mod context;
 mod disks;
 mod drive;
 mod events;
+mod failures;
 pub(crate) mod fatal;
 pub(crate) mod hook;
 mod lifecycle;
@@ -61,18 +63,17 @@ pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{
     format_if_shown, note, observe, observe_named, subscribe, subscribe_by_name, subscribe_to_notes,
 };
+pub(crate) use failures::has_failed;
 pub(crate) use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
+pub(crate) use machine::fail_machine;
 pub use mutation::Mutation;
 pub(crate) use nodes::{RoleMain, RunningProgram, programs};
 pub(crate) use outputs::Outputs;
 pub(crate) use panics::guarded;
 
-use std::collections::BTreeSet;
-
 use crate::base::seed::Seed;
-use crate::base::{Effects, Failure, NodeId, content};
-use crate::devices::disk::{Disk, DiskConfig};
-use crate::devices::net::tcp::Outbox;
+use crate::base::{Effects, NodeId, content};
+use crate::devices::disk::DiskConfig;
 use crate::devices::net::{LinkConfig, Net};
 use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy};
 use crate::observation::coverage::Coverage;
@@ -80,11 +81,14 @@ use crate::observation::history::History;
 use crate::observation::listeners::Listeners;
 use crate::observation::probe::Probes;
 use crate::trace::Payload;
-use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::{Kind, Recorder};
+use disks::Disks;
 use drive::StdClock;
+use failures::Failures;
+use machine::MachineUse;
 use mutation::Mutations;
 use nodes::{Group, Node};
+use transport::Transport;
 
 /// The settings of a world.
 #[derive(Debug)]
@@ -134,8 +138,8 @@ pub(crate) struct World {
     pub nodes: Vec<Node>,
     pub groups: Vec<Group>,
     pub net: Net,
-    /// By node.
-    pub disks: Vec<Disk>,
+    transport: Transport,
+    pub disks: Disks,
     pub probes: Probes,
     pub mutations: Mutations,
     pub history: History,
@@ -143,81 +147,58 @@ pub(crate) struct World {
     /// Present if the run measures its coverage.
     pub coverage: Option<Coverage>,
     pub effects: Effects,
-    pub failures: Vec<Failure>,
-    /// The first violation of each known signature.
-    pub tolerated: Vec<Failure>,
+    pub failures: Failures,
+    pub faults: Faults,
+    pub halts: Halts,
+    pub machine: MachineUse,
+    std_clock: StdClock,
+    window: runaway::Window,
+}
+
+/// What the world knows of the faults that are injected into it.
+#[derive(Default)]
+pub(crate) struct Faults {
+    /// The number of faults applied so far, which is the id of the latest fault.
+    pub injected: u32,
+    /// The coordinates (poll, observation) of the next frozen fault that fires in the middle of a poll.
+    pub next_exact: Option<(u64, u32)>,
+    /// The number of observations in the current poll, which is the second of those coordinates.
+    observations: u32,
+}
+
+/// The reasons other than a failure for which the kernel halts, and returns to the program that drives the world.
+#[derive(Default)]
+pub(crate) struct Halts {
     /// Supervised nodes that have panicked or exited, and have not been killed yet.
     pub to_restart: Vec<NodeId>,
     /// Whether each successful operation halts the kernel, because the host waits for progress.
-    pub halts_at_progress: bool,
+    pub at_progress: bool,
     /// Present while crash states are enumerated for restarts.
     pub outputs: Option<Outputs>,
-    /// The coordinates (poll, observation) of the next frozen fault that fires in the middle of a poll.
-    pub exact_fault: Option<(u64, u32)>,
-    /// The number of faults applied so far, which is the id of the latest fault.
-    pub injected: u32,
-    /// The number of calls that the boundary refused after the run had failed.
-    pub refused: u32,
-    /// Whether the last disk operation changed the disk, and the disk listener has not been called for it yet.
-    pub disk_changed: bool,
-    /// The time of the first loss of power that met unsynced data.
-    pub first_loss_ns: Option<u64>,
-    /// The files of the machine that programs have found or read.
-    pub machine_files: machine::MachineFiles,
-    /// The first trouble on the machine. It voids the run: see [`fail_machine`].
-    pub machine_error: Option<String>,
-    /// See [`Report::declined`](crate::Report::declined).
-    pub declined: BTreeSet<String>,
-    /// The number of observations in the current poll.
-    observations: u32,
-    /// What a TCP stack asks for in the current call.
-    outbox: Outbox,
-    /// Whether the seed splits segments and shortens writes.
-    splits_segments: bool,
-    checks: Vec<String>,
-    known: Vec<String>,
-    disk_config: DiskConfig,
-    is_lossless: bool,
-    std_clock: StdClock,
-    window: runaway::Window,
 }
 
 impl World {
     #[inline(never)]
     fn new(config: Config) -> Box<World> {
+        let disks = Disks::new(&config);
         let mut world = Box::new(World {
             seed: config.seed,
             kernel: Kernel::new(config.seed, waker::of_new_run()),
             nodes: Vec::new(),
             groups: Vec::new(),
             net: Net::new(config.seed, config.network),
-            disks: Vec::new(),
+            transport: Transport::new(config.policy),
+            disks,
             probes: Probes::new(),
             mutations: Mutations::new(config.seed, &config.planted),
             history: History::default(),
             listeners: Listeners::default(),
             coverage: None,
             effects: Effects::default(),
-            failures: Vec::new(),
-            to_restart: Vec::new(),
-            halts_at_progress: false,
-            outputs: None,
-            exact_fault: None,
-            injected: 0,
-            refused: 0,
-            disk_changed: false,
-            machine_files: machine::MachineFiles::default(),
-            machine_error: None,
-            declined: BTreeSet::new(),
-            observations: 0,
-            outbox: Outbox::default(),
-            splits_segments: config.policy != Policy::Fifo,
-            checks: config.checks,
-            known: config.known,
-            tolerated: Vec::new(),
-            disk_config: config.disks,
-            is_lossless: config.lossless,
-            first_loss_ns: None,
+            failures: Failures::new(config.checks, config.known),
+            faults: Faults::default(),
+            halts: Halts::default(),
+            machine: MachineUse::default(),
             std_clock: StdClock::new(),
             window: runaway::Window::first(config.event_budget),
         });
@@ -229,6 +210,20 @@ impl World {
             world.kernel.recorder = Some(Box::new(recorder));
         }
         world
+    }
+
+    /// Checks the invariants of the event queue, the TCP stacks and the disks. It takes time in proportion to their
+    /// size, so a run does it once, at its end. Tests of a device do it after each of their steps.
+    ///
+    /// # Panics
+    ///
+    /// If one does not hold, which is a bug of the simulator.
+    pub(crate) fn assert_invariants(&self) {
+        self.kernel.assert_invariants();
+        for (node, disk) in self.nodes.iter().zip(&self.disks.by_node) {
+            node.net_stack.assert_invariants();
+            disk.assert_invariants();
+        }
     }
 
     /// Writes a line of trace if a recorder wants it. Otherwise `text` is not called.
@@ -245,56 +240,9 @@ impl World {
             self.kernel.write(node, kind, text, payload);
         }
     }
-
-    /// Whether an oracle is on: a check, an invariant, or `always` for all assertions.
-    pub(crate) fn is_checked(&self, oracle: &str) -> bool {
-        self.checks.is_empty() || self.checks.iter().any(|check| check == oracle)
-    }
-
-    /// Reports a violation that an oracle found. The run continues if the signature is listed as known.
-    pub(crate) fn report_violation(&mut self, mut failure: Failure) {
-        if !failure.matches_any(&self.known) {
-            self.fail(failure);
-        } else if self.tolerated.iter().all(|earlier| earlier.signature != failure.signature) {
-            self.record(NodeId::HOST, Kind::Log, |_| format!("known {}: {}", failure.signature, failure.explanation));
-            self.kernel.secrets.mask(&mut failure.explanation);
-            self.tolerated.push(failure);
-        }
-    }
-
-    /// Records a failure. The first one halts the run.
-    pub(crate) fn fail(&mut self, mut failure: Failure) {
-        self.kernel.secrets.mask(&mut failure.explanation);
-        self.kernel.hash(Tag::Failure, 0, hash_bytes(failure.signature.as_bytes()));
-        self.record_with(NodeId::HOST, Kind::Failure, |_| {
-            let signature = failure.signature.clone();
-            (format!("{signature}: {}", failure.explanation), Payload::Failure { signature })
-        });
-        self.failures.push(failure);
-        self.kernel.halted = true;
-    }
 }
 
 /// True time: nanoseconds since the run began.
 pub(crate) fn now() -> u64 {
     with(|world| world.kernel.now)
-}
-
-/// Halts the run, if there is one, because the machine has failed the simulator. Whatever the code under test does from
-/// now on is not its fault, so the run ends with an error of the harness in place of a report.
-#[cold]
-pub(crate) fn fail_machine(why: impl ToString) {
-    try_with(|world| {
-        if world.machine_error.is_none() {
-            let mut why = why.to_string();
-            world.kernel.secrets.mask(&mut why);
-            world.machine_error = Some(why.clone());
-            world.fail(Failure::new("machine", world.kernel.now, why));
-        }
-    });
-}
-
-/// Whether the run has a failure.
-pub(crate) fn has_failed() -> bool {
-    with(|world| !world.failures.is_empty())
 }

@@ -31,7 +31,7 @@ impl World {
     #[inline(always)]
     pub(super) fn announce_send(&mut self, message: &mut Message) {
         self.kernel.hash(Tag::Send, route(message), message.checksum);
-        if self.outputs.is_some() {
+        if self.halts.outputs.is_some() {
             self.count_message(message);
         }
         if let Some(recorder) = &mut self.kernel.recorder {

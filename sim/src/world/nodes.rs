@@ -4,7 +4,7 @@ use std::any::Any;
 use std::rc::{Rc, Weak};
 
 use super::World;
-use super::transport::Machine;
+use super::transport::NetStack;
 use crate::base::collections::Map;
 use crate::base::seed::{Key, Purpose};
 use crate::base::{GroupId, NodeId};
@@ -48,7 +48,7 @@ pub(crate) struct Node {
     /// Why a supervisor has last had to restart it.
     pub last_exit: Option<String>,
     pub sockets: Sockets,
-    pub machine: Machine,
+    pub net_stack: NetStack,
     /// The number of TCP connections that its code has accepted on each port, in all incarnations.
     pub accepted: Map<u16, u64>,
     /// The stream behind `seedbed::rand`, and the number of draws so far.
@@ -99,7 +99,7 @@ impl World {
             is_supervised: false,
             last_exit: None,
             sockets: Sockets::default(),
-            machine: Machine::default(),
+            net_stack: NetStack::default(),
             accepted: Map::new(),
             random: self.seed.key(Purpose::Node, name),
             draws: 0,
@@ -108,7 +108,7 @@ impl World {
         });
         self.kernel.add_cpu();
         self.net.add_node(name);
-        self.disks.push(Disk::new(self.seed, name, self.disk_config));
+        self.disks.by_node.push(Disk::new(self.seed, name, self.disks.config));
         if let Some(recorder) = &mut self.kernel.recorder {
             recorder.add_node(name);
         }

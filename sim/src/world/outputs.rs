@@ -1,5 +1,5 @@
-//! What the outside learns of some nodes: their messages, and the results of clients. Each may be a promise that a
-//! later loss of power must keep.
+//! The externally visible outputs of some nodes: their messages, and the results of clients. Each may acknowledge a
+//! write, so each is a crash point.
 
 use super::World;
 use super::network::segment_of;
@@ -30,7 +30,7 @@ impl World {
     pub(super) fn count_message(&mut self, message: &Message) {
         let node = message.from.node;
         let is_bare_ack = message.packet == Packet::Tcp && segment_of(message).0.is_bare_ack();
-        if !is_bare_ack && self.outputs.as_ref().is_some_and(|outputs| outputs.nodes.contains(&node)) {
+        if !is_bare_ack && self.halts.outputs.as_ref().is_some_and(|outputs| outputs.nodes.contains(&node)) {
             let halts = !self.disk_of(node).is_clean();
             self.count_output(halts);
         }
@@ -38,7 +38,7 @@ impl World {
 
     #[inline]
     pub(crate) fn count_output(&mut self, halts: bool) {
-        if let Some(outputs) = &mut self.outputs {
+        if let Some(outputs) = &mut self.halts.outputs {
             outputs.count += 1;
             outputs.is_due |= halts;
             self.kernel.halted |= halts;

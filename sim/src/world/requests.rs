@@ -114,7 +114,7 @@ impl World {
         let unanswered = streams.extract_if(.., |(_, to), _| to.node == node).map(|(_, request)| request);
         let all = unanswered.collect::<Vec<_>>().into_iter().chain(answered.remove(&node).unwrap_or_default());
         for request in all.filter(|request| request.client != node).take(REPEATED) {
-            if self.node(request.client).machine.is_on
+            if self.node(request.client).net_stack.is_on
                 && let Some(draw) = self.draw_mutation(Mutation::OldMessages)
             {
                 self.send_again(&request, draw.below(REPEAT_WITHIN_NS));
@@ -124,7 +124,7 @@ impl World {
 
     /// Sends a request on a connection of its own, as a proxy would that retries it.
     fn send_again(&mut self, Request { client, server, bytes }: &Request, delay: u64) {
-        if self.node(*client).machine.is_on {
+        if self.node(*client).net_stack.is_on {
             self.tcp(*client, |stack, cx| stack.send_alone(*server, bytes, delay, cx));
         }
     }

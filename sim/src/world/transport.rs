@@ -7,16 +7,30 @@ use super::network::route;
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::base::slab::Id;
 use crate::base::{Addr, Errno, NodeId};
-use crate::devices::net::tcp::{Context, Header, NEVER, Outgoing, SocketId, Stack};
+use crate::devices::net::tcp::{Context, Header, NEVER, Outbox, Outgoing, SocketId, Stack};
 use crate::devices::net::udp::Queued;
 use crate::devices::net::{Loss, Message, Packet};
-use crate::kernel::TimerId;
+use crate::kernel::{Policy, TimerId};
 use crate::trace::digest::Tag;
 use crate::trace::record::Kind;
 
+/// What the TCP stacks of all nodes share.
+pub(super) struct Transport {
+    /// What a stack asks for in the current call.
+    outbox: Outbox,
+    /// Whether the seed splits segments and shortens writes.
+    splits_segments: bool,
+}
+
+impl Transport {
+    pub(super) fn new(policy: Policy) -> Transport {
+        Transport { outbox: Outbox::default(), splits_segments: policy != Policy::Fifo }
+    }
+}
+
 /// What a node's operating system has of the network. It outlives a killed process, but not a loss of power.
 #[derive(Default)]
-pub(crate) struct Machine {
+pub(crate) struct NetStack {
     pub(super) is_on: bool,
     /// Created at the first use.
     tcp: Option<Box<Tcp>>,
@@ -29,7 +43,13 @@ struct Tcp {
     alarms: Vec<(SocketId, TimerId)>,
 }
 
-impl Machine {
+impl NetStack {
+    pub(super) fn assert_invariants(&self) {
+        if let Some(tcp) = &self.tcp {
+            tcp.stack.assert_invariants();
+        }
+    }
+
     pub(crate) fn reseed(&mut self, seed: Seed, name: &str) {
         if let Some(tcp) = &mut self.tcp {
             tcp.key = seed.key(Purpose::Transport, name);
@@ -41,26 +61,28 @@ impl World {
     /// Calls `act` with the stack of a node, and then does what the stack asks for.
     #[inline]
     pub(crate) fn tcp<R>(&mut self, node: NodeId, act: impl FnOnce(&mut Stack, &mut Context<'_>) -> R) -> R {
-        if self.nodes[node.index()].machine.tcp.is_none() {
+        if self.nodes[node.index()].net_stack.tcp.is_none() {
             self.start_tcp(node);
         }
         let record = self.last_record();
-        let Tcp { stack, key, .. } = self.nodes[node.index()].machine.tcp.as_deref_mut().expect("it was started");
+        let Tcp { stack, key, .. } = self.nodes[node.index()].net_stack.tcp.as_deref_mut().expect("it was started");
         let mut cx = Context {
             now: self.kernel.now,
             record,
             key: *key,
-            splits: self.splits_segments,
+            splits: self.transport.splits_segments,
             splits_loopback: self.net.is_loopback_a_link(),
-            outbox: &mut self.outbox,
+            outbox: &mut self.transport.outbox,
             effects: &mut self.effects,
             wake: &mut |waker| self.kernel.wake_or_defer(waker),
         };
         let result = act(stack, &mut cx);
-        if !self.outbox.segments.is_empty() {
+        #[cfg(test)]
+        stack.assert_invariants();
+        if !self.transport.outbox.segments.is_empty() {
             self.send_segments(node);
         }
-        if !self.outbox.alarms.is_empty() {
+        if !self.transport.outbox.alarms.is_empty() {
             self.set_alarms(node);
         }
         result
@@ -70,17 +92,17 @@ impl World {
     fn start_tcp(&mut self, node: NodeId) {
         let key = self.net.seed().key(Purpose::Transport, &self.nodes[node.index()].name);
         let stack = Stack::new(node.ip(), key.draw(u64::MAX, self.kernel.incarnation(node).into()));
-        self.node(node).machine.tcp = Some(Box::new(Tcp { stack, key, alarms: Vec::new() }));
+        self.node(node).net_stack.tcp = Some(Box::new(Tcp { stack, key, alarms: Vec::new() }));
     }
 
     fn send_segments(&mut self, node: NodeId) {
-        let mut segments = std::mem::take(&mut self.outbox.segments);
+        let mut segments = std::mem::take(&mut self.transport.outbox.segments);
         for Outgoing { from_port, to, bytes, delay, cause } in segments.drain(..) {
             let to = NodeId::with_ip(*to.ip()).unwrap_or(node).port(to.port());
             self.note_cause(cause);
             self.send_packet(Packet::Tcp, node.port(from_port), to, bytes, delay);
         }
-        self.outbox.segments = segments;
+        self.transport.outbox.segments = segments;
         // The last segment may have left no record.
         self.note_cause(0);
     }
@@ -93,8 +115,8 @@ impl World {
     }
 
     fn set_alarms(&mut self, node: NodeId) {
-        let alarms = &mut self.nodes[node.index()].machine.tcp.as_mut().expect("a stack has asked").alarms;
-        for (socket, at) in self.outbox.alarms.drain(..) {
+        let alarms = &mut self.nodes[node.index()].net_stack.tcp.as_mut().expect("a stack has asked").alarms;
+        for (socket, at) in self.transport.outbox.alarms.drain(..) {
             let slot = socket.slot() as usize;
             alarms.resize(alarms.len().max(slot + 1), (Id::NONE, Id::NONE));
             self.kernel.cancel_timer(alarms[slot].1, 0);
@@ -108,7 +130,7 @@ impl World {
     #[inline(never)]
     pub(super) fn alarm(&mut self, token: Id<()>) {
         let node = NodeId(token.generation() as u16);
-        let tcp = self.node(node).machine.tcp.as_ref().expect("alarms end with their stack");
+        let tcp = self.node(node).net_stack.tcp.as_ref().expect("alarms end with their stack");
         let (socket, _) = tcp.alarms[token.slot() as usize];
         self.record(node, Kind::Timer, |_| "a timer of TCP fires".to_owned());
         self.tcp(node, |stack, cx| stack.alarm(socket, cx));
@@ -116,14 +138,14 @@ impl World {
 
     /// The process has ended, and its operating system closes its connections.
     pub(super) fn close_connections(&mut self, node: NodeId) {
-        if self.node(node).machine.tcp.is_some() {
+        if self.node(node).net_stack.tcp.is_some() {
             self.tcp(node, Stack::close_all);
         }
     }
 
     /// The machine forgets its connections without a word, and is silent until it boots.
     pub(super) fn power_off(&mut self, node: NodeId) {
-        if let Some(tcp) = std::mem::take(&mut self.node(node).machine).tcp {
+        if let Some(tcp) = std::mem::take(&mut self.node(node).net_stack).tcp {
             tcp.alarms.iter().for_each(|&(_, timer)| self.kernel.cancel_timer(timer, 0));
         }
     }
@@ -162,7 +184,7 @@ impl World {
     #[inline(never)]
     pub(super) fn receive_packet(&mut self, message: Message) {
         let Message { from, to, .. } = message;
-        if !self.node(to.node).machine.is_on {
+        if !self.node(to.node).net_stack.is_on {
             return self.lose(&message, Loss::NodeDown);
         }
         self.kernel.hash(Tag::Deliver, route(&message), message.checksum);
@@ -174,7 +196,7 @@ impl World {
                 cx.record = arrival;
                 stack.receive(&header, data, cx);
             });
-            return self.outbox.recycle(message.payload);
+            return self.transport.outbox.recycle(message.payload);
         }
         let (peer, local) = addresses(&message);
         if let Some(socket) = self.nodes[to.node.index()].sockets.udp_for(peer, local).filter(|udp| udp.peer.is_some())
@@ -205,7 +227,7 @@ impl World {
             Packet::LocalUdp => Packet::LocalUnreachable,
             _ => return,
         };
-        if self.node(message.to.node).machine.is_on {
+        if self.node(message.to.node).net_stack.is_on {
             self.send_packet(answer, message.to, message.from, Vec::new(), 0);
         }
     }

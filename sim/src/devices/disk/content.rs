@@ -96,6 +96,15 @@ impl Content {
         self.bytes.len() as u64
     }
 
+    /// Checks that the cache, the shadows and the extents agree. `last_write` is the disk's sequence number.
+    pub(super) fn assert_invariants(&self, last_write: u64) {
+        self.bytes.assert_invariants();
+        self.extents.assert_invariants();
+        for (&sector, shadow) in &self.shadows {
+            shadow.assert_invariants(sector::start(sector) < self.len(), last_write);
+        }
+    }
+
     /// The number of bytes that a read of `wanted` bytes returns.
     pub(crate) fn readable(&self, wanted: usize, offset: u64) -> usize {
         wanted.min(self.bytes.len() - offset.min(self.len()) as usize)

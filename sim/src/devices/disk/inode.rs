@@ -90,7 +90,9 @@ impl Inode {
 
     /// What a crash image shows, given the bytes that are left: for a symbolic link, its target.
     pub(super) fn in_image(&self, mut bytes: Pages) -> Pages {
-        self.target.iter().for_each(|target| bytes.write(0, target.as_bytes()));
+        if let Some(target) = &self.target {
+            bytes.write(0, target.as_bytes());
+        }
         bytes
     }
 }

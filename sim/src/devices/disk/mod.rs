@@ -180,6 +180,21 @@ impl Disk {
         self.created
     }
 
+    /// Checks the invariants of the namespace, of the page cache, and of the accounting of space.
+    pub(crate) fn assert_invariants(&self) {
+        self.namespace.assert_invariants();
+        let mut allocated = 0;
+        for inode in self.namespace.inodes().values() {
+            let content = inode.content.borrow();
+            content.assert_invariants(self.sequence);
+            if inode.links.get() > 0 {
+                allocated += content.allocated();
+            }
+        }
+        // Open files without a name take space too.
+        assert!(allocated <= self.space.used(), "the files take more space than the disk has accounted for");
+    }
+
     // ---- directories ------------------------------------------------------------------------------------------
 
     pub(crate) fn namespace(&self) -> &Namespace {
@@ -290,6 +305,7 @@ impl Disk {
             let extents = &mut inode.content.borrow_mut().extents;
             *extents = extents.clone_to(&self.space);
         }
+        self.assert_invariants();
         (outcome.counts, hash)
     }
 

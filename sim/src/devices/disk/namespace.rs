@@ -1,7 +1,8 @@
 //! The namespace: the cached and the durable directory tree, and the changes between the two.
 //!
-//! `lookup` resolves paths, and `operations` creates, removes and moves names.
+//! `lookup` resolves paths, and `operations` creates, removes and moves names. `invariants` checks the result.
 
+mod invariants;
 mod lookup;
 mod operations;
 

@@ -97,18 +97,28 @@ impl Pages {
         }
         let file = Rc::new(create()?);
         for (offset, page) in (0..).step_by(PAGE).zip(&self.pages) {
-            page.iter().try_for_each(|page| file.write_all_at(&**page, offset))?;
+            if let Some(page) = page {
+                file.write_all_at(&**page, offset)?;
+            }
         }
         file.set_len(self.len as u64)?;
         self.mirror = Mirror(Rc::downgrade(&file));
         Ok(file)
     }
 
+    pub(super) fn assert_invariants(&self) {
+        assert!(self.pages.len() <= self.len.div_ceil(PAGE), "a page lies beyond the end of its file");
+        let rest = self.get(self.len..self.len.next_multiple_of(PAGE));
+        assert!(*rest == HOLE[..rest.len()], "the last page has bytes beyond the end of its file");
+    }
+
     pub(crate) fn to_vec(&self) -> Vec<u8> {
         let mut bytes = vec![0; self.len];
         // Memory that is left untouched costs nothing.
         for (to, page) in bytes.chunks_mut(PAGE).zip(&self.pages) {
-            page.iter().for_each(|page| to.copy_from_slice(&page[..to.len()]));
+            if let Some(page) = page {
+                to.copy_from_slice(&page[..to.len()]);
+            }
         }
         bytes
     }
@@ -143,6 +153,7 @@ mod tests {
                     model.resize(model.len().max(at + len), 0);
                     model[at..at + len].fill(byte);
                 }
+                pages.assert_invariants();
                 clones.push((pages.clone(), model.clone()));
             }
             prop_assert!(clones.iter().all(|(pages, model)| pages.to_vec() == *model));

@@ -71,6 +71,17 @@ impl Shadow {
         Shadow { dirty: false, is_truncated: true, ..Shadow::dirty(durable, false, 0) }
     }
 
+    /// `is_in_file` says whether the sector has bytes of the file, and `last_write` is the disk's sequence number.
+    pub(super) fn assert_invariants(&self, is_in_file: bool, last_write: u64) {
+        assert!(!(self.is_truncated && is_in_file), "a truncated sector lies within its file");
+        assert!(!(self.is_truncated && self.dirty), "a sync would write a truncated sector");
+        assert!(self.older.len() <= MAX_VERSIONS, "a sector remembers too many versions");
+        assert!(self.seq <= last_write, "a sector has the bytes of a write that has not happened");
+        for version in self.older.iter().chain(&self.pending) {
+            assert!(version.seq <= version.until, "a version was replaced before it was written");
+        }
+    }
+
     /// Whether a read is served from the cache.
     pub(super) fn is_cached(&self) -> bool {
         !self.is_truncated

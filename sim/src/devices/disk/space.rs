@@ -112,6 +112,11 @@ impl Extents {
         self.set_count(count);
     }
 
+    pub(super) fn assert_invariants(&self) {
+        let allocated = self.sectors.iter().filter(|sector| **sector != Extent::Hole).count();
+        assert_eq!(self.count, allocated as u64, "a file has miscounted its sectors");
+    }
+
     fn set_count(&mut self, count: u64) {
         self.space.used.set(self.space.used.get() + count - self.count);
         self.count = count;

@@ -31,6 +31,26 @@ fn a_crash_keeps_synced_sectors_and_draws_the_fate_of_others() {
 }
 
 #[test]
+#[should_panic(expected = "inode 1 has miscounted its links")]
+fn a_wrong_link_count_breaks_an_invariant() {
+    let (disk, file) = disk(1);
+    disk.assert_invariants();
+    file.links.set(2);
+    disk.assert_invariants();
+}
+
+#[test]
+#[should_panic(expected = "a truncated sector lies within its file")]
+fn a_file_that_regrows_without_its_shadows_breaks_an_invariant() {
+    let (mut disk, file) = disk(1);
+    write(&mut disk, &file, 2, 4096).unwrap();
+    file.content.borrow_mut().set_len(0, disk.stamp()).unwrap();
+    disk.assert_invariants();
+    file.content.borrow_mut().bytes.resize(8192);
+    disk.assert_invariants();
+}
+
+#[test]
 fn only_a_write_repairs_a_rotten_bit() {
     let (mut disk, file) = disk(1);
     let rot = |disk: &mut Disk| {

@@ -98,7 +98,7 @@ impl Regular {
     /// Notes that the contents are about to be read, in case the file is a copy of one of the machine.
     pub(crate) fn note_read(&self) {
         let original = world::with(|world| match self.file.entry() {
-            (Entry::File(inode), _) => world.machine_files.copies.remove(&(world.kernel.here(), inode.number)),
+            (Entry::File(inode), _) => world.machine.files.copies.remove(&(world.kernel.here(), inode.number)),
             (Entry::Dir(_), _) => None,
         });
         if let Some(original) = original {

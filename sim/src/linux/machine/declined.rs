@@ -24,7 +24,7 @@ const UNIX_SOCKET: &str = "socket(AF_UNIX)";
 fn note(mut what: String) {
     world::with(|world| {
         world.kernel.secrets.mask(&mut what);
-        world.declined.insert(what);
+        world.machine.declined.insert(what);
     });
 }
 
@@ -62,5 +62,5 @@ pub(crate) fn note_hidden(path: &Path) {
 
 /// The C library reads `/etc/nsswitch.conf` after it has found no nscd, so that socket was only a probe.
 pub(crate) fn forget_nscd() {
-    world::with(|world| world.declined.remove(UNIX_SOCKET));
+    world::with(|world| world.machine.declined.remove(UNIX_SOCKET));
 }

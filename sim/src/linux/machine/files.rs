@@ -88,7 +88,7 @@ impl File {
 /// Notes that the run has read a file, or voids the run if the contents are not available.
 pub(crate) fn note_read(path: &Path, hash: Option<u128>) {
     match hash {
-        Some(hash) => _ = world::try_with(|world| world.machine_files.note_read(path, hash)),
+        Some(hash) => _ = world::try_with(|world| world.machine.files.note_read(path, hash)),
         None => world::fail_machine(format!(
             "this run reads {}, which the bundle does not keep because its own run did not read it: use \
              --current-build",
@@ -109,8 +109,8 @@ pub(crate) fn open(root: &Root, path: &Path) -> io::Result<Option<File>> {
         None => map(&root.real(path))?.map(|contents| File::of(Some(path.into()), contents)),
     };
     world::try_with(|world| match &file {
-        Some(file) => world.machine_files.note_found(path, file.len),
-        None => world.machine_files.note_directory(path),
+        Some(file) => world.machine.files.note_found(path, file.len),
+        None => world.machine.files.note_directory(path),
     });
     Ok(file)
 }

@@ -57,7 +57,7 @@ fn provide(at: &Dentry, file: Option<&files::File>) -> std::io::Result<()> {
     let (bytes, original) = file.map(files::File::copy).unzip();
     world::with(|world| {
         if let (Entry::File(inode), Some(original)) = (world.disk().provide(at, bytes.as_deref())?, original) {
-            world.machine_files.copies.insert((world.kernel.here(), inode.number), original);
+            world.machine.files.copies.insert((world.kernel.here(), inode.number), original);
         }
         Ok(())
     })

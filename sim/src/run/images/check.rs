@@ -65,13 +65,13 @@ impl Ended<'_> {
         let (node, quiet) = (origin.loss.node, self.prepared.run.plan.run.quiet);
         world::with(|world| {
             world.record(node, Kind::Disk, |_| format!("becomes {}", origin.describe()));
-            world.disks[node.index()] = disk;
+            world.disks.by_node[node.index()] = disk;
             world.node(node).is_supervised = false;
             world.renew_event_budget();
         });
         let verdict = run_alone(node, origin.opener.clone(), quiet.nanos());
         world::with(|world| {
-            let mut failures = std::mem::take(&mut world.failures);
+            let mut failures = std::mem::take(&mut world.failures.found);
             let stuck = || Err(Violation::about("stuck", format!("the recovery did not end within {quiet:#}")));
             if failures.is_empty()
                 && let Err(violation) = verdict.unwrap_or_else(stuck)
@@ -80,7 +80,7 @@ impl Ended<'_> {
                 failures.push(Failure::of_violation(check, &violation, 0, text));
             }
             if !failures.is_empty() && (origin.loss.can_lose || origin.in_recovery.is_some()) {
-                world.first_loss_ns = world.first_loss_ns.into_iter().chain([origin.loss.at_ns]).min();
+                world.disks.first_loss_ns = world.disks.first_loss_ns.into_iter().chain([origin.loss.at_ns]).min();
             }
             for failure in failures {
                 let explanation = format!("in {}: {}", origin.describe(), failure.explanation);

@@ -107,7 +107,7 @@ impl Points {
         };
         world::with(|world| {
             world.listeners.disk = Some(Rc::new(listener));
-            world.disk_changed = false;
+            world.disks.has_changed = false;
         });
     }
 
@@ -125,22 +125,22 @@ impl Points {
     /// Runs the main phase of a scenario that restarts its nodes. Returns whether the power was lost, which ends it.
     pub(in crate::run) fn run_main(self: &Rc<Self>, ends: u64) -> bool {
         self.follow_changes();
-        world::with(|world| world.outputs = self.states.is_some().then(|| Outputs::of(self.nodes.clone())));
+        world::with(|world| world.halts.outputs = self.states.is_some().then(|| Outputs::of(self.nodes.clone())));
         self.injector.run_until(ends, &|| {
-            if world::with(|world| world.outputs.as_mut().is_some_and(Outputs::take_due)) {
+            if world::with(|world| world.halts.outputs.as_mut().is_some_and(Outputs::take_due)) {
                 self.visit_all();
             }
             self.has_struck.get()
         });
         self.visit_all();
-        world::with(|world| (world.listeners.disk, world.outputs) = (None, None));
+        world::with(|world| (world.listeners.disk, world.halts.outputs) = (None, None));
         self.has_struck.get()
     }
 
     /// A point for the states of each node that is up.
     pub(in crate::run) fn visit_all(&self) {
         for &node in self.nodes.iter().filter(|_| self.states.is_some()) {
-            if world::with(|world| world.kernel.is_up(node) && world.failures.is_empty()) {
+            if world::with(|world| world.kernel.is_up(node) && world.failures.found.is_empty()) {
                 self.visit(node, false);
             }
         }
@@ -181,7 +181,7 @@ impl Points {
         self.drawn.borrow_mut().extend(drawn);
         if let Some(mut states) = self.states.as_ref().map(RefCell::borrow_mut) {
             let candidates = world::with(|world| {
-                let acknowledged = world.outputs.as_ref().map_or(self.events.get(), |outputs| outputs.count);
+                let acknowledged = world.halts.outputs.as_ref().map_or(self.events.get(), |outputs| outputs.count);
                 states.candidates(point, node, world.disk_of(node), acknowledged)
             });
             states.add((point, node), candidates, |number, state| image(number, Leaves::State(state)));

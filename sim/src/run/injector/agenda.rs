@@ -107,7 +107,7 @@ impl State {
 
     pub(super) fn await_exact_fault(&mut self) {
         let next = self.exact_faults.last().map(|(exact, _)| (exact.poll, exact.observation));
-        world::with(|world| world.exact_fault = next);
+        world::with(|world| world.faults.next_exact = next);
     }
 
     /// Whether a fault or a nemesis of that rule is active.

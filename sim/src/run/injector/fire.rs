@@ -152,11 +152,11 @@ impl Injector {
         }
         let text = world::with(|world| fault::describe(world, &fault));
         let (id, exact, before) = world::with(|world| {
-            world.injected += 1;
+            world.faults.injected += 1;
             let observation = moment.map_or(0, |moment| moment.observation);
             let poll = moment.map_or(world.kernel.polls, |moment| moment.poll);
             let before = fault.evidence().map_or(0, |(count, _)| count(&world.effects));
-            (world.injected, Exact { ns: world.kernel.now, poll, observation }, before)
+            (world.faults.injected, Exact { ns: world.kernel.now, poll, observation }, before)
         });
         {
             let mut state = self.state.borrow_mut();

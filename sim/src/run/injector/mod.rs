@@ -111,7 +111,7 @@ impl Injector {
         let mut state = self.state.borrow_mut();
         state.in_main = false;
         state.main_ends = state.main_ends.min(world::now());
-        world::with(|world| world.exact_fault = None);
+        world::with(|world| world.faults.next_exact = None);
     }
 
     /// Ends the main phase: undoes all faults, in the order in which they were applied.
@@ -172,7 +172,7 @@ impl Injector {
 
     /// Kills the supervised nodes that have panicked or exited, and schedules their restarts.
     fn supervise(&self) {
-        let (now, stopped) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.to_restart)));
+        let (now, stopped) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.halts.to_restart)));
         if stopped.is_empty() {
             return;
         }

@@ -71,6 +71,12 @@ impl Receiver {
         self.is_interactive |= now < self.reply_until;
     }
 
+    pub(super) fn assert_invariants(&self) {
+        assert!(self.acknowledged <= self.next, "bytes were acknowledged that have not arrived");
+        assert!(self.early.iter().is_sorted_by_key(|early| early.seq), "the early segments are out of order");
+        assert!(self.early.front().is_none_or(|early| early.seq > self.next), "a segment waits without a gap");
+    }
+
     /// Appends what is new of a segment that leaves no gap.
     #[inline]
     fn append(&mut self, seq: u64, data: &[u8], has_fin: bool) {

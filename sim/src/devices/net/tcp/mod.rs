@@ -10,9 +10,11 @@
 //! | `input`, `output` | segments that arrive; segments that leave |
 //! | `timers` | retransmission, probes, keep-alive, delayed acknowledgements |
 //! | `segment` | the header |
+//! | `invariants` | what holds between any two calls |
 
 mod calls;
 mod input;
+mod invariants;
 mod output;
 mod segment;
 mod socket;

@@ -101,6 +101,15 @@ impl Sender {
         true
     }
 
+    /// Checks the order of the sequence numbers, as in figure 3 of RFC 9293.
+    pub(super) fn assert_invariants(&self) {
+        assert!(self.unacknowledged <= self.next, "acknowledged bytes would be sent again");
+        assert!(self.next <= self.highest, "bytes would be skipped");
+        // The SYN and the FIN each take a number, but have no byte in the buffer.
+        assert!(self.highest <= self.end() + 1, "bytes were sent that nobody has written");
+        assert!(self.start.abs_diff(self.unacknowledged) <= 1, "the buffer does not begin at the unacknowledged bytes");
+    }
+
     /// After a loss, sending begins again at the first byte that is not acknowledged, with one segment.
     pub(super) fn go_back(&mut self) {
         self.threshold = ((self.highest - self.unacknowledged) / 2).max(10 * self.mss);
