@@ -72,64 +72,18 @@
 //! `tokio::time`, `tokio::spawn` and mutable statics are not supported; `systems/clippy.toml` finds them before a run
 //! does.
 //!
-//! # Layers
+//! # The parts
 //!
-//! The folders of `sim/src` are layers. A folder imports only from lower layers, and a test enforces that.
+//! This crate only re-exports. The code is in these crates, each of which depends only on those below it:
 //!
-//! | layer | folders | contents |
-//! |---|---|---|
-//! | 10 | `testing` | the tests of `cargo test`: seeds, verdicts, commands that repeat a failure |
-//! | 9 | `run`, `host` | the programs that drive a world: a scenario's run, or a test |
-//! | 8 | `scenario` | scenario files |
-//! | 7 | `system` | the interface of a system under test |
-//! | 6 | `metric`, `boundary`, `program` | the metrics of a run; its thread and its C library; executables |
-//! | 5 | `check`, `fault`, `linux` | oracles; faults; system calls |
-//! | 4 | `api` | the modules that code on a node calls |
-//! | 3 | `world` | combines the layer below into the state of one run |
-//! | 2 | `kernel`, `devices`, `observation` | plain values: executor; network and disks; events, probes and history |
-//! | 1 | `trace` | digest and recorder |
-//! | 0 | `base` | basic types |
-
-#[cfg(not(madsim))]
-compile_error!(
-    "`seedbed` needs `--cfg madsim`. The workspace's .cargo/config.toml sets it, but RUSTFLAGS in the environment replaces \
-     that: unset RUSTFLAGS, or add `--cfg madsim` to it."
-);
-
-// `event!` names the crate in an attribute, where `$crate` is not allowed.
-extern crate self as seedbed;
-
-mod api;
-mod base;
-pub mod boundary;
-pub mod check;
-mod devices;
-pub mod fault;
-mod host;
-mod kernel;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod linux;
-pub mod metric;
-mod observation;
-pub mod program;
-mod run;
-pub mod scenario;
-pub mod system;
-pub mod testing;
-pub mod trace;
-mod world;
+//! | crate | contents |
+//! |---|---|
+//! | `seedbed-harness` | systems, scenarios, runs and their verdicts |
+//! | `seedbed-linux` | the system calls of unmodified programs |
+//! | `seedbed-core` | the simulator: time, tasks, network, disks and faults |
+//! | `seedbed-check`, `seedbed-platform` | the checkers of histories; the loader of programs, and other unsafe code |
 
 pub use ::check::models;
-pub use api::local::NodeLocal;
-pub use api::{event, fs, group, history, net, node, probe, rand, rpc, sync, task, time};
-pub use base::{
-    Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
-    collections, seed,
-};
-pub use host::job::{Job, WaitError};
-pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
-pub use host::{Injected, Sim};
-pub use kernel::{CpuModel, Policy};
 /// Makes a test of each scenario of a folder: `seedbed::scenario_tests!("scenarios", MySystem, seeds = 10);`
 ///
 /// The folder is named as `cargo dst` is given it. It is looked for beside the source file, and then in each folder
@@ -185,25 +139,31 @@ pub use macros::scenario_tests;
 /// }
 /// ```
 pub use macros::test;
-pub use observation::history::OpError;
-pub use run::report::{Outcome, Report};
-pub use run::reseed::{Reseed, Stream};
-pub use run::timeline::{Planned, main_begins, timeline};
-pub use run::vacuous::is_mostly_vacuous;
-pub use run::{RunError, RunOptions, run, validate};
-pub use scenario::parse::Scenario;
-pub use system::client::Client;
-pub use system::cluster::Cluster;
-pub use system::instance::DynSystem;
-pub use system::manifest::Manifest;
-pub use system::traits::{NoArgs, System};
-pub use world::Mutation;
+pub use seedbed_core::api::local::NodeLocal;
+pub use seedbed_core::api::{event, fs, group, history, net, node, probe, rand, rpc, sync, task, time};
+pub use seedbed_core::base::{
+    Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
+    collections, seed,
+};
+pub use seedbed_core::host::job::{Job, WaitError};
+pub use seedbed_core::host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
+pub use seedbed_core::host::{Injected, Sim};
+pub use seedbed_core::kernel::{CpuModel, Policy};
+pub use seedbed_core::observation::history::OpError;
+pub use seedbed_core::world::Mutation;
+pub use seedbed_core::{
+    always, boundary, buggify, check, ensure, event, fault, node_local, observe, planted, reachable, select, sometimes,
+    trace,
+};
+pub use seedbed_harness::{
+    Client, Cluster, DynSystem, Manifest, NoArgs, Outcome, Planned, Report, Reseed, RunError, RunOptions, Scenario,
+    Stream, System, is_mostly_vacuous, main_begins, metric, run, scenario, system, testing, timeline, validate,
+};
+pub use seedbed_linux::program;
 
 /// For the macros of this crate; not part of its interface.
 #[doc(hidden)]
 pub mod private {
-    pub use {linkme, serde, tokio};
-
-    pub use crate::testing::function::{TIMEOUT, TestResult, on_a_node};
-    pub use crate::testing::scenario::package;
+    pub use seedbed_core::private::serde;
+    pub use seedbed_harness::private::*;
 }

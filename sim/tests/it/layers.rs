@@ -1,16 +1,31 @@
-//! The folders of `sim/src` import downwards only. The table in `lib.rs` defines the layers.
+//! The directories of each part of `seedbed` import downwards only, and unsafe code stays in its place.
+//!
+//! The table in the `lib.rs` of a part defines its layers. Cargo enforces the order of the parts themselves.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The layer of each folder.
-fn layers() -> BTreeMap<&'static str, u8> {
-    let rows = include_str!("../../src/lib.rs").lines().filter_map(|line| {
-        let mut cells = line.strip_prefix("//! | ")?.split(" | ");
-        Some((cells.next()?.parse().ok()?, cells.next()?))
-    });
-    rows.flat_map(|(layer, folders)| folders.split(", ").map(move |folder| (folder.trim_matches('`'), layer))).collect()
+const PARTS: [&str; 3] = ["core", "linux", "harness"];
+
+/// The layer of each directory.
+type Layers = BTreeMap<String, u8>;
+
+fn source_directory(part: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(part).join("src")
+}
+
+fn layers(part: &str) -> Layers {
+    let mut layers = Layers::new();
+    for line in fs::read_to_string(source_directory(part).join("lib.rs")).unwrap().lines() {
+        let cells: Vec<&str> = line.split(" | ").collect();
+        if let ["//!", layer, directories, _] = cells[..]
+            && let Ok(layer) = layer.parse()
+        {
+            layers.extend(directories.split(", ").map(|directory| (directory.trim_matches('`').to_owned(), layer)));
+        }
+    }
+    layers
 }
 
 fn sources(path: &Path) -> Vec<PathBuf> {
@@ -25,8 +40,8 @@ fn sources(path: &Path) -> Vec<PathBuf> {
 
 /// The lines of a file that import from the same layer, from above, or through the exports of the crate's root.
 /// Comments, tests and macros do not count.
-fn upward<'a>(file: &Path, code: &'a str) -> Vec<&'a str> {
-    let (layers, folder) = (layers(), file.iter().next().unwrap().to_str().unwrap());
+fn upward<'a>(layers: &Layers, file: &Path, code: &'a str) -> Vec<&'a str> {
+    let folder = file.iter().next().unwrap().to_str().unwrap();
     let own = *layers.get(folder).unwrap_or_else(|| panic!("`{folder}` is missing from the layers in lib.rs"));
     let to_root = "super::".repeat(file.iter().count() - usize::from(file.ends_with("mod.rs")));
     let is_allowed = |path: &str| {
@@ -45,20 +60,37 @@ fn upward<'a>(file: &Path, code: &'a str) -> Vec<&'a str> {
 
 #[test]
 fn imports_point_downwards() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let files = sources(&root);
-    assert!(files.len() > 100);
     let mut wrong = Vec::new();
-    for path in files.iter().filter(|path| !path.ends_with("lib.rs")) {
-        let (file, code) = (path.strip_prefix(&root).unwrap(), fs::read_to_string(path).unwrap());
-        wrong.extend(upward(file, &code).iter().map(|line| format!("{}: {line}", file.display())));
+    for part in PARTS {
+        let (root, layers) = (source_directory(part), layers(part));
+        let files = sources(&root);
+        assert!(files.len() > 50);
+        for path in files.iter().filter(|path| !path.ends_with("lib.rs")) {
+            let (file, code) = (path.strip_prefix(&root).unwrap(), fs::read_to_string(path).unwrap());
+            wrong.extend(upward(&layers, file, &code).iter().map(|line| format!("{}: {line}", path.display())));
+        }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// The workspace denies unsafe code, so each file that has some must allow it. The catalogues of events and probes are
+/// sections for the linker, which that lint counts too.
+#[test]
+fn only_the_boundary_has_unsafe_code() {
+    let mut allowing = Vec::new();
+    for path in PARTS.iter().flat_map(|part| sources(&source_directory(part))) {
+        let code = fs::read_to_string(&path).unwrap();
+        if code.lines().any(|line| line.contains("allow(unsafe_code") && !line.contains("linker section")) {
+            allowing.push(path);
+        }
+    }
+    let boundary = source_directory("core").join("boundary");
+    assert!(!allowing.is_empty() && allowing.iter().all(|path| path.starts_with(&boundary)), "{allowing:#?}");
+}
+
 #[test]
 fn each_way_upwards_is_noticed() {
-    let file = Path::new("kernel/step.rs");
+    let (layers, file) = (layers("core"), Path::new("kernel/step.rs"));
     for line in [
         "use crate::world::World;",
         "crate::devices::f();",
@@ -66,7 +98,7 @@ fn each_way_upwards_is_noticed() {
         "use crate::Sim;",
         "use super::super::run;",
     ] {
-        assert_eq!(upward(file, line), [line]);
+        assert_eq!(upward(&layers, file, line), [line]);
     }
-    assert_eq!(upward(file, "use crate::base::NodeId;\nuse super::Kernel;\n/// See [`crate::run`]."), [""; 0]);
+    assert_eq!(upward(&layers, file, "use crate::base::NodeId;\nuse super::Kernel;\n/// See [`crate::run`]."), [""; 0]);
 }

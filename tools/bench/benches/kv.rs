@@ -86,16 +86,16 @@ fn end_to_end(c: &mut Criterion) {
 const PARTS: [(&str, &str); 19] = [
     ("check/linearizable", "checker of the history"),
     ("check/models", "checker of the history"),
-    ("sim/metric", "metrics"),
-    ("sim/fs", "disks"),
-    ("sim/rpc", "calls and their encoding"),
-    ("sim/codec", "calls and their encoding"),
-    ("sim/event", "what is observed: events, history, report"),
-    ("sim/probe", "what is observed: events, history, report"),
-    ("sim/history", "what is observed: events, history, report"),
-    ("sim/check", "what is observed: events, history, report"),
-    ("sim/run", "what is observed: events, history, report"),
-    ("sim/", "kernel: tasks, schedule, time, network, digest"),
+    ("harness/metric", "metrics"),
+    ("core/api/fs", "disks"),
+    ("core/api/rpc", "calls and their encoding"),
+    ("core/base/codec", "calls and their encoding"),
+    ("core/api/event", "what is observed: events, history, report"),
+    ("core/api/probe", "what is observed: events, history, report"),
+    ("core/api/history", "what is observed: events, history, report"),
+    ("core/check", "what is observed: events, history, report"),
+    ("harness/", "what is observed: events, history, report"),
+    ("core/", "kernel: tasks, schedule, time, network, digest"),
     ("raft/testing/checks", "invariants"),
     ("kv/testing/workload", "workload"),
     ("kv/", "the system"),
@@ -109,16 +109,17 @@ const PARTS: [(&str, &str); 19] = [
 /// give a function that was inlined the line of what was inlined into it: then its name says more.
 fn part_of(function: &str, line: &str) -> Option<&'static str> {
     let of = |path: &str| PARTS.iter().find(|(beginning, _)| path.starts_with(beginning)).map(|(_, part)| *part);
+    let path_of = |name: &str| name.trim_start_matches("seedbed_").replace("::", "/");
     // `drop_in_place<alloc::vec::Vec<raft::messages::Entry>>`, `<seedbed::net::Socket as ..>::recv`
     let mut names = function.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
     if function.contains("drop_in_place<") {
         // What is stored is the system's also where its key is a node.
-        let ours: Vec<String> = names.map(|name| name.replace("::", "/")).filter(|path| of(path).is_some()).collect();
-        return of(ours.iter().find(|path| !path.starts_with("sim/")).or(ours.first())?);
+        let ours: Vec<String> = names.map(path_of).filter(|path| of(path).is_some()).collect();
+        return of(ours.iter().find(|path| !path.starts_with("core/")).or(ours.first())?);
     }
     let by_line =
         line.rsplit_once("/src/").and_then(|(krate, file)| of(&format!("{}/{file}", krate.rsplit('/').next()?)));
-    by_line.or_else(|| of(&names.find(|name| name.contains("::"))?.replace("::", "/")))
+    by_line.or_else(|| of(&path_of(names.find(|name| name.contains("::"))?)))
 }
 
 fn profile(scenario: &Scenario) {

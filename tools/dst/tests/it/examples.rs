@@ -101,7 +101,7 @@ fn of_small_scenarios() {
 
 #[test]
 fn of_docs() {
-    let folders = ["sim/src", "sim/check/src", "systems", "tools/src"];
+    let folders = ["sim", "systems", "tools/src"];
     let mut commands = 0;
     for file in folders.iter().flat_map(|folder| files(&root().join(folder), "rs")) {
         let text = fs::read_to_string(file).unwrap();

@@ -25,7 +25,17 @@ use crate::base::text::count;
 use crate::commands::console::Console;
 
 /// A backtrace omits files with these folders in their path: the standard library, dependencies and the harness.
-const HIDDEN: [&str; 6] = ["/rustc/", "/rustlib/", "/registry/src/", "/rust/deps/", "/sim/src/", "/tools/src/"];
+const HIDDEN: [&str; 9] = [
+    "/rustc/",
+    "/rustlib/",
+    "/registry/src/",
+    "/rust/deps/",
+    "/sim/core/src/",
+    "/sim/harness/src/",
+    "/sim/linux/src/",
+    "/sim/platform/src/",
+    "/tools/src/",
+];
 
 /// The place of a breakpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,0 +1,129 @@
+//! Folds over events: one for the whole system, or one for each group of nodes.
+
+use std::any::TypeId;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use crate::base::Violation;
+use crate::observation::event::{Event, Moment};
+use crate::observation::listeners::Scope;
+use crate::world::{subscribe, subscribe_by_name, subscribe_to_notes};
+
+/// The states of a fold: one, or one for each group.
+#[doc(hidden)]
+pub struct Folds<T> {
+    pub scope: Scope,
+    /// By group index; a single state for [`Scope::System`].
+    states: Rc<RefCell<Vec<Option<T>>>>,
+}
+
+impl<T> Clone for Folds<T> {
+    fn clone(&self) -> Self {
+        Folds { scope: self.scope, states: self.states.clone() }
+    }
+}
+
+impl<T: Default> Folds<T> {
+    pub fn new(scope: Scope) -> Folds<T> {
+        let first = (scope == Scope::System).then(T::default);
+        Folds { scope, states: Rc::new(RefCell::new(first.into_iter().map(Some).collect())) }
+    }
+
+    /// Calls `step` on the state that the event belongs to.
+    #[inline]
+    pub(crate) fn at<R>(&self, moment: &Moment, step: impl FnOnce(&mut T) -> R) -> R {
+        let index = match self.scope {
+            Scope::System => 0,
+            Scope::Group => moment.group.index(),
+        };
+        let states = &mut *self.states.borrow_mut();
+        step(match states.get_mut(index) {
+            Some(Some(state)) => state,
+            _ => Self::begin(states, index),
+        })
+    }
+
+    #[cold]
+    fn begin(states: &mut Vec<Option<T>>, index: usize) -> &mut T {
+        states.resize_with(states.len().max(index + 1), || None);
+        states[index].insert(T::default())
+    }
+
+    /// Maps each state, in the order of the groups.
+    pub fn each<R>(&self, map: impl FnMut(&T) -> R) -> Vec<R> {
+        self.states.borrow().iter().flatten().map(map).collect()
+    }
+}
+
+/// Subscribes a fold over events: an invariant or a selector. Its state is `T`.
+pub struct On<T> {
+    folds: Folds<T>,
+    owner: &'static str,
+}
+
+impl<T: Default + 'static> On<T> {
+    #[doc(hidden)]
+    pub fn new(folds: Folds<T>, owner: &'static str) -> On<T> {
+        On { folds, owner }
+    }
+
+    /// Calls `step` at each event of type `E`. An error is a violation.
+    pub fn event<E: Event>(
+        &mut self,
+        step: impl Fn(&mut T, &Moment, &E) -> Result<(), Violation> + 'static,
+    ) -> &mut Self {
+        let folds = self.folds.clone();
+        subscribe(
+            E::kind(),
+            self.owner,
+            folds.scope,
+            Rc::new(move |moment, event| match event.downcast::<E>() {
+                Some(event) => folds.at(moment, |state| step(state, moment, event)),
+                None => Ok(()),
+            }),
+        );
+        self
+    }
+
+    /// As [`On::event`], for the events of a name, such as those of [`observe_named`](super::observe_named).
+    pub fn named(
+        &mut self,
+        name: &str,
+        step: impl Fn(&mut T, &Moment, &toml::Table) -> Result<(), Violation> + 'static,
+    ) -> &mut Self {
+        let folds = self.folds.clone();
+        subscribe_by_name(
+            name,
+            self.owner,
+            folds.scope,
+            Rc::new(move |moment, event| folds.at(moment, |state| step(state, moment, &event.fields()))),
+        );
+        self
+    }
+
+    /// Calls `step` at each [`note`](super::note) of type `N`. An error is a violation.
+    pub fn note<N: 'static>(
+        &mut self,
+        step: impl Fn(&mut T, &Moment, &N) -> Result<(), Violation> + 'static,
+    ) -> &mut Self {
+        let folds = self.folds.clone();
+        subscribe_to_notes(
+            TypeId::of::<N>(),
+            self.owner,
+            folds.scope,
+            Rc::new(move |moment, note| {
+                let note = note.downcast_ref().expect("listeners are kept by type");
+                folds.at(moment, |state| step(state, moment, note))
+            }),
+        );
+        self
+    }
+
+    /// As [`On::event`], for a `step` that only updates the state and reports no violation.
+    pub fn fold<E: Event>(&mut self, step: impl Fn(&mut T, &Moment, &E) + 'static) -> &mut Self {
+        self.event(move |state, moment, event| {
+            step(state, moment, event);
+            Ok(())
+        })
+    }
+}

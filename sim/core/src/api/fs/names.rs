@@ -1,0 +1,130 @@
+//! The calls on names, after path resolution. Native code and system calls share them.
+
+use std::io;
+use std::path::Path;
+
+use super::{File, on_disk, request};
+use crate::api::time::wall_clock;
+use crate::devices::disk::{Attributes, Caller, Dentry, DirNo, Disk, Follow, Metadata, Rename, Synced, error, path};
+use crate::trace::digest::hash_bytes;
+use crate::world::{Mutation, World};
+
+/// Native code runs as root.
+pub(super) fn root(world: &mut World) -> Caller {
+    Caller { now: wall_clock(world), is_unprivileged: false }
+}
+
+/// Resolves a path of native code.
+pub(super) async fn find(path: impl AsRef<Path>, follow: Follow) -> io::Result<Dentry> {
+    let path = path::text(&path)?;
+    on_disk(|world| {
+        let caller = root(world);
+        world.disk().namespace().lookup(path, follow, caller)
+    })
+    .await
+}
+
+pub(super) async fn stat(path: impl AsRef<Path>, follow: Follow) -> io::Result<Metadata> {
+    let at = find(path, follow).await?;
+    on_disk(|world| Ok(world.disk().namespace().metadata(at.found()?))).await
+}
+
+/// Performs a directory operation, and records it.
+pub(super) async fn change(
+    op: &'static str,
+    path: &str,
+    to: &str,
+    change: impl FnOnce(&mut Disk) -> io::Result<()>,
+) -> io::Result<()> {
+    on_disk(|world| {
+        change(world.disk()).inspect_err(|error| world.record_refusal(op, path, error))?;
+        let which = hash_bytes(path.as_bytes()) ^ hash_bytes(to.as_bytes()).rotate_left(1);
+        world.record_disk_op(op, which, 0, || if to.is_empty() { path.to_owned() } else { format!("{path} to {to}") });
+        Ok(())
+    })
+    .await
+}
+
+pub async fn mkdir(at: &Dentry, mode: u32) -> io::Result<()> {
+    change("create_dir", &at.path, "", |disk| disk.create_dir(at, mode)).await
+}
+
+pub async fn rmdir(at: &Dentry) -> io::Result<()> {
+    change("remove_dir", &at.path, "", |disk| disk.remove_dir(at)).await
+}
+
+pub async fn unlink(at: &Dentry) -> io::Result<()> {
+    change("remove", &at.path, "", |disk| disk.remove_file(at)).await
+}
+
+pub async fn link(original: &Dentry, at: &Dentry) -> io::Result<()> {
+    change("link", &at.path, &original.path, |disk| disk.link(original, at)).await
+}
+
+pub async fn symlink(target: &str, at: &Dentry) -> io::Result<()> {
+    change("symlink", &at.path, target, |disk| disk.symlink(target, at)).await
+}
+
+pub async fn rename(from: &Dentry, to: &Dentry, how: Rename) -> io::Result<()> {
+    let is_mutated = |world: &World| how == Rename::Replace && world.mutations.is_on(Mutation::RenameInTwoSteps);
+    let emptied = on_disk(|world| if is_mutated(world) { remove_target(world, from, to) } else { Ok(None) }).await?;
+    let (op, to) = (if how == Rename::Exchange { "exchange" } else { "rename" }, emptied.as_ref().unwrap_or(to));
+    change(op, &from.path, &to.path, |disk| disk.rename(from, to, how)).await
+}
+
+/// The first step of [`Mutation::RenameInTwoSteps`]. Returns the name that it has removed.
+#[cold]
+fn remove_target(world: &mut World, from: &Dentry, to: &Dentry) -> io::Result<Option<Dentry>> {
+    let replaces = matches!((from.file(), to.file()), (Ok(new), Ok(old)) if new.number != old.number);
+    if !replaces || !world.mutates(Mutation::RenameInTwoSteps) {
+        return Ok(None);
+    }
+    let disk = world.disk();
+    disk.remove_file(to)?;
+    disk.sync_dir(Some(to.parent()), disk.written());
+    disk.namespace().lookup(&to.path, Follow::Never, to.caller).map(Some)
+}
+
+/// Changes the mode or the times of a file, which sets its ctime.
+pub async fn set_attributes(op: &'static str, of: &Dentry, new: &dyn Fn(Attributes) -> Attributes) -> io::Result<()> {
+    change(op, &of.path, "", |disk| {
+        disk.begin_change()?;
+        if let Some(attributes) = disk.namespace().attributes(of.found()?) {
+            attributes.set(Attributes { ctime: of.caller.now, ..new(attributes.get()) });
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Syncs the names of a directory, or with `None` those of all.
+pub async fn sync_dir(dir: Option<DirNo>, path: &str) -> io::Result<()> {
+    let begun = on_disk(|world| match world.disk().sync_after_abort() {
+        Some(answer) => answer.map(|()| None).inspect_err(|error| world.record_refusal("sync_dir", path, error)),
+        None => Ok(Some(world.disk().stamp().seq)),
+    });
+    let Some(since) = begun.await? else { return Ok(()) };
+    let synced = request::sync(path, None).await;
+    on_disk(|world| {
+        let (what, result) = match synced {
+            Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),
+            // Directories have no sectors that could be misdirected.
+            Synced::Done(_) => (1 + world.disk().sync_dir(dir, since), Ok(())),
+            Synced::Failed(..) => (0, Err(error::io())),
+            Synced::Lied => (0, Ok(())),
+        };
+        world.record_disk_op("sync_dir", hash_bytes(path.as_bytes()), what, || path.to_owned());
+        result
+    })
+    .await
+}
+
+/// syncfs(2): syncs each dirty file, and then all names. It goes on after a failure, and returns the first.
+pub async fn syncfs() -> io::Result<()> {
+    let mut result = Ok(());
+    for (path, inode) in on_disk(|world| world.disk().dirty_files()).await {
+        let file = on_disk(|world| File::new(inode, Default::default(), path.into(), world)).await;
+        result = result.and(file.sync_data().await);
+    }
+    result.and(sync_dir(None, "(all)").await)
+}

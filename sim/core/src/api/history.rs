@@ -1,0 +1,116 @@
+//! The history: the invocations of clients, and their outcomes.
+//!
+//! An operation begins with [`invoke`] and ends with one of [`Call::ok`], [`Call::fail`] (it certainly did not happen)
+//! and [`Call::unknown`] (it may have, or may yet). A call that is dropped is unknown. A process (in the sense of
+//! linearizability: one operation at a time) whose operation ended unknown is retired, and its node continues as a new
+//! one. A node with concurrent operations has a process for each.
+
+use std::fmt::Display;
+use std::marker::PhantomData;
+use std::rc::Rc;
+
+use crate::observation::history::{AnyOp, OpError, Value};
+pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpClass};
+use crate::trace::digest::{Tag, ValueHasher};
+use crate::trace::{Kind, Payload};
+use crate::world;
+
+/// The most characters of an error that are kept.
+const MAX_ERROR: usize = 200;
+
+/// An operation in progress.
+#[derive(Debug)]
+pub struct Call<O: Op> {
+    index: Option<usize>,
+    op: PhantomData<O>,
+}
+
+/// Begins an operation of the client whose code is running.
+pub fn invoke<O: Op>(op: O) -> Call<O> {
+    Call { index: begin(op.kind(), ValueHasher::hash(&op), Rc::new(op)), op: PhantomData }
+}
+
+/// The time of an operation that begins or ends now, in virtual nanoseconds. No skew of a node's clock acts on it.
+pub fn now_ns() -> u64 {
+    world::now()
+}
+
+impl<O: Op> Call<O> {
+    /// The operation returned `ret`.
+    pub fn ok(mut self, ret: O::Ret) {
+        end(self.index.take(), Ended::Ok, ValueHasher::hash(&ret), Some(Rc::new(ret)));
+    }
+
+    /// Notes why the operation does not succeed, such as the reply of a server. The trace shows the text, and so does
+    /// the explanation of a run that is vacuous or makes no progress. It is no part of the digest.
+    pub fn note_error(&self, error: impl Display) {
+        let Some(index) = self.index else { return };
+        let error: String = error.to_string().chars().take(MAX_ERROR).collect();
+        world::try_with(|world| {
+            world.record(world.kernel.current.node, Kind::Log, |_| format!("error: {error}"));
+            world.history.note_error(index, error);
+        });
+    }
+
+    /// The operation had no effect, and never will.
+    pub fn fail(mut self) {
+        end(self.index.take(), Ended::Failed, 0, None);
+    }
+
+    /// The operation may have had an effect, or may have one later.
+    pub fn unknown(self) {
+        drop(self);
+    }
+
+    /// Completes the operation with this outcome.
+    pub fn end_with(self, outcome: Result<O::Ret, OpError>) {
+        match outcome {
+            Ok(ret) => self.ok(ret),
+            Err(OpError::Failed) => self.fail(),
+            Err(OpError::Unknown) => self.unknown(),
+        }
+    }
+}
+
+impl<O: Op> Drop for Call<O> {
+    fn drop(&mut self) {
+        end(self.index.take(), Ended::Unknown, 0, None);
+    }
+}
+
+/// Returns the index of the operation; `None` on a crashed node.
+fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
+    let text = world::format_if_shown(Kind::Op, &op).unwrap_or_default();
+    let (index, observation, listeners) = world::with(|world| {
+        let observation = world.next_observation(None)?;
+        let node = observation.moment.node;
+        world.kernel.hash(Tag::Invoke, u64::from(node.0), hash);
+        world.record_with(node, Kind::Op, |_| (format!("invoke {text}"), Payload::Invocation { kind }));
+        Some((world.history.begin(node, kind, world.kernel.now, op.clone()), observation, world.listeners.ops.clone()))
+    })?;
+    listeners.iter().for_each(|listener| listener(&observation.moment, kind));
+    observation.fire_if_due();
+    Some(index)
+}
+
+fn end(index: Option<usize>, how: Ended, hash: u64, ret: Option<Rc<dyn Value>>) {
+    let Some(index) = index else { return };
+    let text = ret.as_ref().and_then(|ret| world::format_if_shown(Kind::Op, ret)).unwrap_or_default();
+    world::try_with(|world| {
+        // A crashed node reports nothing, so the outcome stays unknown.
+        let how = if world.kernel.current.alive { how } else { Ended::Unknown };
+        world.kernel.halted |= world.halts.at_progress && how == Ended::Ok;
+        if how != Ended::Unknown {
+            world.count_output(true);
+        }
+        world.kernel.hash(Tag::Complete, how as u64, hash ^ index as u64);
+        world.record(world.kernel.current.node, Kind::Op, |_| format!("{} {text}", how.name()).trim_end().to_owned());
+        world.history.end(index, world.kernel.now, how, ret.as_ref());
+    });
+}
+
+/// Reads the history so far, which is empty outside of a run. The world is borrowed meanwhile.
+#[doc(hidden)]
+pub fn peek<R>(mut f: impl FnMut(&History) -> R) -> R {
+    world::try_with(|world| f(&world.history)).unwrap_or_else(|| f(&History::default()))
+}

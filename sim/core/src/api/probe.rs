@@ -1,0 +1,166 @@
+//! Probes: events, assertions, failpoints and planted bugs in the code of a system.
+//!
+//! | macro | meaning |
+//! |---|---|
+//! | [`crate::observe!`] | reports an event |
+//! | [`crate::always!`] | an assertion that must hold whenever it is reached |
+//! | [`crate::sometimes!`] | an assertion that must hold at least once in a sweep |
+//! | [`crate::reachable!`] | a line that must be reached at least once in a sweep |
+//! | [`crate::buggify!`] | a failpoint: legal but unusual behaviour, in some runs |
+//! | [`crate::planted!`] | a planted bug, off unless it is enabled by name |
+//!
+//! Outside of a simulation, as in a unit test, they do nothing, except that a failed `always!` panics.
+//!
+//! Each site is registered in a static catalogue at link time, so that a `sometimes!` that was never reached is
+//! reported too.
+
+use crate::base::{Failure, NodeId};
+pub use crate::observation::assertion::MissedProbe;
+pub use crate::observation::probe::{PROBES, Probe, ProbeKind};
+use crate::trace::digest::{Tag, hash_bytes};
+use crate::trace::record::Kind;
+use crate::world::{self, context};
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! probe {
+    ($kind:ident, $name:literal) => {{
+        #[allow(unsafe_code, reason = "the linker section that collects the entries")]
+        #[$crate::private::linkme::distributed_slice($crate::api::probe::PROBES)]
+        #[linkme(crate = $crate::private::linkme)]
+        static SITE: $crate::api::probe::Probe = $crate::api::probe::Probe {
+            kind: $crate::api::probe::ProbeKind::$kind,
+            name: $name,
+            module: module_path!(),
+            file: file!(),
+            line: line!(),
+        };
+        &SITE
+    }};
+}
+
+/// `always!(cond, "name")` or `always!(cond, "name", "details {}", x)`: an assertion that fails the run whenever `cond`
+/// is false.
+#[macro_export]
+macro_rules! always {
+    ($cond:expr, $name:literal $(,)?) => {
+        $crate::api::probe::always($crate::probe!(Always, $name), $cond, || String::new())
+    };
+    ($cond:expr, $name:literal, $($details:tt)+) => {
+        $crate::api::probe::always($crate::probe!(Always, $name), $cond, || format!($($details)+))
+    };
+}
+
+/// `sometimes!(cond, "name")`: a coverage assertion. A sweep reports it if `cond` was never true.
+#[macro_export]
+macro_rules! sometimes {
+    ($cond:expr, $name:literal) => {
+        $crate::api::probe::sometimes($crate::probe!(Sometimes, $name), $cond)
+    };
+}
+
+/// `reachable!("name")`: a coverage assertion. A sweep reports it if it was never reached.
+#[macro_export]
+macro_rules! reachable {
+    ($name:literal) => {
+        $crate::api::probe::sometimes($crate::probe!(Reachable, $name), true)
+    };
+}
+
+/// `buggify!("name")`: a failpoint. If the scenario sets `buggify`, it is enabled in a quarter of the runs, and then
+/// true a quarter of the time. Use it for legal but unusual behaviour: a short batch, a needless delay. Like all faults
+/// it ends at the heal, so it may suspend liveness, but must never violate safety.
+///
+/// A failpoint must keep all guarantees of its module however often it fires. It must not change replicated state,
+/// because it fires independently on each replica. (FoundationDB's `BUGGIFY`; Zhou et al., "FoundationDB: A Distributed
+/// Unbundled Transactional Key Value Store", SIGMOD 2021, section 4.)
+#[macro_export]
+macro_rules! buggify {
+    ($name:literal) => {
+        $crate::api::probe::buggify($crate::probe!(Buggify, $name))
+    };
+}
+
+/// `planted!("raft.forget-vote")`: true if this planted bug is enabled in the run. Planted bugs show that the harness
+/// finds bugs.
+///
+/// Each planted bug also needs a declaration, `Manifest::planted`, which names the oracles
+/// that it breaks and the scenarios that find it.
+#[macro_export]
+macro_rules! planted {
+    ($name:literal) => {
+        $crate::api::probe::planted($crate::probe!(Planted, $name))
+    };
+}
+
+#[doc(hidden)]
+#[track_caller]
+#[inline]
+pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> String) {
+    if !holds {
+        violated(site, Box::new(details));
+    }
+}
+
+#[cold]
+#[track_caller]
+fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
+    let alive = world::try_with(|world| {
+        // The host is no node, and cannot crash.
+        world.kernel.current.alive || world.kernel.current.node == NodeId::HOST
+    });
+    assert!(alive.is_some(), "`{}` does not hold: {}", site.name, details());
+    if alive == Some(true) && world::with(|world| world.is_checked("always")) {
+        let details = details();
+        world::with(|world| {
+            let node = world.name_of(world.kernel.current.node);
+            let text = format!("{node}: `{}` does not hold at {}:{} {details}", site.name, site.file, site.line);
+            let failure = Failure::new(format!("always:{}", site.name), world.kernel.now, text.trim_end().to_owned());
+            world.report_violation(failure.reported_at(site.file, site.line));
+        });
+    }
+}
+
+#[doc(hidden)]
+#[inline]
+pub fn sometimes(site: &'static Probe, holds: bool) {
+    if holds {
+        world::try_with(|world| {
+            if world.kernel.current.alive {
+                world.probes.hit(site);
+            }
+        });
+    }
+}
+
+#[doc(hidden)]
+#[inline]
+pub fn buggify(site: &'static Probe) -> bool {
+    world::try_with(|world| world.probes.is_on(site)) == Some(true) && fires(site)
+}
+
+fn fires(site: &'static Probe) -> bool {
+    let fired = world::try_with(|world| {
+        let node = world.kernel.current.node;
+        let fired = world.probes.draw_buggify(site, node);
+        if fired && world.kernel.current.alive {
+            world.probes.hit(site);
+            world.effects.buggified += 1;
+            world.kernel.hash(Tag::Buggify, u64::from(node.0), hash_bytes(site.name.as_bytes()));
+            world.record(node, Kind::Fault, |_| format!("buggify {}", site.name));
+        }
+        fired
+    });
+    fired.unwrap_or(false)
+}
+
+#[doc(hidden)]
+#[inline]
+pub fn planted(site: &'static Probe) -> bool {
+    context(|context| context.any_planted.get()) && is_planted(site)
+}
+
+#[cold]
+fn is_planted(site: &'static Probe) -> bool {
+    world::try_with(|world| world.probes.is_planted(site)).unwrap_or(false)
+}

@@ -1,0 +1,164 @@
+//! Readable descriptions of encoded messages, for traces.
+//!
+//! The network and the disk carry bytes. While a recorder is on, the codec stores a description of each encoding, and
+//! the trace shows `Grant { token: 5 }` in place of a number of bytes. Bytes inside a value, such as a command in a log
+//! entry, are looked up the same way. Without a recorder, an encoding only tests a flag.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Serialize;
+use twox_hash::XxHash3_64;
+
+use super::data::{Builder, Data};
+
+/// Longer text is truncated, which also bounds the time to describe a snapshot.
+const LIMIT: usize = 600;
+
+/// How traces show some bytes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Description {
+    /// The kind of message: `AppendEntries`.
+    pub name: String,
+    /// The message in a line of the trace.
+    pub text: String,
+    /// The message as data. The story of a failure shows the part of it that is called `name`.
+    pub data: Arc<Data>,
+}
+
+// This state belongs to one run, but cannot be in its `World`, which is a higher layer than the codec. The `World`
+// calls `end` when it is dropped.
+thread_local! {
+    /// Whether a recorder is on. A separate cell makes the test one instruction.
+    static ON: Cell<bool> = const { Cell::new(false) };
+    /// By hash. A `HashMap` would change the hash keys that the code under test gets.
+    static KNOWN: RefCell<BTreeMap<u64, Arc<Description>>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// Starts to collect descriptions on this thread.
+pub(crate) fn begin() {
+    ON.set(true);
+}
+
+/// Drops all descriptions, and stops collecting.
+pub(crate) fn end() {
+    if ON.replace(false) {
+        drop(KNOWN.take());
+    }
+}
+
+/// Whether a recorder needs descriptions.
+#[inline]
+pub(crate) fn is_wanted() -> bool {
+    ON.get()
+}
+
+/// Stores the description of `value` under its encoding `bytes`.
+#[cold]
+pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
+    remember(bytes, of_value(value));
+}
+
+/// Stores the description of `bytes`.
+pub(crate) fn remember(bytes: &[u8], description: Description) {
+    KNOWN.with_borrow_mut(|known| known.insert(XxHash3_64::oneshot(bytes), Arc::new(description)));
+}
+
+/// The description of `bytes`, if this run encoded them.
+pub(crate) fn of(bytes: &[u8]) -> Option<Arc<Description>> {
+    KNOWN.with_borrow(|known| known.get(&XxHash3_64::oneshot(bytes)).cloned())
+}
+
+fn of_value<T: Serialize + ?Sized>(value: &T) -> Description {
+    let mut builder = Builder::summary(LIMIT);
+    let _ = value.serialize(&mut builder);
+    Description::of(builder)
+}
+
+impl Description {
+    fn of(builder: Builder) -> Description {
+        let name = builder.kind().to_owned();
+        let data = builder.finish();
+        Description { name, text: data.to_string(), data: Arc::new(data) }.truncated()
+    }
+
+    /// Limits the length of the text.
+    pub(crate) fn truncated(mut self) -> Description {
+        if self.text.len() > LIMIT {
+            self.text.truncate(self.text.floor_char_boundary(LIMIT));
+            self.text.push('…');
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::base::codec;
+
+    #[derive(Serialize)]
+    struct Id(u64);
+
+    #[derive(Serialize)]
+    struct Message {
+        from: Id,
+        body: Result<Body, ()>,
+    }
+
+    #[derive(Serialize)]
+    enum Body {
+        Ping,
+        Wrapped(Option<Box<Body>>),
+        Grant { token: u8, to: Option<Id> },
+        Both(u8, String),
+        Log(Vec<Vec<u8>>),
+        Table(BTreeMap<String, f64>),
+        Nothing {},
+    }
+
+    fn shown(body: Body) -> String {
+        of_value(&Message { from: Id(3), body: Ok(body) }).text
+    }
+
+    #[test]
+    fn values_are_shown_as_debug_shows_them() {
+        let message = of_value(&Message { from: Id(3), body: Ok(Body::Ping) });
+        assert_eq!((&*message.name, &*message.text), ("Ping", "Message { from: 3, body: Ok(Ping) }"));
+        let bodies = [
+            (Body::Grant { token: 5, to: Some(Id(7)) }, "Grant { token: 5, to: Some(7) }"),
+            (Body::Both(1, "a\"b".into()), r#"Both(1, "a\"b")"#),
+            (Body::Table([("x".to_owned(), 1.5), ("y".to_owned(), 2.0)].into()), r#"Table({"x": 1.5, "y": 2.0 })"#),
+            (Body::Log(vec![b"text".to_vec(), vec![0, 1, 2], Vec::new()]), r#"Log(["text", <3 bytes>, []])"#),
+            (Body::Nothing {}, "Nothing { }"),
+        ];
+        for (body, expected) in bodies {
+            assert_eq!(shown(body), format!("Message {{ from: 3, body: Ok({expected}) }}"));
+        }
+        assert_eq!(of_value(&Id(1)).name, "Id");
+        assert_eq!(of_value(&Body::Wrapped(Some(Box::new(Body::Both(1, "x".into()))))).name, "Both");
+        assert_eq!(of_value(&(Body::Wrapped(None), Body::Ping)).name, "Wrapped");
+    }
+
+    #[test]
+    fn bytes_that_were_encoded_say_what_they_are() {
+        begin();
+        let command = codec::encode(&Body::Grant { token: 5, to: None }).unwrap();
+        assert_eq!(
+            shown(Body::Log(vec![command])),
+            "Message { from: 3, body: Ok(Log([Grant { token: 5, to: None }])) }"
+        );
+        end();
+        let command = codec::encode(&Body::Grant { token: 5, to: None }).unwrap();
+        assert_eq!(of(&command), None, "nobody asked for it");
+    }
+
+    #[test]
+    fn a_long_text_is_cut() {
+        let long = of_value(&vec!["é".repeat(50); 1000]).text;
+        assert!(long.len() <= LIMIT + '…'.len_utf8() && long.ends_with('…'), "{long}");
+    }
+}

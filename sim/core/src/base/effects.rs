@@ -1,0 +1,131 @@
+//! The counters of a run, and the effects of faults on messages, disks and operations.
+
+use std::collections::BTreeMap;
+
+/// The counters of a run by name: injected faults, their effects, events and operations. `[expect]` sets bounds on
+/// them.
+pub type Counters = BTreeMap<String, u64>;
+
+macro_rules! effects {
+    ($($(#[$doc:meta])* $field:ident => $name:literal,)+) => {
+        /// Counters of effects on messages, disks and operations. They are plain fields because the hot path updates
+        /// them.
+        #[derive(Clone, Debug, Default)]
+        pub struct Effects { $($(#[$doc])* pub $field: u64,)+ }
+
+        impl Effects {
+            /// The names of the counters.
+            pub const NAMES: &[&str] = &[$($name),+];
+
+            /// Adds all nonzero counts.
+            pub fn add_to(&self, counters: &mut Counters) {
+                $(if self.$field > 0 { counters.insert($name.to_owned(), self.$field); })+
+            }
+        }
+    };
+}
+
+effects! {
+    /// Dropped by a partition.
+    partitioned => "net.partitioned",
+    /// Dropped by random packet loss.
+    lost => "net.lost",
+    /// Duplicates sent.
+    duplicated => "net.duplicated",
+    /// Delayed so that later messages overtake.
+    reordered => "net.reordered",
+    /// Corrupted in flight and caught by the checksum.
+    corrupted => "net.corrupted",
+    /// Held by a clog.
+    held => "net.held",
+    /// Queued for a link of limited bandwidth.
+    queued => "net.queued",
+    /// Dropped because the queue of such a link was full.
+    overflowed => "net.overflowed",
+    /// Arrived at a node that was down.
+    node_down => "net.node_down",
+    /// Arrived at a port that was not bound.
+    not_bound => "net.not_bound",
+    /// Loopback messages that outlived their sender's incarnation.
+    old_incarnation => "net.old_incarnation",
+    /// Datagrams that found the receive buffer of a program's socket full.
+    buffer_full => "net.buffer_full",
+    /// TCP connections that entered an accept queue.
+    tcp_connections => "tcp.connections",
+    /// Segments that were sent again.
+    tcp_retransmits => "tcp.retransmits",
+    /// Resets that were sent, including those that refuse a connection.
+    tcp_resets => "tcp.resets",
+    /// Connections and handshakes that timed out.
+    tcp_timeouts => "tcp.timeouts",
+    /// Segments that were dropped because an accept queue was full.
+    tcp_overflows => "tcp.listen_overflows",
+    /// Disk operations.
+    disk_ops => "disk.ops",
+    /// Bytes that a crash lost.
+    unsynced_bytes => "disk.unsynced_bytes",
+    /// Directory operations (create, rename, remove) that a crash lost.
+    unsynced_dir_ops => "disk.unsynced_names",
+    /// Unsynced sectors that survived a crash.
+    kept_sectors => "disk.kept_sectors",
+    /// Unsynced sectors that a crash lost.
+    lost_sectors => "disk.lost_sectors",
+    /// Torn writes: only a part survived a crash.
+    torn => "disk.torn",
+    /// Sectors that a crash left with garbage: bytes that were never written there.
+    garbage => "disk.garbage",
+    /// Unsynced directory operations that survived a crash.
+    kept_dir_ops => "disk.kept_names",
+    /// Reads that failed.
+    read_errors => "disk.read_errors",
+    /// Writes that failed.
+    write_errors => "disk.write_errors",
+    /// Syncs that failed.
+    sync_errors => "disk.sync_errors",
+    /// Sectors that a failed sync dropped, and that the cache has evicted since.
+    evicted => "disk.evicted",
+    /// Operations that failed in a commit of the journal, or on the file system that this has ended.
+    aborted => "disk.aborted",
+    /// Reads that returned a flipped bit.
+    corrupt_reads => "disk.corrupt_reads",
+    /// Syncs that reported success and wrote nothing.
+    lies => "disk.lies",
+    /// Sectors that a sync wrote to the wrong location (misdirected writes).
+    misdirected => "disk.misdirected",
+    /// Operations that queued because of a limit on IOPS or bandwidth.
+    disk_queued => "disk.queued",
+    /// Operations that waited for the end of a stall.
+    disk_stalled => "disk.stalled",
+    /// Operations that failed with ENOSPC.
+    disk_full => "disk.full",
+    /// Writes that were cut short for lack of space.
+    short_writes => "disk.short_writes",
+    /// Sectors hit by bit rot.
+    rotten => "disk.rotten",
+    /// Sectors that became unreadable (latent sector errors).
+    bad_sectors => "disk.bad_sectors",
+    /// Operations that failed on such a sector.
+    bad_reads => "disk.bad_reads",
+    /// Client operations in flight when a server went down.
+    ops_in_flight_at_crash => "ops_in_flight_at_crash",
+    /// Workloads that ended because their client went down.
+    clients_lost => "client.lost",
+    /// Workloads that restarted with their client.
+    clients_restarted => "client.restarted",
+    /// Wakes that were stalled because their node was paused.
+    stalled => "cpu.stalled",
+    /// Failpoints that fired.
+    buggified => "buggify.fired",
+    /// Faults that the budget did not allow.
+    refused => "fault.refused",
+    /// Faults that fired but matched no node.
+    missed => "fault.missed",
+    /// Faults that were active without a counted effect.
+    idle_faults => "fault.idle",
+    /// Panics after which a supervisor restarted the node.
+    panics_restarted => "panic.restarted",
+    /// Exits of programs after which a supervisor restarted the node.
+    exits_restarted => "exit.restarted",
+    /// Panics in destructors of crashed nodes, which no real machine runs.
+    panics_on_dead_nodes => "panics_on_dead_nodes",
+}

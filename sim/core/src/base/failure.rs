@@ -1,0 +1,150 @@
+//! Violations that oracles find, and the failures that runs report, with their signatures and identities.
+
+use std::fmt::Display;
+
+use check::linearizable::Explanation;
+use check::transactions::Cycle;
+use check::{Details, Violation};
+use serde::{Deserialize, Serialize};
+
+use super::glob_matches;
+
+/// The first part of the signature of a run that has tested nothing.
+pub const VACUOUS: &str = "vacuous";
+
+/// One violation in one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    /// The signature, the same for the same bug with all seeds and in later commits: the kind of check, its name and
+    /// its subject, but no times, keys or line numbers. Files that are kept name failures by it.
+    pub signature: String,
+    /// The identity, which tells apart the bugs that share a signature. Sweeps count bugs by it, and shrinking keeps
+    /// it. It is the same with all seeds, but only within one build.
+    ///
+    /// | failure | identity |
+    /// |---|---|
+    /// | a panic | its place: `panic:kv/src/server.rs:120:9` |
+    /// | a history that is not linearizable | the kind of operation that has no place: `linearizable:get`, or `linearizable:scan:several-keys` if each key alone is linearizable |
+    /// | an assertion, a refused call, another violation | the signature and the line that reported it |
+    /// | an isolation anomaly, a lack of progress, all others | the signature |
+    pub identity: String,
+    /// The virtual time of the failure, in nanoseconds.
+    pub at_ns: u64,
+    /// The explanation.
+    pub explanation: String,
+    /// The explanation as data, if the check provides it. It is available only in the process that executed the run.
+    #[serde(skip)]
+    pub details: Option<Box<Details>>,
+    /// The events that the violated invariant subscribes to. Like `details`, they are not serialized.
+    #[serde(skip)]
+    pub subscriptions: Vec<&'static str>,
+}
+
+impl Failure {
+    /// A failure without details, whose identity is its signature.
+    pub fn new(signature: impl Into<String>, at_ns: u64, explanation: impl Into<String>) -> Failure {
+        let signature = signature.into();
+        Failure {
+            identity: signature.clone(),
+            signature,
+            at_ns,
+            explanation: explanation.into(),
+            details: None,
+            subscriptions: Vec::new(),
+        }
+    }
+
+    /// The failure for a violation that `oracle` found.
+    #[doc(hidden)]
+    pub fn of_violation(oracle: &str, violation: &Violation, at_ns: u64, explanation: String) -> Failure {
+        let Violation { about, details, site, .. } = violation;
+        let signature = if about.is_empty() { oracle.to_owned() } else { format!("{oracle}:{about}") };
+        let failure = Failure { details: details.clone(), ..Failure::new(signature, at_ns, explanation) };
+        // The checkers that give details report all violations from one line.
+        if details.is_some() { failure } else { failure.reported_at(site.file(), site.line()) }
+    }
+
+    /// Appends `detail` to the identity.
+    #[doc(hidden)]
+    pub fn refined(self, detail: impl Display) -> Failure {
+        Failure { identity: format!("{}:{detail}", self.identity), ..self }
+    }
+
+    /// Appends a source line to the identity.
+    #[doc(hidden)]
+    pub fn reported_at(self, file: &str, line: u32) -> Failure {
+        self.refined(format_args!("{}:{line}", short(file)))
+    }
+
+    /// Why the history is not linearizable, if that is the failure.
+    pub fn linearization(&self) -> Option<&Explanation> {
+        match self.details.as_deref() {
+            Some(Details::Linearization(explanation)) => Some(explanation),
+            _ => None,
+        }
+    }
+
+    /// The dependency cycle, if the failure is an isolation anomaly.
+    pub fn cycle(&self) -> Option<&Cycle> {
+        match self.details.as_deref() {
+            Some(Details::Cycle(cycle)) => Some(cycle),
+            _ => None,
+        }
+    }
+
+    /// Whether the signature or the identity is `name`, or the signature begins with `name` and a colon. A `name` with
+    /// `*` is a pattern for the whole signature.
+    pub fn matches(&self, name: &str) -> bool {
+        is_of(&self.signature, name) || glob_matches(name, &self.signature) || self.identity == name
+    }
+
+    /// Whether the failure [matches](Failure::matches) any of these names.
+    pub fn matches_any(&self, names: &[String]) -> bool {
+        names.iter().any(|name| self.matches(name))
+    }
+}
+
+/// Whether a signature is `name`, or begins with that and a colon.
+pub fn is_of(signature: &str, name: &str) -> bool {
+    signature.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+}
+
+/// Drops the path above the crate, which differs between machines.
+pub fn short(file: &str) -> &str {
+    let folders = ["/src/", "/tests/", "/examples/", "/benches/"];
+    match folders.iter().filter_map(|folder| file.rfind(folder)).max() {
+        Some(at) => file[..at].rfind('/').map_or(file, |cut| &file[cut + 1..]),
+        None => file,
+    }
+}
+
+/// Returns a [`Violation`](crate::check::Violation) from an oracle, unless a condition holds. The explanation is
+/// formatted only then.
+///
+/// ```
+/// use seedbed::check::Violation;
+/// use seedbed::ensure;
+///
+/// fn ascends(before: u64, now: u64) -> Result<(), Violation> {
+///     ensure!(now >= before, "{now} follows {before}");
+///     // `about` becomes part of the signature, and distinguishes the oracle's violations.
+///     ensure!(now != before, about = "twice", "{now} comes twice");
+///     Ok(())
+/// }
+///
+/// assert_eq!(ascends(2, 1), Err(Violation::new("1 follows 2")));
+/// assert_eq!(ascends(2, 2), Err(Violation::about("twice", "2 comes twice")));
+/// ```
+#[macro_export]
+macro_rules! ensure {
+    ($holds:expr, about = $about:expr, $($explanation:tt)+) => {
+        if !$holds {
+            return ::core::result::Result::Err($crate::check::Violation::about($about, ::std::format!($($explanation)+)));
+        }
+    };
+    ($holds:expr, $($explanation:tt)+) => {
+        if !$holds {
+            return ::core::result::Result::Err($crate::check::Violation::new(::std::format!($($explanation)+)));
+        }
+    };
+}

@@ -1,0 +1,98 @@
+//! Identifiers of nodes and groups, and network addresses.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+
+/// A node of the cluster: its index, in the order in which nodes were added.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[serde(transparent)]
+pub struct NodeId(#[doc(hidden)] pub u16);
+
+impl Serialize for NodeId {
+    /// Formats see the index. The name of the newtype lets a trace tell a node from other numbers.
+    #[inline]
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_newtype_struct(super::data::NODE_ID, &self.0)
+    }
+}
+
+impl NodeId {
+    /// Not a node: the host program that drives the simulation.
+    #[doc(hidden)]
+    pub const HOST: NodeId = NodeId(u16::MAX);
+
+    /// The `index`-th node of the cluster.
+    pub const fn new(index: u16) -> NodeId {
+        NodeId(index)
+    }
+
+    /// The node's index, in the order in which nodes were added.
+    pub fn index(self) -> usize {
+        usize::from(self.0)
+    }
+
+    /// The node's address, the same in all incarnations: 10.0.x.y.
+    pub fn ip(self) -> Ipv4Addr {
+        let host = self.0 + 1;
+        Ipv4Addr::new(10, 0, (host >> 8) as u8, host as u8)
+    }
+
+    /// The node that has this address, if the cluster is large enough.
+    #[inline]
+    pub(crate) fn with_ip(ip: Ipv4Addr) -> Option<NodeId> {
+        let [10, 0, high, low] = ip.octets() else { return None };
+        u16::from_be_bytes([high, low]).checked_sub(1).map(NodeId)
+    }
+
+    /// The address of `port` on this node.
+    pub fn port(self, port: u16) -> Addr {
+        Addr { node: self, port }
+    }
+}
+
+impl fmt::Debug for NodeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "node {}", self.0)
+    }
+}
+
+/// A group of nodes, by its number: groups are numbered in the order in which their first nodes were added. See
+/// [`group`](mod@crate::api::group).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct GroupId(#[doc(hidden)] pub u16);
+
+impl GroupId {
+    /// The `index`-th group of the cluster.
+    pub const fn new(index: u16) -> GroupId {
+        GroupId(index)
+    }
+
+    /// The group's index.
+    pub fn index(self) -> usize {
+        usize::from(self.0)
+    }
+}
+
+impl fmt::Debug for GroupId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "group {}", self.0)
+    }
+}
+
+/// The source or destination of a datagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Addr {
+    /// The machine.
+    pub node: NodeId,
+    /// The port of a service on the node.
+    pub port: u16,
+}
+
+impl fmt::Display for Addr {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.node.ip(), self.port)
+    }
+}

@@ -1,0 +1,64 @@
+//! Basic types. This module imports nothing else of the crate.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `units` | spans of time, amounts of data and rates as people write them |
+//! | `latency` | how long a link or a disk takes |
+//! | `ids` | nodes, groups and addresses |
+//! | `nodes` | the name, role and group of a node |
+//! | `problem` | an invalid setting |
+//! | `phase` | the parts of a run |
+//! | `schema` | JSON schemas of `units`, for editors |
+//! | `diagnostic` | an error or a warning about a scenario |
+//! | `glob` | names with wildcards |
+//! | `failure` | the failures of a run, and their signatures |
+//! | `effects` | counters of the effects of faults |
+//! | `errno` | Linux's error numbers |
+//! | `wait_queue` | the readiness of an object, and those who wait for it |
+//! | `intern` | names that are read at run time, as static strings |
+//! | `secrets` | values that are masked in traces and reports |
+//! | `slab` | values in slots that are reused, under names that are not |
+//! | [`seed`] | one seed, many keyed streams of draws |
+//! | [`codec`] | the one place where values become bytes |
+//! | [`collections`] | an ordered map and set that compile fast |
+//! | `data` | values without their types, for traces and exports |
+//! | `content` | descriptions of encoded messages, for traces |
+
+pub mod codec;
+pub mod collections;
+pub(crate) mod content;
+pub(crate) mod data;
+mod diagnostic;
+pub(crate) mod effects;
+mod errno;
+pub mod failure;
+mod glob;
+mod ids;
+mod intern;
+mod latency;
+mod nodes;
+mod phase;
+mod problem;
+mod schema;
+mod secrets;
+pub mod seed;
+pub(crate) mod slab;
+mod units;
+pub mod wait_queue;
+
+pub use check::Violation;
+pub use diagnostic::{Diagnostic, Level};
+pub use effects::Counters;
+pub use effects::Effects;
+pub use errno::Errno;
+pub use failure::Failure;
+pub use glob::glob_matches;
+pub use ids::{Addr, GroupId, NodeId};
+pub use intern::intern;
+pub use latency::Latency;
+pub use nodes::NodeSpec;
+pub use nodes::{OPERATOR, ZONES, of_role};
+pub use phase::Phase;
+pub use problem::Problem;
+pub(crate) use secrets::Secrets;
+pub use units::{Capacity, Iops, Offset, Rate, Size, Stamp, Time};

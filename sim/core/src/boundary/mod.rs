@@ -1,0 +1,152 @@
+//! The process boundary: entered once per run, on a thread of its own.
+//!
+//! Code under test is meant to reach the world through `seedbed` alone. Any other call would make a run depend on the
+//! real machine. Most such calls go through the C library, so the program interposes its own versions of these
+//! functions: madsim defines some, `intercept` the others. They act on the threads of runs only. Code that needs files,
+//! threads or sockets runs as a program instead, which has a C library of its own.
+//!
+//! | call | behaviour in a run |
+//! |---|---|
+//! | std's `Instant::now` and `SystemTime::now`; `time`, `gettimeofday`, `clock_gettime`, `timespec_get` | virtual: the simulator's own time, which only goes forward. A node's skewed clock is visible only through [`crate::api::time`] |
+//! | CPU time: `clock_gettime` with another clock, `clock`, `times`, `getrusage`; timer signals; setting a clock | refused |
+//! | random bytes: `getrandom`, `getentropy`, `arc4random`, `syscall(SYS_getrandom)`, `/dev/urandom`, `/dev/random` | virtual: from the seed |
+//! | the keys of std's `HashMap` | virtual: from the seed |
+//! | `std::process::id`, `gettid`, the host name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
+//! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
+//! | files and directories, the working directory, stdin | refused |
+//! | system calls by number: through `syscall`, and raw ones (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; those on the memory and the signals of the process pass through; all others are refused |
+//! | sockets, pipes, `poll`, `select`, name resolution, network interfaces | refused |
+//! | threads | refused |
+//! | child processes, `exec`, `syslog`, signals to processes, and inter-process communication | refused |
+//! | blocking in real time: `std::thread::sleep`, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the timed waits of pthreads and semaphores | refused |
+//! | `std::process::exit` and `abort` | the end of the run, as a failure that names the caller |
+//! | `std::panic::set_hook` and `take_hook` | a hook that replaces the simulator's is dropped; one that wraps it lasts until the next run |
+//! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed through |
+//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), `rdtsc` and `rdrand`, raw system calls on other platforms; `vfork`, `execl` and `syslog` on other architectures than x86-64 | passed through; only `--verify` finds them |
+//! | a lock that another task holds | passed through: the run hangs, and the hang report names the source line |
+//!
+//! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`.
+//! The failure names the node, the task, the call, its caller, and the replacement. A call that ends the process prints
+//! the same in a line that begins with [`FATAL_PREFIX`]. The host program of a test, outside of any node, may use files
+//! and the like, but no threads. A refused call in a destructor of a crashed node is no failure. Interception needs
+//! glibc on Linux; other platforms have only madsim's part.
+//!
+//! Further limits follow from madsim's design:
+//!
+//! - std's `HashMap` keys are initialised once per thread, so the runtime must be the first thing on its thread. A late
+//!   initialisation would make `HashMap` order random: it is checked here, and is a harness failure.
+//! - Reading a refused clock ends the process of the run.
+//! - Crates that call `tokio::time` or `tokio::spawn` find no runtime and are not supported. Per-node state that would
+//!   be a `static` is a [`crate::node_local!`].
+
+mod hang;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod intercept;
+/// Elsewhere nothing is intercepted.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+mod intercept {
+    pub(super) fn install() {}
+}
+mod refuse;
+
+use std::hash::{BuildHasher, Hasher};
+
+pub use crate::world::fatal::FATAL_PREFIX;
+pub use crate::world::hook::is_panic_hook_taken;
+use crate::world::panics::{self, Panic};
+use crate::world::{self, Config, hook};
+pub use hang::{Activity, activity, report_hangs_on};
+
+/// The harness itself failed: nothing is known about the system.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum HarnessError {
+    /// The thread for the run could not be started.
+    #[error("cannot start a thread for the run: {0}")]
+    Thread(String),
+    /// std's `HashMap` keys did not come from the seed.
+    #[error(
+        "std's HashMap keys were initialised before the run began, so HashMap order would not be deterministic; \
+         something created a HashMap on the run's thread first"
+    )]
+    HashKeys,
+    /// The machine has denied a call, or lacks a file, that a program needs. The text says what to do.
+    #[error("{0}")]
+    Machine(String),
+    /// The simulator's own code panicked.
+    #[error("the simulator panicked: {0}")]
+    Panic(String),
+}
+
+/// The stack size of a run's thread. Futures are polled on it, so it bounds the recursion depth of a system.
+const STACK: usize = 8 << 20;
+
+/// Runs `program` in a fresh world on a fresh thread. However the program ends, all destructors run while the world
+/// still exists.
+#[doc(hidden)]
+pub fn enter<R: Send>(config: Config, program: impl FnOnce() -> R + Send) -> Result<R, HarnessError> {
+    let (mut program, mut value) = (Some(program), None);
+    on_new_thread(config, &mut || value = program.take().map(|program| program()))?;
+    Ok(value.expect("the program has run"))
+}
+
+/// Not generic, since each copy of its callees costs the compiler seconds.
+fn on_new_thread(config: Config, program: &mut (dyn FnMut() + Send)) -> Result<(), HarnessError> {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name(format!("seed {}", config.seed.0)).stack_size(STACK);
+        let thread = thread.spawn_scoped(scope, || in_new_world(config, program));
+        let ended = thread.map_err(|error| HarnessError::Thread(error.to_string()))?.join();
+        ended.map_err(|payload| HarnessError::Panic(Panic::caught(payload).message()))?
+    })
+}
+
+fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), HarnessError> {
+    let mut runtime = madsim::runtime::Runtime::with_seed_and_config(config.seed.0, madsim::Config::default());
+    // madsim would refuse a thread with a panic and advice of its own. `intercept` refuses all threads.
+    runtime.set_allow_system_thread(cfg!(all(target_os = "linux", target_env = "gnu")));
+    intercept::install();
+    if !hash_keys_come_from(config.seed.0) {
+        return Err(HarnessError::HashKeys);
+    }
+    hook::install();
+    let _running = hang::Running::begin();
+    runtime.block_on(async {
+        let _entered = world::enter(config);
+        let ended = panics::catch(program);
+        world::end();
+        if let Some(why) = world::with(|world| world.machine.error.take()) {
+            return Err(HarnessError::Machine(why));
+        }
+        ended.map_err(|panic| HarnessError::Panic(panic.message()))
+    })
+}
+
+/// std hands out keys (k0 + n, k1) to the n-th `RandomState` of a thread; madsim sets both to the seed. A few are taken
+/// before this check.
+fn hash_keys_come_from(seed: u64) -> bool {
+    let mut ours = std::hash::RandomState::new().build_hasher();
+    ours.write_u64(0);
+    let found = ours.finish();
+    (0..64).any(|n| {
+        let mut expected = siphasher::sip::SipHasher13::new_with_keys(seed.wrapping_add(n), seed);
+        expected.write_u64(0);
+        expected.finish() == found
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_that_hashed_before_is_a_harness_failure() {
+        std::thread::spawn(|| {
+            let _early = std::hash::RandomState::new();
+            let _runtime = madsim::runtime::Runtime::with_seed_and_config(7, madsim::Config::default());
+            assert!(!hash_keys_come_from(7));
+        })
+        .join()
+        .unwrap();
+        assert_eq!(enter(Config::default(), || hash_keys_come_from(0)), Ok(true));
+    }
+}

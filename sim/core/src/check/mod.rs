@@ -1,0 +1,209 @@
+//! Oracles: the properties that a run must satisfy.
+//!
+//! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`]
+//! examines the history of the finished run. An [`ImageCheck`] opens the disks that crashes would have left. A verdict
+//! of `unknown` is never a pass.
+//!
+//! The checkers of histories are the crate [`::check`], which needs no simulator. [`Linearizable`] and [`Isolated`]
+//! apply them to the history of a run.
+
+mod image;
+mod ops;
+pub mod transactions;
+
+use std::any::{TypeId, type_name};
+use std::marker::PhantomData;
+
+pub use ::check::{Details, Violation, linearizable, ordered, sessions};
+
+use crate::api::event::On;
+use crate::api::history::{History, Op};
+use crate::base::{NodeId, NodeSpec};
+pub use image::ImageCheck;
+pub use transactions::Isolated;
+
+/// The result of a check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The property holds.
+    Pass,
+    /// The property is violated.
+    Fail(Violation),
+    /// The check gave up, and why. Counts as a failure of its own kind.
+    Unknown(String),
+}
+
+impl From<Result<(), Violation>> for Verdict {
+    fn from(found: Result<(), Violation>) -> Verdict {
+        found.map_or_else(Verdict::Fail, |()| Verdict::Pass)
+    }
+}
+
+impl From<linearizable::Linearizability> for Verdict {
+    fn from(verdict: linearizable::Linearizability) -> Verdict {
+        match verdict {
+            linearizable::Linearizability::Linearizable { .. } => Verdict::Pass,
+            linearizable::Linearizability::Violation(found) => {
+                let details = Some(Box::new(Details::Linearization(found.data)));
+                Verdict::Fail(Violation { details, ..Violation::new(found.explanation).at(found.at) })
+            }
+            linearizable::Linearizability::Exhausted { .. } => Verdict::Unknown(verdict.to_string()),
+            linearizable::Linearizability::Unchecked { why } => Verdict::Unknown(why),
+        }
+    }
+}
+
+/// The words in the unknown verdict of a check that has nothing to check. Its run is vacuous.
+#[doc(hidden)]
+pub const UNCHECKED: &str = "nothing was checked";
+
+/// A finished run.
+#[derive(Clone, Debug)]
+pub struct Finished {
+    /// The operations of the clients.
+    pub history: History,
+    /// The end of the run, in virtual nanoseconds.
+    pub end_ns: u64,
+    /// When all faults were healed; absent if the run did not get so far.
+    pub healed_ns: Option<u64>,
+    /// All nodes, in order: the first is [`NodeId::new(0)`](crate::base::NodeId::new).
+    pub nodes: Vec<NodeSpec>,
+    /// How many steps a check may take before it gives up.
+    pub budget: u64,
+}
+
+impl Finished {
+    /// The verdict of a check of the operations `O` that has nothing to check, because none of them succeeded.
+    ///
+    /// It makes the run vacuous if clients invoked such kinds of operation, perhaps with another type. It is a pass if
+    /// they did not, as in a scenario of another workload, or if nothing at all succeeded: that run is vacuous anyway.
+    pub fn without_a_success<O: Op>(&self) -> Option<Verdict> {
+        (!self.history.has_ok_of(TypeId::of::<O>())).then(|| self.unchecked(O::KINDS, type_name::<O>()))
+    }
+
+    fn unchecked(&self, kinds: &[&str], op: &str) -> Verdict {
+        let invoked = self.history.entries().iter().filter(|entry| kinds.contains(&entry.kind)).count();
+        if invoked == 0 || self.history.ok_count() == 0 {
+            return Verdict::Pass;
+        }
+        Verdict::Unknown(format!("{UNCHECKED}: of {invoked} operations of the kinds {kinds:?}, no `{op}` succeeded"))
+    }
+
+    /// The name of a node.
+    #[doc(hidden)]
+    pub fn name_of(&self, node: NodeId) -> String {
+        self.nodes.get(node.index()).map_or_else(|| format!("{node:?}"), |node| node.name.clone())
+    }
+
+    /// The name of the node that a process of the history ran on.
+    fn client_of(&self, process: u32) -> String {
+        self.history.node_of(process).map_or(String::new(), |node| self.name_of(node))
+    }
+}
+
+/// An oracle on finished runs.
+///
+/// ```
+/// use seedbed::check::{Check, Finished, Verdict, Violation};
+/// use seedbed::history::History;
+///
+/// /// Every operation has ended by the end of the run.
+/// struct AllEnd;
+///
+/// impl Check for AllEnd {
+///     const NAME: &'static str = "all-end";
+///
+///     fn check(run: &Finished) -> Result<Verdict, String> {
+///         let open = run.history.entries().iter().filter(|entry| entry.ended.is_none()).count();
+///         Ok(match open {
+///             0 => Verdict::Pass,
+///             _ => Verdict::Fail(Violation::new(format!("{open} operations have not ended"))),
+///         })
+///     }
+/// }
+///
+/// let idle = Finished { history: History::default(), end_ns: 0, healed_ns: None, nodes: Vec::new(), budget: 1_000 };
+/// assert_eq!(AllEnd::check(&idle), Ok(Verdict::Pass));
+/// ```
+pub trait Check: 'static {
+    /// The name in signatures and `breaks`.
+    const NAME: &'static str;
+
+    /// Whether the check is of a safety property: once it rejects a history, it rejects every continuation of it. Such
+    /// a check is also applied now and then while a long run is in progress, and a violation ends the run there.
+    const IS_SAFETY: bool = false;
+
+    /// Checks the run. An error means that the check itself could not do its work, and is reported as a failure.
+    fn check(run: &Finished) -> Result<Verdict, String>;
+}
+
+/// An oracle on events: a fold that may report a violation.
+///
+/// ```
+/// use std::collections::BTreeMap;
+/// use std::time::Duration;
+/// use seedbed::check::{Invariant, Violation};
+/// use seedbed::event::On;
+/// use seedbed::{NodeId, observe, simulate};
+///
+/// seedbed::event! {
+///     /// A node has won an election.
+///     "example.became_leader" => pub struct BecameLeader {
+///         /// Its term.
+///         pub term: u64,
+///     }
+/// }
+///
+/// /// At most one leader is elected in a term (Raft, Figure 3).
+/// #[derive(Default)]
+/// struct ElectionSafety(BTreeMap<u64, NodeId>);
+///
+/// impl Invariant for ElectionSafety {
+///     const NAME: &'static str = "election-safety";
+///
+///     fn subscribe(on: &mut On<Self>) {
+///         on.event::<BecameLeader>(|this, moment, event| {
+///             let leader = *this.0.entry(event.term).or_insert(moment.node);
+///             match leader == moment.node {
+///                 true => Ok(()),
+///                 false => Err(Violation::new(format!("{leader:?} is a leader of term {}, too", event.term))),
+///             }
+///         });
+///     }
+/// }
+///
+/// let run = simulate(1, |sim| {
+///     sim.watch::<ElectionSafety>();
+///     sim.node("a", || async { observe!(BecameLeader { term: 1 }) });
+///     sim.node("b", || async { observe!(BecameLeader { term: 1 }) });
+///     sim.run_for(Duration::from_secs(1));
+/// });
+/// assert_eq!(run.unwrap().failures[0].signature, "election-safety");
+/// ```
+pub trait Invariant: Default + 'static {
+    /// The name in signatures and `breaks`.
+    const NAME: &'static str;
+
+    /// Subscribes to the events of the fold.
+    fn subscribe(on: &mut On<Self>);
+}
+
+/// Linearizability of the operations of the model `M`.
+pub struct Linearizable<M>(PhantomData<M>);
+
+impl<M> Check for Linearizable<M>
+where
+    M: linearizable::Model,
+    M::Op: Op<Ret = M::Ret>,
+{
+    const NAME: &'static str = "linearizable";
+    const IS_SAFETY: bool = true;
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        if let Some(verdict) = run.without_a_success::<M::Op>() {
+            return Ok(verdict);
+        }
+        let operations = run.history.of::<M::Op>();
+        Ok(linearizable::check_named::<M>(&operations, &|process| run.client_of(process), run.budget).into())
+    }
+}

@@ -1,0 +1,112 @@
+//! Isolation of the transactions of a run. The checker itself is [`::check::transactions`].
+
+use std::fmt::{self, Debug};
+
+use ::check::Outcome;
+pub use ::check::transactions::*;
+use serde::{Deserialize, Serialize};
+
+use super::{Check, Details, Finished, Verdict, Violation};
+use crate::api::history::{Op, OpClass};
+use crate::base::data::Data;
+
+/// A client operation: a transaction whose accesses are known in advance. It returns the same accesses with the results
+/// of the reads.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Txn {
+    /// The level that the client asks for.
+    pub level: Level,
+    /// The reads and writes, in order. Reads have no results yet.
+    pub accesses: Vec<Access>,
+}
+
+impl Debug for Txn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.accesses.fmt(f)
+    }
+}
+
+impl Op for Txn {
+    type Ret = Vec<Access>;
+    const KINDS: &'static [&'static str] = &["transaction"];
+
+    fn class(&self) -> OpClass {
+        let writes = self.accesses.iter().any(|one| matches!(one, Access::Append { .. } | Access::Write { .. }));
+        if writes { OpClass::Write } else { OpClass::Read }
+    }
+
+    fn model(&self) -> Option<&'static str> {
+        let has_registers = self.accesses.iter().any(|one| matches!(one, Access::Read { .. } | Access::Write { .. }));
+        Some(if has_registers { "rw-register" } else { "list-append" })
+    }
+
+    fn level(&self) -> Option<Level> {
+        Some(self.level)
+    }
+
+    fn export(&self) -> Data {
+        micro_operations(&self.accesses)
+    }
+
+    fn export_result(ret: &Vec<Access>) -> Option<Data> {
+        Some(micro_operations(ret))
+    }
+}
+
+/// Accesses in the notation of Elle: `[["append", 3, 1], ["r", 4, [1, 2]]]`.
+fn micro_operations(accesses: &[Access]) -> Data {
+    let micro_operation = |access: &Access| match access {
+        Access::Append { key, value } => Data::of(&("append", key, value)),
+        Access::Write { key, value } => Data::of(&("w", key, value)),
+        Access::List { key, found } => Data::of(&("r", key, found)),
+        Access::Read { key, found } => Data::of(&("r", key, found)),
+        Access::Scan { from, to, found } => Data::of(&("scan", (from, to), found)),
+    };
+    Data::List(accesses.iter().map(micro_operation).collect())
+}
+
+/// Each transaction has the isolation level that its client requested. If clients ask for different levels, the history
+/// is checked against the strongest one that all of them imply.
+///
+/// The signature names the anomaly: `isolation:G-single`.
+#[doc(hidden)]
+pub struct Isolated;
+
+impl Check for Isolated {
+    const NAME: &'static str = "isolation";
+    const IS_SAFETY: bool = true;
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        if let Some(verdict) = run.without_a_success::<Txn>() {
+            return Ok(verdict);
+        }
+        let mut level: Option<Level> = None;
+        let operations = run.history.of::<Txn>().into_iter();
+        let transactions: Vec<Transaction> = operations
+            .map(|operation| {
+                level = Some(level.map_or(operation.op.level, |level| level.common(operation.op.level)));
+                let (status, accesses) = match operation.outcome {
+                    Outcome::Ok { at, ret } => (Status::Committed { at }, ret),
+                    Outcome::Failed { .. } => (Status::Aborted, operation.op.accesses),
+                    Outcome::Unknown => (Status::Unknown, operation.op.accesses),
+                };
+                Transaction { process: operation.process, invoked: operation.invoked, accesses, status }
+            })
+            .collect();
+        let Some(level) = level else { return Ok(Verdict::Pass) };
+        let report = check_named(&transactions, &|process| run.client_of(process), run.budget);
+        if let Some(both) = report.ambiguous {
+            let [one, other] = both.map(|nth| &transactions[nth].accesses);
+            return Err(format!("the values written to a key must be unique, but {one:?} and {other:?} share one"));
+        }
+        let unviolated = match report.holds(level) {
+            true => Verdict::Pass,
+            false => Verdict::Unknown(format!("no violation found, but no version order that is {level} either")),
+        };
+        Ok(report.worst(level).map_or(unviolated, |anomaly| {
+            let text = format!("the transactions are not {level}\n{}", anomaly.explanation);
+            let violation = Violation::about(anomaly.name(), text).at(anomaly.at);
+            Verdict::Fail(Violation { details: Some(Box::new(Details::Cycle(anomaly.cycle.clone()))), ..violation })
+        }))
+    }
+}

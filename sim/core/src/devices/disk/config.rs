@@ -1,0 +1,206 @@
+//! The settings of a disk, and patches of them.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::draws::CrashModel;
+use super::model::FileSystem;
+use crate::base::{Capacity, Iops, Latency, Phase, Problem, Rate, Time};
+
+/// The settings of a disk: the table `[disk]`. Construct it with `..DiskConfig::default()`, since settings will be
+/// added.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct DiskConfig {
+    /// The file system, which decides what a power loss, a failed sync and a full disk may do.
+    pub model: FileSystem,
+    /// The latency of a read.
+    pub read: Latency,
+    /// The latency of a write, which goes to the page cache. Zero by default.
+    pub write: Latency,
+    /// The latency of a sync (fsync).
+    pub sync: Latency,
+    /// The number of reads and syncs per second; operations queue for the disk. Unlimited by default.
+    pub iops: Iops,
+    /// The bytes per second of reads, and of writes during a sync. Unlimited by default.
+    pub bandwidth: Rate,
+    /// The capacity. Unlimited by default.
+    pub capacity: Capacity,
+    /// The probability that a read fails with EIO, 0 to 1. A retry may succeed.
+    pub read_error: f64,
+    /// The probability that a write fails with EIO after a part of it was written, 0 to 1.
+    pub write_error: f64,
+    /// The probability that a sync fails with EIO, 0 to 1. The sync drops its dirty pages, and later syncs do not write
+    /// them.
+    pub sync_error: f64,
+    /// The probability that a read returns one flipped bit, 0 to 1. The bytes on the disk stay intact.
+    pub corrupt_read: f64,
+    /// The probability of a misdirected write, 0 to 1: a sync writes a sector to the location of another sector, and
+    /// succeeds.
+    pub misdirect: f64,
+    /// Whether a sync reports success and writes nothing (lost writes).
+    pub lying_sync: bool,
+    /// The atomic write unit in bytes, which a crash never tears: 1, 8, 512 or 4096.
+    pub atomic: u16,
+    /// The settings before and after the main phase of a scenario. There the probabilities of errors, of `corrupt_read`
+    /// and of `misdirect` are 0 unless this table sets them. A [`Simulation`](crate::host::simulation::Simulation) has
+    /// no phases, and ignores the table.
+    #[serde(skip_serializing_if = "DiskPatch::is_empty")]
+    pub quiet: DiskPatch,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub non_exhaustive: (),
+}
+
+impl Default for DiskConfig {
+    /// A good solid-state disk: 20 to 100 µs per read, 100 µs to 1 ms per sync, without faults.
+    fn default() -> Self {
+        let us = |n| Time::new(Duration::from_micros(n));
+        DiskConfig {
+            model: FileSystem::Posix,
+            read: Latency::Uniform(us(20), us(100)),
+            write: Latency::Constant(us(0)),
+            sync: Latency::Uniform(us(100), us(1000)),
+            iops: Iops::UNLIMITED,
+            bandwidth: Rate::UNLIMITED,
+            capacity: Capacity::UNLIMITED,
+            read_error: 0.0,
+            write_error: 0.0,
+            sync_error: 0.0,
+            corrupt_read: 0.0,
+            misdirect: 0.0,
+            lying_sync: false,
+            atomic: 512,
+            quiet: DiskPatch::default(),
+            non_exhaustive: (),
+        }
+    }
+}
+
+impl DiskConfig {
+    /// The first invalid setting.
+    #[doc(hidden)]
+    pub fn problem(&self) -> Option<Problem> {
+        let probabilities = [
+            ("read_error", self.read_error),
+            ("write_error", self.write_error),
+            ("sync_error", self.sync_error),
+            ("corrupt_read", self.corrupt_read),
+            ("misdirect", self.misdirect),
+        ];
+        if let Some(problem) = Problem::of_probabilities(&probabilities) {
+            return Some(problem);
+        }
+        if ![1, 8, 512, 4096].contains(&self.atomic) {
+            let title = format!("atomic is {}", self.atomic);
+            return Some(Problem { key: "atomic", title, expected: "expected 1, 8, 512 or 4096" });
+        }
+        [("read", self.read), ("write", self.write), ("sync", self.sync)]
+            .iter()
+            .find_map(|(key, latency)| latency.problem(key))
+    }
+
+    /// The settings in a phase of a scenario. The phases with a deadline have no random faults, since no system can
+    /// promise progress within a given time while any operation may fail.
+    pub(crate) fn during(self, phase: Phase) -> DiskConfig {
+        let reliable = DiskConfig {
+            read_error: 0.0,
+            write_error: 0.0,
+            sync_error: 0.0,
+            corrupt_read: 0.0,
+            misdirect: 0.0,
+            ..self
+        };
+        match phase {
+            Phase::Main => self,
+            Phase::Setup | Phase::Final => reliable.patched(&self.quiet),
+        }
+    }
+
+    /// This configuration with `patch` on top.
+    #[doc(hidden)]
+    pub fn patched(mut self, patch: &DiskPatch) -> DiskConfig {
+        self.read = patch.read.unwrap_or(self.read);
+        self.write = patch.write.unwrap_or(self.write);
+        self.sync = patch.sync.unwrap_or(self.sync);
+        self.iops = patch.iops.unwrap_or(self.iops);
+        self.bandwidth = patch.bandwidth.unwrap_or(self.bandwidth);
+        self.capacity = patch.capacity.unwrap_or(self.capacity);
+        self.read_error = patch.read_error.unwrap_or(self.read_error);
+        self.write_error = patch.write_error.unwrap_or(self.write_error);
+        self.sync_error = patch.sync_error.unwrap_or(self.sync_error);
+        self.corrupt_read = patch.corrupt_read.unwrap_or(self.corrupt_read);
+        self.misdirect = patch.misdirect.unwrap_or(self.misdirect);
+        self.lying_sync = patch.lying_sync.unwrap_or(self.lying_sync);
+        self.atomic = patch.atomic.unwrap_or(self.atomic);
+        self
+    }
+
+    /// The allowed effects of a crash.
+    pub(super) fn crash_model(&self) -> CrashModel {
+        CrashModel { file_system: self.model, atomic: usize::from(self.atomic) }
+    }
+
+    /// Whether a successful sync may lose or misplace data.
+    pub(crate) fn can_lose_silently(&self) -> bool {
+        self.lying_sync || self.misdirect > 0.0
+    }
+}
+
+/// Overrides some settings of a disk; the others stay as they are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct DiskPatch {
+    /// See [`DiskConfig::read`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read: Option<Latency>,
+    /// See [`DiskConfig::write`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub write: Option<Latency>,
+    /// See [`DiskConfig::sync`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync: Option<Latency>,
+    /// See [`DiskConfig::iops`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub iops: Option<Iops>,
+    /// See [`DiskConfig::bandwidth`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bandwidth: Option<Rate>,
+    /// See [`DiskConfig::capacity`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<Capacity>,
+    /// See [`DiskConfig::read_error`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_error: Option<f64>,
+    /// See [`DiskConfig::write_error`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub write_error: Option<f64>,
+    /// See [`DiskConfig::sync_error`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync_error: Option<f64>,
+    /// See [`DiskConfig::corrupt_read`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub corrupt_read: Option<f64>,
+    /// See [`DiskConfig::misdirect`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub misdirect: Option<f64>,
+    /// See [`DiskConfig::lying_sync`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lying_sync: Option<bool>,
+    /// See [`DiskConfig::atomic`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub atomic: Option<u16>,
+}
+
+impl DiskPatch {
+    fn is_empty(&self) -> bool {
+        *self == DiskPatch::default()
+    }
+
+    /// Whether a successful sync may lose or misplace data with this patch.
+    pub(crate) fn can_lose_silently(&self) -> bool {
+        DiskConfig::default().patched(self).can_lose_silently()
+    }
+}

@@ -1,0 +1,330 @@
+//! The block device under the file system: it decides the latency and the outcome of each operation.
+//!
+//! The outcome is decided at the end of an operation, so a fault counts if it is active then. Each decision has a draw
+//! of its own, keyed by (disk, operation number), so switching on read errors does not change any latency.
+//!
+//! An operation first queues for a limited device (`iops`, `bandwidth`), then takes its latency, then waits until no
+//! stall is active. All durations are in true time, independent of the node's clock. Writes go to the page cache and
+//! are not limited; their bytes use bandwidth when they are synced.
+
+use crate::base::collections::Map;
+use std::io;
+use std::task::Waker;
+
+use super::config::{DiskConfig, DiskPatch};
+use super::error;
+use super::model::Behaviour;
+use crate::base::seed::{Draw, Key, Probability};
+use crate::base::{Iops, Rate};
+
+/// The index of each draw of an operation.
+mod slot {
+    pub(super) const LATENCY: u64 = 0;
+    pub(super) const ERROR: u64 = 1;
+    /// The part that a failed operation performed.
+    pub(super) const PART: u64 = 2;
+    pub(super) const CORRUPT: u64 = 3;
+    pub(super) const BIT: u64 = 4;
+    /// The first of the draws for sectors, two per sector: whether the sector is misdirected, and its target.
+    pub(super) const SECTORS: u64 = 16;
+}
+
+/// The outcome of a sync.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Synced {
+    /// The sectors are durable, except misdirected ones.
+    Done(Misdirection),
+    /// The sync failed with EIO. The draw decides which sectors are dropped.
+    Failed(Draw),
+    /// The sync did nothing and reported success.
+    Lied,
+}
+
+/// The misdirected sectors of a sync.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Misdirection {
+    key: Key,
+    number: u64,
+    misdirect: Probability,
+}
+
+impl Misdirection {
+    /// Whether no sector can be misdirected.
+    pub(crate) fn none(&self) -> bool {
+        self.misdirect.is_zero()
+    }
+
+    /// Whether the i-th sector of this sync is misdirected. The draw selects its target.
+    pub(crate) fn of(&self, i: u64) -> Option<Draw> {
+        let slot = slot::SECTORS + 2 * i;
+        let misdirected = !self.none() && self.key.draw(self.number, slot).chance(self.misdirect);
+        misdirected.then(|| self.key.draw(self.number, slot + 1))
+    }
+}
+
+/// An operation of the device, with its size in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Operation {
+    Read(u64),
+    Write,
+    Sync(u64),
+}
+
+/// The schedule of an operation, in nanoseconds of true time.
+pub(crate) struct Timing {
+    /// The operation's number on its device.
+    pub number: u64,
+    /// The end of its wait in the queue.
+    pub start: u64,
+    /// The duration of the transfer, and the latency after the transfer.
+    pub transfer: u64,
+    pub latency: u64,
+}
+
+impl Timing {
+    /// The end of the transfer.
+    pub(crate) fn passed(&self) -> u64 {
+        self.start.saturating_add(self.transfer)
+    }
+}
+
+/// The device of one disk.
+pub struct Device {
+    pub(super) key: Key,
+    /// The number of operations so far, which keys the draws of the next one.
+    begun: u64,
+    base: DiskConfig,
+    /// Active patches, by fault, oldest first.
+    patches: Vec<(u32, DiskPatch)>,
+    pub(super) effective: DiskConfig,
+    read_error: Probability,
+    write_error: Probability,
+    sync_error: Probability,
+    corrupt_read: Probability,
+    misdirect: Probability,
+    /// The end of the last queued operation, on a limited device.
+    pub(super) busy_until: u64,
+    /// The number of active stalls.
+    pub stalls: u32,
+    /// The number of active faults that fail the commits of the journal.
+    pub aborts: u32,
+    /// The `errno` of all changes since a commit has failed, until the next power loss.
+    pub aborted: Option<i32>,
+    /// Operations that are queued, transferring or stalled, by number.
+    pub waiting: Map<u64, Waiting>,
+    /// The space limit of each `disk_full` fault, in bytes.
+    pub(super) full: Vec<(u32, u64)>,
+    /// The number of faults that have damaged data at rest.
+    pub damages: u64,
+    /// Whether a sync has reported success without effect.
+    lied: bool,
+    /// Whether no sync has succeeded since a wipe.
+    pub(super) empty: bool,
+}
+
+/// An operation that waits.
+pub struct Waiting {
+    /// The end of its wait in the queue.
+    pub start: u64,
+    /// The duration of the transfer.
+    pub transfer: u64,
+    pub waker: Waker,
+}
+
+/// A service time before and after a change of settings.
+#[derive(Clone, Copy)]
+struct ServiceTime {
+    before: u64,
+    after: u64,
+}
+
+impl ServiceTime {
+    fn rescaled(self, nanos: u64) -> u64 {
+        if self.before == 0 {
+            return nanos;
+        }
+        let nanos = u128::from(nanos) * u128::from(self.after) / u128::from(self.before);
+        u64::try_from(nanos).unwrap_or(u64::MAX)
+    }
+}
+
+impl Waiting {
+    /// Speeds up the rest of the operation, if the new settings are faster.
+    fn speed_up(&mut self, now: u64, queue: ServiceTime, bytes: ServiceTime) {
+        let passed = now.saturating_sub(self.start).min(self.transfer);
+        let left = self.transfer - passed;
+        self.transfer = passed + left.min(bytes.rescaled(left));
+        let ahead = self.start.saturating_sub(now);
+        self.start -= ahead - ahead.min(queue.rescaled(ahead));
+    }
+}
+
+/// The assumed size of queued operations when a limit changes.
+const TYPICAL: u64 = 4096;
+
+/// The time for which an operation of this many bytes occupies the device.
+fn occupied(iops: Iops, bandwidth: Rate, bytes: u64) -> u64 {
+    iops.interval().max(transfer(bandwidth, bytes))
+}
+
+fn transfer(bandwidth: Rate, bytes: u64) -> u64 {
+    if bandwidth == Rate::UNLIMITED { 0 } else { bandwidth.time_for(bytes) }
+}
+
+impl Device {
+    pub(super) fn new(key: Key, base: DiskConfig) -> Device {
+        let mut device = Device {
+            key,
+            begun: 0,
+            base,
+            patches: Vec::new(),
+            effective: base,
+            read_error: Probability::ZERO,
+            write_error: Probability::ZERO,
+            sync_error: Probability::ZERO,
+            corrupt_read: Probability::ZERO,
+            misdirect: Probability::ZERO,
+            busy_until: 0,
+            stalls: 0,
+            aborts: 0,
+            aborted: None,
+            waiting: Map::new(),
+            full: Vec::new(),
+            damages: 0,
+            lied: false,
+            empty: false,
+        };
+        device.settle(0);
+        device
+    }
+
+    /// Applies the active patches to the base. Returns the wakers of queued and transferring operations, if the speed
+    /// has changed.
+    fn settle(&mut self, now: u64) -> Vec<Waker> {
+        let before = self.effective;
+        let config = self.patches.iter().fold(self.base, |config, (_, patch)| config.patched(patch));
+        self.effective = config;
+        self.read_error = Probability::new(config.read_error);
+        self.write_error = Probability::new(config.write_error);
+        self.sync_error = Probability::new(config.sync_error);
+        self.corrupt_read = Probability::new(config.corrupt_read);
+        self.misdirect = Probability::new(config.misdirect);
+        let service_time = |of: fn(&DiskConfig) -> u64| ServiceTime { before: of(&before), after: of(&config) };
+        let queue = service_time(|config| occupied(config.iops, config.bandwidth, TYPICAL));
+        let bytes = service_time(|config| transfer(config.bandwidth, TYPICAL));
+        if queue.before == queue.after && bytes.before == bytes.after {
+            return Vec::new();
+        }
+        self.busy_until = now.saturating_add(queue.rescaled(self.busy_until.saturating_sub(now)));
+        self.waiting.values_mut().for_each(|waiting| waiting.speed_up(now, queue, bytes));
+        self.wakers()
+    }
+
+    fn wakers(&self) -> Vec<Waker> {
+        self.waiting.values().map(|waiting| waiting.waker.clone()).collect()
+    }
+
+    /// Starts an operation.
+    #[inline]
+    pub(crate) fn begin(&mut self, now: u64, operation: Operation) -> Timing {
+        self.begun += 1;
+        let config = &self.effective;
+        let draw = self.key.draw(self.begun, slot::LATENCY);
+        let (latency, bytes) = match operation {
+            Operation::Read(bytes) => (config.read.sample(draw), bytes),
+            Operation::Sync(bytes) => (config.sync.sample(draw), bytes),
+            // A write goes to the page cache, and does not occupy the device.
+            Operation::Write => {
+                return Timing { number: self.begun, start: now, transfer: 0, latency: config.write.sample(draw) };
+            }
+        };
+        let occupied = occupied(config.iops, config.bandwidth, bytes);
+        if occupied == 0 {
+            return Timing { number: self.begun, start: now, transfer: 0, latency };
+        }
+        let start = now.max(self.busy_until);
+        self.busy_until = start.saturating_add(occupied);
+        Timing { number: self.begun, start, transfer: transfer(config.bandwidth, bytes), latency }
+    }
+
+    /// The outcome of a read. A draw selects a bit to flip.
+    pub(crate) fn end_read(&self, number: u64) -> io::Result<Option<Draw>> {
+        if self.happens(number, slot::ERROR, self.read_error) {
+            return Err(error::io());
+        }
+        Ok(self.happens(number, slot::CORRUPT, self.corrupt_read).then(|| self.key.draw(number, slot::BIT)))
+    }
+
+    /// The outcome of a write. The draw of a failed write decides how much of it is performed.
+    pub(crate) fn end_write(&self, number: u64) -> Result<(), Draw> {
+        if self.happens(number, slot::ERROR, self.write_error) {
+            Err(self.key.draw(number, slot::PART))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The outcome of a sync. That of a directory writes only the journal.
+    pub(crate) fn end_sync(&mut self, number: u64, is_directory: bool) -> Synced {
+        let (model, part) = (self.base.model, || self.key.draw(number, slot::PART));
+        if self.aborts > 0 {
+            let shuts_down = !model.allows(Behaviour::AbortToReadOnly)
+                || model.allows(Behaviour::AbortToShutdown) && part().again().below(2) == 0;
+            self.aborted.get_or_insert(if shuts_down { libc::EIO } else { libc::EROFS });
+            Synced::Failed(part())
+        } else if self.happens(number, slot::ERROR, self.sync_error)
+            && (!is_directory || model.allows(Behaviour::DirectorySyncFails))
+        {
+            Synced::Failed(part())
+        } else if self.effective.lying_sync {
+            self.lied = true;
+            Synced::Lied
+        } else {
+            self.empty = false;
+            Synced::Done(Misdirection { key: self.key, number, misdirect: self.misdirect })
+        }
+    }
+
+    /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
+    /// changed.
+    pub(super) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
+        self.patches.retain(|(owner, _)| *owner != fault);
+        self.patches.extend(patch.map(|patch| (fault, patch)));
+        self.settle(now)
+    }
+
+    /// Replaces the settings below all patches. Returns the wakers of operations whose timing may have changed.
+    pub(super) fn rebase(&mut self, now: u64, base: DiskConfig) -> Vec<Waker> {
+        self.base = base;
+        self.settle(now)
+    }
+
+    /// Undoes one stall. After the last stall, returns the wakers of all waiting operations.
+    pub(crate) fn unstall(&mut self) -> Vec<Waker> {
+        self.stalls -= 1;
+        if self.stalls == 0 { self.wakers() } else { Vec::new() }
+    }
+
+    /// Whether a fault of this probability hits an operation.
+    #[inline]
+    fn happens(&self, number: u64, slot: u64, p: Probability) -> bool {
+        !p.is_zero() && self.key.draw(number, slot).chance(p)
+    }
+
+    /// The i-th draw for the next damage.
+    pub(crate) fn damage_draw(&self, i: u64) -> Draw {
+        // Counts down, to stay apart from the numbers of operations.
+        self.key.draw(u64::MAX - self.damages, i)
+    }
+
+    /// The space limit in bytes.
+    pub(crate) fn limit(&self) -> u64 {
+        let full = self.full.iter().map(|&(_, limit)| limit).min();
+        full.unwrap_or(u64::MAX).min(self.effective.capacity.bytes())
+    }
+
+    /// Whether data may be lost or wrong, apart from single damaged sectors.
+    pub(super) fn is_unreliable(&self) -> bool {
+        self.lied || self.empty || self.effective.can_lose_silently()
+    }
+}

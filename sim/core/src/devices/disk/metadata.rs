@@ -1,0 +1,83 @@
+//! What stat(2) tells of a file, a directory or a symbolic link.
+
+use std::cell::Cell;
+
+/// The mode and the times of an inode. A crash keeps them as they are.
+///
+/// Times are nanoseconds since 1970, by the node's wall clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Attributes {
+    /// The file type and the permissions.
+    pub mode: u32,
+    /// Reads do not change it, as with the mount option `noatime`.
+    pub atime: i64,
+    /// The last change of the contents.
+    pub mtime: i64,
+    /// The last change of the contents or the attributes.
+    pub ctime: i64,
+    /// The creation.
+    pub btime: i64,
+}
+
+impl Attributes {
+    /// Those of a file that is created at the time `now`.
+    pub fn new(mode: u32, now: i64) -> Attributes {
+        Attributes { mode, atime: now, mtime: now, ctime: now, btime: now }
+    }
+
+    /// The contents have changed.
+    #[inline]
+    pub(crate) fn modify(of: &Cell<Attributes>, now: i64) {
+        of.update(|old| Attributes { mtime: now, ctime: now, ..old });
+    }
+
+    pub(crate) fn file_type(self) -> u32 {
+        self.mode & S_IFMT
+    }
+}
+
+// The C library's constants have another type on some platforms.
+const S_IFMT: u32 = 0o170_000;
+pub(super) const S_IFDIR: u32 = 0o040_000;
+pub(super) const S_IFREG: u32 = 0o100_000;
+pub(super) const S_IFLNK: u32 = 0o120_000;
+
+/// The metadata of a file, a directory or a symbolic link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Metadata {
+    /// Unique on its disk.
+    #[doc(hidden)]
+    pub inode: u64,
+    #[doc(hidden)]
+    pub len: u64,
+    /// The bytes that it takes on the disk.
+    #[doc(hidden)]
+    pub allocated: u64,
+    #[doc(hidden)]
+    pub links: u32,
+    #[doc(hidden)]
+    pub attributes: Attributes,
+}
+
+impl Metadata {
+    /// The length in bytes, including unsynced writes; 0 for a directory, and that of its target for a symbolic link.
+    #[allow(clippy::len_without_is_empty, reason = "as std's")]
+    pub fn len(&self) -> u64 {
+        self.len
+    }
+
+    /// Whether it is a directory.
+    pub fn is_dir(&self) -> bool {
+        self.attributes.file_type() == S_IFDIR
+    }
+
+    /// Whether it is a regular file.
+    pub fn is_file(&self) -> bool {
+        self.attributes.file_type() == S_IFREG
+    }
+
+    /// Whether it is a symbolic link. Only [`symlink_metadata`](crate::api::fs::symlink_metadata) finds one.
+    pub fn is_symlink(&self) -> bool {
+        self.attributes.file_type() == S_IFLNK
+    }
+}

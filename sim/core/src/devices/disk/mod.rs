@@ -1,0 +1,398 @@
+//! One node's disk: a file system with a page cache, and the effects of crashes and faults on it.
+//!
+//! The `device` decides the latency and the outcome of an operation, and the [`Disk`] then performs it. A disk consists
+//! of a `namespace` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has the cached
+//! `pages`, a `shadow` for each sector whose durable bytes differ from the cache, and the `lengths` since the last
+//! sync. `sync` removes shadows, `crash` resolves them by random `draws` (`tear` for each sector), and `damage`
+//! corrupts durable sectors on the `media`. `states` lists all outcomes of a crash, and `fork` turns one into a second
+//! disk. `space` counts the used sectors. The `model` says what each file system may do.
+
+mod changes;
+mod config;
+mod content;
+mod crash;
+mod damage;
+mod device;
+mod draws;
+pub(crate) mod error;
+mod fork;
+mod inode;
+mod lengths;
+mod media;
+mod metadata;
+mod model;
+mod namespace;
+mod pages;
+pub(crate) mod path;
+mod sector;
+mod shadow;
+mod space;
+mod states;
+mod sync;
+mod tear;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::rc::{Rc, Weak};
+use std::task::Waker;
+
+pub use changes::{DirNo, Entry};
+pub use config::{DiskConfig, DiskPatch};
+pub(crate) use content::Content;
+pub(crate) use crash::Counts;
+pub(crate) use device::{Operation, Synced, Timing, Waiting};
+pub(crate) use inode::{Handle, Inode};
+pub use metadata::Attributes;
+pub use metadata::Metadata;
+pub use model::FileSystem;
+pub(crate) use pages::Pages;
+pub(crate) use shadow::WriteStamp;
+pub use states::CrashState;
+
+use crate::base::seed::{Draw, GOLDEN_RATIO, Key, Purpose, Seed, fold};
+use crate::trace::digest::hash_bytes;
+use crash::{Survival, survived};
+use device::Device;
+use draws::{CrashDraws, CrashModel, Mode};
+use model::Behaviour;
+use namespace::Namespace;
+pub use namespace::{Caller, Dentry, Follow, ROOT, Rename};
+pub(crate) use namespace::{DIRECTORY_MODE, Tree};
+use sector::Block;
+use space::Space;
+
+/// What a crash image keeps of the unsynced data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// All unsynced data is lost. The image may have old directory entries and bytes that another crash would replace:
+    /// see [`survives`](crate::api::fs::survives).
+    Everything,
+    /// Nothing is lost.
+    Nothing,
+    /// A drawn outcome of a crash. Each number gives its own outcome.
+    Drawn(u64),
+}
+
+/// A file system on its device.
+pub struct Disk {
+    /// The timing and the faults of its operations.
+    pub device: Device,
+    key: Key,
+    /// The last sequence number: each write and each directory operation has one.
+    sequence: u64,
+    /// The last inode number.
+    created: u64,
+    crashes: u64,
+    model: CrashModel,
+    space: Rc<Space>,
+    namespace: Namespace,
+    /// The files of `O_TMPFILE` that may get a name.
+    unnamed: Vec<Weak<Inode>>,
+    /// The lengths of the files that a wipe destroyed.
+    wiped: BTreeMap<String, u64>,
+}
+
+/// The outcome of a crash.
+struct Outcome {
+    changes: BTreeSet<u64>,
+    files: BTreeMap<u64, (Rc<Inode>, Survival)>,
+    counts: Counts,
+}
+
+/// Separates the draws of images from the draws of crashes.
+const IMAGE_DRAWS: u64 = 1 << 48;
+
+/// Separates the order of listings from both.
+const LISTING_DRAWS: u64 = 1 << 49;
+
+impl Disk {
+    /// The empty disk of the node with this name.
+    pub(crate) fn new(seed: Seed, node: &str, config: DiskConfig) -> Disk {
+        Disk {
+            device: Device::new(seed.key(Purpose::Device, node), config),
+            key: seed.key(Purpose::Disk, node),
+            sequence: 0,
+            created: 0,
+            crashes: 0,
+            model: config.crash_model(),
+            space: Space::new(config.model, config.capacity.bytes()),
+            namespace: Namespace::new(config.model),
+            unnamed: Vec::new(),
+            wiped: BTreeMap::new(),
+        }
+    }
+
+    /// The sequence number of the next write, with a draw.
+    #[inline]
+    pub(crate) fn stamp(&mut self) -> WriteStamp {
+        self.sequence += 1;
+        WriteStamp { seq: self.sequence, draw: self.key.draw(0, self.sequence) }
+    }
+
+    /// As [`Disk::stamp`], or the error of a file system that a failed commit of its journal has ended.
+    #[inline]
+    pub(crate) fn begin_change(&mut self) -> io::Result<WriteStamp> {
+        if self.device.aborted.is_none() { Ok(self.stamp()) } else { Err(self.refusal()) }
+    }
+
+    /// Fails if the file system has shut down. One that is only read-only mostly answers reads.
+    #[inline]
+    pub(crate) fn check_readable(&mut self) -> io::Result<()> {
+        let fails = self.device.aborted.is_some() && self.refusal().raw_os_error() == Some(libc::EIO);
+        if fails { Err(error::io()) } else { Ok(()) }
+    }
+
+    /// What a sync answers if the file system has ended. It saves nothing then, even if it succeeds.
+    pub(crate) fn sync_after_abort(&mut self) -> Option<io::Result<()>> {
+        let is_read_only = self.device.aborted? == libc::EROFS;
+        Some(if is_read_only && self.does(Behaviour::ReadOnlySyncSucceeds) { Ok(()) } else { Err(self.refusal()) })
+    }
+
+    /// The error of a file system that has ended.
+    #[cold]
+    fn refusal(&mut self) -> io::Error {
+        let is_eio = self.device.aborted == Some(libc::EIO) || self.does(Behaviour::ReadOnlyFailsWithEio);
+        io::Error::from_raw_os_error(if is_eio { libc::EIO } else { libc::EROFS })
+    }
+
+    fn does(&mut self, behaviour: Behaviour) -> bool {
+        let draw = self.stamp().draw;
+        self.space.model.does(behaviour, draw)
+    }
+
+    /// The size and the free space in bytes, as statfs(2) tells them. An unlimited disk shows 1 TiB.
+    pub fn usage(&self) -> (u64, u64) {
+        let size = Some(self.device.effective.capacity.bytes()).filter(|size| *size < u64::MAX).unwrap_or(1 << 40);
+        (size, self.space.limit.get().min(size).saturating_sub(self.space.used()))
+    }
+
+    /// The file system that it models.
+    pub fn file_system(&self) -> FileSystem {
+        self.space.model
+    }
+
+    /// The sequence number of the last write.
+    pub(crate) fn written(&self) -> u64 {
+        self.sequence
+    }
+
+    fn number(&mut self) -> u64 {
+        self.created += 1;
+        self.created
+    }
+
+    /// Checks the invariants of the namespace, of the page cache, and of the accounting of space.
+    pub(crate) fn assert_invariants(&self) {
+        self.namespace.assert_invariants();
+        let mut allocated = 0;
+        for inode in self.namespace.inodes().values() {
+            let content = inode.content.borrow();
+            content.assert_invariants(self.sequence);
+            if inode.links.get() > 0 {
+                allocated += content.allocated();
+            }
+        }
+        // Open files without a name take space too.
+        assert!(allocated <= self.space.used(), "the files take more space than the disk has accounted for");
+    }
+
+    // ---- directories ------------------------------------------------------------------------------------------
+
+    /// Its directories.
+    pub fn namespace(&self) -> &Namespace {
+        &self.namespace
+    }
+
+    /// The place of a name in the listings of a directory. It is drawn once for a run, as a hash of the name is.
+    pub fn rank(&self, dir: DirNo, name: &str) -> u64 {
+        self.key.draw(hash_bytes(name.as_bytes()), LISTING_DRAWS ^ dir).0
+    }
+
+    /// Makes the changes up to `since` durable: those of a directory, or with `None` all.
+    pub(crate) fn sync_dir(&mut self, dir: Option<DirNo>, since: u64) -> u64 {
+        match dir {
+            Some(dir) => self.namespace.sync(dir, since),
+            None => self.namespace.commit_all(|change| change.first <= since),
+        }
+    }
+
+    /// Ends the successful sync of a file. Some file systems save its name too.
+    pub(crate) fn sync_name(&mut self, inode: &Inode, since: u64, is_datasync: bool) {
+        self.namespace.sync_name(inode.number, since, is_datasync);
+    }
+
+    /// Makes everything durable at once. That completes the syncs in progress.
+    pub(crate) fn sync_all(&mut self) {
+        self.namespace.commit_all(|_| true);
+        for inode in self.namespace.inodes().values() {
+            let mut content = inode.content.borrow_mut();
+            content.abandon_sync();
+            content.begin_sync(self.sequence, None);
+            content.finish_sync();
+        }
+    }
+
+    /// The files that have unsynced writes, each with a path if it has one.
+    pub(crate) fn dirty_files(&self) -> Vec<(String, Rc<Inode>)> {
+        let unnamed = self.unnamed.iter().filter_map(Weak::upgrade).map(|inode| (String::new(), inode));
+        let files = unnamed.chain(self.namespace.cached());
+        let dirty = files.filter(|(_, inode)| inode.content.borrow().unsynced().next().is_some());
+        dirty.map(|file| (file.1.number, file)).collect::<BTreeMap<_, _>>().into_values().collect()
+    }
+
+    // ---- crashes ----------------------------------------------------------------------------------------------
+
+    /// The draws of a crash with this number, or the choices that lead to a state.
+    fn draws(&self, key: Key, crash: u64, state: Option<&CrashState>) -> CrashDraws {
+        if let Some(state) = state {
+            return CrashDraws::chosen(state.choices.clone(), self.model);
+        }
+        let (mut first, mut last) = (self.sequence, 0);
+        let mut see = |seq: u64| (first, last) = (first.min(seq), last.max(seq));
+        self.namespace.inodes().values().for_each(|inode| inode.content.borrow().unsynced().for_each(&mut see));
+        self.namespace.unsynced().for_each(&mut see);
+        CrashDraws::drawn(key, crash, (first, last), self.model)
+    }
+
+    fn outcome(&self, draws: &CrashDraws) -> Outcome {
+        let inodes = self.namespace.inodes();
+        let sectors: Vec<u64> = inodes.values().map(|inode| inode.content.borrow().clean_sectors()).collect();
+        let stale = |draw: Draw| {
+            let mut n = draw.below(sectors.iter().sum());
+            for (inode, &sectors) in inodes.values().zip(&sectors) {
+                if n < sectors {
+                    let content = inode.content.borrow();
+                    return content.durable_block(content.clean_sector(n));
+                }
+                n -= sectors;
+            }
+            None::<Block>
+        };
+        let changes = self.namespace.survivors(|seq| {
+            let draw = draws.draw(draws::Subject::Name, seq, 0);
+            draws.keeps(seq, draw)
+        });
+        let mut counts = Counts { kept_dir_ops: changes.len() as u64, ..Counts::default() };
+        counts.lost_dir_ops = self.namespace.unsynced().count() as u64 - counts.kept_dir_ops;
+        // A choice about a file that is gone would only repeat states.
+        let left = (draws.mode == Mode::Chosen).then(|| self.namespace.reachable_after(&changes));
+        let left: Option<BTreeSet<u64>> = left.map(|entries| entries.iter().map(|(.., number)| *number).collect());
+        let (mut files, nothing) = (BTreeMap::new(), CrashDraws::fixed(Mode::Nothing, self.model));
+        for (&number, inode) in &inodes {
+            let draws = if left.as_ref().is_none_or(|left| left.contains(&number)) { draws } else { &nothing };
+            let survival = inode.content.borrow().survival(number, draws, &stale);
+            counts.add(&survival.counts);
+            files.insert(number, (inode.clone(), survival));
+        }
+        Outcome { changes, files, counts }
+    }
+
+    /// Loses power, with this outcome or a drawn one. Returns the effects, and a hash of the surviving data.
+    pub(crate) fn crash(&mut self, state: Option<&CrashState>) -> (Counts, u64) {
+        (self.device.busy_until, self.device.aborted) = (0, None);
+        self.crashes += 1;
+        let outcome = self.outcome(&self.draws(self.key, self.crashes, state));
+        self.namespace.apply_crash(&outcome.changes);
+        let mut hash = outcome.changes.iter().fold(0, |hash, &id| fold(hash ^ id, GOLDEN_RATIO));
+        for (number, (inode, survival)) in outcome.files {
+            hash = fold(hash ^ number, survival.len ^ GOLDEN_RATIO);
+            for (sector, block, _) in &survival.sectors {
+                hash = fold(hash ^ sector, hash_bytes(&**block) ^ GOLDEN_RATIO);
+            }
+            inode.content.borrow_mut().apply_crash(survival);
+        }
+        // Files that only a stale handle keeps alive no longer take space.
+        self.space = Space::new(self.space.model, self.space.limit.get());
+        for inode in self.namespace.inodes().values() {
+            let extents = &mut inode.content.borrow_mut().extents;
+            *extents = extents.clone_to(&self.space);
+        }
+        self.assert_invariants();
+        (outcome.counts, hash)
+    }
+
+    /// Replaces the disk by an empty one.
+    pub(crate) fn wipe(&mut self) {
+        (self.device.empty, self.device.aborted) = (true, None);
+        for (path, inode) in self.namespace.after(&BTreeSet::new()).files {
+            let len = self.wiped.entry(path).or_default();
+            *len = inode.content.borrow().durable_len.max(*len);
+        }
+        self.namespace = Namespace::new(self.space.model);
+        self.space = Space::new(self.space.model, self.space.limit.get());
+    }
+
+    /// The files after a crash.
+    pub(crate) fn image(&self, loss: Loss) -> Tree<Pages> {
+        match loss {
+            Loss::Everything => self.files_after(&CrashDraws::fixed(Mode::Nothing, self.model)),
+            Loss::Drawn(i) => self.files_after(&self.draws(self.key, IMAGE_DRAWS ^ i, None)),
+            Loss::Nothing => self.namespace.cached_tree().image(|inode| inode.content.borrow().bytes.clone()),
+        }
+    }
+
+    /// The files in one of the [`Disk::states`].
+    pub(crate) fn image_of(&self, state: &CrashState) -> Tree<Pages> {
+        self.files_after(&CrashDraws::chosen(state.choices.clone(), self.model))
+    }
+
+    fn files_after(&self, draws: &CrashDraws) -> Tree<Pages> {
+        let outcome = self.outcome(draws);
+        let bytes = |inode: &Inode| survived(inode.content.borrow().bytes.clone(), &outcome.files[&inode.number].1);
+        self.namespace.after(&outcome.changes).image(bytes)
+    }
+
+    /// A range of the durable bytes of a file; `None` if the file or the range is not durable.
+    pub(crate) fn durable(&self, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
+        let inode = self.namespace.durable_file(path)?;
+        let content = inode.content.borrow();
+        content.durable_bytes(from, to)
+    }
+
+    /// Whether every crash outcome preserves this range of a file.
+    pub(crate) fn survives(&self, path: &str, from: u64, to: u64) -> bool {
+        self.namespace.surviving_file(path).is_some_and(|inode| inode.content.borrow().survives(from, to))
+    }
+
+    /// The atomic write unit, in bytes.
+    pub(crate) fn atomic(&self) -> usize {
+        self.model.atomic
+    }
+
+    // ---- settings ---------------------------------------------------------------------------------------------
+
+    /// Reseeds the disk of this node.
+    pub fn reseed(&mut self, seed: Seed, node: &str) {
+        self.key = seed.key(Purpose::Disk, node);
+        self.device.key = seed.key(Purpose::Device, node);
+    }
+
+    /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
+    /// changed.
+    pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
+        let wakers = self.device.patch(now, fault, patch);
+        self.follow_device();
+        wakers
+    }
+
+    /// Replaces the settings below all patches. Returns the wakers of operations whose timing may have changed.
+    pub(crate) fn rebase(&mut self, now: u64, base: DiskConfig) -> Vec<Waker> {
+        let wakers = self.device.rebase(now, base);
+        self.follow_device();
+        wakers
+    }
+
+    fn follow_device(&mut self) {
+        self.space.limit.set(self.device.limit());
+        self.model = self.device.effective.crash_model();
+    }
+
+    /// Leaves only `free` bytes for a fault, or ends the fault with `None`.
+    pub(crate) fn fill(&mut self, fault: u32, free: Option<u64>) {
+        self.device.full.retain(|(owner, _)| *owner != fault);
+        self.device.full.extend(free.map(|free| (fault, self.space.used().saturating_add(free))));
+        self.space.limit.set(self.device.limit());
+    }
+}

@@ -1,0 +1,381 @@
+//! One directed link between two nodes: latency, faults, partitions and clogs.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::MessageId;
+use crate::base::seed::{Draw, Key, Probability};
+use crate::base::{Latency, Phase, Problem, Rate, Size, Time};
+
+/// The settings of a link: the table `[network]`. Construct it with `..LinkConfig::default()`, since settings will be
+/// added.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct LinkConfig {
+    /// The latency of a datagram.
+    pub latency: Latency,
+    /// The probability that a datagram is lost, 0 to 1.
+    pub loss: f64,
+    /// The probability that a datagram arrives twice, 0 to 1. The second copy has a latency of its own.
+    pub duplicate: f64,
+    /// The probability that a datagram is delayed by up to `reorder_by`, so that later datagrams overtake it, 0 to 1.
+    pub reorder: f64,
+    /// The longest delay of a reordered datagram.
+    pub reorder_by: Time,
+    /// The probability that a bit of a datagram is flipped, 0 to 1. The receiver's checksum detects the error and drops
+    /// the datagram.
+    pub corrupt: f64,
+    /// The bandwidth; datagrams queue for the link. Unlimited by default.
+    pub bandwidth: Rate,
+    /// The capacity of the queue, in bytes. A datagram that does not fit is dropped. Only with a `bandwidth`.
+    pub queue: Size,
+    /// Whether datagrams may overtake each other.
+    pub order: Order,
+    /// Whether a node reaches itself over such a link too. Otherwise loopback neither delays nor splits TCP and UDP.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub loopback: bool,
+    /// The settings before and after the main phase of a scenario. There `loss`, `duplicate`, `reorder` and `corrupt`
+    /// are 0 unless this table sets them. A [`Simulation`](crate::host::simulation::Simulation) has no phases, and
+    /// ignores the table.
+    #[serde(skip_serializing_if = "LinkPatch::is_empty")]
+    pub quiet: LinkPatch,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub non_exhaustive: (),
+}
+
+/// The order in which the datagrams of one link arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Order {
+    /// Each datagram has its own latency, and datagrams of one instant arrive in a drawn order.
+    Any,
+    /// The order of sending: a late datagram blocks its successors (head-of-line blocking). Datagrams are still lost
+    /// and duplicated.
+    Fifo,
+}
+
+impl Default for LinkConfig {
+    /// A LAN: 100 to 500 µs latency, without faults.
+    fn default() -> Self {
+        LinkConfig {
+            latency: Latency::Uniform(Time::new(Duration::from_micros(100)), Time::new(Duration::from_micros(500))),
+            loss: 0.0,
+            duplicate: 0.0,
+            reorder: 0.0,
+            reorder_by: Time::new(Duration::from_millis(10)),
+            corrupt: 0.0,
+            bandwidth: Rate::UNLIMITED,
+            queue: Size::from_bytes(256 << 10),
+            order: Order::Any,
+            loopback: false,
+            quiet: LinkPatch::default(),
+            non_exhaustive: (),
+        }
+    }
+}
+
+impl LinkConfig {
+    /// The first invalid setting.
+    #[doc(hidden)]
+    pub fn problem(&self) -> Option<Problem> {
+        let probabilities =
+            [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder), ("corrupt", self.corrupt)];
+        Problem::of_probabilities(&probabilities).or_else(|| self.latency.problem("latency"))
+    }
+
+    /// The settings in a phase of a scenario. The phases with a deadline have no random faults, since no protocol can
+    /// promise progress within a given time while any message may be lost.
+    pub(crate) fn during(self, phase: Phase) -> LinkConfig {
+        match phase {
+            Phase::Main => self,
+            Phase::Setup | Phase::Final => {
+                LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, corrupt: 0.0, ..self }.patched(&self.quiet)
+            }
+        }
+    }
+
+    /// This configuration with `patch` on top.
+    #[doc(hidden)]
+    pub fn patched(mut self, patch: &LinkPatch) -> LinkConfig {
+        self.latency = patch.latency.unwrap_or(self.latency);
+        self.loss = patch.loss.unwrap_or(self.loss);
+        self.duplicate = patch.duplicate.unwrap_or(self.duplicate);
+        self.reorder = patch.reorder.unwrap_or(self.reorder);
+        self.reorder_by = patch.reorder_by.unwrap_or(self.reorder_by);
+        self.corrupt = patch.corrupt.unwrap_or(self.corrupt);
+        self.bandwidth = patch.bandwidth.unwrap_or(self.bandwidth);
+        self.queue = patch.queue.unwrap_or(self.queue);
+        self
+    }
+}
+
+/// Overrides some settings of a link; the others stay as they are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct LinkPatch {
+    /// See [`LinkConfig::latency`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latency: Option<Latency>,
+    /// See [`LinkConfig::loss`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loss: Option<f64>,
+    /// See [`LinkConfig::duplicate`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub duplicate: Option<f64>,
+    /// See [`LinkConfig::reorder`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reorder: Option<f64>,
+    /// See [`LinkConfig::reorder_by`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reorder_by: Option<Time>,
+    /// See [`LinkConfig::corrupt`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub corrupt: Option<f64>,
+    /// See [`LinkConfig::bandwidth`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bandwidth: Option<Rate>,
+    /// See [`LinkConfig::queue`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue: Option<Size>,
+}
+
+impl LinkPatch {
+    fn is_empty(&self) -> bool {
+        *self == LinkPatch::default()
+    }
+}
+
+/// The random decisions about one datagram. Each has its own draw, so enabling duplication changes no latency.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Fate {
+    pub lost: bool,
+    /// Which bit to flip, as a fraction of the datagram.
+    pub corrupt: Option<Draw>,
+    pub latency: u64,
+    pub reordered: bool,
+    pub duplicate: Option<u64>,
+    /// The order among datagrams that arrive in the same nanosecond.
+    pub order: Draw,
+}
+
+/// The state of a directed link.
+pub(crate) struct Link {
+    key: Key,
+    /// The number of datagrams so far, which keys the draws of the next one.
+    sent: u64,
+    base: LinkConfig,
+    /// Active patches, by fault, oldest first.
+    patches: Vec<(u32, LinkPatch)>,
+    effective: LinkConfig,
+    sigma: f64,
+    loss: Probability,
+    duplicate: Probability,
+    reorder: Probability,
+    corrupt: Probability,
+    /// With a limited bandwidth: when the last queued datagram will have been transmitted.
+    busy_until: u64,
+    /// The number of partitions that cut the link.
+    pub cut: u16,
+    /// The number of partitions that have dropped messages in flight. A message sent before the latest of them never
+    /// arrives.
+    pub severed: u32,
+    /// The number of active clogs, and the messages that they hold, in order of arrival.
+    pub clogged: u16,
+    pub held: Vec<MessageId>,
+    /// The number of messages that were held and have not arrived yet, including those that a clog has just released.
+    pub backlog: u32,
+    /// The arrival time of the last datagram, under [`Order::Fifo`].
+    last_arrival: u64,
+}
+
+impl Link {
+    /// Reseeds the link.
+    pub(crate) fn reseed(&mut self, key: Key) {
+        self.key = key;
+    }
+
+    /// How many datagrams were sent so far.
+    pub(crate) fn sent(&self) -> u64 {
+        self.sent
+    }
+
+    pub(crate) fn new(key: Key, base: LinkConfig) -> Link {
+        let mut link = Link {
+            key,
+            sent: 0,
+            base,
+            patches: Vec::new(),
+            effective: base,
+            sigma: 0.0,
+            loss: Probability::ZERO,
+            duplicate: Probability::ZERO,
+            reorder: Probability::ZERO,
+            corrupt: Probability::ZERO,
+            busy_until: 0,
+            cut: 0,
+            severed: 0,
+            clogged: 0,
+            held: Vec::new(),
+            backlog: 0,
+            last_arrival: 0,
+        };
+        link.settle();
+        link
+    }
+
+    pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: LinkPatch) {
+        self.patches.push((fault, patch));
+        self.change(now);
+    }
+
+    pub(crate) fn unpatch(&mut self, now: u64, fault: u32) {
+        self.patches.retain(|(owner, _)| *owner != fault);
+        self.change(now);
+    }
+
+    /// Replaces the settings below all patches.
+    pub(crate) fn rebase(&mut self, now: u64, base: LinkConfig) {
+        self.base = base;
+        self.change(now);
+    }
+
+    pub(crate) fn is_fifo(&self) -> bool {
+        self.effective.order == Order::Fifo
+    }
+
+    /// The arrival of a datagram that is due `at`, and its draw for ties. Equal draws keep the order of scheduling.
+    #[inline]
+    pub(crate) fn arrival(&mut self, at: u64, order: Draw) -> (u64, Draw) {
+        if !self.is_fifo() {
+            return (at, order);
+        }
+        self.last_arrival = self.last_arrival.max(at);
+        (self.last_arrival, Draw(0))
+    }
+
+    /// Queued datagrams keep their arrival times. Later datagrams wait for the queued bytes at the new rate. Otherwise
+    /// a link would stay busy and full long after a slow period.
+    fn change(&mut self, now: u64) {
+        let waiting = self.effective.bandwidth.bytes_in(self.busy_until.saturating_sub(now));
+        self.settle();
+        self.busy_until = now.saturating_add(self.effective.bandwidth.time_for(waiting));
+    }
+
+    fn settle(&mut self) {
+        let config = self.patches.iter().fold(self.base, |config, (_, patch)| config.patched(patch));
+        self.effective = config;
+        self.sigma = config.latency.sigma();
+        self.loss = Probability::new(config.loss);
+        self.duplicate = Probability::new(config.duplicate);
+        self.reorder = Probability::new(config.reorder);
+        self.corrupt = Probability::new(config.corrupt);
+    }
+
+    /// Queues a datagram on a link of limited bandwidth. Returns the time until it is transmitted, and the queueing
+    /// delay within that time; `None` if the queue is full (tail drop).
+    #[inline]
+    pub(crate) fn enqueue(&mut self, now: u64, bytes: usize) -> Option<(u64, u64)> {
+        let rate = self.effective.bandwidth;
+        if rate == Rate::UNLIMITED {
+            return Some((0, 0));
+        }
+        let wait = self.busy_until.saturating_sub(now);
+        if rate.bytes_in(wait).saturating_add(bytes as u64) > self.effective.queue.bytes() {
+            return None;
+        }
+        let takes = wait.saturating_add(rate.time_for(bytes as u64));
+        self.busy_until = now.saturating_add(takes);
+        Some((takes, wait))
+    }
+
+    /// Draws the decisions about the next datagram.
+    #[inline]
+    pub(crate) fn next_fate(&mut self) -> Fate {
+        self.sent += 1;
+        let i = self.sent;
+        let draw = |slot: u64| self.key.draw(i, slot);
+        let mut latency = self.effective.latency.sample_with(self.sigma, draw(0));
+        let reordered = !self.reorder.is_zero() && draw(1).chance(self.reorder);
+        if reordered {
+            latency += draw(2).below(self.effective.reorder_by.nanos());
+        }
+        Fate {
+            lost: !self.loss.is_zero() && draw(3).chance(self.loss),
+            corrupt: (!self.corrupt.is_zero() && draw(4).chance(self.corrupt)).then(|| draw(5)),
+            latency,
+            reordered,
+            duplicate: (!self.duplicate.is_zero() && draw(6).chance(self.duplicate))
+                .then(|| self.effective.latency.sample_with(self.sigma, draw(7))),
+            order: draw(8),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::seed::{Purpose, Seed};
+
+    #[test]
+    fn switching_one_fault_on_leaves_every_other_decision_as_it_was() {
+        let key = Seed(1).key(Purpose::Link, "a->b");
+        let plain = LinkConfig::default();
+        let faulty = LinkConfig { loss: 0.3, duplicate: 0.5, corrupt: 0.2, ..plain };
+        let (mut a, mut b) = (Link::new(key, plain), Link::new(key, faulty));
+        let (mut lost, mut duplicated, mut corrupted) = (0, 0, 0);
+        for _ in 0..1_000 {
+            let (plain, faulty) = (a.next_fate(), b.next_fate());
+            assert_eq!((plain.latency, plain.order), (faulty.latency, faulty.order));
+            lost += u32::from(faulty.lost);
+            duplicated += u32::from(faulty.duplicate.is_some());
+            corrupted += u32::from(faulty.corrupt.is_some());
+        }
+        assert!((250..350).contains(&lost) && (450..550).contains(&duplicated) && (150..250).contains(&corrupted));
+    }
+
+    #[test]
+    fn a_limited_bandwidth_makes_datagrams_wait_and_a_full_queue_drops_them() {
+        let bandwidth = Rate::from_bytes_per_second(1_000_000);
+        let config = LinkConfig { bandwidth, queue: Size::from_bytes(2_500), ..LinkConfig::default() };
+        let mut link = Link::new(Seed(1).key(Purpose::Link, "a->b"), config);
+        assert_eq!(link.enqueue(0, 1_000), Some((1_000_000, 0)));
+        assert_eq!(link.enqueue(0, 1_000), Some((2_000_000, 1_000_000)));
+        assert_eq!(link.enqueue(0, 1_000), None);
+        assert_eq!(link.enqueue(1_000_000, 1_000), Some((2_000_000, 1_000_000)));
+        assert_eq!(link.enqueue(9_000_000, 500), Some((500_000, 0)));
+        link.patch(9_000_000, 1, LinkPatch { bandwidth: Some(Rate::UNLIMITED), ..LinkPatch::default() });
+        assert_eq!(link.enqueue(9_000_000, 1 << 20), Some((0, 0)));
+    }
+
+    #[test]
+    fn a_link_that_is_fast_again_is_not_full_of_what_it_got_when_it_was_slow() {
+        let bandwidth = Rate::from_bytes_per_second(1_000_000);
+        let config = LinkConfig { bandwidth, queue: Size::from_bytes(10_000), ..LinkConfig::default() };
+        let mut link = Link::new(Seed(1).key(Purpose::Link, "a->b"), config);
+        let slow = LinkPatch { bandwidth: Some(Rate::from_bytes_per_second(1_000)), ..LinkPatch::default() };
+        link.patch(0, 1, slow);
+        // Nine seconds of data; one second has passed when the fault is undone.
+        assert_eq!(link.enqueue(0, 9_000), Some((9_000_000_000, 0)));
+        link.unpatch(1_000_000_000, 1);
+        assert_eq!(link.enqueue(1_000_000_000, 1_000), Some((9_000_000, 8_000_000)));
+        // The other way round: the queued bytes take longer.
+        link.patch(1_000_000_000, 2, slow);
+        assert_eq!(link.enqueue(1_000_000_000, 500), Some((9_500_000_000, 9_000_000_000)));
+        assert_eq!(link.enqueue(1_000_000_000, 501), None);
+    }
+
+    #[test]
+    fn patches_stack_and_come_off_in_any_order() {
+        let mut link = Link::new(Seed(1).key(Purpose::Link, "a->b"), LinkConfig::default());
+        link.patch(0, 1, LinkPatch { loss: Some(0.5), ..LinkPatch::default() });
+        link.patch(0, 2, LinkPatch { loss: Some(0.9), duplicate: Some(0.1), ..LinkPatch::default() });
+        assert_eq!((link.effective.loss, link.effective.duplicate), (0.9, 0.1));
+        link.unpatch(0, 1);
+        assert_eq!((link.effective.loss, link.effective.duplicate), (0.9, 0.1));
+        link.unpatch(0, 2);
+        assert_eq!(link.effective, LinkConfig::default());
+    }
+}

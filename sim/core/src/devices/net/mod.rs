@@ -1,0 +1,312 @@
+//! The network: directed links, the messages in flight on them, and the sockets at their ends.
+
+pub(crate) mod ip;
+mod link;
+pub(crate) mod options;
+mod sockets;
+pub(crate) mod tcp;
+#[cfg(test)]
+mod tests;
+pub(crate) mod udp;
+
+use link::Link;
+pub use link::{LinkConfig, LinkPatch, Order};
+pub use sockets::BindError;
+pub(crate) use sockets::{Arrived, Port, REPLY_PORT, Sockets};
+
+use crate::base::seed::{Draw, Key, Purpose, Seed};
+use crate::base::slab::{Id, Slab};
+use crate::base::{Addr, Effects, NodeId, Phase};
+use crate::trace::digest::hash_bytes;
+
+/// Latency of a native datagram from a node to itself. TCP and UDP have none: Linux delivers them within the call.
+const LOOPBACK_NS: u64 = 10_000;
+
+/// A message in flight.
+pub(crate) type MessageId = Id<Message>;
+
+/// The protocol of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Packet {
+    /// A datagram of a native node.
+    Datagram,
+    /// A datagram of a program, whose sender learns if nobody takes it; the same to 127.0.0.1.
+    Udp,
+    LocalUdp,
+    /// ICMP's "port unreachable", in answer to these two.
+    Unreachable,
+    LocalUnreachable,
+    /// A segment.
+    Tcp,
+}
+
+impl Packet {
+    /// Whether the receiver is the operating system, which outlives its process.
+    #[inline]
+    fn is_for_machine(self) -> bool {
+        matches!(self, Packet::Unreachable | Packet::LocalUnreachable | Packet::Tcp)
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Message {
+    pub packet: Packet,
+    pub from: Addr,
+    pub to: Addr,
+    pub payload: Vec<u8>,
+    /// The hash of the payload as it was sent.
+    pub checksum: u64,
+    /// The message's number in the trace; 0 without a recorder.
+    pub number: u32,
+    /// Whether a bit was flipped in flight. Only then the checksum needs verifying.
+    is_altered: bool,
+    /// Whether the message counts in [`Link::backlog`].
+    was_held: bool,
+    /// The sender's incarnation: a message on loopback does not outlive it.
+    incarnation: u32,
+    /// [`Link::severed`] at the time of sending.
+    severed: u32,
+}
+
+impl Message {
+    #[inline]
+    pub(crate) fn new(from: Addr, incarnation: u32, to: Addr, payload: Vec<u8>) -> Message {
+        Message {
+            packet: Packet::Datagram,
+            from,
+            to,
+            checksum: hash_bytes(&payload),
+            payload,
+            number: 0,
+            is_altered: false,
+            was_held: false,
+            incarnation,
+            severed: 0,
+        }
+    }
+}
+
+/// Why a datagram did not arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Partition,
+    Random,
+    QueueFull,
+    Checksum,
+    NodeDown,
+    NotBound,
+    OldIncarnation,
+    BufferFull,
+}
+
+impl Loss {
+    pub(crate) fn why(self) -> &'static str {
+        match self {
+            Loss::Partition => "partitioned",
+            Loss::Random => "lost",
+            Loss::QueueFull => "queue full",
+            Loss::Checksum => "corrupted",
+            Loss::NodeDown => "node down",
+            Loss::NotBound => "port not bound",
+            Loss::OldIncarnation => "from an earlier incarnation",
+            Loss::BufferFull => "receive buffer full",
+        }
+    }
+
+    /// The counter of this kind of loss.
+    pub(crate) fn counter(self, effects: &mut Effects) -> &mut u64 {
+        match self {
+            Loss::Partition => &mut effects.partitioned,
+            Loss::Random => &mut effects.lost,
+            Loss::QueueFull => &mut effects.overflowed,
+            Loss::Checksum => &mut effects.corrupted,
+            Loss::NodeDown => &mut effects.node_down,
+            Loss::NotBound => &mut effects.not_bound,
+            Loss::OldIncarnation => &mut effects.old_incarnation,
+            Loss::BufferFull => &mut effects.buffer_full,
+        }
+    }
+}
+
+/// The outcome of a delivery attempt.
+pub(crate) enum Arrival {
+    Delivered(Message),
+    /// The message is for the machine, whether its process is up or not.
+    AtMachine(Message),
+    /// A clog holds the message, in [`Link::held`].
+    Held,
+    /// The message must follow those that a clog has released in this nanosecond.
+    Behind(MessageId),
+    Lost(Message, Loss),
+}
+
+/// All links, and all messages in flight.
+pub struct Net {
+    seed: Seed,
+    /// The settings of every link, as they were given.
+    given: LinkConfig,
+    /// The settings of every link in this phase, while no fault is active.
+    config: LinkConfig,
+    names: Vec<String>,
+    /// `links[from][to]`. A link is created at its first use: most pairs of a large cluster never talk.
+    links: Vec<Vec<Option<Box<Link>>>>,
+    messages: Slab<Message>,
+    /// Set by each packet that is due at once. The thread that has sent it resets it.
+    pub has_looped_back: bool,
+}
+
+fn link_key(seed: Seed, from: &str, to: &str) -> Key {
+    seed.key(Purpose::Link, &[from, "->", to].concat())
+}
+
+impl Net {
+    pub(crate) fn new(seed: Seed, config: LinkConfig) -> Net {
+        Net {
+            seed,
+            given: config,
+            config,
+            names: Vec::new(),
+            links: Vec::new(),
+            messages: Slab::default(),
+            has_looped_back: false,
+        }
+    }
+
+    pub(crate) fn add_node(&mut self, name: &str) {
+        self.names.push(name.to_owned());
+        self.links.push(Vec::new());
+    }
+
+    /// The seed of the network's draws, which reseeding changes.
+    pub(crate) fn seed(&self) -> Seed {
+        self.seed
+    }
+
+    /// See [`LinkConfig::loopback`].
+    pub(crate) fn is_loopback_a_link(&self) -> bool {
+        self.config.loopback
+    }
+
+    /// Reseeds every link.
+    pub fn reseed(&mut self, seed: Seed) {
+        self.seed = seed;
+        for (row, from) in self.links.iter_mut().zip(&self.names) {
+            for (link, to) in row.iter_mut().zip(&self.names) {
+                if let Some(link) = link {
+                    link.reseed(link_key(seed, from, to));
+                }
+            }
+        }
+    }
+
+    /// Gives all links the settings of a phase.
+    pub(crate) fn begin_phase(&mut self, now: u64, phase: Phase) {
+        let config = self.given.during(phase);
+        if config != self.config {
+            self.config = config;
+            self.links.iter_mut().flatten().flatten().for_each(|link| link.rebase(now, config));
+        }
+    }
+
+    /// The number of datagrams sent on each link: `[from][to]`.
+    pub fn sent(&self) -> Vec<Vec<u64>> {
+        let sent = |link: Option<&Option<Box<Link>>>| link.and_then(Option::as_deref).map_or(0, Link::sent);
+        self.links.iter().map(|row| (0..self.names.len()).map(|to| sent(row.get(to))).collect()).collect()
+    }
+
+    #[inline]
+    pub(crate) fn link(&mut self, from: NodeId, to: NodeId) -> &mut Link {
+        let (from, to) = (from.index(), to.index());
+        if !matches!(self.links[from].get(to), Some(Some(_))) {
+            self.connect(from, to);
+        }
+        self.links[from][to].as_mut().expect("the nodes are connected")
+    }
+
+    #[cold]
+    fn connect(&mut self, from: usize, to: usize) {
+        let key = link_key(self.seed, &self.names[from], &self.names[to]);
+        self.links[from].resize_with(self.names.len(), || None);
+        self.links[from][to] = Some(Box::new(Link::new(key, self.config)));
+    }
+
+    /// Puts a message on its link, or gives it back with the reason for its loss. For each copy in flight, `schedule`
+    /// gets the time for [`Net::arrive`] and a draw that breaks ties.
+    #[inline(always)]
+    pub(crate) fn send(
+        &mut self,
+        now: u64,
+        mut message: Message,
+        effects: &mut Effects,
+        mut schedule: impl FnMut(u64, Draw, MessageId),
+    ) -> Result<(), (Message, Loss)> {
+        if message.from.node == message.to.node && !self.config.loopback {
+            let latency = if message.packet == Packet::Datagram { LOOPBACK_NS } else { 0 };
+            self.has_looped_back |= latency == 0;
+            schedule(now + latency, Draw(0), self.messages.insert(message));
+            return Ok(());
+        }
+        let link = self.link(message.from.node, message.to.node);
+        let fate = link.next_fate();
+        message.severed = link.severed;
+        if link.cut > 0 {
+            return Err((message, Loss::Partition));
+        }
+        let Some((on_wire, waited)) = link.enqueue(now, message.payload.len()) else {
+            return Err((message, Loss::QueueFull));
+        };
+        effects.queued += u64::from(waited > 0);
+        if fate.lost {
+            return Err((message, Loss::Random));
+        }
+        effects.reordered += u64::from(fate.reordered);
+        let departure = now.saturating_add(on_wire);
+        let (at, order) = link.arrival(departure.saturating_add(fate.latency), fate.order);
+        if let Some(latency) = fate.duplicate {
+            effects.duplicated += 1;
+            let (at, order) = link.arrival(departure.saturating_add(latency), fate.order.again());
+            schedule(at, order, self.messages.insert(message.clone()));
+        }
+        if let Some(draw) = fate.corrupt.filter(|_| !message.payload.is_empty()) {
+            let bit = draw.below(message.payload.len() as u64 * 8);
+            message.payload[(bit / 8) as usize] ^= 1 << (bit % 8);
+            message.is_altered = true;
+        }
+        schedule(at, order, self.messages.insert(message));
+        Ok(())
+    }
+
+    /// Takes a message off its link. `incarnation_of` gives `None` for a node that is down.
+    #[inline]
+    pub(crate) fn arrive(&mut self, id: MessageId, incarnation_of: impl FnOnce(NodeId) -> Option<u32>) -> Arrival {
+        let mut message = self.messages.remove(id).expect("a message arrives once");
+        let (from, to) = (message.from.node, message.to.node);
+        if from != to {
+            let link = self.link(from, to);
+            link.backlog -= u32::from(message.was_held);
+            if link.severed != message.severed {
+                return Arrival::Lost(message, Loss::Partition);
+            }
+            let is_behind = link.backlog as usize > link.held.len() && link.is_fifo() && !message.was_held;
+            if is_behind || link.clogged > 0 {
+                link.backlog += 1;
+                let id = self.messages.insert(Message { was_held: true, ..message });
+                if is_behind {
+                    return Arrival::Behind(id);
+                }
+                self.link(from, to).held.push(id);
+                return Arrival::Held;
+            }
+        }
+        message.was_held = false;
+        let is_corrupt = || message.is_altered && hash_bytes(&message.payload) != message.checksum;
+        let loss = match incarnation_of(to) {
+            _ if message.packet.is_for_machine() && !is_corrupt() => return Arrival::AtMachine(message),
+            None => Loss::NodeDown,
+            Some(incarnation) if from == to && incarnation != message.incarnation => Loss::OldIncarnation,
+            _ if is_corrupt() => Loss::Checksum,
+            _ => return Arrival::Delivered(message),
+        };
+        Arrival::Lost(message, loss)
+    }
+}

@@ -1,0 +1,247 @@
+//! Applying and undoing a fault that is resolved to nodes.
+
+use std::task::Waker;
+
+use super::describe::traced;
+use super::{Fault, InFlight};
+use crate::base::{NodeId, glob_matches};
+use crate::kernel::BoxFuture;
+use crate::trace::digest::{Tag, hash_bytes};
+use crate::trace::{Kind, Payload};
+use crate::world::{self, Crash, RoleMain, World};
+
+type Resolved = Fault<Vec<NodeId>>;
+
+/// The parts of the system under test that faults act on.
+#[doc(hidden)]
+pub trait SystemHooks {
+    /// The code of a node with its current parameters.
+    fn main_of(&self, node: NodeId) -> Option<RoleMain>;
+
+    /// Whether an active fault holds the node down.
+    fn is_held_down(&self, node: NodeId) -> bool;
+
+    /// Overrides parameters of a node for a fault, or removes the override with `None`.
+    fn reconfigure(&self, node: NodeId, fault: u32, with: Option<&toml::Table>);
+
+    /// An action of the system, and the node to run it on: the first of `on`, or else of all operators, that is up.
+    /// `None` if there is none.
+    fn action(&self, name: &str, args: &toml::Table, on: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)>;
+}
+
+/// Applies a fault. `id` identifies it for [`undo`], and `text` describes it.
+#[doc(hidden)]
+pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
+    // A power cycle enters the digest under its former name, so that recorded digests stay valid.
+    let former = text.strip_prefix("power_cycle").map(|nodes| format!("restart{nodes}"));
+    world::with(|world| {
+        world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(former.as_deref().unwrap_or(text).as_bytes()));
+        world.record_with(NodeId::HOST, Kind::Fault, |world| (text.to_owned(), Payload::Fault(traced(world, fault))));
+        if let Some(coverage) = &mut world.coverage {
+            fault.targets().into_iter().flatten().for_each(|&node| coverage.fault(node, fault.name()));
+        }
+    });
+    match fault {
+        Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
+        Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
+        Fault::Terminate(nodes) => {
+            let has_no_server = |node: &NodeId| !world::programs(*node).iter().any(|process| process.terminate());
+            world::crash(&nodes.iter().copied().filter(has_no_server).collect::<Vec<_>>(), Crash::Process);
+        }
+        Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
+        Fault::PowerCycle(nodes) => {
+            // A process that another fault has killed stays down until that fault ends.
+            let stays_down = |node: NodeId| !world::with(|world| world.kernel.is_up(node)) && hooks.is_held_down(node);
+            let booting: Vec<NodeId> = nodes.iter().copied().filter(|&node| !stays_down(node)).collect();
+            world::crash(nodes, Crash::Power);
+            booting.into_iter().for_each(|node| world::boot(node));
+        }
+        Fault::Reconfigure { nodes, with } => {
+            nodes.iter().for_each(|&node| hooks.reconfigure(node, id, Some(with)));
+            restart_with_new_code(nodes, Crash::Power, hooks);
+        }
+        Fault::RestartAs { nodes, .. } => {
+            nodes.iter().for_each(|&node| hooks.reconfigure(node, id, fault.parameters().as_ref()));
+            restart_with_new_code(nodes, Crash::Process, hooks);
+        }
+        Fault::Action { name, args, on } => {
+            if let Some((operator, action)) = hooks.action(name, args, on.as_deref()) {
+                world::spawn_on(operator, action);
+            }
+        }
+        _ => wake(world::with(|world| switch(world, id, fault, true))),
+    }
+}
+
+/// Wakes foreign wakers, with the world released.
+fn wake(wakers: Vec<Waker>) {
+    wakers.into_iter().for_each(Waker::wake);
+}
+
+/// Undoes a fault. A crashed node boots, unless another fault holds it down.
+#[doc(hidden)]
+pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
+    world::with(|world| {
+        world.kernel.hash(Tag::Undo, u64::from(id), 0);
+        world.record_with(NodeId::HOST, Kind::Fault, |world| {
+            let fault = traced(world, fault);
+            (format!("undo {}", fault.description), Payload::Undo(fault))
+        });
+    });
+    match fault {
+        Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Terminate(nodes) | Fault::Wipe(nodes) => {
+            if let Fault::Terminate(_) = fault {
+                world::crash(nodes, Crash::Process);
+            }
+            nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
+        }
+        Fault::AbortJournal(nodes) => {
+            wake(world::with(|world| switch(world, id, fault, false)));
+            let has_ended = |node: &NodeId| world::with(|world| world.disk_of(*node).device.aborted.is_some());
+            world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
+            nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
+        }
+        Fault::PowerCycle(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
+        Fault::Reconfigure { nodes, .. } => {
+            nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
+            restart_with_new_code(nodes, Crash::Power, hooks);
+        }
+        _ => wake(world::with(|world| switch(world, id, fault, false))),
+    }
+}
+
+/// A node that another fault holds down gets the new code at its next boot.
+fn restart_with_new_code(nodes: &[NodeId], crash: Crash, hooks: &dyn SystemHooks) {
+    world::crash(nodes, crash);
+    for &node in nodes {
+        if let Some(main) = hooks.main_of(node) {
+            world::set_main(node, main);
+        }
+    }
+    nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
+}
+
+/// The directed links that a fault cuts.
+fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
+    let mut links = Vec::new();
+    let mut both = |a: NodeId, b: NodeId| {
+        if a != b {
+            links.extend([(a, b), (b, a)]);
+        }
+    };
+    match fault {
+        Fault::Partition { groups, .. } => {
+            for (i, group) in groups.iter().enumerate() {
+                for other in &groups[i + 1..] {
+                    group.iter().for_each(|&a| other.iter().for_each(|&b| both(a, b)));
+                }
+            }
+        }
+        Fault::Isolate(nodes) => {
+            for &a in nodes {
+                for b in (0..all as u16).map(NodeId) {
+                    // Between two isolated nodes the link would be listed from either end.
+                    if !nodes.contains(&b) || a < b {
+                        both(a, b);
+                    }
+                }
+            }
+        }
+        Fault::Ring(nodes) => {
+            for (i, &receiver) in nodes.iter().enumerate() {
+                let neighbours = ring_neighbours(i, nodes.len());
+                let cut = (0..nodes.len()).filter(|other| *other != i && !neighbours.contains(other));
+                links.extend(cut.map(|other| (nodes[other], receiver)));
+            }
+        }
+        Fault::OneWay { from, to, .. } => links.extend(pairs(from, to)),
+        _ => {}
+    }
+    links
+}
+
+/// The peers that a node in a ring of `n` receives from: its nearest neighbours, alternating, up to a majority with
+/// itself. Each node gets a different majority.
+fn ring_neighbours(place: usize, n: usize) -> Vec<usize> {
+    let by_distance = (1..n).flat_map(|distance| [(place + distance) % n, (place + n - distance) % n]);
+    let mut neighbours: Vec<usize> = Vec::new();
+    for other in by_distance {
+        if neighbours.len() < n / 2 && !neighbours.contains(&other) {
+            neighbours.push(other);
+        }
+    }
+    neighbours
+}
+
+fn pairs(from: &[NodeId], to: &[NodeId]) -> impl Iterator<Item = (NodeId, NodeId)> {
+    from.iter().flat_map(|&a| to.iter().filter(move |&&b| b != a).map(move |&b| (a, b)))
+}
+
+/// Switches a fault of CPUs, clocks, links or disks on or off. Returns the foreign wakers to wake.
+fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> {
+    let (now, sign) = (world.kernel.now, if on { 1 } else { -1 });
+    let mut wakers = Vec::new();
+    match fault {
+        Fault::Pause(nodes) if on => nodes.iter().for_each(|&node| world.kernel.pause(node)),
+        Fault::Pause(nodes) => nodes.iter().for_each(|&node| world.kernel.resume(node)),
+        Fault::SlowCpu { nodes, poll } => {
+            nodes.iter().for_each(|&node| world.kernel.slow_down(node, id, on.then(|| poll.nanos())))
+        }
+        Fault::Clock { nodes, offset, drift_ppm } => {
+            nodes.iter().for_each(|&node| world.kernel.skew(node, sign * offset.nanos(), sign * drift_ppm));
+        }
+        Fault::Buggify(points) => {
+            world.probes.force_buggify(world.seed, sign as i32, |name| glob_matches(points, name))
+        }
+
+        Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {
+            switch_cuts(world, fault, *in_flight, on)
+        }
+        Fault::Isolate(_) | Fault::Ring(_) => switch_cuts(world, fault, InFlight::Drop, on),
+        Fault::Clog { from, to } if on => pairs(from, to).for_each(|(a, b)| world.net.link(a, b).clogged += 1),
+        Fault::Clog { from, to } => pairs(from, to).for_each(|(a, b)| world.unclog(a, b)),
+        Fault::Link { from, to, set } if on => {
+            pairs(from, to).for_each(|(a, b)| world.net.link(a, b).patch(now, id, *set))
+        }
+        Fault::Link { from, to, .. } => pairs(from, to).for_each(|(a, b)| world.net.link(a, b).unpatch(now, id)),
+
+        Fault::Disk { nodes, set } => {
+            wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).patch(now, id, on.then_some(**set))));
+        }
+        Fault::DiskStall(nodes) if on => nodes.iter().for_each(|&node| world.disk_of(node).device.stalls += 1),
+        Fault::DiskStall(nodes) => wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).device.unstall())),
+        Fault::AbortJournal(nodes) if on => nodes.iter().for_each(|&node| world.disk_of(node).device.aborts += 1),
+        Fault::AbortJournal(nodes) => nodes.iter().for_each(|&node| world.disk_of(node).device.aborts -= 1),
+        Fault::DiskFull { nodes, free } => {
+            nodes.iter().for_each(|&node| world.disk_of(node).fill(id, on.then(|| free.bytes())))
+        }
+        Fault::BitRot { nodes, sectors, files } if on => {
+            nodes.iter().for_each(|&node| world.rot(node, *sectors, files))
+        }
+        Fault::BadSectors { nodes, sectors, files } if on => {
+            nodes.iter().for_each(|&node| world.make_unreadable(node, *sectors, files))
+        }
+        // Damage stays.
+        Fault::BitRot { .. } | Fault::BadSectors { .. } => {}
+
+        Fault::Crash(_)
+        | Fault::Kill(_)
+        | Fault::Terminate(_)
+        | Fault::Wipe(_)
+        | Fault::PowerCycle(_)
+        | Fault::Reconfigure { .. }
+        | Fault::RestartAs { .. }
+        | Fault::Action { .. } => {
+            unreachable!("these faults run code under test, so `apply` and `undo` perform them with the world released")
+        }
+    }
+    wakers.into_iter().filter_map(|waker| world.kernel.wake_waker(waker)).collect()
+}
+
+fn switch_cuts(world: &mut World, fault: &Resolved, in_flight: InFlight, on: bool) {
+    for (from, to) in cuts(fault, world.nodes.len()) {
+        let link = world.net.link(from, to);
+        link.cut = if on { link.cut + 1 } else { link.cut - 1 };
+        link.severed += u32::from(on && in_flight == InFlight::Drop);
+    }
+}

@@ -1,0 +1,116 @@
+//! Faults as text, for traces and reports.
+
+use super::{Bridge, Fault, InFlight, Nemesis};
+use crate::base::NodeId;
+use crate::trace::{self, FaultClass};
+use crate::world::World;
+
+/// Describes a resolved fault: `crash server-0`, `partition {server-0 | server-1 server-2}`.
+#[doc(hidden)]
+pub fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
+    fault.describe(|nodes| {
+        nodes
+            .iter()
+            .map(|node| world.nodes.get(node.index()).map_or("?", |node| &*node.name))
+            .collect::<Vec<_>>()
+            .join(" ")
+    })
+}
+
+/// A resolved fault as the payload of a record.
+pub(super) fn traced(world: &World, fault: &Fault<Vec<NodeId>>) -> Box<trace::Fault> {
+    let class = match fault {
+        Fault::Crash(_) => FaultClass::PowerLoss,
+        Fault::Terminate(_) => FaultClass::Terminate,
+        Fault::Pause(_) => FaultClass::Pause,
+        Fault::Partition { .. } => FaultClass::Partition,
+        Fault::Disk { .. } | Fault::DiskStall(_) | Fault::DiskFull { .. } => FaultClass::Disk,
+        _ => FaultClass::Other,
+    };
+    let names = |nodes: &Vec<NodeId>| nodes.iter().map(|&node| world.name_of(node)).collect();
+    Box::new(trace::Fault {
+        class,
+        targets: fault.targets().into_iter().map(names).collect(),
+        is_instant: fault.is_momentary() || matches!(fault, Fault::Reconfigure { .. }),
+        description: describe(world, fault),
+    })
+}
+
+impl<N> Fault<N> {
+    /// Describes the fault; `list` formats its targets.
+    #[doc(hidden)]
+    pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
+        let name = self.name();
+        match self {
+            Fault::Crash(nodes)
+            | Fault::Kill(nodes)
+            | Fault::Terminate(nodes)
+            | Fault::PowerCycle(nodes)
+            | Fault::Wipe(nodes)
+            | Fault::Pause(nodes)
+            | Fault::Ring(nodes)
+            | Fault::DiskStall(nodes)
+            | Fault::AbortJournal(nodes)
+            | Fault::Isolate(nodes) => format!("{name} {}", list(nodes)),
+            Fault::Partition { groups, in_flight } => {
+                let sides = groups.iter().map(list).collect::<Vec<_>>().join(" | ");
+                format!("{name} {{{sides}}}{}", in_flight_note(*in_flight))
+            }
+            Fault::OneWay { from, to, in_flight } => {
+                format!("{name} {} -/-> {}{}", list(from), list(to), in_flight_note(*in_flight))
+            }
+            Fault::Clog { from, to } => format!("{name} {} -> {}", list(from), list(to)),
+            Fault::Link { from, to, set } => {
+                let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();
+                format!("{name} {} -> {} {set}", list(from), list(to))
+            }
+            Fault::Clock { nodes, offset, drift_ppm } => {
+                let offset = if offset.is_zero() { String::new() } else { format!(" {offset}") };
+                let drift = if *drift_ppm == 0 { String::new() } else { format!(" {drift_ppm:+} ppm") };
+                format!("{name} {}{offset}{drift}", list(nodes))
+            }
+            Fault::Action { name: action, args, on } => {
+                let args =
+                    if args.is_empty() { String::new() } else { format!(" {}", toml::Value::Table(args.clone())) };
+                let on = on.as_ref().map(|on| format!(" on {}", list(on))).unwrap_or_default();
+                format!("{name} {action}{args}{on}")
+            }
+            Fault::Buggify(points) => format!("{name} {points}"),
+            Fault::SlowCpu { nodes, poll } => format!("{name} {} {poll} a poll", list(nodes)),
+            Fault::Disk { nodes, set } => {
+                let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();
+                format!("{name} {} {set}", list(nodes))
+            }
+            Fault::DiskFull { nodes, free } => format!("{name} {}, {free} free", list(nodes)),
+            Fault::BitRot { nodes, sectors, files } | Fault::BadSectors { nodes, sectors, files } => {
+                let files = if files == "*" { String::new() } else { format!(" of {files}") };
+                format!("{name} {}, {sectors} sectors{files}", list(nodes))
+            }
+            Fault::RestartAs { nodes, version } => format!("{name} {} {version}", list(nodes)),
+            Fault::Reconfigure { nodes, with } => {
+                format!("{name} {} {}", list(nodes), toml::Value::Table(with.clone()))
+            }
+        }
+    }
+}
+
+impl<N> Nemesis<N> {
+    /// Describes the nemesis; `list` formats its targets.
+    #[doc(hidden)]
+    pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
+        let (name, nodes) = (self.name(), list(self.nodes()));
+        match self {
+            Nemesis::Bridge(Bridge { via: Some(via), .. }) => format!("{name} {nodes} via {}", list(via)),
+            Nemesis::Halves(_) | Nemesis::Bridge(_) | Nemesis::Swizzle(_) => format!("{name} {nodes}"),
+            Nemesis::CrashLoop { up, down, .. } => format!("{name} {nodes}, {up} up and {down} down"),
+            Nemesis::RollingPowerCycle { down, pause, .. } => format!("{name} {nodes}, {down} down and {pause} apart"),
+        }
+    }
+}
+
+fn in_flight_note(in_flight: InFlight) -> &'static str {
+    match in_flight {
+        InFlight::Drop => "",
+        InFlight::Deliver => ", messages in flight arrive",
+    }
+}

@@ -1,0 +1,334 @@
+//! Nemeses: patterns that produce several faults in sequence, or draw one fault.
+//!
+//! A nemesis is never applied itself. Its nodes are resolved once, when its rule fires. Then it produces [`Fault`]s,
+//! which are counted, budgeted, undone and frozen like all others.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Bridge, Fault, InFlight};
+use crate::base::seed::Draw;
+use crate::base::{NodeId, Time};
+
+/// A generator of faults.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Nemesis<N> {
+    /// A partition of the nodes into two random halves. Others reach both.
+    Halves(N),
+    /// Two random halves of the nodes that do not reach each other, and one node that reaches both.
+    Bridge(Bridge<N>),
+    /// The nodes crash and restart repeatedly, until the nemesis ends.
+    CrashLoop {
+        /// The affected nodes.
+        nodes: N,
+        /// How long they are up each time.
+        up: Time,
+        /// How long they are down each time.
+        down: Time,
+    },
+    /// The machines lose power and boot again, one after another.
+    RollingPowerCycle {
+        /// The affected nodes, in this order.
+        nodes: N,
+        /// How long each is down.
+        down: Time,
+        /// The time from the restart of one node to the crash of the next.
+        pause: Time,
+    },
+    /// The nodes' links clog one after another in a random order, and are released one after another in another
+    /// (FoundationDB calls it swizzle-clogging).
+    Swizzle(N),
+}
+
+impl<N> Nemesis<N> {
+    /// The key under `do`.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Nemesis::Halves(_) => "halves",
+            Nemesis::Bridge(_) => "bridge",
+            Nemesis::CrashLoop { .. } => "crash_loop",
+            Nemesis::RollingPowerCycle { .. } => "rolling_power_cycle",
+            Nemesis::Swizzle(_) => "swizzle",
+        }
+    }
+
+    /// The names of all nemeses.
+    pub const NAMES: [&'static str; 5] = ["halves", "bridge", "crash_loop", "rolling_power_cycle", "swizzle"];
+
+    /// The affected nodes.
+    #[doc(hidden)]
+    pub fn nodes(&self) -> &N {
+        match self {
+            Nemesis::Halves(nodes) | Nemesis::Bridge(Bridge { nodes, .. }) | Nemesis::Swizzle(nodes) => nodes,
+            Nemesis::CrashLoop { nodes, .. } | Nemesis::RollingPowerCycle { nodes, .. } => nodes,
+        }
+    }
+
+    /// All its node lists.
+    #[doc(hidden)]
+    pub fn targets(&self) -> Vec<&N> {
+        match self {
+            Nemesis::Bridge(Bridge { nodes, via: Some(via) }) => vec![nodes, via],
+            _ => vec![self.nodes()],
+        }
+    }
+
+    /// Maps the targets of the nemesis.
+    #[doc(hidden)]
+    pub fn map<M>(self, mut rename: impl FnMut(N) -> M) -> Nemesis<M> {
+        match self {
+            Nemesis::Halves(nodes) => Nemesis::Halves(rename(nodes)),
+            Nemesis::Bridge(Bridge { nodes, via }) => {
+                Nemesis::Bridge(Bridge { nodes: rename(nodes), via: via.map(rename) })
+            }
+            Nemesis::CrashLoop { nodes, up, down } => Nemesis::CrashLoop { nodes: rename(nodes), up, down },
+            Nemesis::RollingPowerCycle { nodes, down, pause } => {
+                Nemesis::RollingPowerCycle { nodes: rename(nodes), down, pause }
+            }
+            Nemesis::Swizzle(nodes) => Nemesis::Swizzle(rename(nodes)),
+        }
+    }
+
+    /// Whether `for` sets the duration. Otherwise the nemesis ends after its last step.
+    #[doc(hidden)]
+    pub fn takes_time(&self) -> bool {
+        !matches!(self, Nemesis::RollingPowerCycle { .. })
+    }
+
+    /// The kind of fault that the nemesis produces.
+    #[doc(hidden)]
+    pub fn fault_name(&self) -> &'static str {
+        match self {
+            Nemesis::Halves(_) | Nemesis::Bridge(_) => "partition",
+            Nemesis::CrashLoop { .. } | Nemesis::RollingPowerCycle { .. } => "crash",
+            Nemesis::Swizzle(_) => "clog",
+        }
+    }
+}
+
+/// One fault of a nemesis.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Step {
+    pub fault: Fault<Vec<NodeId>>,
+    /// The longest duration. No fault outlasts its nemesis.
+    pub lasts: u64,
+    /// The delay until the next step; `None` after the last.
+    pub then: Option<u64>,
+}
+
+/// A running nemesis: its resolved nodes and its progress.
+#[derive(Clone, Debug)]
+pub struct NemesisRun {
+    nemesis: Nemesis<Vec<NodeId>>,
+    /// The remaining steps of a swizzle, last first: time, fault and duration.
+    clogs: Vec<(u64, Fault<Vec<NodeId>>, u64)>,
+    step: usize,
+}
+
+impl NemesisRun {
+    /// Starts a nemesis that lasts `span` nanoseconds. `all` is the number of nodes in the cluster; `draw` gives a new
+    /// draw at each call. `None` if the nemesis has too few nodes, or none that may be its bridge.
+    pub fn new(
+        nemesis: Nemesis<Vec<NodeId>>,
+        span: u64,
+        all: usize,
+        draw: &mut dyn FnMut() -> Draw,
+    ) -> Option<NemesisRun> {
+        let enough = match &nemesis {
+            Nemesis::Halves(nodes) => nodes.len() >= 2,
+            Nemesis::Bridge(bridge) => bridge.nodes.len() >= 3,
+            other => !other.nodes().is_empty(),
+        };
+        if !enough {
+            return None;
+        }
+        let mut clogs = Vec::new();
+        let nemesis = match nemesis {
+            Nemesis::Halves(nodes) => Nemesis::Halves(shuffled(nodes, draw)),
+            Nemesis::Bridge(Bridge { nodes, via }) => {
+                let mut nodes = shuffled(nodes, draw);
+                let middle = nodes.iter().rposition(|node| via.as_ref().is_none_or(|via| via.contains(node)))?;
+                // The last node is the bridge.
+                nodes[middle..].rotate_left(1);
+                Nemesis::Bridge(Bridge { nodes, via })
+            }
+            Nemesis::Swizzle(nodes) => {
+                for &node in &nodes {
+                    // Clogged in the first half, released in the second: each in an order of its own.
+                    let (from, until) = (draw().below(span / 2 + 1), span / 2 + draw().below(span / 2 + 1));
+                    let others = || (0..all as u16).map(NodeId::new).filter(|other| *other != node).collect();
+                    for fault in
+                        [Fault::Clog { from: vec![node], to: others() }, Fault::Clog { from: others(), to: vec![node] }]
+                    {
+                        clogs.push((from, fault, until - from));
+                    }
+                }
+                clogs.sort_by_key(|(from, ..)| std::cmp::Reverse(*from));
+                Nemesis::Swizzle(nodes)
+            }
+            other => other,
+        };
+        Some(NemesisRun { nemesis, clogs, step: 0 })
+    }
+
+    /// Whether the nemesis is one fault for its whole duration.
+    pub fn is_one_fault(&self) -> bool {
+        matches!(self.nemesis, Nemesis::Halves(_) | Nemesis::Bridge(_))
+    }
+
+    /// The node that reaches both sides, if the nemesis is a bridge partition.
+    pub fn bridge(&self) -> Option<NodeId> {
+        match &self.nemesis {
+            Nemesis::Bridge(bridge) => bridge.nodes.last().copied(),
+            _ => None,
+        }
+    }
+
+    /// The delay until the first step.
+    pub fn first(&self) -> u64 {
+        self.clogs.last().map_or(0, |(from, ..)| *from)
+    }
+
+    /// The next step.
+    pub fn next(&mut self) -> Step {
+        self.step += 1;
+        let in_flight = InFlight::Drop;
+        match &self.nemesis {
+            Nemesis::Halves(nodes) => {
+                let (a, b) = nodes.split_at(nodes.len() / 2);
+                Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
+            }
+            Nemesis::Bridge(Bridge { nodes, .. }) => {
+                let (a, b) = nodes[..nodes.len() - 1].split_at(nodes.len() / 2);
+                Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
+            }
+            Nemesis::CrashLoop { nodes, up, down } => Step {
+                fault: Fault::Crash(nodes.clone()),
+                lasts: down.nanos(),
+                then: Some(down.nanos().saturating_add(up.nanos())),
+            },
+            Nemesis::RollingPowerCycle { nodes, down, pause } => Step {
+                fault: Fault::Crash(vec![nodes[self.step - 1]]),
+                lasts: down.nanos(),
+                then: (self.step < nodes.len()).then(|| down.nanos().saturating_add(pause.nanos())),
+            },
+            Nemesis::Swizzle(_) => {
+                let (from, fault, lasts) = self.clogs.pop().expect("asked only while there is a next step");
+                Step { fault, lasts, then: self.clogs.last().map(|(next, ..)| next - from) }
+            }
+        }
+    }
+}
+
+fn partition(a: &[NodeId], b: &[NodeId], in_flight: InFlight) -> Fault<Vec<NodeId>> {
+    let sorted = |side: &[NodeId]| {
+        let mut side = side.to_vec();
+        side.sort_unstable();
+        side
+    };
+    Fault::Partition { groups: vec![sorted(a), sorted(b)], in_flight }
+}
+
+/// The Fisher–Yates shuffle.
+pub fn shuffled(mut nodes: Vec<NodeId>, draw: &mut dyn FnMut() -> Draw) -> Vec<NodeId> {
+    for i in (1..nodes.len()).rev() {
+        nodes.swap(i, draw().below(i as u64 + 1) as usize);
+    }
+    nodes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::seed::{Purpose, Seed};
+
+    fn nodes(n: u16) -> Vec<NodeId> {
+        (0..n).map(NodeId::new).collect()
+    }
+
+    fn course(nemesis: Nemesis<Vec<NodeId>>, seed: u64) -> Option<NemesisRun> {
+        let key = Seed(seed).key(Purpose::Nemesis, "test");
+        let mut i = 0;
+        NemesisRun::new(nemesis, 1_000, 9, &mut || {
+            i += 1;
+            key.draw(0, i)
+        })
+    }
+
+    /// At most `most` steps: time, fault and duration.
+    fn steps(mut course: NemesisRun, most: usize) -> Vec<(u64, Fault<Vec<NodeId>>, u64)> {
+        let (mut at, mut all) = (course.first(), Vec::new());
+        while all.len() < most {
+            let step = course.next();
+            all.push((at, step.fault, step.lasts));
+            match step.then {
+                Some(then) => at += then,
+                None => break,
+            }
+        }
+        all
+    }
+
+    #[test]
+    fn halves_are_drawn_and_have_everybody() {
+        let halves = |seed| match &steps(course(Nemesis::Halves(nodes(5)), seed).unwrap(), 9)[..] {
+            [(0, Fault::Partition { groups, .. }, u64::MAX)] => groups.clone(),
+            other => panic!("{other:?}"),
+        };
+        let drawn: std::collections::BTreeSet<_> = (0..200).map(halves).collect();
+        assert_eq!(drawn.len(), 10, "two of five");
+        assert!(drawn.iter().all(|groups| groups[0].len() == 2 && groups[1].len() == 3));
+        assert!(course(Nemesis::Halves(nodes(1)), 0).is_none());
+    }
+
+    #[test]
+    fn a_bridge_leaves_one_node_out_of_two_equal_sides() {
+        for (n, sides) in [(3, [1, 1]), (4, [2, 1]), (5, [2, 2])] {
+            match &steps(course(Nemesis::Bridge(Bridge { nodes: nodes(n), via: None }), 1).unwrap(), 9)[..] {
+                [(0, Fault::Partition { groups, .. }, u64::MAX)] => {
+                    assert_eq!([groups[0].len(), groups[1].len()], sides, "{n}");
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+        assert!(course(Nemesis::Bridge(Bridge { nodes: nodes(2), via: None }), 0).is_none());
+    }
+
+    #[test]
+    fn a_crash_loop_goes_on_and_a_rolling_power_cycle_takes_each_once() {
+        let (up, down) = (Time::from_nanos(70), Time::from_nanos(30));
+        let all = steps(course(Nemesis::CrashLoop { nodes: nodes(2), up, down }, 1).unwrap(), 4);
+        assert_eq!(all.iter().map(|step| step.0).collect::<Vec<_>>(), [0, 100, 200, 300]);
+        assert!(all.iter().all(|step| step.1 == Fault::Crash(nodes(2)) && step.2 == 30));
+
+        let all = steps(course(Nemesis::RollingPowerCycle { nodes: nodes(3), down, pause: up }, 1).unwrap(), 9);
+        let expected = [0, 1, 2].map(|i| (u64::from(i) * 100, Fault::Crash(vec![NodeId::new(i)]), 30));
+        assert_eq!(all, expected);
+    }
+
+    #[test]
+    fn a_swizzle_clogs_each_node_both_ways_in_the_first_half_and_releases_it_in_the_second() {
+        let mut orders = std::collections::BTreeSet::new();
+        for seed in 0..50 {
+            let all = steps(course(Nemesis::Swizzle(nodes(3)), seed).unwrap(), 99);
+            assert_eq!(all.len(), 6);
+            assert!(all.is_sorted_by_key(|step| step.0));
+            let (mut clogged, mut released) = (Vec::new(), Vec::new());
+            for (at, fault, lasts) in all {
+                let end = at + lasts;
+                assert!(at <= 500 && (500..=1_000).contains(&end), "{at} {end}");
+                if let Fault::Clog { from, to } = &fault
+                    && from.len() == 1
+                {
+                    assert_eq!(to.len(), 8);
+                    clogged.push(from[0]);
+                    released.push((end, from[0]));
+                }
+            }
+            released.sort();
+            orders.insert((clogged, released.into_iter().map(|(_, node)| node).collect::<Vec<_>>()));
+        }
+        assert!(orders.len() > 20, "{}", orders.len());
+    }
+}

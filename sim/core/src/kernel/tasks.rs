@@ -1,0 +1,153 @@
+//! Tasks: spawning and aborting, and the running task.
+
+use std::any::Any;
+use std::future::Future;
+use std::panic::Location;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::Waker;
+
+use super::Kernel;
+use crate::base::NodeId;
+use crate::base::slab::Id;
+
+/// A future that the kernel can poll.
+pub type BoxFuture = Pin<Box<dyn Future<Output = ()>>>;
+
+pub(crate) type TaskId = Id<Task>;
+
+/// The running task, set during one poll or one destructor.
+#[derive(Clone, Copy, Debug)]
+pub struct Current {
+    pub node: NodeId,
+    pub incarnation: u32,
+    pub task: TaskId,
+    /// False once the incarnation has crashed: from then on the running code has no effect.
+    pub alive: bool,
+}
+
+impl Current {
+    /// The host program, between polls.
+    pub(crate) const HOST: Current = Current { node: NodeId::HOST, incarnation: 0, task: TaskId::NONE, alive: false };
+}
+
+/// A value whose destructor may be code under test. Its drop is deferred until the kernel is no longer borrowed.
+pub enum DeferredDrop {
+    Future(Current, BoxFuture),
+    Waker(Waker),
+    /// A foreign waker that is woken as it is dropped.
+    Wake(Waker),
+    Local(Current, Rc<dyn Any>),
+}
+
+pub struct Task {
+    pub node: NodeId,
+    pub incarnation: u32,
+    /// Its number among the tasks of its incarnation, from 1.
+    pub ordinal: u32,
+    /// Node, incarnation and ordinal in one number: the task's identity in draws and in the digest.
+    pub entity: u64,
+    pub spawned_at: &'static Location<'static>,
+    /// Absent while the task is being polled.
+    pub future: Option<BoxFuture>,
+    /// Whether the task is in a run queue, or its wake is scheduled. Further wakes have no effect.
+    pub scheduled: bool,
+    /// Whether the task was woken while its CPU was busy, and only jitter delays it.
+    pub held_back: bool,
+    pub aborted: bool,
+    /// The number of wakes so far: the index of the next scheduling draw.
+    pub wakes: u64,
+    /// The number of time slices so far, if it is a thread.
+    pub slices: u32,
+    /// Its priority under [`Policy::Pct`](super::Policy::Pct), once a change point has lowered it.
+    pub lowered: Option<u32>,
+}
+
+impl Kernel {
+    /// The node whose code is running. Panics on the host.
+    #[track_caller]
+    #[inline]
+    pub fn here(&self) -> NodeId {
+        if self.current.node == NodeId::HOST {
+            panic!("seedbed: called by the host program, outside of any node; call it from a node's task");
+        }
+        self.current.node
+    }
+
+    /// Starts a task on the running node. On a crashed node the future is only dropped.
+    pub(crate) fn spawn(&mut self, future: BoxFuture, spawned_at: &'static Location<'static>) -> Option<TaskId> {
+        let node = self.here();
+        if !self.current.alive {
+            self.deferred_drops.push(DeferredDrop::Future(self.current, future));
+            return None;
+        }
+        Some(self.spawn_on(node, future, spawned_at))
+    }
+
+    /// Starts a task on a node that is up.
+    pub(crate) fn spawn_on(
+        &mut self,
+        node: NodeId,
+        future: BoxFuture,
+        spawned_at: &'static Location<'static>,
+    ) -> TaskId {
+        let owner = &mut self.cpus[node.index()];
+        owner.spawned += 1;
+        let task = Task {
+            node,
+            incarnation: owner.incarnation,
+            ordinal: owner.spawned,
+            entity: u64::from(node.0) << 48 | u64::from(owner.incarnation & 0xFFFF) << 32 | u64::from(owner.spawned),
+            spawned_at,
+            future: Some(future),
+            scheduled: false,
+            held_back: false,
+            aborted: false,
+            wakes: 0,
+            slices: 0,
+            lowered: None,
+        };
+        let id = self.tasks.insert(task);
+        self.wake(id);
+        id
+    }
+
+    /// Aborts a task: its future is dropped as soon as it is not being polled.
+    pub(crate) fn abort(&mut self, id: TaskId) {
+        let Some(task) = self.tasks.get_mut(id) else { return };
+        task.aborted = true;
+        if let Some(future) = task.future.take() {
+            let owner = Current { node: task.node, incarnation: task.incarnation, task: id, alive: true };
+            self.tasks.remove(id);
+            self.deferred_drops.push(DeferredDrop::Future(owner, future));
+        }
+    }
+
+    /// Removes a task whose poll has panicked. Unwinding has dropped its future.
+    pub(crate) fn remove_task(&mut self, id: TaskId) {
+        self.tasks.remove(id);
+    }
+
+    /// The source location of a task's spawn; `None` once the task has ended.
+    pub(crate) fn spawned_at(&self, id: TaskId) -> Option<&'static Location<'static>> {
+        self.tasks.get(id).map(|task| task.spawned_at)
+    }
+
+    /// Whether a task has not ended.
+    pub(crate) fn has_task(&self, id: TaskId) -> bool {
+        self.tasks.contains(id)
+    }
+
+    /// The number of tasks, for leak checks.
+    pub(crate) fn live_tasks(&self) -> usize {
+        self.tasks.len()
+    }
+
+    /// The tasks of `node`, in spawn order.
+    pub fn tasks_of(&self, node: NodeId) -> Vec<TaskId> {
+        let of_node = self.tasks.iter().filter(|(_, task)| task.node == node);
+        let mut found: Vec<(u32, TaskId)> = of_node.map(|(id, task)| (task.ordinal, id)).collect();
+        found.sort_unstable_by_key(|&(ordinal, _)| ordinal);
+        found.into_iter().map(|(_, id)| id).collect()
+    }
+}

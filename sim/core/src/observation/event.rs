@@ -1,0 +1,235 @@
+//! Event types, their catalogue, and the time and place of an event.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use serde::Serialize;
+
+use crate::base::data::{self, Data};
+use crate::base::{GroupId, NodeId};
+use crate::trace::digest::ValueHasher;
+
+/// The catalogue entry of an event type.
+#[derive(Debug)]
+pub struct EventKind {
+    /// As in `raft.became_leader`: scenario files and traces use it.
+    pub name: &'static str,
+    /// Its doc comment, with the original line breaks.
+    pub doc: &'static str,
+    /// The names of its fields.
+    pub fields: &'static [&'static str],
+    /// Their types, as they are written in Rust.
+    pub types: &'static [&'static str],
+    /// The module that declares it.
+    pub module: &'static str,
+}
+
+impl EventKind {
+    /// Whether a field is a node, by its type as it is written in Rust.
+    #[doc(hidden)]
+    pub fn is_node(kind: &str) -> bool {
+        let plain: String = kind.chars().filter(|c| !c.is_whitespace()).collect();
+        let plain = plain.strip_prefix("Option<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(&plain);
+        plain.rsplit("::").next() == Some("NodeId")
+    }
+
+    /// The first paragraph of the doc comment, as one line.
+    pub fn summary(&self) -> String {
+        let lines: Vec<&str> = self.doc.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
+        lines.join(" ")
+    }
+
+    /// Whether the field of that name is a node.
+    #[doc(hidden)]
+    pub fn has_node(&self, field: &str) -> bool {
+        let types = self.fields.iter().zip(self.types);
+        types.into_iter().any(|(name, kind)| *name == field && EventKind::is_node(kind))
+    }
+}
+
+/// All event types of the program, collected by the linker.
+#[linkme::distributed_slice]
+pub static EVENTS: [EventKind];
+
+/// An event type of a system. Implemented by [`crate::event!`].
+pub trait Event: Any + Debug + Hash + Serialize {
+    /// The catalogue entry of the type.
+    fn kind() -> &'static EventKind;
+}
+
+/// The index in the catalogue. It depends on the linker, so it serves only for lookups, and must never affect a digest
+/// or an order.
+#[inline]
+pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
+    (std::ptr::from_ref(kind).addr() - EVENTS.as_ptr().addr()) / size_of::<EventKind>()
+}
+
+/// Declares event types. `dst list SYSTEM` shows the first paragraph of the doc comment of each.
+///
+/// ```
+/// seedbed::event! {
+///     /// A server won an election.
+///     "raft.became_leader" => pub struct BecameLeader {
+///         /// The term that it leads.
+///         pub term: u64,
+///     }
+/// }
+/// # fn main() {}
+/// ```
+#[macro_export]
+macro_rules! event {
+    ($($(#[$($attribute:tt)*])* $name:literal => $vis:vis struct $type:ident {
+        $($(#[$field_meta:meta])* $field_vis:vis $field:ident : $field_type:ty),* $(,)?
+    })+) => {$(
+        $(#[$($attribute)*])*
+        #[derive(Clone, Debug, PartialEq, Eq, Hash, $crate::private::serde::Serialize)]
+        #[serde(crate = "seedbed::private::serde")]
+        $vis struct $type { $($(#[$field_meta])* $field_vis $field: $field_type),* }
+
+        impl $crate::api::event::Event for $type {
+            fn kind() -> &'static $crate::api::event::EventKind {
+                #[allow(unsafe_code, reason = "the linker section that collects the entries")]
+                #[$crate::private::linkme::distributed_slice($crate::api::event::EVENTS)]
+                #[linkme(crate = $crate::private::linkme)]
+                static KIND: $crate::api::event::EventKind = $crate::api::event::EventKind {
+                    name: $name,
+                    doc: concat!($($crate::doc_line!($($attribute)*)),*),
+                    fields: &[$(stringify!($field)),*],
+                    types: &[$(stringify!($field_type)),*],
+                    module: module_path!(),
+                };
+                &KIND
+            }
+        }
+    )+};
+}
+
+/// The text of a `doc` attribute as one line, or an empty string for any other attribute.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! doc_line {
+    (doc = $text:literal) => {
+        concat!($text, "\n")
+    };
+    ($($other:tt)*) => {
+        ""
+    };
+}
+
+/// When and where an event happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Moment {
+    /// Virtual nanoseconds since the run began.
+    pub at_ns: u64,
+    /// The node that observed it.
+    pub node: NodeId,
+    /// The group that it is about: the node's home group, unless the code that observes names another.
+    pub group: GroupId,
+    /// The incarnation of the node.
+    pub incarnation: u32,
+    /// The number of the current poll, and the index of the observation within that poll, from 1; 0 between polls.
+    #[doc(hidden)]
+    pub poll: u64,
+    #[doc(hidden)]
+    pub observation: u32,
+}
+
+/// A type-erased event.
+pub trait AnyEvent: Any + Debug {
+    /// The hash of its fields, for the digest.
+    fn hashed(&self) -> u64;
+    /// A struct with the fields of the event.
+    fn data(&self) -> Data;
+}
+
+impl dyn AnyEvent {
+    /// The fields that TOML can express. A field above `i64::MAX` is left out, and the others stay.
+    pub fn fields(&self) -> toml::Table {
+        if let Some(Fields(table)) = (self as &dyn Any).downcast_ref() {
+            return table.clone();
+        }
+        let field = |(name, value): &(data::Name, Data)| Some((name.to_string(), toml::Value::try_from(value).ok()?));
+        self.data().fields().iter().filter_map(field).collect()
+    }
+
+    #[inline]
+    pub(crate) fn downcast<E: Event>(&self) -> Option<&E> {
+        (self as &dyn Any).downcast_ref()
+    }
+}
+
+impl<E: Event> AnyEvent for E {
+    fn hashed(&self) -> u64 {
+        ValueHasher::hash(self)
+    }
+    fn data(&self) -> Data {
+        Data::of(self)
+    }
+}
+
+/// The fields of an event that has a name, but no type.
+pub(crate) struct Fields(pub toml::Table);
+
+impl Debug for Fields {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("Fields");
+        self.0.iter().for_each(|(name, value)| _ = fields.field(name, &format_args!("{value}")));
+        fields.finish()
+    }
+}
+
+impl AnyEvent for Fields {
+    fn hashed(&self) -> u64 {
+        ValueHasher::hash(&format!("{self:?}"))
+    }
+    fn data(&self) -> Data {
+        let fields = self.0.iter().map(|(name, value)| (name.clone().into(), Data::of(value)));
+        Data::named("", data::Fields::Struct(fields.collect()))
+    }
+}
+
+crate::event! {
+    /// A node booted: a new incarnation begins.
+    "sim.booted" => pub struct Booted {
+        /// The new incarnation: 1 at first.
+        pub incarnation: u32,
+    }
+
+    /// A node crashed: it lost its memory, and its unsynced data unless it was only killed. Also reported when a node
+    /// that is down already loses power or its disk.
+    "sim.crashed" => pub struct Crashed {
+        /// The incarnation that ended, now or before.
+        pub incarnation: u32,
+        /// Whether only the process died. The page cache is kept: a check may demand all that was written, synced or
+        /// not.
+        pub killed: bool,
+        /// Whether its disk was wiped too.
+        pub wiped: bool,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    crate::event! {
+        /// An entry
+        /// was applied.
+        ///
+        /// Details.
+        #[derive(Default)]
+        "event-tests.applied" => struct Applied { index: u64, hash: u64, leader: Option<NodeId>, backup: Option<NodeId> }
+    }
+
+    #[test]
+    fn the_summary_is_the_first_paragraph_of_the_doc_comment() {
+        assert_eq!(Applied::kind().summary(), "An entry was applied.");
+    }
+
+    #[test]
+    fn a_field_beyond_toml_hides_no_other_field() {
+        let event = Applied { index: 7, hash: u64::MAX, leader: Some(NodeId::new(2)), backup: None };
+        assert_eq!((&event as &dyn AnyEvent).fields(), "index = 7\nleader = 2".parse().unwrap());
+    }
+}

@@ -1,0 +1,364 @@
+//! The history of client operations, as data.
+
+use std::any::{Any, TypeId};
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::rc::Rc;
+
+use check::lines::NO_MODEL;
+pub use check::lines::{Ended, Line};
+use check::transactions::Level;
+use check::{Operation, Outcome};
+use serde::Serialize;
+
+use super::export;
+use crate::base::collections::Map;
+use crate::base::data::Data;
+use crate::base::{NodeId, Stamp};
+
+/// A client operation.
+pub trait Op: Clone + Debug + Hash + Serialize + 'static {
+    /// The type of the result.
+    type Ret: Clone + Debug + Hash + Serialize + 'static;
+    /// All kinds, for `when = { op = .. }` and reports.
+    const KINDS: &'static [&'static str];
+    /// The operation's kind, among [`Op::KINDS`]. A type with several kinds must implement this method.
+    fn kind(&self) -> &'static str {
+        let [kind] = Self::KINDS else { panic!("`Op::kind` must say which of {:?} {self:?} is", Self::KINDS) };
+        kind
+    }
+    /// Whether the operation reads or writes, which decides whether a run is vacuous. The
+    /// default goes by the [kind](OpClass::of_kind).
+    fn class(&self) -> OpClass {
+        OpClass::of_kind(self.kind())
+    }
+    /// The [model](check::jepsen::Model::names) that `dst check-history` checks an export of the operation against.
+    /// [`Op::export`] and [`Op::export_result`] must then give what the model reads. Without a model, the verdict on an
+    /// export is unknown.
+    fn model(&self) -> Option<&'static str> {
+        None
+    }
+    /// The isolation level that a transaction asks for, for an export.
+    fn level(&self) -> Option<Level> {
+        None
+    }
+    /// The operation in an export. The default is what serde makes of it.
+    ///
+    /// The export leaves out the names of variants, and a field `key` becomes Jepsen's `:key`. If the operation has a
+    /// model, a single other field is its `:value`, and so is the pair of `expected` and `new`, or of `at` and `value`.
+    fn export(&self) -> Data {
+        Data::of(self)
+    }
+    /// A result in an export, where the names of variants are left out as well. Return `None` for a result that only
+    /// acknowledges the operation: the export then repeats the argument, as Jepsen does.
+    fn export_result(ret: &Self::Ret) -> Option<Data> {
+        Some(Data::of(ret))
+    }
+}
+
+/// What an operation does to the data of a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OpClass {
+    /// It only observes the data.
+    Read,
+    /// It may change the data.
+    Write,
+    /// It does neither, such as a compaction or a reconnection.
+    Other,
+}
+
+impl OpClass {
+    /// The kinds `get`, `read`, `scan`, `list` and `contains` are reads, and all others are writes.
+    pub fn of_kind(kind: &str) -> OpClass {
+        if matches!(kind, "get" | "read" | "scan" | "list" | "contains") { OpClass::Read } else { OpClass::Write }
+    }
+}
+
+/// Why an operation has no result. See `Client::record`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OpError {
+    /// The operation certainly had no effect, and never will.
+    #[error("failed, without effect")]
+    Failed,
+    /// The operation may have had an effect, or may have one later.
+    #[error("outcome unknown")]
+    Unknown,
+}
+
+/// A type-erased operation of the history.
+#[derive(Clone)]
+pub struct Entry {
+    /// The process that invoked it.
+    pub process: u32,
+    /// The node that the process ran on.
+    pub node: NodeId,
+    /// The kind of operation.
+    pub kind: &'static str,
+    /// The time of the invocation, in virtual nanoseconds.
+    pub invoked: u64,
+    /// When and how it ended; `None` if it never did.
+    pub ended: Option<(u64, Ended)>,
+    op: Rc<dyn AnyOp>,
+    ret: Option<Rc<dyn Value>>,
+}
+
+impl Entry {
+    #[doc(hidden)]
+    pub fn is_ok(&self) -> bool {
+        matches!(self.ended, Some((_, Ended::Ok)))
+    }
+
+    #[doc(hidden)]
+    pub fn class(&self) -> OpClass {
+        self.op.op_class()
+    }
+
+    fn line(&self, node: String) -> Line {
+        let (model, level) = self.op.checked_as();
+        let (key, mut argument) = export::split_key(self.op.exported(), self.kind);
+        if model.is_some() {
+            argument = export::for_model(argument);
+        }
+        let result = self
+            .ret
+            .as_deref()
+            .map(|ret| self.op.exported_result(ret as &dyn Any).map_or_else(|| argument.clone(), export::untagged));
+        Line {
+            process: self.process,
+            node,
+            kind: self.kind.to_owned(),
+            model: Some(model.unwrap_or(NO_MODEL).to_owned()),
+            level: level.map(Level::name),
+            key,
+            argument,
+            input: format!("{:?}", self.op),
+            outcome: self.ended.map(|(_, how)| how),
+            result: result.unwrap_or_default(),
+            output: self.ret.as_ref().map(|ret| format!("{ret:?}")),
+            invoked_ns: self.invoked,
+            ended_ns: self.ended.map(|(at, _)| at),
+        }
+    }
+}
+
+/// A type-erased operation.
+pub trait AnyOp: Value {
+    /// [`Op::model`] and [`Op::level`].
+    fn checked_as(&self) -> (Option<&'static str>, Option<Level>);
+    /// [`Op::class`].
+    fn op_class(&self) -> OpClass;
+    /// [`Op::export`].
+    fn exported(&self) -> Data;
+    /// [`Op::export_result`] of a result of this operation.
+    fn exported_result(&self, ret: &dyn Any) -> Option<Data>;
+}
+
+impl<O: Op> AnyOp for O {
+    fn checked_as(&self) -> (Option<&'static str>, Option<Level>) {
+        (self.model(), self.level())
+    }
+
+    fn op_class(&self) -> OpClass {
+        self.class()
+    }
+
+    fn exported(&self) -> Data {
+        self.export()
+    }
+
+    fn exported_result(&self, ret: &dyn Any) -> Option<Data> {
+        ret.downcast_ref().and_then(O::export_result)
+    }
+}
+
+/// A type-erased result.
+pub trait Value: Any + Debug {}
+
+impl<T: Any + Debug> Value for T {}
+
+impl Debug for Entry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "process {} {} @{} -> {:?}", self.process, self.kind, self.invoked, self.ended)
+    }
+}
+
+/// All operations of a run, in the order of invocation.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    entries: Vec<Entry>,
+    /// The processes without an open operation, with their nodes.
+    idle: Vec<(NodeId, u32)>,
+    next_process: u32,
+    /// The number of operations of the setup phase, once that has ended.
+    of_setup: Option<usize>,
+    /// The [errors](crate::api::history::Call::note_error) of operations, by their indexes.
+    errors: Map<usize, String>,
+}
+
+impl History {
+    #[doc(hidden)]
+    pub fn end_setup(&mut self) {
+        self.of_setup = Some(self.entries.len());
+    }
+
+    /// The operations that were invoked after the setup phase, with their indexes.
+    #[doc(hidden)]
+    pub fn after_setup(&self) -> impl Iterator<Item = (usize, &Entry)> + Clone {
+        self.entries.iter().enumerate().skip(self.of_setup.unwrap_or(self.entries.len()))
+    }
+
+    pub(crate) fn note_error(&mut self, index: usize, error: String) {
+        self.errors.insert(index, error);
+    }
+
+    /// What some operations are, given by their indexes, and how they have ended: `5 put (3 failed, 2 unknown), 1 get
+    /// (in progress since 12.300000000s)`. The last error among them follows.
+    #[doc(hidden)]
+    pub fn summarize(&self, indexes: impl Iterator<Item = usize>) -> String {
+        #[derive(Default)]
+        struct OfKind {
+            count: u64,
+            outcomes: Map<&'static str, u64>,
+            /// When the operation that has not ended was invoked.
+            open: Option<u64>,
+        }
+        let (mut kinds, mut error) = (Map::<&str, OfKind>::new(), None);
+        for index in indexes {
+            let entry = &self.entries[index];
+            let of_kind = kinds.entry(entry.kind).or_default();
+            of_kind.count += 1;
+            match entry.ended {
+                Some((_, how)) => *of_kind.outcomes.entry(how.name()).or_default() += 1,
+                None => of_kind.open = Some(entry.invoked),
+            }
+            error = self.errors.get(&index).or(error);
+        }
+        let words = kinds.into_iter().map(|(kind, OfKind { count, outcomes, open })| {
+            let outcomes = outcomes.into_iter().map(|(how, count)| format!("{count} {how}"));
+            let open = open.map(|since| format!("in progress since {}", Stamp(since)));
+            format!("{count} {kind} ({})", outcomes.chain(open).collect::<Vec<_>>().join(", "))
+        });
+        let words: Vec<String> = words.chain(error.map(|error| format!("with the last error `{error}`"))).collect();
+        if words.is_empty() { "no operation".to_owned() } else { words.join(", ") }
+    }
+
+    /// Adds an invoked operation, and returns its index.
+    #[doc(hidden)]
+    pub fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
+        let process = self.process_of(node);
+        self.entries.push(Entry { process, node, kind, invoked, ended: None, op, ret: None });
+        self.entries.len() - 1
+    }
+
+    /// Completes an operation. An unknown outcome retires its process.
+    pub(crate) fn end(&mut self, index: usize, now: u64, how: Ended, ret: Option<&Rc<dyn Value>>) {
+        let Some(entry) = self.entries.get_mut(index) else { return };
+        entry.ended = Some((now, how));
+        entry.ret = ret.filter(|_| how == Ended::Ok).cloned();
+        if how != Ended::Unknown {
+            self.idle.push((entry.node, entry.process));
+        }
+    }
+
+    /// An idle process of the node, or a new one: concurrent operations of a node have different processes.
+    fn process_of(&mut self, node: NodeId) -> u32 {
+        if let Some(place) = self.idle.iter().position(|(of, _)| *of == node) {
+            return self.idle.remove(place).1;
+        }
+        self.next_process += 1;
+        self.next_process
+    }
+
+    /// All operations.
+    pub fn entries(&self) -> &[Entry] {
+        &self.entries
+    }
+
+    /// The node that a process ran on.
+    pub(crate) fn node_of(&self, process: u32) -> Option<NodeId> {
+        self.entries.iter().find(|entry| entry.process == process).map(|entry| entry.node)
+    }
+
+    /// All operations, without their types. `name_of` gives the name of a node.
+    pub fn lines(&self, name_of: impl Fn(NodeId) -> String) -> Vec<Line> {
+        self.entries.iter().map(|entry| entry.line(name_of(entry.node))).collect()
+    }
+
+    /// How many operations ended with a result.
+    #[doc(hidden)]
+    pub fn ok_count(&self) -> u64 {
+        self.entries.iter().filter(|entry| entry.is_ok()).count() as u64
+    }
+
+    /// Whether an operation of this type ended with a result.
+    pub(crate) fn has_ok_of(&self, op: TypeId) -> bool {
+        self.entries.iter().any(|entry| entry.is_ok() && (&*entry.op as &dyn Any).type_id() == op)
+    }
+
+    /// How many operations of nodes have begun and not ended.
+    pub(crate) fn in_flight(&self) -> u64 {
+        self.entries.iter().filter(|entry| entry.ended.is_none()).count() as u64
+    }
+
+    /// The operation that the node has invoked last, if it has not ended: its index, and when it was
+    /// invoked.
+    #[doc(hidden)]
+    pub fn pending(&self, node: NodeId) -> Option<(usize, u64)> {
+        let last = self.entries.iter().rposition(|entry| entry.node == node)?;
+        let entry = &self.entries[last];
+        entry.ended.is_none().then_some((last, entry.invoked))
+    }
+
+    /// Whether the node has an operation with a result that was invoked at or after `since`.
+    #[doc(hidden)]
+    pub fn has_ok_since(&self, node: NodeId, since: u64) -> bool {
+        self.entries
+            .iter()
+            .rev()
+            .take_while(|entry| entry.invoked >= since)
+            .any(|entry| entry.node == node && entry.is_ok())
+    }
+
+    /// The operations of one type, as the linearizability checker takes them.
+    pub fn of<O: Op>(&self) -> Vec<Operation<O, O::Ret>> {
+        self.entries
+            .iter()
+            .filter_map(|entry| {
+                let op = (&*entry.op as &dyn Any).downcast_ref::<O>()?.clone();
+                let ret = entry.ret.as_deref().and_then(|ret| (ret as &dyn Any).downcast_ref::<O::Ret>()).cloned();
+                let outcome = match (entry.ended, ret) {
+                    (Some((at, Ended::Ok)), Some(ret)) => Outcome::Ok { at, ret },
+                    (Some((at, Ended::Failed)), _) => Outcome::Failed { at },
+                    _ => Outcome::Unknown,
+                };
+                Some(Operation { process: entry.process, op, invoked: entry.invoked, outcome })
+            })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An arbitrary operation of a node.
+    fn entry(node: u16, invoked: u64, ended: Option<(u64, Ended)>) -> Entry {
+        Entry {
+            process: 1,
+            node: NodeId(node),
+            kind: "op",
+            invoked,
+            ended,
+            op: Rc::new(check::models::CounterOp::Read),
+            ret: None,
+        }
+    }
+
+    #[test]
+    fn the_pending_operation_of_a_node_is_its_last() {
+        let entries = vec![entry(0, 10, None), entry(1, 20, Some((30, Ended::Ok))), entry(0, 40, None)];
+        let history = History { entries, ..History::default() };
+        assert_eq!(history.pending(NodeId(0)), Some((2, 40)));
+        assert_eq!((history.pending(NodeId(1)), history.pending(NodeId(2))), (None, None));
+    }
+}

@@ -1,0 +1,92 @@
+//! The listeners of one run. They may call back into the world, so each list is shared: a caller clones it, releases
+//! the world, and then calls the listeners.
+
+use std::any::{Any, TypeId};
+use std::rc::Rc;
+
+use super::event::{AnyEvent, EVENTS, EventKind, Moment, dense_id};
+use crate::base::{NodeId, Violation};
+
+/// The scope of one fold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Scope {
+    /// The whole system.
+    System,
+    /// Each group of nodes: a fold is made at the first event of its group.
+    Group,
+}
+
+pub(crate) type Listener<T> = Rc<dyn Fn(&Moment, &T) -> Result<(), Violation>>;
+type OpListener = Rc<dyn Fn(&Moment, &'static str)>;
+type ExactFaultListener = Rc<dyn Fn(&Moment)>;
+
+/// A listener, and the invariant or selector that it belongs to.
+pub struct Subscription<T: ?Sized = dyn AnyEvent> {
+    pub owner: &'static str,
+    pub scope: Scope,
+    pub listener: Listener<T>,
+}
+
+impl<T: ?Sized> Clone for Subscription<T> {
+    fn clone(&self) -> Self {
+        Subscription { listener: self.listener.clone(), ..*self }
+    }
+}
+
+#[derive(Default)]
+pub struct Listeners {
+    /// By the event's position in the catalogue.
+    events: Vec<Option<Rc<Vec<Subscription>>>>,
+    /// The listeners for events without a type, by name.
+    pub named: Rc<Vec<(&'static str, Subscription)>>,
+    /// The listeners for notes, by type of note.
+    pub notes: Rc<Vec<(TypeId, Subscription<dyn Any>)>>,
+    /// Called with the kind of each invoked operation.
+    pub ops: Rc<Vec<OpListener>>,
+    /// Called at the coordinates of a frozen fault that fires in the middle of a poll.
+    pub exact_fault: Option<ExactFaultListener>,
+    /// Called after each operation that changes a disk.
+    pub disk: Option<Rc<dyn Fn(NodeId)>>,
+}
+
+impl Listeners {
+    pub(crate) fn subscribe(&mut self, kind: &'static EventKind, subscription: Subscription) {
+        self.events.resize(EVENTS.len(), None);
+        Rc::make_mut(self.events[dense_id(kind)].get_or_insert_default()).push(subscription);
+    }
+
+    /// Calls `then` whenever `owner` has got an event or a note.
+    pub fn follow(&mut self, owner: &str, then: Rc<dyn Fn()>) {
+        fn after<T: ?Sized + 'static>(first: &Subscription<T>, then: Rc<dyn Fn()>) -> Subscription<T> {
+            let listener = Rc::new(move |_: &Moment, _: &T| {
+                then();
+                Ok(())
+            });
+            Subscription { listener, owner: "[images]", scope: first.scope }
+        }
+        for all in self.events.iter_mut().flatten() {
+            let follower = all.iter().rfind(|one| one.owner == owner).map(|one| after(one, then.clone()));
+            Rc::make_mut(all).extend(follower);
+        }
+        let notes = self.notes.iter().filter(|(_, one)| one.owner == owner);
+        let followers: Vec<_> = notes.map(|(kind, one)| (*kind, after(one, then.clone()))).collect();
+        Rc::make_mut(&mut self.notes).extend(followers);
+    }
+
+    #[inline]
+    pub(crate) fn of(&self, kind: &'static EventKind) -> Option<Rc<Vec<Subscription>>> {
+        self.events.get(dense_id(kind))?.clone()
+    }
+
+    /// The names of the events that `owner` listens to. They are sorted, since the linker decides the order of the
+    /// catalogue.
+    pub(crate) fn subscriptions_of(&self, owner: &str) -> Vec<&'static str> {
+        let is_subscribed =
+            |kind: &&'static EventKind| self.of(kind).is_some_and(|all| all.iter().any(|one| one.owner == owner));
+        let mut names: Vec<_> = EVENTS.iter().filter(is_subscribed).map(|kind| kind.name).collect();
+        names.extend(self.named.iter().filter(|(_, one)| one.owner == owner).map(|(name, _)| name));
+        names.sort_unstable();
+        names
+    }
+}

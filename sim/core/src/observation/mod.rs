@@ -1,0 +1,10 @@
+//! What a system reports about itself, as plain values: events and their listeners, probes, and the history of client
+//! operations.
+
+pub mod assertion;
+pub mod coverage;
+pub mod event;
+mod export;
+pub mod history;
+pub(crate) mod listeners;
+pub mod probe;

@@ -1,0 +1,213 @@
+//! The catalogue of probe sites, and their state in one run.
+
+use std::sync::LazyLock;
+
+use super::assertion::Assertions;
+use super::event::{self, EVENTS, EventKind};
+use crate::base::seed::{Key, Probability, Purpose, Seed};
+use crate::base::{Counters, NodeId};
+use crate::trace::digest::hash_bytes;
+
+/// The kinds of probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ProbeKind {
+    /// [`crate::always!`]
+    Always,
+    /// [`crate::sometimes!`]
+    Sometimes,
+    /// [`crate::reachable!`]
+    Reachable,
+    /// [`crate::buggify!`]
+    Buggify,
+    /// [`crate::planted!`]
+    Planted,
+}
+
+/// The catalogue entry of one probe site.
+#[derive(Debug)]
+pub struct Probe {
+    /// The kind of probe.
+    pub kind: ProbeKind,
+    /// The name, which several sites may share.
+    pub name: &'static str,
+    /// The module of the site.
+    pub module: &'static str,
+    /// The source file of the site.
+    pub file: &'static str,
+    /// The line of the site.
+    pub line: u32,
+}
+
+/// All probe sites of the program, collected by the linker.
+#[linkme::distributed_slice]
+pub static PROBES: [Probe];
+
+/// The probability that an enabled failpoint fires when it is reached.
+const BUGGIFY_FIRES: f64 = 0.25;
+/// The probability that a failpoint is enabled in a run.
+const BUGGIFY_ENABLED: f64 = 0.25;
+
+/// The state of all probes in one run.
+pub struct Probes {
+    /// [`PROBES`], cached because access to it is slow.
+    catalogue: &'static [Probe],
+    /// How often each event happened.
+    events: Vec<u64>,
+    /// How often each event without a type happened.
+    pub named_events: Counters,
+    /// The assertions that programs have declared and hit.
+    pub of_programs: Assertions,
+    /// How often each site held (sometimes, reachable) or fired (buggify, planted).
+    hits: Vec<u64>,
+    planted: Vec<bool>,
+    buggify: Vec<Buggify>,
+    fires: Probability,
+}
+
+/// The hashes of the names in [`EVENTS`].
+static EVENT_NAMES: LazyLock<Vec<u64>> =
+    LazyLock::new(|| EVENTS.iter().map(|kind| hash_bytes(kind.name.as_bytes())).collect());
+
+#[derive(Clone, Copy)]
+struct Buggify {
+    enabled: bool,
+    /// The number of active faults that enable it.
+    forced: u32,
+    key: Option<Key>,
+    reached: u64,
+}
+
+impl Probes {
+    pub(crate) fn new() -> Probes {
+        Probes {
+            catalogue: &PROBES,
+            events: vec![0; EVENTS.len()],
+            named_events: Counters::new(),
+            of_programs: Assertions::default(),
+            hits: vec![0; PROBES.len()],
+            planted: vec![false; PROBES.len()],
+            buggify: vec![Buggify { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],
+            fires: Probability::new(BUGGIFY_FIRES),
+        }
+    }
+
+    /// The index of a site in the catalogue. As for events, it serves only for lookups.
+    #[inline]
+    fn id(&self, site: &'static Probe) -> usize {
+        (std::ptr::from_ref(site).addr() - self.catalogue.as_ptr().addr()) / size_of::<Probe>()
+    }
+
+    /// Counts an event. Returns the hash of its name, for the digest.
+    #[inline]
+    pub(crate) fn count(&mut self, kind: &'static EventKind) -> u64 {
+        let id = event::dense_id(kind);
+        self.events[id] += 1;
+        EVENT_NAMES[id]
+    }
+
+    /// Counts a site that held or fired.
+    #[inline]
+    pub(crate) fn hit(&mut self, site: &'static Probe) {
+        let id = self.id(site);
+        self.hits[id] += 1;
+    }
+
+    /// Whether a planted bug is on, which counts as a hit.
+    pub(crate) fn is_planted(&mut self, site: &'static Probe) -> bool {
+        let id = self.id(site);
+        self.hits[id] += u64::from(self.planted[id]);
+        self.planted[id]
+    }
+
+    /// Whether a failpoint is enabled, for the run or by a fault.
+    #[inline]
+    pub(crate) fn is_on(&self, site: &'static Probe) -> bool {
+        let point = &self.buggify[self.id(site)];
+        point.enabled || point.forced > 0
+    }
+
+    /// Whether an enabled failpoint fires this time.
+    pub(crate) fn draw_buggify(&mut self, site: &'static Probe, node: NodeId) -> bool {
+        let id = self.id(site);
+        let point = &mut self.buggify[id];
+        let Some(key) = point.key else { return false };
+        point.reached += 1;
+        key.draw(u64::from(node.0), point.reached).chance(self.fires)
+    }
+
+    /// Switches planted bugs on.
+    pub(crate) fn plant(&mut self, names: &[String]) {
+        for (probe, on) in PROBES.iter().zip(&mut self.planted) {
+            *on |= probe.kind == ProbeKind::Planted && names.iter().any(|name| name == probe.name);
+        }
+    }
+
+    /// Enables the named failpoints, or a random quarter. Returns the enabled names, sorted.
+    pub fn enable_buggify(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
+        let mut enabled = std::collections::BTreeSet::new();
+        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
+            if probe.kind != ProbeKind::Buggify {
+                continue;
+            }
+            let key = seed.key(Purpose::Buggify, probe.name);
+            state.key = Some(key);
+            state.enabled = match named {
+                Some(names) => names.iter().any(|name| name == probe.name),
+                None => key.draw(0, 0).chance(Probability::new(BUGGIFY_ENABLED)),
+            };
+            if state.enabled {
+                enabled.insert(probe.name.to_owned());
+            }
+        }
+        enabled.into_iter().collect()
+    }
+
+    /// Undoes [`Probes::enable_buggify`] at the heal.
+    pub fn disable_buggify(&mut self) {
+        self.buggify.iter_mut().for_each(|point| point.enabled = false);
+    }
+
+    /// Enables failpoints for a fault, or disables them again: `by` is 1 or -1.
+    pub(crate) fn force_buggify(&mut self, seed: Seed, by: i32, wanted: impl Fn(&str) -> bool) {
+        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
+            if probe.kind == ProbeKind::Buggify && wanted(probe.name) {
+                state.forced = state.forced.saturating_add_signed(by);
+                state.key.get_or_insert_with(|| seed.key(Purpose::Buggify, probe.name));
+            }
+        }
+    }
+
+    /// Reseeds every failpoint. Enabled failpoints stay enabled.
+    pub fn reseed(&mut self, seed: Seed) {
+        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
+            if let Some(key) = &mut state.key {
+                *key = seed.key(Purpose::Buggify, probe.name);
+            }
+        }
+    }
+
+    /// The counts of the observed events, by name.
+    pub fn event_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        EVENTS.iter().zip(&self.events).filter(|(_, count)| **count > 0).map(|(kind, count)| (kind.name, *count))
+    }
+
+    /// The names of `sometimes!` and `reachable!` sites that held, and of the assertions of programs, sorted.
+    pub fn held(&self) -> Vec<String> {
+        let mut held: Vec<String> = PROBES
+            .iter()
+            .zip(&self.hits)
+            .filter(|(probe, hits)| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable) && **hits > 0)
+            .map(|(probe, _)| probe.name.to_owned())
+            .chain(self.of_programs.held.iter().cloned())
+            .collect();
+        held.sort_unstable();
+        held.dedup();
+        held
+    }
+
+    /// How often failpoints and planted bugs fired.
+    pub fn fired(&self, kind: ProbeKind) -> u64 {
+        PROBES.iter().zip(&self.hits).filter(|(probe, _)| probe.kind == kind).map(|(_, hits)| hits).sum()
+    }
+}

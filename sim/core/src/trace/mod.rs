@@ -1,0 +1,13 @@
+//! The trace of a run: a digest of all events, and a recorder that shows them.
+
+mod causes;
+#[doc(hidden)]
+pub mod digest;
+mod payload;
+pub(crate) mod record;
+pub(crate) mod segment;
+
+pub use crate::base::data::{Data, Fields, Name, Named};
+pub use payload::{Down, Event, Fault, FaultClass, Message, OutputStream, Payload, Preemption, Task};
+pub use record::{Kind, Record, Recorder, Sink};
+pub use segment::Segment;

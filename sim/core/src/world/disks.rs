@@ -1,0 +1,175 @@
+//! The disks in the world: their operations, crashes and damage go into counters, digest and trace.
+
+use std::io;
+
+use super::{Config, World, with};
+use crate::base::NodeId;
+use crate::base::seed::{GOLDEN_RATIO, fold};
+use crate::devices::disk::{Counts, CrashState, Disk, DiskConfig};
+use crate::trace::digest::{Tag, hash_bytes};
+use crate::trace::{Kind, Payload};
+
+/// The disks of all nodes.
+pub struct Disks {
+    pub by_node: Vec<Disk>,
+    /// The settings of each disk while no fault is active.
+    pub(super) config: DiskConfig,
+    /// Whether a power loss keeps all unsynced data.
+    is_lossless: bool,
+    /// Whether the last operation changed its disk, and the disk listener has not been called for it yet.
+    pub has_changed: bool,
+    /// The time of the first power loss that met unsynced data.
+    pub first_loss_ns: Option<u64>,
+}
+
+impl Disks {
+    pub(super) fn new(config: &Config) -> Disks {
+        Disks {
+            by_node: Vec::new(),
+            config: config.disks,
+            is_lossless: config.lossless,
+            has_changed: false,
+            first_loss_ns: None,
+        }
+    }
+}
+
+impl World {
+    /// The disk of a node.
+    #[inline]
+    pub fn disk_of(&mut self, node: NodeId) -> &mut Disk {
+        &mut self.disks.by_node[node.index()]
+    }
+
+    /// Prepares a disk for a loss of power or an image. Returns whether anything can be lost.
+    pub fn before_power_loss(&mut self, node: NodeId) -> bool {
+        if self.disks.is_lossless {
+            self.disk_of(node).sync_all();
+        }
+        !self.disk_of(node).is_clean()
+    }
+
+    /// Applies a power loss to the node's disk.
+    pub(super) fn crash_disk(&mut self, node: NodeId, state: Option<&CrashState>) {
+        if self.before_power_loss(node) {
+            self.disks.first_loss_ns.get_or_insert(self.kernel.now);
+        }
+        let (counts, hash) = self.disk_of(node).crash(state);
+        self.effects.unsynced_bytes += counts.bytes;
+        self.effects.unsynced_dir_ops += counts.lost_dir_ops;
+        self.effects.kept_sectors += counts.kept;
+        self.effects.lost_sectors += counts.lost;
+        self.effects.torn += counts.torn;
+        self.effects.garbage += counts.garbage;
+        self.effects.kept_dir_ops += counts.kept_dir_ops;
+        self.kernel.hash(Tag::Disk, u64::from(node.0), hash);
+        let Counts { bytes, kept, lost, kept_dir_ops, lost_dir_ops, .. } = counts;
+        if kept + lost + kept_dir_ops + lost_dir_ops + bytes > 0 {
+            self.record_with(node, Kind::Disk, |_| {
+                let kept = format!("kept {kept} sectors and {kept_dir_ops} directory operations");
+                let lost = format!("{bytes} unsynced bytes in {lost} sectors, and {lost_dir_ops} directory operations");
+                disk_fault("crash lost", format_args!(" {lost}; {kept}"))
+            });
+        }
+    }
+
+    /// Replaces the node's disk by an empty one.
+    pub(crate) fn wipe_disk(&mut self, node: NodeId) {
+        self.disk_of(node).wipe();
+        self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
+    }
+
+    /// The disk of the running node.
+    #[inline]
+    pub fn disk(&mut self) -> &mut Disk {
+        let here = self.kernel.here();
+        self.disk_of(here)
+    }
+
+    /// Puts an operation into digest and trace. `which` and `what` are hashes of its arguments and its result.
+    #[inline]
+    pub(crate) fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
+        let here = self.kernel.here();
+        self.effects.disk_ops += 1;
+        self.disks.has_changed = op != "read";
+        let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ GOLDEN_RATIO);
+        self.kernel.hash(Tag::Disk, u64::from(here.0), hash);
+        self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
+    }
+
+    /// Records in digest and trace that the running node's device has failed an operation on `path`.
+    pub(crate) fn record_disk_fault(&mut self, what: &'static str, path: &str) {
+        let here = self.kernel.here();
+        self.kernel.hash(Tag::Disk, u64::from(here.0), hash_bytes(what.as_bytes()));
+        self.trace_disk_fault(what, path);
+    }
+
+    /// As [`World::record_disk_fault`], for a fault that the digest has in the result of its operation.
+    #[cold]
+    pub(crate) fn trace_disk_fault(&mut self, what: &'static str, path: &str) {
+        let here = self.kernel.here();
+        self.record_with(here, Kind::Disk, |_| disk_fault(what, format_args!(": {path}")));
+    }
+
+    /// Counts and traces an operation of the running node that has failed for lack of space, or on a file system that
+    /// has ended.
+    #[cold]
+    pub(crate) fn record_refusal(&mut self, op: &str, path: &str, error: &io::Error) {
+        let why = if error.kind() == io::ErrorKind::StorageFull {
+            self.effects.disk_full += 1;
+            "for lack of space"
+        } else if self.disk().device.aborted.is_some() && matches!(error.raw_os_error(), Some(libc::EIO | libc::EROFS))
+        {
+            self.effects.aborted += 1;
+            "after an aborted journal"
+        } else {
+            return;
+        };
+        let here = self.kernel.here();
+        self.record_with(here, Kind::Disk, |_| disk_fault(&format!("{op} failed {why}"), format_args!(": {path}")));
+    }
+
+    /// Flips one bit in each of some sectors of a disk.
+    pub(crate) fn rot(&mut self, node: NodeId, sectors: u64, files: &str) {
+        for (n, bit) in self.disk_of(node).pick(sectors, files) {
+            let hit = self.disk_of(node).corrupt(files, n, bit);
+            self.effects.rotten += 1;
+            self.record_damage(node, "rot", hit);
+        }
+    }
+
+    /// Makes some sectors of a disk unreadable.
+    pub(crate) fn make_unreadable(&mut self, node: NodeId, sectors: u64, files: &str) {
+        for (n, _) in self.disk_of(node).pick(sectors, files) {
+            let hit = self.disk_of(node).make_unreadable(files, n);
+            self.effects.bad_sectors += 1;
+            self.record_damage(node, "bad sector", hit);
+        }
+    }
+
+    fn record_damage(&mut self, node: NodeId, what: &'static str, hit: Option<(String, u64)>) {
+        let Some((path, sector)) = hit else { return };
+        let which = hash_bytes(what.as_bytes()) ^ hash_bytes(path.as_bytes()).rotate_left(1) ^ sector.rotate_left(2);
+        self.kernel.hash(Tag::Disk, u64::from(node.0), which);
+        self.record_with(node, Kind::Disk, |_| disk_fault(what, format_args!(": {path} sector {sector}")));
+    }
+}
+
+/// The text and the payload of a record about a fault of a disk. The description is `kind` followed by `details`.
+fn disk_fault(kind: &str, details: std::fmt::Arguments<'_>) -> (String, Payload) {
+    let description = format!("{kind}{details}");
+    (format!("fault: {description}"), Payload::DiskFault { kind: kind.to_owned(), description })
+}
+
+/// Calls the disk listener if the running node has changed its disk. False if the listener has crashed the node.
+#[inline]
+pub(crate) fn announce_disk_change() -> bool {
+    let due = with(|world| {
+        let listener = world.listeners.disk.as_ref()?;
+        std::mem::take(&mut world.disks.has_changed).then(|| (listener.clone(), world.kernel.here()))
+    });
+    due.is_none_or(|(listener, node)| {
+        listener(node);
+        with(|world| world.kernel.is_up(node))
+    })
+}

@@ -1,0 +1,78 @@
+//! What the programs of a run have used of the real machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::try_with;
+use crate::base::{Failure, NodeId};
+
+/// What the programs of a run have used of the real machine.
+#[derive(Default)]
+pub struct MachineUse {
+    /// The files that they have found or read.
+    pub files: MachineFiles,
+    /// The calls that were declined, although the machine might have answered them: see `Report::declined`.
+    pub declined: BTreeSet<String>,
+    /// The first trouble on the machine. It voids the run: see [`fail_machine`].
+    pub error: Option<String>,
+}
+
+/// Halts the run, if there is one, because the machine has failed the simulator. Whatever the code under test does from
+/// now on is not its fault, so the run ends with an error of the harness in place of a report.
+#[cold]
+pub fn fail_machine(why: impl ToString) {
+    try_with(|world| {
+        if world.machine.error.is_none() {
+            let mut why = why.to_string();
+            world.kernel.secrets.mask(&mut why);
+            world.machine.error = Some(why.clone());
+            world.fail(Failure::new("machine", world.kernel.now, why));
+        }
+    });
+}
+
+/// What stands for the hash of a directory.
+const DIRECTORY: u128 = 0;
+
+/// A file of the machine that was copied to the disk of a node.
+#[derive(Clone)]
+pub struct Original {
+    /// Its path on the machine.
+    pub path: PathBuf,
+    /// `None` if the contents are not available.
+    pub hash: Option<u128>,
+}
+
+/// The files that programs have found. A copy of the run needs the contents of those that were read, but only the names
+/// and lengths of the others.
+#[derive(Default)]
+pub struct MachineFiles {
+    /// The hash of each file that was read.
+    pub read: BTreeMap<PathBuf, u128>,
+    /// The length of each other file that was found.
+    pub unread: BTreeMap<PathBuf, u64>,
+    /// The copies that nobody has read yet, by node and inode number.
+    pub copies: BTreeMap<(NodeId, u64), Original>,
+}
+
+impl MachineFiles {
+    /// Notes that a program has found a directory.
+    pub fn note_directory(&mut self, path: &Path) {
+        self.note_read(path, DIRECTORY);
+    }
+
+    /// Notes that a program has found a file, and so knows its length.
+    pub fn note_found(&mut self, path: &Path, len: u64) {
+        if !self.read.contains_key(path) {
+            self.unread.insert(path.to_owned(), len);
+        }
+    }
+
+    /// Notes that a program has read a file whose contents have this hash.
+    pub fn note_read(&mut self, path: &Path, hash: u128) {
+        if self.read.get(path) != Some(&hash) {
+            self.read.insert(path.to_owned(), hash);
+            self.unread.remove(path);
+        }
+    }
+}

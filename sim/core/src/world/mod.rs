@@ -1,0 +1,273 @@
+//! The world of one run: the kernel, the devices and the observations, and the glue between them.
+//!
+//! Code on a node reaches the [`World`] through [`with`], which borrows it from the one thread-local of a run. Methods
+//! of `World` never run code under test. The free functions of this module do, and release the world first.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `context` | the thread-local |
+//! | `drive`, `waker`, `runaway` | the loop that performs the kernel's steps, and its budget |
+//! | `progress` | the signs of life that a watchdog reads |
+//! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
+//! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
+//! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
+//! | `outputs` | the messages and results after which crash images are taken |
+//! | `machine` | what programs have used of the real machine |
+//! | `failures` | the failures of the run, and the violations that are tolerated |
+//! | `mutation`, `requests` | mutations: planted bugs in the simulated environment, and their effects on sockets |
+//! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
+//!
+//! # Contracts
+//!
+//! Each contract has a test with its name in `sim/tests/it/kernel`.
+//!
+//! - *No user code runs while a kernel structure is borrowed.* Polls, drops, foreign wakers, invariants and selectors
+//!   are all called with the world released; drops are deferred until then.
+//! - *A crash drops all futures of the node at once*, in spawn order. Their destructors run on a crashed node, where
+//!   sends, spawns, sleeps and panics have no effect.
+//! - *A crash at an `observe!` takes effect there*: the rest of that poll has no effect.
+//! - *Nothing of an old incarnation reaches the new one*: no task, timer, socket, mailbox, reply or disk completion.
+//!   (Datagrams that peers sent belong to the network, so they may arrive after a restart.)
+//! - *Timers cancel on drop*, and have nanosecond resolution without a minimum.
+//! - *A panic in a task is never lost*: it becomes a failure with node, virtual time and source location, also when the
+//!   task's handle was dropped, also in a destructor on a live node.
+//! - *A livelock ends*: a node that never idles for `LIVELOCK_POLLS` polls is a failure.
+//! - *Wakers are safe anywhere*: on another thread and after the run they do nothing.
+//! - *Everything is dropped at the end of a run.*
+
+pub(crate) mod caller;
+mod context;
+mod disks;
+mod drive;
+mod events;
+mod failures;
+pub mod fatal;
+pub(crate) mod hook;
+mod lifecycle;
+pub mod log;
+pub mod machine;
+mod mutation;
+mod network;
+mod nodes;
+mod outputs;
+pub mod panics;
+pub mod progress;
+mod requests;
+mod runaway;
+mod transport;
+mod waker;
+
+pub use context::{Passthrough, try_with, with};
+pub(crate) use context::{context, enter, with_if_released};
+pub(crate) use disks::announce_disk_change;
+pub use drive::{drop_deferred, run_to};
+pub(crate) use events::note;
+pub(crate) use events::observe;
+pub(crate) use events::observe_named;
+pub use events::subscribe_by_name;
+pub(crate) use events::{format_if_shown, subscribe, subscribe_to_notes};
+pub use failures::has_failed;
+pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
+pub use machine::fail_machine;
+pub use mutation::Mutation;
+pub use nodes::{RoleMain, RunningProgram, programs};
+pub use outputs::Outputs;
+pub use panics::guarded;
+
+use crate::base::seed::Seed;
+use crate::base::{Effects, NodeId, content};
+use crate::devices::disk::DiskConfig;
+use crate::devices::net::{LinkConfig, Net};
+use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy};
+use crate::observation::coverage::Coverage;
+use crate::observation::history::History;
+use crate::observation::listeners::Listeners;
+use crate::observation::probe::Probes;
+use crate::trace::Payload;
+use crate::trace::record::{Kind, Recorder};
+use disks::Disks;
+use drive::StdClock;
+use failures::Failures;
+use machine::MachineUse;
+use mutation::Mutations;
+use nodes::{Group, Node};
+use transport::Transport;
+
+/// The settings of a world.
+#[derive(Debug)]
+pub struct Config {
+    /// The seed of all draws.
+    pub seed: Seed,
+    /// How ready tasks are ordered.
+    pub policy: Policy,
+    /// The virtual time that polls take.
+    pub cpu: CpuModel,
+    /// The number of polls of a node without an idle moment that make a livelock.
+    pub livelock_polls: u32,
+    /// The maximum number of events in one virtual second.
+    pub event_budget: u64,
+    /// The settings of each link while no fault is active.
+    pub network: LinkConfig,
+    /// The settings of each disk while no fault is active.
+    pub disks: DiskConfig,
+    /// Whether a loss of power keeps all unsynced data.
+    pub lossless: bool,
+    /// The planted bugs that are on.
+    pub planted: Vec<String>,
+    /// The only oracles that may fail the run; all of them if the list is empty.
+    pub checks: Vec<String>,
+    /// The signatures of violations that do not end the run.
+    pub known: Vec<String>,
+    /// The receiver of the trace, if the run is traced.
+    pub recorder: Option<Recorder>,
+}
+
+impl Default for Config {
+    fn default() -> Config {
+        Config {
+            seed: Seed(0),
+            policy: Policy::default(),
+            cpu: CpuModel::default(),
+            livelock_polls: LIVELOCK_POLLS,
+            event_budget: u64::MAX,
+            network: LinkConfig::default(),
+            disks: DiskConfig::default(),
+            lossless: false,
+            planted: Vec::new(),
+            checks: Vec::new(),
+            known: Vec::new(),
+            recorder: None,
+        }
+    }
+}
+
+/// The whole state of one run, except the future that is being polled.
+pub struct World {
+    /// The seed of all draws.
+    pub seed: Seed,
+    /// Tasks, virtual time and the schedule.
+    pub kernel: Kernel,
+    /// The nodes, by their ids.
+    pub nodes: Vec<Node>,
+    /// The groups, by their ids.
+    pub groups: Vec<Group>,
+    /// The links, and the messages on them.
+    pub net: Net,
+    transport: Transport,
+    /// The disk of each node.
+    pub disks: Disks,
+    /// The hits of probes, and the planted bugs that are on.
+    pub probes: Probes,
+    /// The planted bugs of the environment that are on.
+    pub mutations: Mutations,
+    /// The operations of clients.
+    pub history: History,
+    /// The invariants and triggers that wait for events.
+    pub listeners: Listeners,
+    /// Present if the run measures its coverage.
+    pub coverage: Option<Coverage>,
+    /// The counters of what faults have done.
+    pub effects: Effects,
+    /// What has gone wrong so far.
+    pub failures: Failures,
+    /// The ids and the positions of faults.
+    pub faults: Faults,
+    /// Why the kernel returns early to its driver.
+    pub halts: Halts,
+    /// What programs have used of the real machine.
+    pub machine: MachineUse,
+    std_clock: StdClock,
+    window: runaway::Window,
+}
+
+/// What the world knows of the faults that are injected into it.
+#[derive(Default)]
+pub struct Faults {
+    /// The number of faults applied so far, which is the id of the latest fault.
+    pub injected: u32,
+    /// The coordinates (poll, observation) of the next frozen fault that fires in the middle of a poll.
+    pub next_exact: Option<(u64, u32)>,
+    /// The number of observations in the current poll, which is the second of those coordinates.
+    observations: u32,
+}
+
+/// The reasons other than a failure for which the kernel halts, and returns to the program that drives the world.
+#[derive(Default)]
+pub struct Halts {
+    /// Supervised nodes that have panicked or exited, and have not been killed yet.
+    pub to_restart: Vec<NodeId>,
+    /// Whether each successful operation halts the kernel, because the host waits for progress.
+    pub at_progress: bool,
+    /// Present while crash states are enumerated for restarts.
+    pub outputs: Option<Outputs>,
+}
+
+impl World {
+    #[inline(never)]
+    fn new(config: Config) -> Box<World> {
+        let disks = Disks::new(&config);
+        let mut world = Box::new(World {
+            seed: config.seed,
+            kernel: Kernel::new(config.seed, waker::of_new_run()),
+            nodes: Vec::new(),
+            groups: Vec::new(),
+            net: Net::new(config.seed, config.network),
+            transport: Transport::new(config.policy),
+            disks,
+            probes: Probes::new(),
+            mutations: Mutations::new(config.seed, &config.planted),
+            history: History::default(),
+            listeners: Listeners::default(),
+            coverage: None,
+            effects: Effects::default(),
+            failures: Failures::new(config.checks, config.known),
+            faults: Faults::default(),
+            halts: Halts::default(),
+            machine: MachineUse::default(),
+            std_clock: StdClock::new(),
+            window: runaway::Window::first(config.event_budget),
+        });
+        world.kernel.configure(config.policy, config.cpu);
+        world.kernel.livelock_polls = config.livelock_polls;
+        world.probes.plant(&config.planted);
+        if let Some(recorder) = config.recorder {
+            content::begin();
+            world.kernel.recorder = Some(Box::new(recorder));
+        }
+        world
+    }
+
+    /// Checks the invariants of the event queue, the TCP stacks and the disks. It takes time in proportion to their
+    /// size, so a run does it once, at its end. Tests of a device do it after each of their steps.
+    ///
+    /// # Panics
+    ///
+    /// If one does not hold, which is a bug of the simulator.
+    pub fn assert_invariants(&self) {
+        self.kernel.assert_invariants();
+        for (node, disk) in self.nodes.iter().zip(&self.disks.by_node) {
+            node.net_stack.assert_invariants();
+            disk.assert_invariants();
+        }
+    }
+
+    /// Writes a line of trace if a recorder wants it. Otherwise `text` is not called.
+    #[inline]
+    pub fn record(&mut self, node: NodeId, kind: Kind, text: impl FnOnce(&Self) -> String) {
+        self.record_with(node, kind, |world| (text(world), Payload::None));
+    }
+
+    /// As [`World::record`], for a record with a payload.
+    #[inline]
+    pub fn record_with(&mut self, node: NodeId, kind: Kind, content: impl FnOnce(&Self) -> (String, Payload)) {
+        if self.kernel.shows(kind) {
+            let (text, payload) = content(self);
+            self.kernel.write(node, kind, text, payload);
+        }
+    }
+}
+
+/// True time: nanoseconds since the run began.
+pub fn now() -> u64 {
+    with(|world| world.kernel.now)
+}

@@ -1,0 +1,153 @@
+//! The nodes and groups of a world.
+
+use std::any::Any;
+use std::rc::{Rc, Weak};
+
+use super::World;
+use super::transport::NetStack;
+use crate::base::collections::Map;
+use crate::base::seed::{Key, Purpose};
+use crate::base::{GroupId, NodeId};
+use crate::devices::disk::Disk;
+use crate::devices::net::Sockets;
+use crate::kernel::BoxFuture;
+
+/// The code of a node: creates the main task of each incarnation.
+pub type RoleMain = Rc<dyn Fn() -> BoxFuture>;
+
+/// A program that runs on a node, as faults and failures see it. Call its methods with the world released.
+pub trait RunningProgram {
+    /// Asks it to stop if it is the node's server, and says whether it is.
+    fn terminate(&self) -> bool;
+
+    /// Whether it is a server that has printed the beginning of a line, and is not about to print the rest.
+    fn has_abandoned_line(&self) -> bool;
+
+    /// Passes that text on as a line. Only a task of its node may call this.
+    fn end_line(&self);
+
+    /// What its threads are doing, unless it has ended.
+    fn describe(&self, node: NodeId) -> Option<String>;
+}
+
+/// The programs that run on a node.
+pub fn programs(node: NodeId) -> Vec<Rc<dyn RunningProgram>> {
+    super::with(|world| world.node(node).programs.iter().filter_map(Weak::upgrade).collect())
+}
+
+/// A node, apart from its CPU and its disk.
+pub struct Node {
+    pub id: NodeId,
+    pub name: String,
+    pub role: String,
+    /// The home group, then the other groups that the node has observed an event of.
+    pub groups: Vec<GroupId>,
+    pub main: Option<RoleMain>,
+    /// Whether a panic restarts the node instead of failing the run.
+    pub is_supervised: bool,
+    /// Why a supervisor has last had to restart it.
+    pub last_exit: Option<String>,
+    pub sockets: Sockets,
+    pub net_stack: NetStack,
+    /// The number of TCP connections that its code has accepted on each port, in all incarnations.
+    pub accepted: Map<u16, u64>,
+    /// The stream behind `seedbed::rand`, and the number of draws so far.
+    pub random: Key,
+    pub draws: u64,
+    /// The values of `node_local!`, by the address of their variable.
+    pub locals: Vec<(usize, Rc<dyn Any>)>,
+    /// Its tasks own them.
+    pub programs: Vec<Weak<dyn RunningProgram>>,
+}
+
+impl Node {
+    pub(crate) fn home(&self) -> GroupId {
+        self.groups[0]
+    }
+
+    /// From now on the boots and crashes of the node concern this group.
+    pub(crate) fn join(&mut self, group: GroupId) {
+        if !self.groups.contains(&group) {
+            self.groups.push(group);
+        }
+    }
+}
+
+pub struct Group {
+    pub name: String,
+    /// The nodes with this home group, in order.
+    pub nodes: Vec<NodeId>,
+}
+
+impl World {
+    /// Adds a node that is down.
+    ///
+    /// # Panics
+    /// If the name is taken.
+    pub fn add_node(&mut self, name: &str, role: &str, group: &str) -> NodeId {
+        assert!(self.find_node(name).is_none(), "there already is a node named {name}");
+        assert!(self.nodes.len() < NodeId::HOST.index(), "at most 65535 nodes");
+        let id = NodeId(self.nodes.len() as u16);
+        let group = self.group(group);
+        self.groups[group.index()].nodes.push(id);
+        self.nodes.push(Node {
+            id,
+            name: name.to_owned(),
+            role: role.to_owned(),
+            groups: vec![group],
+            main: None,
+            is_supervised: false,
+            last_exit: None,
+            sockets: Sockets::default(),
+            net_stack: NetStack::default(),
+            accepted: Map::new(),
+            random: self.seed.key(Purpose::Node, name),
+            draws: 0,
+            locals: Vec::new(),
+            programs: Vec::new(),
+        });
+        self.kernel.add_cpu();
+        self.net.add_node(name);
+        self.disks.by_node.push(Disk::new(self.seed, name, self.disks.config));
+        if let Some(recorder) = &mut self.kernel.recorder {
+            recorder.add_node(name);
+        }
+        id
+    }
+
+    /// The node with an id.
+    #[inline]
+    pub fn node(&mut self, id: NodeId) -> &mut Node {
+        &mut self.nodes[id.index()]
+    }
+
+    /// The name of a node.
+    pub fn name_of(&self, id: NodeId) -> String {
+        match self.nodes.get(id.index()) {
+            Some(node) => node.name.clone(),
+            None if id == NodeId::HOST => "the host".to_owned(),
+            None => format!("{id:?}"),
+        }
+    }
+
+    pub(crate) fn find_node(&self, name: &str) -> Option<NodeId> {
+        self.nodes.iter().find(|node| node.name == name).map(|node| node.id)
+    }
+
+    pub(crate) fn group_name(&self, id: GroupId) -> &str {
+        self.groups.get(id.index()).map_or("no group", |group| &group.name)
+    }
+
+    pub(crate) fn find_group(&self, name: &str) -> Option<GroupId> {
+        self.groups.iter().position(|group| group.name == name).map(|index| GroupId::new(index as u16))
+    }
+
+    /// The group of that name, created if there is none.
+    fn group(&mut self, name: &str) -> GroupId {
+        self.find_group(name).unwrap_or_else(|| {
+            let id = GroupId::new(u16::try_from(self.groups.len()).expect("at most 65535 groups"));
+            self.groups.push(Group { name: name.to_owned(), nodes: Vec::new() });
+            id
+        })
+    }
+}

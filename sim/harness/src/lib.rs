@@ -1,0 +1,41 @@
+//! The test harness: it runs a scenario of a system with a seed, injects its faults, and judges the run.
+//!
+//! This crate is a part of `seedbed`, which re-exports its interface.
+//!
+//! # Layers
+//!
+//! The directories of this crate are layers. A directory imports only from lower layers, and a test enforces that.
+//!
+//! | layer | directories | contents |
+//! |---|---|---|
+//! | 4 | `testing` | the tests of `cargo test`: seeds, verdicts, commands that repeat a failure |
+//! | 3 | `run` | the run of a scenario: its phases, its faults and its report |
+//! | 2 | `scenario` | scenario files |
+//! | 1 | `system` | the interface of a system under test |
+//! | 0 | `metric`, `document` | the metrics of a run; a parsed TOML file, and its deserializer |
+
+mod document;
+pub mod metric;
+mod run;
+pub mod scenario;
+pub mod system;
+pub mod testing;
+
+pub use run::report::{Outcome, Report};
+pub use run::reseed::{Reseed, Stream};
+pub use run::timeline::{Planned, main_begins, timeline};
+pub use run::vacuous::is_mostly_vacuous;
+pub use run::{RunError, RunOptions, run, validate};
+pub use scenario::parse::Scenario;
+pub use system::client::Client;
+pub use system::cluster::Cluster;
+pub use system::instance::DynSystem;
+pub use system::manifest::Manifest;
+pub use system::traits::{NoArgs, System};
+
+/// For the macros of `seedbed`; not part of the interface.
+#[doc(hidden)]
+pub mod private {
+    pub use crate::testing::function::{TIMEOUT, TestResult, on_a_node};
+    pub use crate::testing::scenario::package;
+}

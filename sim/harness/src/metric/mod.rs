@@ -1,0 +1,159 @@
+//! Metrics: the performance of a system in a run.
+//!
+//! | metric | meaning | unit | source |
+//! |---|---|---|---|
+//! | *consistency latency* | the time from the invocation of an operation until its effect is durable and visible on all required nodes | virtual ns, one value per operation | the system's declaration with [`Manifest::consistency`](crate::system::manifest::Manifest::consistency) |
+//! | *fault recovery time* | the time from a fault to the completion of the first operation that was invoked after the fault and completed | virtual ns, one value per fault, by kind of fault | history and faults, for every system; times of other kinds, such as that of a moving shard, by the system's declaration with [`Manifest::recovery`](crate::system::manifest::Manifest::recovery) |
+//! | *load balance* | the work of the busiest node divided by the mean over nodes, and the coefficient of variation (standard deviation divided by mean) | ratios, one value per run | datagrams that reached each node, or events: [`Manifest::work`](crate::system::manifest::Manifest::work) |
+//! | *share* | the fraction of the first type among the events of two types, such as the input that was read from a node's own disk | ratio, one value per run | the system's declaration with [`Manifest::share`](crate::system::manifest::Manifest::share) |
+//!
+//! A run has [`Metrics`], and a sweep has the sum over its runs. They are [`Histogram`]s, whose percentiles are
+//! accurate to one percent and do not depend on the order of addition. A span that did not end within its run is
+//! counted separately.
+//!
+//! Metrics do not affect a run, and are not part of the digest.
+//!
+//! # Declaring metrics
+//!
+//! ```
+//! # use seedbed::{Cluster, Manifest, NoArgs, System, event};
+//! use seedbed::metric::{Keyed, OnEach};
+//!
+//! event! {
+//!     /// A client begins to write.
+//!     "store.asked" => struct Asked { id: u64 }
+//!     /// A server has it on its disk.
+//!     "store.stored" => struct Stored { id: u64 }
+//! }
+//! impl Keyed for Asked {
+//!     fn key(&self) -> u64 { self.id }
+//! }
+//! impl Keyed for Stored {
+//!     fn key(&self) -> u64 { self.id }
+//! }
+//! # struct Store;
+//! # impl System for Store {
+//! #     type Params = NoArgs;
+//! fn describe(m: &mut Manifest<Self>) {
+//!     // A write is visible when each server has stored it, and storing is the unit of work.
+//!     m.consistency::<OnEach<Asked, Stored>>().work::<Stored>();
+//! }
+//! #     fn build(&self, _: &NoArgs, _: &mut Cluster) {}
+//! # }
+//! # fn main() {}
+//! ```
+//!
+//! | module | contents |
+//! |---|---|
+//! | `consistency` | spans, and the folds that begin and end them |
+//! | `visibility` | the usual definitions of "visible everywhere" |
+//! | `recovery`, `balance` | fault recovery time and load balance |
+//! | `histogram` | mergeable distributions |
+//! | `measures` | the collectors of a run |
+
+mod balance;
+mod consistency;
+mod histogram;
+mod measures;
+mod recovery;
+mod visibility;
+
+use std::collections::BTreeMap;
+
+pub use consistency::{Consistency, Spans, Watch};
+pub(crate) use consistency::{Outcomes, install};
+pub use histogram::Histogram;
+#[doc(hidden)]
+pub use measures::Measures;
+use serde::{Deserialize, Serialize};
+pub use visibility::{InOrder, Keyed, OnEach};
+
+/// Ratios are recorded as integers, in units of `1 / SCALE`.
+pub const SCALE: f64 = 1e6;
+
+/// The metrics of one run, or of several.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Metrics {
+    /// Consistency latency; `None` if the system does not declare it.
+    pub consistency: Option<Visibility>,
+    /// Fault recovery time, by kind of fault.
+    pub recovery: BTreeMap<String, Recovery>,
+    /// Load balance; none if there was no work.
+    pub balance: Option<Balance>,
+    /// Shares by name, times [`SCALE`]: one value for each run that has such events.
+    pub shares: BTreeMap<String, Histogram>,
+}
+
+/// The consistency latency of operations.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Visibility {
+    /// The consistency latencies, in virtual nanoseconds.
+    pub latency_ns: Histogram,
+    /// Operations that had not become visible at the end of the run.
+    pub never: u64,
+}
+
+/// The recovery times after faults of one kind.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// The recovery times, in virtual nanoseconds.
+    pub time_ns: Histogram,
+    /// Faults after which no operation completed.
+    pub unrecovered: u64,
+}
+
+/// The distribution of work among nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Balance {
+    /// The unit of work: `messages`, or the names of events.
+    pub work: String,
+    /// The work of the busiest node divided by the mean, times [`SCALE`], one value per run.
+    pub max_over_mean: Histogram,
+    /// The coefficient of variation, times [`SCALE`], one value per run.
+    pub variation: Histogram,
+}
+
+impl Metrics {
+    /// Merges the metrics of other runs.
+    pub fn add(&mut self, other: &Metrics) {
+        if let Some(visibility) = &other.consistency {
+            self.consistency.get_or_insert_default().add(visibility);
+        }
+        for (kind, recovery) in &other.recovery {
+            match self.recovery.get_mut(kind) {
+                Some(sum) => sum.add(recovery),
+                None => drop(self.recovery.insert(kind.clone(), recovery.clone())),
+            }
+        }
+        if let Some(balance) = &other.balance {
+            let sum = self.balance.get_or_insert_with(|| Balance { work: balance.work.clone(), ..Balance::default() });
+            sum.max_over_mean.add(&balance.max_over_mean);
+            sum.variation.add(&balance.variation);
+        }
+        for (name, share) in &other.shares {
+            self.shares.entry(name.clone()).or_default().add(share);
+        }
+    }
+}
+
+impl Visibility {
+    fn add(&mut self, other: &Visibility) {
+        self.latency_ns.add(&other.latency_ns);
+        self.never += other.never;
+    }
+}
+
+impl From<&Visibility> for Recovery {
+    /// Interprets the spans that a system declares as recovery times.
+    fn from(spans: &Visibility) -> Recovery {
+        Recovery { time_ns: spans.latency_ns.clone(), unrecovered: spans.never }
+    }
+}
+
+impl Recovery {
+    /// Merges the recovery times of other faults.
+    pub fn add(&mut self, other: &Recovery) {
+        self.time_ns.add(&other.time_ns);
+        self.unrecovered += other.unrecovered;
+    }
+}

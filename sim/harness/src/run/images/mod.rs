@@ -1,0 +1,79 @@
+//! Crash images: the disks that a loss of power would leave at many points of one run.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `points` | takes the images while the run executes |
+//! | `sample` | chooses among the crash states, if there are more than the bound |
+//! | `check` | opens each image with the system's [`ImageCheck`](seedbed_core::check::ImageCheck), after the run |
+//! | `restart` | executes the run again for each image, and restarts the node on it |
+
+mod check;
+mod points;
+pub(super) mod restart;
+mod sample;
+
+pub(super) use points::Points;
+use seedbed_core::base::seed::Seed;
+use seedbed_core::base::{Counters, NodeId, Stamp};
+use seedbed_core::devices::disk::CrashState;
+
+use crate::scenario::counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT};
+
+/// A loss of power at one point of a run, and what it leaves.
+#[derive(Clone)]
+pub(super) struct PowerLoss {
+    /// The number of the point, from 1.
+    point: u64,
+    node: NodeId,
+    at_ns: u64,
+    /// The number of the state or of the drawn image at its point, from 1.
+    number: u64,
+    leaves: Leaves,
+    /// Whether the disk has unsynced data.
+    can_lose: bool,
+}
+
+#[derive(Clone)]
+enum Leaves {
+    State(CrashState),
+    Drawn(Seed),
+}
+
+impl PowerLoss {
+    fn is_state(&self) -> bool {
+        matches!(self.leaves, Leaves::State(_))
+    }
+
+    /// `0.002000000s (point 7, state 2)`
+    fn place(&self) -> String {
+        let kind = if self.is_state() { "state" } else { "drawn image" };
+        format!("{} (point {}, {kind} {})", Stamp(self.at_ns), self.point, self.number)
+    }
+}
+
+/// What the enumeration of crash states has found.
+#[derive(Clone, Copy)]
+struct Enumeration {
+    points: u64,
+    /// The number of states to open; `None` if the run ended too early to open any.
+    states: Option<u64>,
+    /// Whether the bound left states out.
+    is_cut: bool,
+}
+
+/// Sets the counters for the images that were opened.
+fn count<'a>(opened: impl Iterator<Item = &'a PowerLoss>, enumeration: Option<Enumeration>, counters: &mut Counters) {
+    let (all, states) = opened.fold((0, 0), |(all, states), loss| (all + 1, states + u64::from(loss.is_state())));
+    counters.remove(IMAGES);
+    counters.extend((all > 0).then(|| (IMAGES.to_owned(), all)));
+    if let Some(Enumeration { points, states: found, is_cut }) = enumeration {
+        let is_complete = !is_cut && found == Some(states);
+        let counts = [
+            (IMAGE_POINTS, points),
+            (IMAGE_STATES, states),
+            (IMAGES_CUT, is_cut.into()),
+            (IMAGES_COMPLETE, is_complete.into()),
+        ];
+        counters.extend(counts.map(|(name, count)| (name.to_owned(), count)));
+    }
+}

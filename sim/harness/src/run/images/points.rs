@@ -1,0 +1,241 @@
+//! The points of a run at which images are taken.
+//!
+//! Whether a state is right depends on the disk and on what was promised, so a change of either is a point. A check
+//! learns of promises by its events. Without a check, the promises are the node's messages and the clients' results.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use seedbed_core::base::NodeId;
+use seedbed_core::base::seed::{Key, Purpose, Seed};
+use seedbed_core::devices::disk::Disk;
+use seedbed_core::trace::{self, FaultClass, Kind, Payload};
+use seedbed_core::world::{self, Outputs};
+
+use super::sample::Sample;
+use super::{Enumeration, Leaves, PowerLoss};
+use crate::run::injector::Injector;
+use crate::run::prepare::Run;
+use crate::run::reseed::{Reseed, Stream};
+use crate::scenario::plan::ImagesTable;
+use crate::system::{Instance, NodeSpec, Opener, Snapshot, of_role};
+
+/// A loss of power, with what a check needs to open it.
+pub(super) struct Image {
+    pub loss: PowerLoss,
+    pub for_check: Option<(Opener, Disk)>,
+}
+
+/// What an execution does at its points.
+enum Task {
+    /// It takes images for a check.
+    Check(Snapshot<toml::Table>),
+    /// It notes the images for later executions.
+    Note,
+    /// It loses power at one of them.
+    Strike(PowerLoss),
+}
+
+/// The points and images of an execution so far.
+pub(in crate::run) struct Points {
+    table: ImagesTable,
+    task: Task,
+    nodes: Vec<NodeId>,
+    injector: Rc<Injector>,
+    key: Key,
+    /// The time from which images are drawn with another key.
+    reseeded: Option<(u64, Key)>,
+    points: Cell<u64>,
+    changes: Cell<u64>,
+    /// The number of events that the check has seen.
+    events: Cell<u64>,
+    has_struck: Cell<bool>,
+    drawn: RefCell<Vec<Image>>,
+    states: Option<RefCell<Sample<Image>>>,
+}
+
+impl Run<'_> {
+    /// The points of an execution, if the plan asks for images. A check gets its images from now on.
+    pub(in crate::run) fn points(
+        &self,
+        instance: Rc<dyn Instance>,
+        nodes: &[NodeSpec],
+        injector: Rc<Injector>,
+        reseed: Option<Reseed>,
+        loss: Option<&PowerLoss>,
+    ) -> Option<Rc<Points>> {
+        let table = self.plan.images.clone()?;
+        let (role, task) = match &table.of {
+            Some(check) if !world::with(|world| world.is_checked(check)) => return None,
+            Some(check) => {
+                (self.description.image_checks.get(check), Task::Check(instance.install_image_check(check)?))
+            }
+            None => (table.role.as_ref(), loss.cloned().map_or(Task::Note, Task::Strike)),
+        };
+        let key = |name| Seed(self.seed).key(Purpose::Images, name);
+        let reseed = reseed.filter(|reseed| reseed.changes(Stream::Disk));
+        let points = Rc::new(Points {
+            nodes: of_role(nodes, role.map(String::as_str)),
+            task,
+            injector,
+            key: key("run"),
+            reseeded: reseed.map(|reseed| (reseed.at_ns, reseed.seed(Seed(self.seed)).key(Purpose::Images, "run"))),
+            points: Cell::new(0),
+            // The offset lets other seeds look at other steps of a fixed sequence, such as the creation of a database.
+            changes: Cell::new(key("run").draw(0, 0).below(table.every)),
+            events: Cell::new(0),
+            has_struck: Cell::new(false),
+            drawn: RefCell::default(),
+            states: table.states.map(|bound| RefCell::new(Sample::new(bound as usize, key("states")))),
+            table,
+        });
+        if let Some(check) = &points.table.of {
+            points.follow_changes();
+            points.follow_events(check);
+        }
+        Some(points)
+    }
+}
+
+impl Points {
+    fn follow_changes(self: &Rc<Self>) {
+        let this = self.clone();
+        let listener = move |node: NodeId| {
+            if this.nodes.contains(&node) {
+                this.changes.update(|changes| changes + 1);
+                this.visit(node, this.changes.get().is_multiple_of(this.table.every));
+            }
+        };
+        world::with(|world| {
+            world.listeners.disk = Some(Rc::new(listener));
+            world.disks.has_changed = false;
+        });
+    }
+
+    fn follow_events(self: &Rc<Self>, check: &str) {
+        if self.states.is_some() {
+            let this = self.clone();
+            let listener = Rc::new(move || {
+                this.events.update(|events| events + 1);
+                this.visit_all();
+            });
+            world::with(|world| world.listeners.follow(check, listener));
+        }
+    }
+
+    /// Runs the main phase of a scenario that restarts its nodes. Returns whether the power was lost, which ends it.
+    pub(in crate::run) fn run_main(self: &Rc<Self>, ends: u64) -> bool {
+        self.follow_changes();
+        world::with(|world| world.halts.outputs = self.states.is_some().then(|| Outputs::of(self.nodes.clone())));
+        self.injector.run_until(ends, &|| {
+            if world::with(|world| world.halts.outputs.as_mut().is_some_and(Outputs::take_due)) {
+                self.visit_all();
+            }
+            self.has_struck.get()
+        });
+        self.visit_all();
+        world::with(|world| (world.listeners.disk, world.halts.outputs) = (None, None));
+        self.has_struck.get()
+    }
+
+    /// A point for the states of each node that is up.
+    pub(in crate::run) fn visit_all(&self) {
+        for &node in self.nodes.iter().filter(|_| self.states.is_some()) {
+            if world::with(|world| world.kernel.is_up(node) && world.failures.found.is_empty()) {
+                self.visit(node, false);
+            }
+        }
+    }
+
+    fn visit(&self, node: NodeId, draws: bool) {
+        self.points.update(|points| points + 1);
+        let (point, at_ns) = (self.points.get(), world::now());
+        if !draws && self.states.is_none() {
+            return;
+        }
+        let can_lose = world::with(|world| world.before_power_loss(node));
+        if let Task::Strike(loss) = &self.task {
+            if (loss.point, loss.node, loss.at_ns) == (point, node, at_ns) {
+                self.strike(loss);
+            }
+            return;
+        }
+        // A copy of the check's fold may be large, and many points have no image.
+        let mut opener = None;
+        let mut image = |number, leaves| {
+            let loss = PowerLoss { point, node, at_ns, number, leaves, can_lose };
+            let Task::Check(snapshot) = &self.task else { return Image { loss, for_check: None } };
+            let opener = opener.get_or_insert_with(|| snapshot(self.injector.parameters_of(node))).clone();
+            let disk = world::with(|world| match &loss.leaves {
+                Leaves::State(state) => world.disk_of(node).fork(Seed(self.key.draw(!point, number).0), Some(state)),
+                Leaves::Drawn(seed) => world.disk_of(node).fork(*seed, None),
+            });
+            Image { loss, for_check: Some((opener, disk)) }
+        };
+        let mut count = if draws { self.table.count } else { 0 };
+        if count > 0 && !can_lose {
+            // The only outcome is among the states.
+            count = self.states.is_none().into();
+        }
+        let key = self.reseeded.filter(|(from, _)| *from <= at_ns).map_or(self.key, |(_, key)| key);
+        let drawn = (0..count).map(|i| image(i + 1, Leaves::Drawn(Seed(key.draw(self.changes.get(), i).0))));
+        self.drawn.borrow_mut().extend(drawn);
+        if let Some(mut states) = self.states.as_ref().map(RefCell::borrow_mut) {
+            let candidates = world::with(|world| {
+                let acknowledged = world.halts.outputs.as_ref().map_or(self.events.get(), |outputs| outputs.count);
+                states.candidates(point, node, world.disk_of(node), acknowledged)
+            });
+            states.add((point, node), candidates, |number, state| image(number, Leaves::State(state)));
+        }
+    }
+
+    fn strike(&self, loss: &PowerLoss) {
+        self.has_struck.set(true);
+        // A fault that this crash triggers would not be in the frozen file.
+        self.injector.end_main();
+        let state = world::with(|world| {
+            let name = world.name_of(loss.node);
+            world.record_with(NodeId::HOST, Kind::Fault, |_| {
+                let description = format!("crash {name} at {}", loss.place());
+                let fault = trace::Fault {
+                    class: FaultClass::PowerLoss,
+                    targets: vec![vec![name.clone()]],
+                    is_instant: false,
+                    description,
+                };
+                (fault.description.clone(), Payload::Fault(Box::new(fault)))
+            });
+            world.kernel.halted = true;
+            match &loss.leaves {
+                Leaves::State(state) => return Some(state),
+                Leaves::Drawn(seed) => world.disk_of(loss.node).reseed(*seed, &name),
+            }
+            None
+        });
+        world::crash_into(&[loss.node], world::Crash::Power, state);
+    }
+
+    /// The loss of power that this execution is about.
+    pub(in crate::run) fn loss(&self) -> Option<&PowerLoss> {
+        if let Task::Strike(loss) = &self.task { Some(loss) } else { None }
+    }
+
+    /// The name of the check that opens the images, if there is one.
+    pub(in crate::run) fn check(&self) -> Option<&str> {
+        self.table.of.as_deref()
+    }
+
+    /// The images to open, in the order of the run. There are none unless the run `is_sound`.
+    pub(super) fn take(&self, is_sound: bool) -> (Vec<Image>, Option<Enumeration>) {
+        let mut images = Vec::new();
+        let enumeration = self.states.as_ref().map(RefCell::borrow_mut).map(|mut states| {
+            images = states.take();
+            let found = is_sound.then_some(images.len() as u64);
+            Enumeration { points: self.points.get(), states: found, is_cut: states.is_cut }
+        });
+        images.extend(self.drawn.take());
+        images.retain(|_| is_sound);
+        images.sort_by_key(|Image { loss, .. }| (loss.point, !loss.is_state(), loss.number));
+        (images, enumeration)
+    }
+}

@@ -1,0 +1,119 @@
+//! The queue of scheduled faults, outside of the scheduler and of every task.
+//!
+//! Order at one nanosecond: undoing before applying, faults in the order in which they were applied; then supervisors;
+//! then nemeses that are in progress; then rules, in file order.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use seedbed_core::api::event::Moment;
+use seedbed_core::base::NodeId;
+use seedbed_core::base::collections::Map;
+use seedbed_core::fault::Fault;
+use seedbed_core::fault::nemesis::NemesisRun;
+use seedbed_core::world;
+
+use super::rule::Rule;
+use crate::scenario::plan::Exact;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Due {
+    /// A fault ends.
+    Undo { id: u32 },
+    /// A supervisor starts a node again.
+    Restart { node: NodeId },
+    /// A nemesis takes its next step.
+    Step { firing: u32 },
+    /// A nemesis ends.
+    Over { firing: u32 },
+    /// A rule is due. `about` is the node that triggered it.
+    Fire { rule: usize, sequence: u64, about: Option<NodeId> },
+}
+
+/// An active fault.
+pub(super) struct Active {
+    pub rule: usize,
+    pub fault: Fault<Vec<NodeId>>,
+    /// Whether the rule's firing ends with this fault; false for a step of a nemesis.
+    pub ends_rule: bool,
+    /// The counter of the fault's effects at its beginning.
+    pub before: u64,
+    /// The virtual time at which it must end, unless the main phase ends earlier; `None` if it lasts to the heal.
+    pub ends: Option<u64>,
+}
+
+/// A running nemesis.
+pub(super) struct Firing {
+    pub rule: usize,
+    pub progress: NemesisRun,
+    /// The virtual time at which it ends.
+    pub ends: u64,
+}
+
+/// An injected fault.
+pub(super) struct InjectedFault {
+    pub name: String,
+    pub fault: Fault<Vec<NodeId>>,
+    /// The description of the fault.
+    pub text: String,
+    pub exact: Exact,
+    pub lasts: Option<u64>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub rules: Vec<Rule>,
+    pub agenda: BinaryHeap<Reverse<(u64, Due)>>,
+    pub sequence: u64,
+    pub active: Map<u32, Active>,
+    pub firings: Map<u32, Firing>,
+    pub begun: u32,
+    pub injected: Vec<InjectedFault>,
+    /// Triggers that matched while a fault was being applied; they fire afterwards.
+    pub waiting: Vec<(usize, Moment)>,
+    pub applying: bool,
+    pub in_main: bool,
+    /// When the main phase ends.
+    pub main_ends: u64,
+    /// Exact faults that fire inside a poll, with their rules, earliest last.
+    pub exact_faults: Vec<(Exact, usize)>,
+}
+
+/// The first time from `at` on at which the injector can act.
+///
+/// In the middle of a poll other polls of this nanosecond may follow. The next moment that is surely between two steps,
+/// and the same in a frozen run, is then the next nanosecond.
+pub(super) fn between_polls(at: u64) -> u64 {
+    world::with(|world| if world.kernel.current.node == NodeId::HOST { at } else { at.max(world.kernel.now + 1) })
+}
+
+impl State {
+    /// Schedules a rule for that time.
+    pub(super) fn schedule(&mut self, at: u64, rule: usize, about: Option<NodeId>) {
+        self.sequence += 1;
+        let sequence = self.sequence;
+        self.push(at, Due::Fire { rule, sequence, about });
+    }
+
+    /// Adds an entry to the agenda, unless it would start a fault after the main phase.
+    pub(super) fn push(&mut self, at: u64, due: Due) {
+        let at = between_polls(at);
+        if matches!(due, Due::Step { .. } | Due::Fire { .. }) && at >= self.main_ends {
+            return;
+        }
+        // The kernel may be running towards a later horizon.
+        world::with(|world| world.kernel.horizon = world.kernel.horizon.min(at));
+        self.agenda.push(Reverse((at, due)));
+    }
+
+    pub(super) fn await_exact_fault(&mut self) {
+        let next = self.exact_faults.last().map(|(exact, _)| (exact.poll, exact.observation));
+        world::with(|world| world.faults.next_exact = next);
+    }
+
+    /// Whether a fault or a nemesis of that rule is active.
+    pub(super) fn is_active(&self, rule: usize) -> bool {
+        self.active.values().any(|active| active.rule == rule)
+            || self.firings.values().any(|firing| firing.rule == rule)
+    }
+}

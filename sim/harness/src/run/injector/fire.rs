@@ -1,0 +1,266 @@
+//! From a due rule to an applied fault, and to its undoing.
+
+use seedbed_core::api::event::Moment;
+use seedbed_core::base::{NodeId, Stamp};
+use seedbed_core::fault::nemesis::{NemesisRun, Step};
+use seedbed_core::fault::{self, Bridge, Fault, Nemesis, SystemHooks};
+use seedbed_core::kernel::BoxFuture;
+use seedbed_core::trace::Kind;
+use seedbed_core::world;
+
+use super::agenda::{Active, Due, Firing, InjectedFault, between_polls};
+use super::rule::slot;
+use super::{Injector, targets};
+use crate::scenario::plan::{Exact, What};
+use crate::scenario::target::Targets;
+use crate::system::{OPERATOR, RoleMain, of_role};
+
+/// The origin of a fault.
+struct Cause<'a> {
+    rule: usize,
+    /// The observation at which it fires, if it fires inside a poll.
+    moment: Option<&'a Moment>,
+    /// Whether the rule's firing ends with this fault.
+    ends_rule: bool,
+    /// The node between the sides, if the fault is the partition of a `bridge`.
+    bridge: Option<NodeId>,
+}
+
+impl Injector {
+    /// Fires a rule: draws the fault, resolves its targets, checks the budget, applies and records it.
+    pub(super) fn fire(&self, index: usize, moment: Option<&Moment>, about: Option<NodeId>) {
+        let (what, lasts, i) = {
+            let mut state = self.state.borrow_mut();
+            let rule = &mut state.rules[index];
+            if rule.fired >= rule.times() {
+                return;
+            }
+            // A timed rule draws by the number of its occurrence, so that a plan can predict the draws.
+            let i = if rule.rule.when.is_some() { rule.tried } else { rule.times_due.saturating_sub(1) };
+            rule.tried += 1;
+            let rule = &state.rules[index];
+            (rule.what(i).clone(), rule.lasts(i), i)
+        };
+        match what {
+            What::Fault(fault) => match self.resolve_fault(fault, index, i, about) {
+                Ok(fault) => self.inject(Cause { rule: index, moment, ends_rule: true, bridge: None }, fault, lasts),
+                Err(why) => self.missed(index, why),
+            },
+            What::Nemesis(nemesis) => {
+                self.begin(nemesis, Cause { rule: index, moment, ends_rule: true, bridge: None }, i, lasts, about)
+            }
+        }
+    }
+
+    fn missed(&self, index: usize, why: String) {
+        world::with(|world| world.effects.missed += 1);
+        self.state.borrow_mut().rules[index].skip(why);
+    }
+
+    /// Starts a nemesis. Its first step may happen now; later steps are on the agenda.
+    fn begin(&self, nemesis: Nemesis<Targets>, cause: Cause<'_>, i: u64, lasts: Option<u64>, about: Option<NodeId>) {
+        let key = self.state.borrow().rules[cause.rule].key;
+        let mut next = slot::TARGETS;
+        let mut draw = || {
+            next += 1;
+            key.draw(next, i)
+        };
+        let name = nemesis.name();
+        let wanted = nemesis.nodes().to_string();
+        let nemesis = nemesis.map(|targets| self.resolve(&targets, &[], about, &mut draw));
+        if let Nemesis::Bridge(Bridge { nodes, via: Some(via) }) = &nemesis
+            && !via.iter().any(|node| nodes.contains(node))
+        {
+            return self.missed(cause.rule, format!("`via` matched no node of `{wanted}`"));
+        }
+        let found = nemesis.nodes().len();
+        let now = world::now();
+        let ends = lasts.map_or(self.state.borrow().main_ends, |lasts| now.saturating_add(lasts));
+        let Some(mut progress) = NemesisRun::new(nemesis, ends.saturating_sub(now), self.roster.nodes.len(), &mut draw)
+        else {
+            return self.missed(cause.rule, format!("`{name}` needs more nodes: `{wanted}` named {found}"));
+        };
+        if progress.is_one_fault() {
+            return self.inject(Cause { bridge: progress.bridge(), ..cause }, progress.next().fault, lasts);
+        }
+        let firing = {
+            let mut state = self.state.borrow_mut();
+            state.begun += 1;
+            let firing = state.begun;
+            let first = progress.first();
+            state.rules[cause.rule].fired += 1;
+            state.firings.insert(firing, Firing { rule: cause.rule, progress, ends });
+            if lasts.is_some() {
+                state.push(ends, Due::Over { firing });
+            }
+            if first > 0 {
+                state.push(now.saturating_add(first), Due::Step { firing });
+                return;
+            }
+            firing
+        };
+        self.step(firing, cause.moment);
+    }
+
+    /// Takes the next step of a nemesis.
+    pub(super) fn step(&self, firing: u32, moment: Option<&Moment>) {
+        let now = world::now();
+        let (Step { fault, lasts, then }, rule, left, main_ends) = {
+            let mut state = self.state.borrow_mut();
+            let main_ends = state.main_ends;
+            let Some(Firing { rule, progress, ends }) = state.firings.get_mut(&firing) else { return };
+            (progress.next(), *rule, ends.saturating_sub(now), main_ends)
+        };
+        // No fault outlasts its nemesis. A fault that lasts to the heal needs no end of its own.
+        let lasts = Some(lasts.min(left)).filter(|lasts| now.saturating_add(*lasts) < main_ends);
+        match targets::hits(fault) {
+            Ok(fault) => self.inject(Cause { rule, moment, ends_rule: false, bridge: None }, fault, lasts),
+            Err(why) => self.missed(rule, why),
+        }
+        let mut state = self.state.borrow_mut();
+        match (then, lasts) {
+            (Some(then), _) if then < left => state.push(now.saturating_add(then), Due::Step { firing }),
+            // A nemesis without a duration ends with its last fault.
+            (None, Some(lasts)) if now.saturating_add(left) == main_ends => {
+                state.push(now.saturating_add(lasts), Due::Over { firing });
+            }
+            _ => {}
+        }
+    }
+
+    /// Ends a nemesis.
+    pub(super) fn end(&self, firing: u32) {
+        let firing = self.state.borrow_mut().firings.remove(&firing);
+        if let Some(firing) = firing {
+            self.over(firing.rule);
+        }
+    }
+
+    /// Injects a fault, unless the budget refuses it.
+    fn inject(&self, cause: Cause<'_>, fault: Fault<Vec<NodeId>>, lasts: Option<u64>) {
+        let Cause { rule: index, moment, ends_rule, bridge } = cause;
+        if !self.frozen
+            && let Some(why) = self.over_budget(&fault)
+        {
+            world::with(|world| {
+                world.effects.refused += 1;
+                world.record(NodeId::HOST, Kind::Fault, |world| {
+                    format!("refused: {} ({why})", fault::describe(world, &fault))
+                });
+            });
+            self.state.borrow_mut().rules[index].skip(why);
+            return;
+        }
+        let text = world::with(|world| fault::describe(world, &fault));
+        let (id, exact, before) = world::with(|world| {
+            world.faults.injected += 1;
+            let observation = moment.map_or(0, |moment| moment.observation);
+            let poll = moment.map_or(world.kernel.polls, |moment| moment.poll);
+            let before = fault.evidence().map_or(0, |(count, _)| count(&world.effects));
+            (world.faults.injected, Exact { ns: world.kernel.now, poll, observation }, before)
+        });
+        {
+            let mut state = self.state.borrow_mut();
+            let rule = &mut state.rules[index];
+            rule.injected += 1;
+            rule.fired += u64::from(ends_rule);
+            let name = rule.name.clone();
+            let text = match bridge {
+                Some(node) => format!("{text} via {}", self.roster.nodes[node.index()].name),
+                None => text.clone(),
+            };
+            state.injected.push(InjectedFault { name, fault: fault.clone(), text, exact, lasts });
+            let ends = lasts.map(|lasts| between_polls(exact.ns.saturating_add(lasts)));
+            if !fault.is_momentary() {
+                state.active.insert(id, Active { rule: index, fault: fault.clone(), ends_rule, before, ends });
+            }
+            if let Some(ends) = ends {
+                state.push(ends, Due::Undo { id });
+            }
+            state.applying = true;
+        }
+        fault::apply(id, &fault, &text, self);
+        self.state.borrow_mut().applying = false;
+        if ends_rule && (lasts.is_none() || fault.is_momentary()) {
+            self.over(index);
+        }
+    }
+
+    /// A fault that ends at another time than the report states would make the run test something else.
+    fn assert_ends_now(&self, id: u32, ends: Option<u64>) {
+        let (state, now) = (self.state.borrow(), world::now());
+        let planned = ends.unwrap_or(u64::MAX).min(state.main_ends);
+        assert!(now == planned, "fault {id} ends at {}, but its plan says {}", Stamp(now), Stamp(planned));
+    }
+
+    pub(super) fn undo(&self, id: u32) {
+        let Some(Active { rule, fault, ends_rule, before, ends }) = self.state.borrow_mut().active.remove(&id) else {
+            return;
+        };
+        self.assert_ends_now(id, ends);
+        if let Some((count, means)) = fault.evidence() {
+            let idle = world::with(|world| {
+                let idle = count(&world.effects) == before;
+                world.effects.idle_faults += u64::from(idle);
+                idle
+            });
+            if idle {
+                let rule = &mut self.state.borrow_mut().rules[rule];
+                rule.idle += 1;
+                rule.idle_means = means;
+            }
+        }
+        self.state.borrow_mut().applying = true;
+        fault::undo(id, &fault, self);
+        world::drop_deferred();
+        self.state.borrow_mut().applying = false;
+        if ends_rule {
+            self.over(rule);
+        }
+    }
+}
+
+impl SystemHooks for Injector {
+    fn main_of(&self, node: NodeId) -> Option<RoleMain> {
+        let with = self.parameters_of(node);
+        // Bad values were reported when the scenario was checked.
+        self.instance.boot(&self.roster.nodes[node.index()].role, Some(&with)).ok().flatten()
+    }
+
+    fn is_held_down(&self, node: NodeId) -> bool {
+        self.state.borrow().active.values().any(|active| active.fault.takes_down().contains(&node))
+    }
+
+    fn reconfigure(&self, node: NodeId, fault: u32, with: Option<&toml::Table>) {
+        let mut parameters = self.parameters.borrow_mut();
+        match with {
+            Some(with) => parameters.push((fault, node, with.clone())),
+            None => parameters.retain(|(of, on, _)| (*of, *on) != (fault, node)),
+        }
+    }
+
+    fn action(&self, name: &str, args: &toml::Table, on: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)> {
+        let operator = self.operator(on)?;
+        let action = self.instance.action(name, args.clone()).ok().flatten()?;
+        Some((operator, action))
+    }
+}
+
+impl Injector {
+    /// The parameters of a node that faults have replaced.
+    pub(crate) fn parameters_of(&self, node: NodeId) -> toml::Table {
+        self.parameters
+            .borrow()
+            .iter()
+            .filter(|(_, on, _)| *on == node)
+            .flat_map(|(_, _, table)| table.clone())
+            .collect()
+    }
+
+    /// The node that an action runs on: the first operator that is up, of these or of all.
+    pub(super) fn operator(&self, on: Option<&[NodeId]>) -> Option<NodeId> {
+        let is_up = |id: &NodeId| world::with(|world| world.kernel.is_up(*id));
+        let wanted = |id: &NodeId| on.is_none_or(|on| on.contains(id));
+        of_role(&self.roster.nodes, Some(OPERATOR)).into_iter().filter(wanted).find(is_up)
+    }
+}

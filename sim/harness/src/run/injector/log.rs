@@ -1,0 +1,133 @@
+//! The log of injected faults, for the counters, the report and the frozen file, and the reasons why others were
+//! skipped.
+
+use std::ops::Range;
+
+use seedbed_core::base::{Counters, NodeId, Stamp, Time};
+use seedbed_core::fault::Fault;
+
+use super::agenda::InjectedFault;
+use super::{Injector, Rule};
+use crate::scenario::counters::counted_as;
+use crate::scenario::freeze::FrozenFault;
+
+impl Injector {
+    pub(crate) fn add_to(&self, counters: &mut Counters) {
+        let state = self.state.borrow();
+        for injected in &state.injected {
+            *counters.entry(injected.fault.name().to_owned()).or_default() += 1;
+        }
+        for rule in state.rules.iter().filter(|rule| rule.injected > 0) {
+            if let Some(name) = counted_as(self.original(&rule.name)) {
+                *counters.entry(name).or_default() += rule.injected;
+            }
+        }
+    }
+
+    /// The rule that a fault came from. In a frozen file, a fault's name is that of its rule with a number.
+    fn original<'n>(&self, name: &'n str) -> &'n str {
+        let numbered = |(rule, number): &(&str, &str)| !rule.is_empty() && number.bytes().all(|b| b.is_ascii_digit());
+        match name.rsplit_once('-').filter(numbered) {
+            Some((rule, _)) if self.frozen => rule,
+            _ => name,
+        }
+    }
+
+    /// For an expectation that was not met: how often each rule's fault happened, and why it was skipped.
+    pub(crate) fn explain(&self) -> String {
+        let state = self.state.borrow();
+        state.rules.iter().map(summarize).collect::<Vec<_>>().join("; ")
+    }
+
+    /// A line for each rule with faults that were skipped (refused by the budget, without a matching node) or never
+    /// fired.
+    pub(crate) fn skipped(&self) -> Vec<String> {
+        let state = self.state.borrow();
+        let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0;
+        state.rules.iter().filter(is_short).map(summarize).collect()
+    }
+
+    /// The kind and the time of each injected fault.
+    pub(crate) fn injections(&self) -> Vec<(&'static str, u64)> {
+        self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.exact.ns)).collect()
+    }
+
+    /// The times at which the faults of a rule were active.
+    pub(crate) fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
+        let state = self.state.borrow();
+        let lasting = state
+            .injected
+            .iter()
+            .filter(|injected| self.original(&injected.name) == rule && !injected.fault.is_momentary());
+        let end = |injected: &InjectedFault| {
+            injected.exact.ns.saturating_add(injected.lasts.unwrap_or(u64::MAX)).min(state.main_ends)
+        };
+        lasting.map(|injected| injected.exact.ns..end(injected)).collect()
+    }
+
+    pub(crate) fn frozen_faults(&self) -> Vec<FrozenFault> {
+        let name_of = |id: NodeId| self.roster.nodes[id.index()].name.clone();
+        let state = self.state.borrow();
+        let with_defaults = |fault| match fault {
+            Fault::Action { name, args, on } => {
+                let args = self.instance.action_args(&name, args.clone()).unwrap_or(args);
+                Fault::Action { name, args, on }
+            }
+            other => other,
+        };
+        let each = state.injected.iter().enumerate().map(|(i, injected)| FrozenFault {
+            // In a frozen file the names are unique already.
+            name: if self.frozen { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
+            fault: with_defaults(injected.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
+            exact: injected.exact,
+            lasts: injected.lasts.map(Time::from_nanos),
+        });
+        each.collect()
+    }
+
+    /// One line for each fault that happened.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let state = self.state.borrow();
+        let line = |InjectedFault { name, text, exact, lasts, .. }: &InjectedFault| match lasts {
+            Some(lasts) => format!("{} {name}: {text} for {:#}", Stamp(exact.ns), Time::from_nanos(*lasts)),
+            None => format!("{} {name}: {text}", Stamp(exact.ns)),
+        };
+        state.injected.iter().map(line).collect()
+    }
+}
+
+fn summarize(rule: &Rule) -> String {
+    let name = &rule.name;
+    let mut text = match (rule.tried, rule.injected) {
+        (0, _) => match &rule.rule.when {
+            Some(when) => {
+                let nth = when.get_ref().nth.unwrap_or(1);
+                let s = if nth == 1 { "" } else { "s" };
+                format!("{name} never fired (its trigger matched {} of {nth} time{s})", rule.matched)
+            }
+            None => format!("{name} never fired"),
+        },
+        (_, injected) => format!("{name} happened {}", times(injected)),
+    };
+    let mut add = |reason: String| {
+        text += &format!(", {reason}");
+    };
+    if let Some(during) = rule.rule.during.as_ref().filter(|_| rule.outside > 0) {
+        add(format!("skipped {}: `{}` was not active", times(rule.outside), during.get_ref()));
+    }
+    for (why, count) in &rule.skipped {
+        add(format!("skipped {}: {why}", times(*count)));
+    }
+    if rule.idle > 0 {
+        add(format!("{} without effect: {}", times(rule.idle), rule.idle_means));
+    }
+    text
+}
+
+fn times(n: u64) -> String {
+    match n {
+        1 => "once".to_owned(),
+        2 => "twice".to_owned(),
+        n => format!("{n} times"),
+    }
+}

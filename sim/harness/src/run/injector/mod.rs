@@ -1,0 +1,244 @@
+//! The fault injector decides the times and the targets of faults, outside of the scheduler and of every task.
+//!
+//! Its agenda is checked before the kernel advances time, so a fault precedes everything else at its nanosecond. Order
+//! on the agenda: time; undoing before applying; then rules in file order (faults in the order in which they were
+//! applied). A fault that an event triggers fires at that `observe!`, inside the poll.
+//!
+//! Each resolved fault is recorded with its exact moment. That list replays the run without the rules.
+
+mod agenda;
+mod budget;
+mod fire;
+mod log;
+mod rule;
+mod targets;
+mod triggers;
+
+use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
+use std::rc::Rc;
+
+use agenda::{Due, State};
+pub(crate) use rule::Rule;
+use seedbed_core::base::NodeId;
+use seedbed_core::base::seed::{Purpose, Seed};
+use seedbed_core::fault::SystemHooks;
+use seedbed_core::kernel::Stop;
+use seedbed_core::world::{self, Crash};
+
+use crate::run::reseed::{Reseed, Stream};
+use crate::scenario::Plan;
+use crate::scenario::max_down::MaxDown;
+use crate::scenario::roster::Roster;
+use crate::system::{Instance, NamedSelector, NodeSpec, Protected};
+
+/// Returns the sets of nodes in each of which one must survive.
+type Protections = Rc<dyn Fn() -> Protected>;
+
+/// The delay before a supervisor restarts a process: systemd's default `RestartSec`.
+const SUPERVISOR_NS: u64 = 100_000_000;
+
+pub(super) struct Injector {
+    instance: Rc<dyn Instance>,
+    roster: Roster,
+    selectors: Vec<NamedSelector>,
+    protected: Vec<Protections>,
+    max_down: MaxDown,
+    frozen: bool,
+    seed: Seed,
+    /// The pending reseeding.
+    reseed: Cell<Option<Reseed>>,
+    /// Overrides of parameters, by fault and node, oldest first.
+    parameters: RefCell<Vec<(u32, NodeId, toml::Table)>>,
+    state: RefCell<State>,
+}
+
+impl Injector {
+    pub(super) fn new(
+        instance: Rc<dyn Instance>,
+        nodes: Vec<NodeSpec>,
+        plan: &Plan,
+        seed: Seed,
+        reseed: Option<Reseed>,
+    ) -> Rc<Injector> {
+        let injector = Rc::new(Injector {
+            selectors: instance.install_selectors(),
+            protected: if plan.run.protect { instance.install_protected() } else { Vec::new() },
+            instance,
+            roster: Roster::new(nodes, plan.run.zones),
+            max_down: plan.run.max_down.clone(),
+            frozen: plan.frozen.is_some(),
+            seed,
+            reseed: Cell::new(reseed),
+            parameters: RefCell::default(),
+            state: RefCell::new(State { rules: Rule::all(&plan.faults, seed), ..State::default() }),
+        });
+        injector.listen();
+        injector
+    }
+
+    fn reseed(&self, reseed: Reseed) {
+        self.reseed.set(None);
+        let clients = self.instance.client_role();
+        world::with(|world| reseed.apply(world, self.seed, clients.as_deref()));
+        if reseed.changes(Stream::Faults) {
+            let seed = reseed.seed(self.seed);
+            for rule in &mut self.state.borrow_mut().rules {
+                rule.key = seed.key(Purpose::Nemesis, &rule.name);
+            }
+        }
+    }
+
+    /// Starts the main phase, which lasts `main` nanoseconds: times in the file count from now.
+    pub(super) fn begin_main(&self, main: u64) {
+        let now = world::now();
+        let mut state = self.state.borrow_mut();
+        state.in_main = true;
+        state.main_ends = now.saturating_add(main);
+        for index in 0..state.rules.len() {
+            let rule = &state.rules[index];
+            if let Some(after) = rule.first() {
+                state.schedule(now.saturating_add(after), index, None);
+            } else if let Some(exact) = rule.rule.exact {
+                // Exact faults are scheduled only now, so a fault at the last nanosecond of set-up follows set-up. A
+                // fault inside a poll fires within its nanosecond, or falls back to the next.
+                state.schedule(exact.ns.saturating_add(u64::from(exact.observation > 0)), index, None);
+            }
+        }
+    }
+
+    /// Ends the main phase, at its planned time or earlier. From now on no event triggers a fault.
+    pub(super) fn end_main(&self) {
+        let mut state = self.state.borrow_mut();
+        state.in_main = false;
+        state.main_ends = state.main_ends.min(world::now());
+        world::with(|world| world.faults.next_exact = None);
+    }
+
+    /// Ends the main phase: undoes all faults, in the order in which they were applied.
+    pub(super) fn heal(&self) {
+        self.end_main();
+        let ids: Vec<u32> = {
+            let mut state = self.state.borrow_mut();
+            // A supervisor's pending restart survives the heal.
+            state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
+            state.firings.clear();
+            state.exact_faults.clear();
+            state.active.keys().copied().collect()
+        };
+        for id in ids {
+            self.undo(id);
+        }
+    }
+
+    /// Runs the world until `deadline`, or until `done` is true when the kernel halts. False on a deadlock: it is not
+    /// done, and nothing more can happen.
+    pub(super) fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
+        loop {
+            self.supervise();
+            if world::has_failed() || done() {
+                return true;
+            }
+            let now = world::with(|world| {
+                world.kernel.halted = false;
+                world.kernel.now
+            });
+            if let Some(reseed) = self.reseed.get().filter(|reseed| reseed.at_ns <= now) {
+                self.reseed(reseed);
+            }
+            self.run_due(now);
+            if world::with(|world| world.kernel.halted) {
+                continue;
+            }
+            let next = self.next_due();
+            if next.is_none_or(|next| next > deadline) && now >= deadline {
+                return true;
+            }
+            let horizon = next.map_or(deadline, |next| next.min(deadline));
+            if world::run_to(horizon) == Stop::Idle {
+                // An event may have triggered a fault meanwhile, whose end is on the agenda now.
+                if self.next_due().is_none() && !done() {
+                    return false;
+                }
+                world::with(|world| world.kernel.advance_to(world.kernel.horizon));
+            }
+        }
+    }
+
+    /// The next time at which the injector has something to do.
+    fn next_due(&self) -> Option<u64> {
+        let due = self.state.borrow().agenda.peek().map(|due| due.0.0);
+        due.into_iter().chain(self.reseed.get().map(|reseed| reseed.at_ns)).min()
+    }
+
+    /// Kills the supervised nodes that have panicked or exited, and schedules their restarts.
+    fn supervise(&self) {
+        let (now, stopped) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.halts.to_restart)));
+        if stopped.is_empty() {
+            return;
+        }
+        world::crash(&stopped, Crash::Process);
+        let mut state = self.state.borrow_mut();
+        for node in stopped {
+            state.push(now + SUPERVISOR_NS, Due::Restart { node });
+        }
+    }
+
+    /// Performs all due entries of the agenda.
+    fn run_due(&self, now: u64) {
+        loop {
+            let due = {
+                let mut state = self.state.borrow_mut();
+                match state.agenda.peek() {
+                    Some(Reverse((at, _))) if *at <= now => state.agenda.pop().map(|due| due.0.1),
+                    _ => None,
+                }
+            };
+            match due {
+                None => return,
+                Some(Due::Undo { id }) => self.undo(id),
+                // A node that a fault holds down boots at the end of that fault.
+                Some(Due::Restart { node }) if self.is_held_down(node) => {}
+                Some(Due::Restart { node }) => world::boot(node),
+                Some(Due::Step { firing }) => self.step(firing, None),
+                Some(Due::Over { firing }) => self.end(firing),
+                Some(Due::Fire { rule, about, .. }) => {
+                    if self.is_unfired(rule) && self.is_due(rule) {
+                        self.fire(rule, None, about);
+                    }
+                    self.again(rule, now);
+                }
+            }
+            self.fire_waiting();
+        }
+    }
+
+    /// Whether a scheduled rule may fire. A rule with a trigger was checked when its event happened.
+    fn is_due(&self, index: usize) -> bool {
+        let by_event = {
+            let mut state = self.state.borrow_mut();
+            let rule = &mut state.rules[index];
+            rule.times_due += 1;
+            rule.scheduled = rule.scheduled.saturating_sub(1);
+            rule.rule.when.is_some()
+        };
+        by_event || self.is_while_active(index)
+    }
+
+    /// Sets the next time of an `every`.
+    fn again(&self, index: usize, now: u64) {
+        let mut state = self.state.borrow_mut();
+        let rule = &state.rules[index];
+        if let Some(later) = rule.again(rule.times_due)
+            && rule.fired < rule.times()
+            && state.in_main
+        {
+            state.schedule(now + later, index, None);
+        }
+    }
+}
+
+/// The node with that position in the roster.
+fn id(index: usize) -> NodeId {
+    NodeId::new(index as u16)
+}

@@ -1,0 +1,173 @@
+//! The targets of a fault: the names in a scenario become nodes when the fault fires.
+
+use seedbed_core::base::NodeId;
+use seedbed_core::base::collections::Set;
+use seedbed_core::base::seed::Draw;
+use seedbed_core::fault::Fault;
+use seedbed_core::fault::nemesis::shuffled;
+use seedbed_core::world::{self, World, guarded};
+
+use super::rule::slot;
+use super::{Injector, id};
+use crate::scenario::target::{Count, Target, Targets, ZONES};
+
+/// A source of draws.
+type Draws<'a> = &'a mut dyn FnMut() -> Draw;
+
+impl Injector {
+    /// The fault with its nodes, or the reason why it matches no node.
+    pub(super) fn resolve_fault(
+        &self,
+        fault: Fault<Targets>,
+        index: usize,
+        i: u64,
+        about: Option<NodeId>,
+    ) -> Result<Fault<Vec<NodeId>>, String> {
+        let key = self.state.borrow().rules[index].key;
+        let mut next = slot::TARGETS;
+        let mut draw = || {
+            next += 1;
+            key.draw(next, i)
+        };
+        let mut taken: Vec<NodeId> = Vec::new();
+        let partition = matches!(fault, Fault::Partition { .. });
+        let ring = matches!(fault, Fault::Ring(_));
+        let mut unmatched = None;
+        let fault = fault.map(|targets| {
+            let mut nodes = self.resolve(&targets, &taken, about, &mut draw);
+            if partition {
+                // A node is on one side only: the first that names it.
+                nodes.retain(|node| !taken.contains(node));
+                taken.extend(&nodes);
+            } else if ring && targets.0.len() < nodes.len() {
+                // Nodes that are listed one by one keep that order.
+                nodes = shuffled(nodes, &mut draw);
+            }
+            if nodes.is_empty() {
+                unmatched.get_or_insert_with(|| format!("`{targets}` matched no node"));
+            }
+            nodes
+        });
+        match &fault {
+            Fault::Partition { groups, .. } if groups.iter().filter(|group| !group.is_empty()).count() < 2 => {
+                Err("fewer than two sides had a node".to_owned())
+            }
+            Fault::Ring(nodes) if nodes.len() < 3 => {
+                Err(format!("a ring needs three nodes, and there were {}", nodes.len()))
+            }
+            Fault::Partition { .. } => Ok(fault),
+            Fault::Action { on, .. } if self.operator(on.as_deref()).is_none() => {
+                Err("no operator that may do it was up".to_owned())
+            }
+            _ => unmatched.map_or_else(|| hits(fault), Err),
+        }
+    }
+
+    pub(super) fn resolve(
+        &self,
+        targets: &Targets,
+        taken: &[NodeId],
+        about: Option<NodeId>,
+        draw: Draws<'_>,
+    ) -> Vec<NodeId> {
+        let mut found: Vec<NodeId> = Vec::new();
+        for target in &targets.0 {
+            for node in self.resolve_one(target, taken, about, draw) {
+                if !found.contains(&node) {
+                    found.push(node);
+                }
+            }
+        }
+        found
+    }
+
+    fn resolve_one(&self, target: &Target, taken: &[NodeId], about: Option<NodeId>, draw: Draws<'_>) -> Vec<NodeId> {
+        let every = || (0..self.roster.nodes.len()).map(id);
+        match target {
+            Target::All => every().collect(),
+            Target::Rest => every().filter(|id| !taken.contains(id)).collect(),
+            Target::This => about.into_iter().collect(),
+            Target::Name(name) => self.named(name),
+            Target::Group(of) => {
+                let members = self.resolve_one(of, taken, about, draw);
+                self.roster.groups_of(members.iter().map(|node| node.index())).into_iter().map(id).collect()
+            }
+            Target::Not(of) => {
+                let not = self.resolve_one(of, taken, about, draw);
+                every().filter(|id| !not.contains(id)).collect()
+            }
+            Target::And(terms) => {
+                let mut terms = terms.iter().map(|term| self.resolve_one(term, taken, about, draw));
+                let mut nodes = terms.next().unwrap_or_default();
+                terms.for_each(|term| nodes.retain(|node| term.contains(node)));
+                nodes
+            }
+            Target::Random { count, of } if **of == Target::Name(ZONES.to_owned()) => {
+                let zones: Vec<u16> = self.roster.zones().into_iter().collect();
+                let picked = pick(zones, *count, draw).into_iter();
+                let mut nodes: Vec<NodeId> = picked.flat_map(|zone| self.roster.in_zone(zone)).map(id).collect();
+                nodes.sort_unstable();
+                nodes
+            }
+            Target::Random { count, of } => {
+                let mut picked = pick(self.resolve_one(of, taken, about, draw), *count, draw);
+                picked.sort_unstable();
+                picked
+            }
+        }
+    }
+
+    /// The nodes of a selector, or else of a name in the cluster.
+    pub(super) fn named(&self, name: &str) -> Vec<NodeId> {
+        if let Some(selector) = self.selectors.iter().find(|selector| selector.name == name) {
+            return guarded(|| format!("the selector `{name}`"), || (selector.nodes)()).unwrap_or_default();
+        }
+        self.roster.named(name).into_iter().map(id).collect()
+    }
+}
+
+/// Draws `count` elements of the pool, without replacement.
+fn pick<T>(mut pool: Vec<T>, count: Count, draw: Draws<'_>) -> Vec<T> {
+    (0..count.of(pool.len())).map(|_| pool.remove(draw().below(pool.len() as u64) as usize)).collect()
+}
+
+/// Restricts a fault to the nodes that it can hit. A dead process cannot be killed or paused, a machine that is off
+/// cannot lose power, and an empty disk cannot rot.
+pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, String> {
+    let down: std::cell::RefCell<Set<NodeId>> = std::cell::RefCell::default();
+    let only = |nodes: Vec<NodeId>, can_hit: fn(&World, NodeId) -> bool| -> Vec<NodeId> {
+        let (hit, missed): (Vec<NodeId>, Vec<NodeId>) =
+            world::with(|world| nodes.into_iter().partition(|&node| can_hit(world, node)));
+        down.borrow_mut().extend(missed);
+        hit
+    };
+    let up = |nodes| only(nodes, |world, node| world.kernel.is_up(node));
+    let powered = |nodes| only(nodes, World::has_power);
+    let written = |nodes: Vec<NodeId>, files: &str| -> Vec<NodeId> {
+        world::with(|world| nodes.into_iter().filter(|&node| world.disk_of(node).durable_sectors(files) > 0).collect())
+    };
+    let fault = match fault {
+        Fault::BitRot { nodes, sectors, files } => Fault::BitRot { nodes: written(nodes, &files), sectors, files },
+        Fault::BadSectors { nodes, sectors, files } => {
+            Fault::BadSectors { nodes: written(nodes, &files), sectors, files }
+        }
+        Fault::Crash(nodes) => Fault::Crash(powered(nodes)),
+        Fault::Kill(nodes) => Fault::Kill(up(nodes)),
+        Fault::Terminate(nodes) => Fault::Terminate(up(nodes)),
+        Fault::AbortJournal(nodes) => Fault::AbortJournal(up(nodes)),
+        Fault::PowerCycle(nodes) => Fault::PowerCycle(powered(nodes)),
+        Fault::Pause(nodes) => Fault::Pause(up(nodes)),
+        other => other,
+    };
+    if fault.targets().iter().all(|nodes| !nodes.is_empty()) {
+        return Ok(fault);
+    }
+    if let Fault::BitRot { files, .. } | Fault::BadSectors { files, .. } = &fault {
+        return Err(format!("nothing of `{files}` was durable"));
+    }
+    let names: Vec<String> = world::with(|world| down.borrow().iter().map(|&node| world.name_of(node)).collect());
+    Err(match &names[..] {
+        [one] => format!("{one} was down"),
+        many => format!("{} were down", many.join(", ")),
+    })
+}

@@ -1,0 +1,212 @@
+//! The triggers of rules: events, operations, other faults, and the exact moments of a frozen file.
+
+use std::cmp::Reverse;
+use std::rc::Rc;
+
+use seedbed_core::api::event::{EVENTS, EventKind, Moment, Scope};
+use seedbed_core::base::seed::Draw;
+use seedbed_core::base::{NodeId, glob_matches};
+use seedbed_core::observation::event::AnyEvent;
+use seedbed_core::world;
+
+use super::Injector;
+use crate::scenario::plan::Exact;
+
+impl Injector {
+    /// Subscribes the triggers, and the exact faults that fire inside a poll.
+    pub(super) fn listen(self: &Rc<Self>) {
+        let mut state = self.state.borrow_mut();
+        let mut ops: Vec<(usize, String)> = Vec::new();
+        for (index, rule) in state.rules.iter().enumerate() {
+            let Some(when) = &rule.rule.when else { continue };
+            if let Some(name) = &when.get_ref().event {
+                let (injector, kind) = (Rc::downgrade(self), EVENTS.iter().find(|kind| kind.name == name.as_str()));
+                let listener = Rc::new(move |moment: &Moment, event: &dyn AnyEvent| {
+                    if let Some(injector) = injector.upgrade() {
+                        injector.matched(index, moment, Some((kind, event)));
+                    }
+                    Ok(())
+                });
+                world::subscribe_by_name(name, "scenario", Scope::System, listener);
+            }
+            ops.extend(when.get_ref().op.clone().map(|op| (index, op)));
+        }
+        if !ops.is_empty() {
+            let injector = Rc::downgrade(self);
+            let listener = Rc::new(move |moment: &Moment, kind: &'static str| {
+                let Some(injector) = injector.upgrade() else { return };
+                for (index, op) in &ops {
+                    if op == kind {
+                        injector.matched(*index, moment, None);
+                    }
+                }
+            });
+            world::with(|world| Rc::make_mut(&mut world.listeners.ops).push(listener));
+        }
+        let exact = state.rules.iter().enumerate().filter_map(|(i, rule)| Some((rule.rule.exact?, i)));
+        let mut exact: Vec<(Exact, usize)> = exact.filter(|(exact, _)| exact.observation > 0).collect();
+        if !exact.is_empty() {
+            // Earliest last; the faults of one moment in file order.
+            exact.sort_by_key(|(exact, i)| Reverse((exact.poll, exact.observation, *i)));
+            state.exact_faults = exact;
+            state.await_exact_fault();
+            let injector = Rc::downgrade(self);
+            let listener = Rc::new(move |moment: &Moment| {
+                if let Some(injector) = injector.upgrade() {
+                    injector.fire_exact(moment);
+                }
+            });
+            world::with(|world| world.listeners.exact_fault = Some(listener));
+        }
+    }
+
+    /// Handles an event or an operation that may trigger a rule.
+    fn matched(&self, index: usize, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
+        let when = {
+            let state = self.state.borrow();
+            let rule = &state.rules[index];
+            if !state.in_main || rule.fired >= rule.times() {
+                return;
+            }
+            match &rule.rule.when {
+                Some(when) => when.get_ref().clone(),
+                None => return,
+            }
+        };
+        if let Some((kind, event)) = event
+            && !when.fields.is_empty()
+        {
+            let fields = event.fields();
+            let is_wanted = |(name, wanted): (&String, &toml::Value)| {
+                fields.get(name).is_some_and(|found| same(found, wanted, kind.is_some_and(|kind| kind.has_node(name))))
+            };
+            if !when.fields.iter().all(is_wanted) {
+                return;
+            }
+        }
+        if let Some(nodes) = &when.node
+            && !self.resolve(nodes, &[], None, &mut || Draw(0)).contains(&moment.node)
+        {
+            return;
+        }
+        if let Some(group) = &when.group
+            && !glob_matches(group, &moment.group.name())
+        {
+            return;
+        }
+        // `nth` counts only matches while the other fault is active.
+        if !self.is_while_active(index) {
+            return;
+        }
+        {
+            let mut state = self.state.borrow_mut();
+            let rule = &mut state.rules[index];
+            rule.matched += 1;
+            if rule.matched < when.nth.unwrap_or(1) {
+                return;
+            }
+            let delay = rule.rule.delay.nanos();
+            // Outside of a poll the fault goes through the agenda, which gives all faults of this nanosecond the same
+            // order as in a frozen run.
+            if delay > 0 || moment.observation == 0 {
+                // Counted now, so that a storm of events before the delay is over fires it no more often than `times`.
+                if rule.fired + rule.scheduled < rule.times() {
+                    rule.scheduled += 1;
+                    state.schedule(moment.at_ns + delay, index, Some(moment.node));
+                }
+                return;
+            }
+            state.waiting.push((index, *moment));
+            if state.applying {
+                return;
+            }
+        }
+        self.fire_waiting();
+    }
+
+    /// Whether the rule's `while` fault is active.
+    pub(super) fn is_while_active(&self, index: usize) -> bool {
+        let mut state = self.state.borrow_mut();
+        let Some(during) = &state.rules[index].rule.during else { return true };
+        let other = state.rules.iter().position(|rule| rule.name == *during.get_ref());
+        let is_time = other.is_some_and(|other| state.is_active(other));
+        if !is_time {
+            state.rules[index].outside += 1;
+        }
+        is_time
+    }
+
+    /// Fires the exact faults of this observation. If its time differs, the file or the code has changed, and the fault
+    /// fires at its recorded time instead: see [`Injector::is_unfired`].
+    fn fire_exact(&self, moment: &Moment) {
+        loop {
+            let (exact, rule) = {
+                let mut state = self.state.borrow_mut();
+                let is_due = |exact: &Exact| (exact.poll, exact.observation) == (moment.poll, moment.observation);
+                match state.exact_faults.pop_if(|(exact, _)| is_due(exact)) {
+                    Some(due) => due,
+                    None => {
+                        state.await_exact_fault();
+                        return;
+                    }
+                }
+            };
+            if exact.ns == moment.at_ns {
+                self.fire(rule, Some(moment), None);
+            }
+        }
+    }
+
+    /// Called when the time of a rule has come. False for an exact fault that has already fired at its observation.
+    pub(super) fn is_unfired(&self, index: usize) -> bool {
+        let mut state = self.state.borrow_mut();
+        let rule = &state.rules[index];
+        if rule.rule.exact.is_none() {
+            return true;
+        }
+        if rule.tried > 0 {
+            return false;
+        }
+        state.exact_faults.retain(|(_, rule)| *rule != index);
+        state.await_exact_fault();
+        true
+    }
+
+    pub(super) fn fire_waiting(&self) {
+        loop {
+            let next = {
+                let mut state = self.state.borrow_mut();
+                if state.applying || state.waiting.is_empty() { None } else { Some(state.waiting.remove(0)) }
+            };
+            let Some((rule, moment)) = next else { return };
+            self.fire(rule, Some(&moment), Some(moment.node));
+        }
+    }
+
+    /// Schedules the rules that wait for the end of this one, with `after`.
+    pub(super) fn over(&self, index: usize) {
+        let now = world::now();
+        let mut state = self.state.borrow_mut();
+        if !state.in_main {
+            return;
+        }
+        let name = state.rules[index].name.clone();
+        let waiting: Vec<(usize, u64)> = (0..state.rules.len())
+            .filter(|&i| state.rules[i].rule.after.as_ref().is_some_and(|after| *after.get_ref() == name))
+            .map(|i| (i, now + state.rules[i].rule.delay.nanos()))
+            .collect();
+        for (i, at) in waiting {
+            state.schedule(at, i, None);
+        }
+    }
+}
+
+/// A field's value and the wanted one; a node may be wanted by name.
+fn same(found: &toml::Value, wanted: &toml::Value, is_node: bool) -> bool {
+    match (found, wanted) {
+        (toml::Value::Integer(index), toml::Value::String(name)) if is_node => {
+            u16::try_from(*index).is_ok_and(|index| NodeId::new(index).name() == *name)
+        }
+        _ => found == wanted,
+    }
+}

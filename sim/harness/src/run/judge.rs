@@ -1,0 +1,141 @@
+//! The third stage of a run: checks, expectations and metrics.
+
+use seedbed_core::api::history::History;
+use seedbed_core::base::Failure;
+use seedbed_core::base::failure::VACUOUS;
+use seedbed_core::check::{Finished, UNCHECKED, Verdict, Violation};
+use seedbed_core::world::{self, panics};
+
+use super::phases::Ended;
+use crate::metric::Metrics;
+use crate::scenario::plan::{DECLARED, KNOWN};
+use crate::system::NamedCheck;
+
+/// A run with its verdict.
+pub(super) struct Judged<'a> {
+    pub ended: Ended<'a>,
+    /// The first failure gives the run its signature.
+    pub failures: Vec<Failure>,
+    /// The first failure, if the scenario declares all failures of the run. `failures` is empty then.
+    pub declared: Option<Failure>,
+    /// The failures with known signatures.
+    pub known: Vec<Failure>,
+    /// Why the run has tested nothing, whatever its failures are.
+    pub vacuous: Option<Failure>,
+    pub metrics: Metrics,
+}
+
+/// Whether a failure says that a check gave up.
+pub(super) fn is_unknown(failure: &Failure) -> bool {
+    failure.signature.starts_with("unknown:")
+}
+
+impl<'a> Ended<'a> {
+    pub(super) fn judge(mut self) -> Judged<'a> {
+        let take_failures = || world::with(|world| std::mem::take(&mut world.failures.found));
+        let (prepared, finished) = (&self.prepared, &self.finished);
+        let mut failures = take_failures();
+        let expect = &prepared.run.plan.expect;
+        let (all_known, harmless) = (expect.known_signatures(), expect.harmless_signatures());
+        let is_known = |failure: &Failure| failure.matches_any(&all_known);
+        let is_declared = |failure: &Failure| failure.matches_any(&expect.fails);
+        let vacuous = self.vacuous(!failures.is_empty());
+        let metrics =
+            prepared.measures.of(finished, &prepared.injector.injections(), prepared.instance.client_role().as_deref());
+        for check in prepared.instance.checks() {
+            let Some(failure) = self.check(&check) else { continue };
+            // An interim check may have found it already, with a smaller budget for its explanation.
+            failures.retain(|earlier| !check.is_safety || earlier.signature != failure.signature);
+            failures.push(failure);
+        }
+        // A check may use `always!`.
+        failures.extend(take_failures());
+        let unchecked: Vec<Failure> = failures.extract_if(.., |failure| failure.matches(VACUOUS)).collect();
+        let mut vacuous = vacuous.or(unchecked.into_iter().next());
+        // A failure may have ended the run before its counters were complete, and a restart on an image cuts it short.
+        if failures.is_empty() && prepared.loss().is_none() {
+            failures = self.unmet_expectations();
+        }
+        // The earliest violation gives the run its signature; `unknown` is no violation, so it comes last.
+        failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
+        // Whatever follows a known failure may be its consequence.
+        if failures.first().is_some_and(|first| is_known(first) && !first.matches_any(&harmless)) {
+            failures.truncate(1);
+        }
+        let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
+        known.extend(failures.extract_if(.., |failure| is_known(failure)));
+        self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
+        let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
+        if declared.is_some() {
+            self.counters.insert(DECLARED.to_owned(), 1);
+            // The run has shown what its scenario is about.
+            vacuous = None;
+        }
+        if let (Some(vacuous), Some(known)) = (&mut vacuous, known.first()) {
+            vacuous.explanation += &format!("; the run has the known failure {}", known.signature);
+        }
+        Judged { ended: self, failures, declared, known, vacuous, metrics }
+    }
+
+    /// An error or a panic of a check is a failure, never a pass.
+    fn check(&self, NamedCheck { name, check, .. }: &NamedCheck) -> Option<Failure> {
+        if !world::with(|world| world.is_checked(name)) {
+            return None;
+        }
+        let (end, _busy) = (self.finished.end_ns, world::progress::Busy::in_check());
+        Some(match panics::catch(|| check(&self.finished)) {
+            Ok(Ok(Verdict::Pass)) => return None,
+            Ok(Ok(Verdict::Fail(violation))) => of_violation(name, &violation, &self.finished),
+            Ok(Ok(Verdict::Unknown(why))) if why.contains(UNCHECKED) => match self.prepared.loss() {
+                // An early loss of power comes before the first success. The first execution had something to check.
+                Some(_) => return None,
+                None => Failure::new(format!("{VACUOUS}:{name}"), end, why),
+            },
+            Ok(Ok(Verdict::Unknown(why))) => Failure::new(format!("unknown:{name}"), end, why),
+            Ok(Err(error)) => Failure::new(format!("check-error:{name}"), end, error),
+            Err(panic) => panic.failure(&format!("check-panic:{name}"), end, &format!("the check `{name}`")),
+        })
+    }
+
+    fn unmet_expectations(&self) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        for (name, bounds) in &self.prepared.run.plan.expect.run {
+            let found = self.counters.get(name).copied().unwrap_or(0);
+            if !bounds.hold(found) {
+                // Skipped faults explain only a count that is too low.
+                let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.injector.explain() };
+                let text = format!("expected `{name}` {bounds}, found {}; {why}", bounds.unit.format(found));
+                failures.push(Failure::new(
+                    format!("expect:{name}"),
+                    self.finished.end_ns,
+                    text.trim_end_matches("; "),
+                ));
+            }
+        }
+        failures
+    }
+}
+
+/// The failure for a violation that the check `name` has found in a run.
+pub(super) fn of_violation(name: &str, violation: &Violation, run: &Finished) -> Failure {
+    let at_ns = violation.at_ns.unwrap_or(run.end_ns);
+    let failure = Failure::of_violation(name, violation, at_ns, violation.explanation.clone());
+    match unplaced_kind(&failure, &run.history) {
+        Some(kind) if failure.linearization().is_some_and(|data| data.keys > 1) => {
+            failure.refined(format!("{kind}:several-keys"))
+        }
+        Some(kind) => failure.refined(kind),
+        None => failure,
+    }
+}
+
+/// The kind of the operation that has no place in a linearization. Of several, the first to complete counts: the others
+/// may only wait for it.
+fn unplaced_kind(failure: &Failure, history: &History) -> Option<&'static str> {
+    let unplaced = failure.linearization()?.operations.iter().filter(|step| step.place.is_none());
+    let step = unplaced.min_by_key(|step| step.ended_ns)?;
+    let entry = history.entries().iter().find(|entry| {
+        (entry.process, entry.invoked, entry.ended.map(|(at, _)| at)) == (step.process, step.invoked_ns, step.ended_ns)
+    });
+    entry.map(|entry| entry.kind)
+}

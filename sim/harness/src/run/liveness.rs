@@ -1,0 +1,136 @@
+//! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
+
+use seedbed_core::api::history::{self, Entry};
+use seedbed_core::base::{Failure, NodeId, Time};
+use seedbed_core::world;
+
+use super::clients::Running;
+use super::prepare::Prepared;
+
+/// Waits until all of `running` are done; a timeout is a liveness failure.
+pub(super) fn await_workloads(run: &Prepared<'_>, deadline: u64, running: &Running, phase: &str) {
+    let watch = Watch::begin();
+    let bound = deadline.saturating_sub(world::now());
+    let live = run.run_until(deadline, &|| running.left.get() == 0);
+    let failed = world::has_failed();
+    if running.left.get() == 0 || failed {
+        return;
+    }
+    if !live {
+        return deadlock(running.left.get(), &running.clients.borrow());
+    }
+    let left = running.clients.borrow().clone();
+    let tried = watch.describe(&left);
+    world::with(|world| {
+        let who: Vec<String> = left.iter().map(|&node| world.name_of(node)).collect();
+        let within = Time::from_nanos(bound);
+        let text = format!("the {phase} workloads of {} were not done within {within:#}\n{tried}", who.join(", "));
+        world.fail(Failure::new(format!("liveness:{phase}"), world.kernel.now, text));
+    });
+}
+
+/// After the heal each client that is still running must complete an operation.
+pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
+    let healed = world::now();
+    let waiting = || -> Vec<NodeId> {
+        let clients = main.clients.borrow();
+        history::peek(|history| clients.iter().copied().filter(|&node| !history.has_ok_since(node, healed)).collect())
+    };
+    let watch = Watch::begin();
+    world::with(|world| world.halts.at_progress = true);
+    let live = run.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
+    world::with(|world| world.halts.at_progress = false);
+    let without = waiting();
+    if without.is_empty() || world::has_failed() {
+        return;
+    }
+    if !live {
+        return deadlock(without.len(), &without);
+    }
+    let tried = watch.describe(&without);
+    world::with(|world| {
+        let who: Vec<String> = without.iter().map(|&node| world.name_of(node)).collect();
+        let who = who.join(", ");
+        let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
+        world.fail(Failure::new("liveness:no-progress", world.kernel.now, text));
+    });
+}
+
+/// Fails the run because nothing can happen any more.
+fn deadlock(pending: usize, clients: &[NodeId]) {
+    let programs = programs(clients);
+    let text = format!("nothing is runnable and no timer is set, but {pending} workloads are not done{programs}");
+    world::with(|world| world.fail(Failure::new("deadlock", world.kernel.now, text)));
+}
+
+/// What the programs are doing: those of the clients that wait, and those of other roles.
+fn programs(clients: &[NodeId]) -> String {
+    let others: Vec<NodeId> = world::with(|world| {
+        let role = clients.first().map(|client| &world.nodes[client.index()].role);
+        world.nodes.iter().filter(|node| Some(&node.role) != role).map(|node| node.id).collect()
+    });
+    let nodes = clients.iter().take(MAX_PROGRAMS / 2).chain(&others);
+    let processes =
+        nodes.flat_map(|&node| world::programs(node).into_iter().filter_map(move |process| process.describe(node)));
+    // A server that is restarted again and again is mostly down, and has no threads to show.
+    let exits: Vec<String> = world::with(|world| {
+        let exits = world.nodes.iter().filter_map(|node| node.last_exit.as_ref());
+        exits.map(|why| format!("before its last restart, {why}")).collect()
+    });
+    processes.chain(exits).take(MAX_PROGRAMS).map(|text| format!("\n{text}")).collect()
+}
+
+const MAX_PROGRAMS: usize = 5;
+
+/// Further clients are only counted.
+const MAX_CLIENTS: usize = 8;
+
+/// Observes clients from a point in time on.
+struct Watch {
+    since: u64,
+    /// The number of datagrams on each link at that time.
+    sent: Vec<Vec<u64>>,
+}
+
+impl Watch {
+    /// Starts now.
+    fn begin() -> Watch {
+        world::with(|world| Watch { since: world.kernel.now, sent: world.net.sent() })
+    }
+
+    /// One line for each client: its operations since the watch began.
+    fn describe(&self, clients: &[NodeId]) -> String {
+        let now = world::with(|world| world.net.sent());
+        let mut lines: Vec<String> = clients.iter().take(MAX_CLIENTS).map(|&client| self.line(client, &now)).collect();
+        if let Some(more) = clients.len().checked_sub(MAX_CLIENTS).filter(|more| *more > 0) {
+            lines.push(format!("  and {more} more"));
+        }
+        lines.join("\n") + &programs(clients)
+    }
+
+    fn line(&self, client: NodeId, now: &[Vec<u64>]) -> String {
+        let mut answers: Vec<String> = Vec::new();
+        world::with(|world| {
+            for (from, (before, now)) in self.sent.iter().zip(now).enumerate() {
+                let count = now[client.index()] - before[client.index()];
+                if count > 0 && from != client.index() {
+                    answers.push(format!("{} ({count})", world.name_of(NodeId::new(from as u16))));
+                }
+            }
+        });
+        let answers = match answers.is_empty() {
+            true => "no node sent it anything".to_owned(),
+            false => format!("datagrams came from {}", answers.join(", ")),
+        };
+        format!("  {} tried {}; {answers}", world::with(|world| world.name_of(client)), self.tried(client))
+    }
+
+    /// The operations of a client that had not ended when the watch began.
+    fn tried(&self, client: NodeId) -> String {
+        history::peek(|history| {
+            let is_tried = |entry: &Entry| entry.node == client && entry.ended.is_none_or(|(at, _)| at >= self.since);
+            let entries = history.entries().iter().enumerate();
+            history.summarize(entries.filter(|(_, entry)| is_tried(entry)).map(|(index, _)| index))
+        })
+    }
+}

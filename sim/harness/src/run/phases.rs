@@ -1,0 +1,219 @@
+//! The second stage of a run: its phases, in order.
+//!
+//! 1. *set-up*: all nodes boot; `setup` workloads run until they are done.
+//! 2. *main*: faults are injected, `main` workloads run.
+//! 3. *heal*: every fault is undone, every failpoint is off, every node is up, and links and disks stop failing.
+//! 4. *quiet*: the system must make progress. `main` workloads end and `final` ones follow; without `final` ones, each
+//!    client must complete an operation that it invoked after the heal.
+//!
+//! The first failure ends the run early.
+
+use seedbed_core::api::history::{self, History};
+use seedbed_core::api::probe::{MissedProbe, ProbeKind};
+use seedbed_core::base::collections::Map;
+use seedbed_core::base::{Counters, NodeId, Phase};
+use seedbed_core::check::Finished;
+use seedbed_core::trace::{Kind, Payload};
+use seedbed_core::world;
+
+use super::clients::{Clients, Running};
+use super::images::PowerLoss;
+use super::liveness::{await_progress, await_workloads};
+use super::prepare::Prepared;
+use super::warnings;
+use crate::scenario::ScenarioError;
+use crate::system;
+
+/// A run whose code under test has been dropped.
+pub(super) struct Ended<'a> {
+    pub prepared: Prepared<'a>,
+    pub finished: Finished,
+    /// The digest of the world before its teardown, and the number of events in the digest.
+    pub world: u128,
+    pub events: u64,
+    pub counters: Counters,
+    pub held_probes: Vec<String>,
+    pub missed_probes: Vec<MissedProbe>,
+    pub coverage: Option<Vec<u16>>,
+    pub warnings: Vec<String>,
+    pub machine_files: world::machine::MachineFiles,
+}
+
+impl Ended<'_> {
+    /// The client operations, without their types.
+    pub(super) fn history(&self) -> Vec<history::Line> {
+        self.finished.history.lines(|node| self.finished.name_of(node))
+    }
+}
+
+impl<'a> Prepared<'a> {
+    /// Runs the phases, up to the beginning of `end` if that is the main phase.
+    pub(super) fn execute(self, end: Option<Phase>) -> Result<Ended<'a>, ScenarioError> {
+        let healed_ns = self.phases(end)?;
+        Ok(self.end(healed_ns))
+    }
+
+    /// Returns the time of the heal, if the run gets there.
+    fn phases(&self, end: Option<Phase>) -> Result<Option<u64>, ScenarioError> {
+        let (table, injector) = (&self.run.plan.run, &self.injector);
+        world::begin_phase(Phase::Setup);
+        let clients = self.boot()?;
+        let setup = clients.start(Phase::Setup, self)?;
+        if setup.left.get() > 0 {
+            record_phase("setup", Payload::Phase(Phase::Setup));
+            await_workloads(self, world::now() + table.setup.nanos(), &setup, "setup");
+        }
+        if world::has_failed() {
+            return Ok(None);
+        }
+
+        record_phase("main", Payload::Phase(Phase::Main));
+        world::with(|world| world.history.end_setup());
+        if end == Some(Phase::Main) {
+            return Ok(None);
+        }
+        world::begin_phase(Phase::Main);
+        injector.begin_main(table.main.nanos());
+        let main = clients.start(Phase::Main, self)?;
+        self.main(world::now() + table.main.nanos());
+        if world::has_failed() {
+            return Ok(None);
+        }
+
+        record_phase("heal", Payload::Heal);
+        injector.heal();
+        self.interim.heal();
+        world::with(|world| {
+            world.probes.disable_buggify();
+            world.mutations.heal();
+        });
+        world::begin_phase(Phase::Final);
+        self.loss().inspect(|loss| loss.reboot());
+        let healed = world::now();
+        self.quiet(&clients, &main, healed)?;
+        self.end_lines();
+        if let Some(points) = self.points.as_ref().filter(|points| points.check().is_some()) {
+            points.visit_all();
+        }
+        Ok(Some(healed))
+    }
+
+    fn main(&self, ends: u64) {
+        match self.points.as_ref().filter(|points| points.check().is_none()) {
+            Some(points) if points.run_main(ends) => return world::drop_deferred(),
+            Some(points) => points.loss().into_iter().for_each(PowerLoss::miss),
+            // An idle world is no deadlock yet: paused and crashed nodes continue after the heal.
+            None => _ = self.run_until(ends, &|| false),
+        }
+        if !world::has_failed() {
+            world::with(|world| world.kernel.advance_to(ends));
+        }
+    }
+
+    fn boot(&self) -> Result<Clients, ScenarioError> {
+        let clients = Clients::new(system::of_role(&self.nodes, self.instance.client_role().as_deref()));
+        for (index, node) in self.nodes.iter().enumerate() {
+            let id = NodeId::new(index as u16);
+            let main = self.instance.boot(&node.role, None);
+            let main = main.map_err(|error| self.run.scenario.system_error(&self.run.plan, &error))?;
+            world::set_main(id, main.unwrap_or_else(|| clients.main(id)));
+            world::boot(id);
+        }
+        Ok(clients)
+    }
+
+    fn quiet(&self, clients: &Clients, main: &Running, healed: u64) -> Result<(), ScenarioError> {
+        let plan = &self.run.plan;
+        let deadline = healed + plan.run.quiet.nanos();
+        let has_final = plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
+        if !has_final {
+            await_progress(self, plan.run.quiet, main);
+        }
+        main.stop.set(true);
+        if !world::has_failed() {
+            await_workloads(self, deadline, main, "main");
+        }
+        if has_final && !world::has_failed() {
+            record_phase("final", Payload::Phase(Phase::Final));
+            await_workloads(self, deadline, &clients.start(Phase::Final, self)?, "final");
+        }
+        Ok(())
+    }
+
+    /// Shows the invariants what servers have printed last without a line break, which they would otherwise never see.
+    fn end_lines(&self) {
+        for node in (0..self.nodes.len() as u16).map(NodeId::new) {
+            for process in world::programs(node).into_iter().filter(|process| process.has_abandoned_line()) {
+                let (ending, deadline) = (process.clone(), world::now() + self.run.plan.run.quiet.nanos());
+                let task = async move {
+                    ending.end_line();
+                    world::with(|world| world.kernel.halted = true);
+                };
+                world::spawn_on(node, Box::pin(task));
+                self.injector.run_until(deadline, &|| !process.has_abandoned_line());
+            }
+        }
+    }
+
+    /// Collects the results, then tears the world down: the teardown is not part of digest, counters or history.
+    fn end(self, healed_ns: Option<u64>) -> Ended<'a> {
+        let returned = warnings::returned(self.instance.client_role().as_deref());
+        world::drop_deferred();
+        let ended = world::with(|world| {
+            let history = std::mem::take(&mut world.history);
+            let mut counters: Counters =
+                world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
+            counters.append(&mut world.probes.named_events);
+            let mut warnings = warnings::all(&self.run.description, &returned, &counters, &history);
+            if world.failures.found.is_empty() {
+                warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
+            }
+            world.effects.add_to(&mut counters);
+            if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.fired {
+                counters.insert("planted".to_owned(), fired);
+            }
+            self.injector.add_to(&mut counters);
+            count_operations(&history, &mut counters);
+            if let Some(healed) = healed_ns.filter(|_| self.loss().is_none()) {
+                self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut counters);
+            }
+            let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
+            let held_probes = world.probes.held();
+            let expect = &self.run.plan.expect;
+            let is_expected = |probe: &&String| expect.run.contains_key(*probe) || expect.sweep.contains_key(*probe);
+            counters.extend(held_probes.iter().filter(is_expected).map(|probe| (probe.clone(), 1)));
+            Ended {
+                prepared: self,
+                finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },
+                world: world.kernel.digest.value(),
+                events: world.kernel.digest.events(),
+                counters,
+                coverage: world.coverage.take().map(|coverage| coverage.finish(&held_probes)),
+                held_probes,
+                missed_probes: world.probes.of_programs.missed(),
+                warnings,
+                machine_files: std::mem::take(&mut world.machine.files),
+            }
+        });
+        world::with(|world| world.assert_invariants());
+        world::end();
+        ended
+    }
+}
+
+fn record_phase(name: &'static str, payload: Payload) {
+    world::with(|world| world.record_with(NodeId::HOST, Kind::Phase, |_| (name.to_owned(), payload)));
+}
+
+/// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok` for each kind that was invoked.
+fn count_operations(history: &History, counters: &mut Counters) {
+    let mut counts = Map::<_, u64>::new();
+    for entry in history.entries() {
+        let how = entry.ended.map_or(history::Ended::Unknown, |(_, how)| how);
+        *counts.entry((entry.kind, how.name())).or_default() += 1;
+    }
+    for ((kind, how), count) in counts {
+        *counters.entry(format!("ops_{how}")).or_default() += count;
+        *counters.entry(format!("op.{kind}.ok")).or_default() += if how == "ok" { count } else { 0 };
+    }
+}

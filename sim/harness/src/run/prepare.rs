@@ -1,0 +1,148 @@
+//! The first stage of a run: from scenario and seed to a world whose nodes are ready to boot.
+
+use std::rc::Rc;
+
+use seedbed_core::base::seed::Seed;
+use seedbed_core::fault::Fault;
+use seedbed_core::kernel::CpuModel;
+use seedbed_core::observation::coverage::Coverage;
+use seedbed_core::trace::Recorder;
+use seedbed_core::world::{self, Config, World};
+
+use super::images::{Points, PowerLoss};
+use super::injector::Injector;
+use super::interim::Interim;
+use super::reseed::Reseed;
+use crate::metric::Measures;
+use crate::scenario::plan::{Panics, What};
+use crate::scenario::{self, Plan, Scenario, ScenarioError};
+use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_replaced};
+
+/// The inputs of a run, with all values of the scenario drawn.
+pub(super) struct Run<'a> {
+    system: &'a dyn DynSystem,
+    pub description: Description,
+    pub scenario: &'a Scenario,
+    pub plan: Plan,
+    pub seed: u64,
+    /// The planted bugs that are on, sorted.
+    pub planted: Vec<String>,
+}
+
+/// A run whose nodes and oracles are in the world. No node has booted yet.
+pub(super) struct Prepared<'a> {
+    pub run: &'a Run<'a>,
+    pub instance: Rc<dyn Instance>,
+    pub nodes: Vec<NodeSpec>,
+    pub measures: Measures,
+    pub injector: Rc<Injector>,
+    pub interim: Interim,
+    /// Present if the run takes crash images.
+    pub points: Option<Rc<Points>>,
+    /// The enabled failpoints, sorted.
+    pub buggify: Vec<String>,
+}
+
+impl Prepared<'_> {
+    /// The loss of power that ends the main phase, if this execution restarts a node on a crash image.
+    pub(super) fn loss(&self) -> Option<&PowerLoss> {
+        self.points.as_ref()?.loss()
+    }
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        system: &'a dyn DynSystem,
+        scenario: &'a Scenario,
+        seed: u64,
+        mut planted: Vec<String>,
+    ) -> Result<Self, ScenarioError> {
+        let description = system.description();
+        let plan = scenario.plan(seed)?.with_suggested(&description);
+        let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
+        planted.extend(plan.frozen.iter().flat_map(|frozen| frozen.planted.clone()));
+        planted.sort_unstable();
+        planted.dedup();
+        Ok(Run { system, description, scenario, plan, seed, planted })
+    }
+
+    /// The settings of the run's world.
+    pub(super) fn world(&self, checks: Vec<String>, recorder: Option<Recorder>) -> Config {
+        let table = &self.plan.run;
+        Config {
+            seed: Seed(self.seed),
+            policy: table.schedule,
+            cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
+            network: *self.plan.network.get_ref(),
+            disks: self.plan.disk,
+            event_budget: table.event_budget,
+            planted: self.planted.clone(),
+            checks,
+            known: self.plan.expect.harmless_signatures(),
+            recorder,
+            ..Config::default()
+        }
+    }
+
+    /// Populates the world that this thread has entered. `loss` is where the execution is to lose power.
+    pub(super) fn prepare(
+        &self,
+        reseed: Option<Reseed>,
+        coverage: bool,
+        loss: Option<&PowerLoss>,
+    ) -> Result<Prepared<'_>, ScenarioError> {
+        let Run { system, scenario, plan, .. } = self;
+        let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
+        let instance: Rc<dyn Instance> = Rc::from(instance);
+        let (nodes, client_role) = (instance.nodes(), instance.client_role());
+        self.check(instance.as_ref(), &nodes)?;
+        let buggify = world::with(|world| {
+            for node in &nodes {
+                let id = world.add_node(&node.name, &node.role, &node.group);
+                let is_server = Some(&node.role) != client_role.as_ref() && node.role != OPERATOR;
+                world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
+            }
+            world.coverage = coverage.then(|| Coverage::new(nodes.len()));
+            self.enable_buggify(world)
+        });
+        // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.
+        instance.install_invariants();
+        let measures = instance.install_measures();
+        let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
+        let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, loss);
+        Ok(Prepared { run: self, instance, nodes, measures, injector, interim: Interim::new(), points, buggify })
+    }
+
+    fn enable_buggify(&self, world: &mut World) -> Vec<String> {
+        match &self.plan.frozen {
+            Some(frozen) => world.probes.enable_buggify(world.seed, Some(&frozen.buggify)),
+            None if self.plan.run.buggify => world.probes.enable_buggify(world.seed, None),
+            None => Vec::new(),
+        }
+    }
+
+    /// Checks the names and arguments that this seed has drawn.
+    fn check(&self, instance: &dyn Instance, nodes: &[NodeSpec]) -> Result<(), ScenarioError> {
+        let Run { scenario, plan, .. } = self;
+        scenario::check(scenario, plan, &self.description, nodes)?;
+        for workload in &plan.workloads {
+            let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
+            let read = instance.workload_args(workload.name.get_ref(), args);
+            read.map_err(|error| scenario.workload_error(workload, &error))?;
+        }
+        // A fault with unreadable arguments would otherwise restart nodes and change nothing, or do nothing at all.
+        for rule in &plan.faults {
+            for what in rule.what.get_ref().all() {
+                let read = match what {
+                    What::Fault(Fault::Action { name, args, .. }) => instance.action_args(name, args.clone()).map(drop),
+                    What::Fault(fault) => fault
+                        .parameters()
+                        .map_or(Ok(()), |with| check_replaced(self.system, plan.system_params(), &with)),
+                    What::Nemesis(_) => Ok(()),
+                };
+                read.map_err(|error| scenario.action_error(rule, &error))?;
+            }
+        }
+        scenario::check_preconditions(scenario, plan, instance, nodes)
+    }
+}

@@ -1,0 +1,257 @@
+//! The report of a run: outcome, digests and counters.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use seedbed_core::api::history;
+use seedbed_core::api::probe::MissedProbe;
+use seedbed_core::base::{Counters, Failure};
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
+
+use super::judge::{Judged, is_unknown};
+use super::phases::Ended;
+use super::prepare::{Prepared, Run};
+use crate::metric::Metrics;
+use crate::scenario::freeze::FrozenFault;
+use crate::scenario::plan::Frozen;
+use crate::scenario::{self, Bounds};
+
+/// How a run ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Outcome {
+    /// All checks passed, and the run was not vacuous.
+    Pass,
+    /// A check failed.
+    Fail,
+    /// A check gave up, the run was [vacuous](Report::vacuous), or it exceeded a limit of time or memory.
+    Unknown,
+}
+
+/// The report of one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The scenario's path, as given.
+    pub scenario: String,
+    /// The system's name.
+    pub system: String,
+    /// The seed.
+    pub seed: u64,
+    /// How the run ended.
+    pub outcome: Outcome,
+    /// Why the run did not pass: the earliest violation, or else the reason for an unknown outcome.
+    pub failure: Option<Failure>,
+    /// All later violations.
+    pub later_failures: Vec<Failure>,
+    /// The earliest violation, if the run passed because its scenario expects this failure.
+    pub declared: Option<Failure>,
+    /// The failures that the scenario lists as known. They do not affect the outcome.
+    pub known: Vec<Failure>,
+    /// Why the run has tested nothing, if that is so. Such a run is *vacuous*. Unless it has a violation, its outcome
+    /// is unknown and this is also its `failure`.
+    ///
+    /// | signature | a run counts only if |
+    /// |---|---|
+    /// | `vacuous:no-operation-completed`, `vacuous:only-setup` | an operation that a client invoked after the setup phase has succeeded |
+    /// | `vacuous:no-operation-after-heal` | one that was invoked after the heal has succeeded |
+    /// | `vacuous:no-write` | a [write](seedbed_core::api::history::Op::class) has succeeded, if clients tried one |
+    /// | `vacuous:no-read` | a read has succeeded, if clients tried one |
+    /// | `vacuous:CHECK` | an operation of each type that a check judges has succeeded, if clients tried one |
+    ///
+    /// A run that a failure ends early needs neither a read nor an operation after the heal. A run that fails as its
+    /// scenario declares is never vacuous.
+    #[serde(default)]
+    pub vacuous: Option<Failure>,
+    /// The digest of the whole run: of `world`, the seed, the draws and the faults.
+    pub digest: String,
+    /// The digest of everything that the system could observe.
+    pub world: String,
+    /// How long the run lasted, in virtual nanoseconds.
+    pub virtual_ns: u64,
+    /// The number of events in the digest.
+    pub events: u64,
+    /// The counters of injected faults, their effects, events and operations.
+    pub counters: Counters,
+    /// Consistency latency, recovery time and load balance.
+    pub metrics: Metrics,
+    /// The names of the `sometimes!` and `reachable!` probes that held, and of such [assertions of
+    /// programs](seedbed_linux::program#assertions).
+    pub held_probes: Vec<String>,
+    /// The assertions that programs have declared, and that must be hit in some run, but were not in this one.
+    #[serde(default)]
+    pub missed_probes: Vec<MissedProbe>,
+    /// The coverage as sorted hashes, if it was requested. Its features are probes that held, consecutive events of a
+    /// node, neighbouring events of two nodes, and each fault with the last event of its node.
+    pub coverage: Option<Vec<u16>>,
+    /// Probable mistakes of the system that fail no run. The texts are the same for all seeds.
+    pub warnings: Vec<String>,
+    /// Values that the scenario drew, by key path.
+    pub draws: Vec<(String, String)>,
+    /// The injected faults, one line each.
+    pub faults: Vec<String>,
+    /// The time of the first loss of power that met unsynced data, in virtual nanoseconds. A crash image counts if it
+    /// failed. Without one, no failure of the run is due to what a file system loses.
+    #[serde(default)]
+    pub first_loss_ns: Option<u64>,
+    /// Why faults were skipped or never fired: one line for each `[[fault]]` with such faults.
+    pub skipped_faults: Vec<String>,
+    /// Sweep-level expectations of the scenario.
+    pub expect_sweep: BTreeMap<String, Bounds>,
+    /// The files of the machine that programs have read, such as executables and libraries, each with the XXH3-128 of
+    /// its contents in hexadecimal; a directory has 32 zeros. The digest holds for these files only.
+    #[serde(default)]
+    pub machine_files: BTreeMap<PathBuf, String>,
+    /// The files of the machine that programs have listed or looked up but not read, each with its length.
+    #[serde(default)]
+    pub unread_files: BTreeMap<PathBuf, u64>,
+    /// What programs have asked for in vain, although a real machine might have it: calls such as `socket(AF_INET6)`,
+    /// and for a program with an [overlay](seedbed_linux::program::Program::overlay) the paths outside of it. The usual
+    /// probes of std and the C library are left out.
+    #[serde(default)]
+    pub declined: BTreeSet<String>,
+    /// The run as a frozen scenario file, if it was requested.
+    pub frozen: Option<String>,
+    /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
+    pub history: Option<Vec<history::Line>>,
+}
+
+impl Report {
+    /// The report of an empty, passing run. The caller fills in the known fields.
+    pub fn new(scenario: impl Into<String>, system: impl Into<String>, seed: u64) -> Report {
+        Report {
+            scenario: scenario.into(),
+            system: system.into(),
+            seed,
+            outcome: Outcome::Pass,
+            failure: None,
+            later_failures: Vec::new(),
+            declared: None,
+            known: Vec::new(),
+            vacuous: None,
+            digest: String::new(),
+            world: String::new(),
+            virtual_ns: 0,
+            events: 0,
+            counters: Counters::new(),
+            metrics: Metrics::default(),
+            held_probes: Vec::new(),
+            missed_probes: Vec::new(),
+            coverage: None,
+            warnings: Vec::new(),
+            draws: Vec::new(),
+            faults: Vec::new(),
+            first_loss_ns: None,
+            skipped_faults: Vec::new(),
+            expect_sweep: BTreeMap::new(),
+            machine_files: BTreeMap::new(),
+            unread_files: BTreeMap::new(),
+            declined: BTreeSet::new(),
+            frozen: None,
+            history: None,
+        }
+    }
+
+    /// Whether the run is [vacuous](Report::vacuous), and nothing else is wrong with it.
+    pub fn is_only_vacuous(&self) -> bool {
+        self.vacuous.is_some() && self.failure == self.vacuous
+    }
+
+    /// All violations, declared ones included.
+    pub fn violations(&self) -> impl Iterator<Item = &Failure> {
+        self.failure.iter().chain(&self.later_failures).chain(&self.declared)
+    }
+}
+
+impl Judged<'_> {
+    /// The report, without frozen scenario and history.
+    pub(super) fn report(self) -> Report {
+        let Ended {
+            prepared: Prepared { run, injector, .. },
+            finished,
+            world,
+            events,
+            counters,
+            held_probes,
+            missed_probes,
+            coverage,
+            warnings,
+            machine_files,
+        } = self.ended;
+        let faults = injector.lines();
+        let mut failures = self.failures.into_iter();
+        let failure = failures.next();
+        Report {
+            scenario: run.scenario.path().to_owned(),
+            system: run.plan.system_name().to_owned(),
+            seed: run.seed,
+            outcome: match &failure {
+                None if self.vacuous.is_some() => Outcome::Unknown,
+                None => Outcome::Pass,
+                Some(failure) if is_unknown(failure) => Outcome::Unknown,
+                Some(_) => Outcome::Fail,
+            },
+            failure: failure.or_else(|| self.vacuous.clone()),
+            vacuous: self.vacuous,
+            later_failures: failures.collect(),
+            declared: self.declared,
+            known: self.known,
+            digest: format!("{:032x}", digest(run, world, &faults)),
+            world: format!("{world:032x}"),
+            virtual_ns: finished.end_ns,
+            events,
+            counters,
+            metrics: self.metrics,
+            held_probes,
+            missed_probes,
+            coverage,
+            warnings,
+            draws: run.plan.draws.clone(),
+            faults,
+            first_loss_ns: seedbed_core::world::with(|world| world.disks.first_loss_ns),
+            skipped_faults: injector.skipped(),
+            expect_sweep: run.plan.expect_sweep(),
+            machine_files: machine_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
+            unread_files: machine_files.unread,
+            declined: seedbed_core::world::with(|world| std::mem::take(&mut world.machine.declined)),
+            frozen: None,
+            history: None,
+        }
+    }
+
+    /// The run as a scenario without randomness. `faults` replace those of this execution.
+    pub(super) fn freeze(&self, faults: Option<&[FrozenFault]>) -> String {
+        let Ended { prepared: Prepared { run, instance, injector, buggify, .. }, world, counters, .. } = &self.ended;
+        let frozen = Frozen {
+            seed: run.seed,
+            scenario: run.scenario.path().to_owned(),
+            planted: run.planted.clone(),
+            buggify: buggify.clone(),
+            world: format!("{world:032x}"),
+        };
+        let mut plan = run.plan.clone().with_defaults(instance.as_ref());
+        // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
+        // the bug is fixed. A maximum is a guarantee of the system, and always stays.
+        plan.expect.run.retain(|name, bounds| {
+            let is_unmet =
+                self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("expect:{name}"));
+            if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.min) {
+                bounds.min = 0;
+            }
+            !bounds.always_hold()
+        });
+        scenario::freeze(run.scenario, &plan, &frozen, faults.unwrap_or(&injector.frozen_faults()))
+    }
+}
+
+/// The digest of a run covers the digest of its world, its seed, its draws and its faults.
+fn digest(run: &Run<'_>, world: u128, faults: &[String]) -> u128 {
+    let mut hasher = XxHash3_128::new();
+    hasher.write(&world.to_le_bytes());
+    hasher.write(&run.seed.to_le_bytes());
+    let draws = run.plan.draws.iter().flat_map(|(path, value)| [path, "=", value, "\0"]);
+    let faults = faults.iter().flat_map(|line| [line, "\0"]);
+    draws.chain(faults).for_each(|text| hasher.write(text.as_bytes()));
+    hasher.finish_128()
+}

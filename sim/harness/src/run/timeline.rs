@@ -1,0 +1,161 @@
+//! The faults of a plan before it runs, as far as the seed alone decides them.
+//!
+//! The times, actions and durations of a timed [`Rule`] do not depend on the run. Only the run can tell the targets,
+//! and the times of rules with a trigger.
+
+use std::sync::mpsc;
+
+use seedbed_core::base::collections::Map;
+use seedbed_core::base::seed::Seed;
+use seedbed_core::base::{Phase, Time};
+use seedbed_core::trace::{Kind, Payload, Record, Recorder};
+
+use super::injector::Rule;
+use super::prepare::Run;
+use super::{RunError, RunOptions};
+use crate::scenario::plan::{What, When};
+use crate::scenario::{Plan, Scenario, Targets};
+use crate::system::DynSystem;
+
+/// One planned occurrence of a rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Planned {
+    /// The name of the rule.
+    pub rule: String,
+    /// Virtual nanoseconds since the run began, as in its trace, if that is known.
+    pub at_ns: Option<u64>,
+    /// The duration in nanoseconds; `None` lasts to the end of the main phase.
+    pub lasts_ns: Option<u64>,
+    /// The trigger or condition, if the rule has one.
+    pub waits_for: Option<String>,
+    /// The action, with its targets as the scenario names them.
+    pub what: String,
+}
+
+/// The maximum number of listed occurrences of one rule.
+const MAX_OCCURRENCES: usize = 1_000;
+
+/// When the main phase of a run begins, in virtual nanoseconds; `None` if the setup fails. This runs the setup phase,
+/// if it has a workload.
+///
+/// # Errors
+///
+/// As [`run()`](super::run()).
+pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Result<Option<u64>, RunError> {
+    let plan = scenario.plan(seed)?.with_suggested(&system.description());
+    if plan.workloads.iter().all(|workload| workload.phase != Phase::Setup) {
+        return Ok(Some(0));
+    }
+    let (sender, phases) = mpsc::channel();
+    let record = move |record: Record| drop(sender.send((record.payload, record.at_ns)));
+    let recorder = Some(Recorder::new(Box::new(record)).only([Kind::Phase]));
+    let run = Run::new(system, scenario, seed, Vec::new())?;
+    run.execute(Some(Phase::Main), None, RunOptions { recorder, ..RunOptions::default() })?;
+    Ok(phases.try_iter().find(|(phase, _)| *phase == Payload::Phase(Phase::Main)).map(|(_, at)| at))
+}
+
+/// The planned faults of a seed: timed rules in order of time, then the first occurrence of each triggered rule.
+/// `begins` is the beginning of the main phase: see [`main_begins`].
+pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
+    let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
+    let rules = Rule::all(&plan.faults, Seed(seed));
+    let main = plan.run.main.nanos();
+    let mut times: Map<&str, Vec<u64>> = Map::new();
+    // A rule may wait for a later rule. One pass for each rule resolves every chain.
+    for _ in 0..=rules.len() {
+        for rule in &rules {
+            let known = known_times(rule, main, &rules, &times);
+            times.insert(&rule.name, known);
+        }
+    }
+    let mut planned: Vec<Planned> = Vec::new();
+    for rule in &rules {
+        let known = &times[rule.name.as_str()];
+        planned.extend(known.iter().enumerate().map(|(i, at)| one(rule, i as u64, Some(begins + at))));
+        if known.is_empty() && rule.rule.exact.is_none() {
+            planned.push(one(rule, 0, None));
+        }
+        if let Some(exact) = rule.rule.exact {
+            planned.push(Planned { waits_for: Some(format!("poll {}", exact.poll)), ..one(rule, 0, Some(exact.ns)) });
+        }
+    }
+    planned.sort_by_key(|planned| planned.at_ns.unwrap_or(u64::MAX));
+    planned
+}
+
+/// The due times of a rule that are known in advance.
+fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &Map<&str, Vec<u64>>) -> Vec<u64> {
+    // A skipped occurrence does not count, so the rule may fire at any of its times.
+    let may_fire = if rule.rule.during.is_some() { u64::MAX } else { rule.times() };
+    let most = usize::try_from(may_fire).unwrap_or(MAX_OCCURRENCES).min(MAX_OCCURRENCES);
+    let mut known = Vec::new();
+    if let Some(first) = rule.first() {
+        let mut at = first;
+        while at < main && known.len() < most {
+            known.push(at);
+            match rule.again(known.len() as u64) {
+                Some(later) => at = at.saturating_add(later),
+                None => break,
+            }
+        }
+    } else if let Some(after) = &rule.rule.after
+        && let Some(other) = rules.iter().find(|other| other.name == *after.get_ref())
+    {
+        let starts = times.get(other.name.as_str()).into_iter().flatten().enumerate();
+        let ends = starts.filter_map(|(i, at)| Some(at.saturating_add(length(other, i as u64)?)));
+        known.extend(ends.map(|at| at.saturating_add(rule.rule.delay.nanos())).filter(|at| *at < main));
+        // A later fault may end sooner.
+        known.sort_unstable();
+        known.truncate(most);
+    }
+    known
+}
+
+/// The duration of a rule's i-th occurrence as waiting rules see it, if that is known.
+fn length(rule: &Rule, i: u64) -> Option<u64> {
+    match rule.what(i) {
+        What::Fault(fault) if fault.is_momentary() => Some(0),
+        What::Fault(_) => Some(rule.lasts(i).unwrap_or(0)),
+        What::Nemesis(nemesis) if nemesis.takes_time() => rule.lasts(i),
+        // The number of its steps depends on the cluster.
+        What::Nemesis(_) => None,
+    }
+}
+
+fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
+    let list = |targets: &Targets| targets.to_string();
+    let what = match rule.what(i) {
+        What::Fault(fault) => fault.describe(list),
+        What::Nemesis(nemesis) => nemesis.describe(list),
+    };
+    let mut waits: Vec<String> = Vec::new();
+    waits.extend(rule.rule.when.as_ref().map(|when| trigger(when.get_ref())));
+    waits.extend(
+        rule.rule.after.as_ref().filter(|_| at_ns.is_none()).map(|after| format!("the end of `{}`", after.get_ref())),
+    );
+    if at_ns.is_none() && rule.rule.delay > Time::default() {
+        waits.push(format!("and {} more", rule.rule.delay));
+    }
+    waits.extend(rule.rule.during.as_ref().map(|during| format!("while `{}` is active", during.get_ref())));
+    let waits_for = (!waits.is_empty()).then(|| waits.join(", "));
+    Planned { rule: rule.name.clone(), at_ns, lasts_ns: rule.lasts(i), waits_for, what }
+}
+
+/// Describes a trigger: `pb.applied number 20 on backup`.
+fn trigger(when: &When) -> String {
+    let mut text =
+        when.event.clone().or_else(|| when.op.as_ref().map(|op| format!("the operation {op}"))).unwrap_or_default();
+    if let Some(nth) = when.nth.filter(|nth| *nth > 1) {
+        text += &format!(" number {nth}");
+    }
+    if let Some(node) = &when.node {
+        text += &format!(" on {node}");
+    }
+    if let Some(group) = &when.group {
+        text += &format!(" of {group}");
+    }
+    if !when.fields.is_empty() {
+        text += &format!(" with {}", toml::Value::Table(when.fields.clone()));
+    }
+    text
+}

@@ -1,0 +1,82 @@
+//! What a run must have done in order to count. [`Report::vacuous`](super::report::Report::vacuous) has the definition.
+
+use seedbed_core::api::history::{Entry, OpClass};
+use seedbed_core::base::failure::VACUOUS;
+use seedbed_core::base::{Failure, OPERATOR, Phase};
+
+use super::phases::Ended;
+
+/// Whether so many of the runs of a scenario are vacuous that together they do not pass: more than half.
+///
+/// ```
+/// assert!(seedbed::is_mostly_vacuous(11, 20) && !seedbed::is_mostly_vacuous(10, 20));
+/// ```
+pub fn is_mostly_vacuous(vacuous: u64, runs: u64) -> bool {
+    vacuous > runs / 2
+}
+
+impl Ended<'_> {
+    /// The first requirement that the run does not meet. `was_cut` says whether a failure has ended it early.
+    pub(super) fn vacuous(&self, was_cut: bool) -> Option<Failure> {
+        let (name, explanation) = match self.prepared.loss() {
+            // The first execution has met the requirements of the main phase, which this one cuts short on purpose.
+            Some(_) if was_cut => return None,
+            Some(_) => self.lacks_success_after_heal()?,
+            None if was_cut => self.lacks_success().or_else(|| self.lacks(OpClass::Write, "write"))?,
+            None => (self.lacks_success().or_else(|| self.lacks_success_after_heal()))
+                .or_else(|| self.lacks(OpClass::Write, "write"))
+                .or_else(|| self.lacks(OpClass::Read, "read"))?,
+        };
+        Some(Failure::new(format!("{VACUOUS}:{name}"), self.finished.end_ns, explanation))
+    }
+
+    /// Describes the operations of clients after the setup phase that are `wanted`. `None` if one of them has
+    /// succeeded.
+    fn without_success(&self, wanted: impl Fn(&Entry) -> bool) -> Option<Tried> {
+        let history = &self.finished.history;
+        let is_of_client = |entry: &Entry| self.finished.nodes[entry.node.index()].role != OPERATOR;
+        let tried = history.after_setup().filter(|(_, entry)| is_of_client(entry) && wanted(entry));
+        if tried.clone().any(|(_, entry)| entry.is_ok()) {
+            return None;
+        }
+        Some(match tried.clone().next() {
+            None => Tried::Nothing,
+            Some(_) => Tried::InVain(history.summarize(tried.map(|(index, _)| index))),
+        })
+    }
+
+    fn lacks_success(&self) -> Option<(String, String)> {
+        let tried = match self.without_success(|_| true)? {
+            Tried::Nothing => "the clients invoked none".to_owned(),
+            Tried::InVain(tried) => format!("the clients tried {tried}"),
+        };
+        Some(match self.finished.history.ok_count() {
+            0 => ("no-operation-completed".to_owned(), format!("no operation succeeded: {tried}")),
+            _ => ("only-setup".to_owned(), format!("no operation succeeded after the setup phase: {tried}")),
+        })
+    }
+
+    fn lacks_success_after_heal(&self) -> Option<(String, String)> {
+        let healed = self.finished.healed_ns?;
+        let has_final = self.prepared.run.plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
+        let why = match self.without_success(|entry| entry.invoked >= healed)? {
+            Tried::InVain(tried) => format!("the workloads ended after they had tried {tried}"),
+            Tried::Nothing if has_final => "the final workloads invoked none".to_owned(),
+            Tried::Nothing => "no client was running any more; add a workload with `phase = \"final\"`".to_owned(),
+        };
+        Some(("no-operation-after-heal".to_owned(), format!("no operation succeeded after the heal: {why}")))
+    }
+
+    /// A workload may well only read or only write, so a class is required only if it was tried.
+    fn lacks(&self, class: OpClass, noun: &str) -> Option<(String, String)> {
+        let Tried::InVain(tried) = self.without_success(|entry| entry.class() == class)? else { return None };
+        Some((format!("no-{noun}"), format!("no {noun} succeeded: the clients tried {tried}")))
+    }
+}
+
+/// Operations of which none has succeeded.
+enum Tried {
+    Nothing,
+    /// Their kinds and outcomes.
+    InVain(String),
+}

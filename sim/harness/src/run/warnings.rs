@@ -1,0 +1,51 @@
+//! Probable mistakes of a system that fail no run.
+
+use seedbed_core::api::history::History;
+use seedbed_core::base::collections::Set;
+use seedbed_core::base::{Counters, glob_matches};
+use seedbed_core::observation::assertion::{Assertions, PREFIX};
+use seedbed_core::world;
+
+use crate::scenario::plan::Plan;
+use crate::system::{Description, OPERATOR};
+
+/// Roles whose code returned on a node that is up and has no other task. Call it before the teardown.
+pub(super) fn returned(client: Option<&str>) -> Set<String> {
+    world::with(|world| {
+        let own = world.nodes.iter().filter(|node| Some(&*node.role) != client && node.role != OPERATOR);
+        let idle = own.filter(|node| world.kernel.is_up(node.id) && world.kernel.tasks_of(node.id).is_empty());
+        idle.map(|node| node.role.clone()).collect()
+    })
+}
+
+/// The assertions that a scenario names, and no program has. Only a run can tell.
+pub(super) fn undeclared_assertions(Plan { expect, .. }: &Plan, assertions: &Assertions) -> Vec<String> {
+    let named = expect.run.keys().chain(expect.sweep.keys()).chain(&expect.unreachable);
+    let is_declared = |pattern: &str| assertions.declared.iter().any(|name| glob_matches(pattern, name));
+    let unknown = named.filter(|name| name.starts_with(PREFIX) && !is_declared(name));
+    let help = "compare it with the assertion's message, and call `antithesis_init` at the start of the program";
+    unknown.map(|name| format!("[expect] names `{name}`, which no program of a run has declared: {help}")).collect()
+}
+
+/// All other warnings, as sentences without a full stop.
+pub(super) fn all(system: &Description, returned: &Set<String>, events: &Counters, history: &History) -> Vec<String> {
+    let mut warnings: Vec<String> = Vec::new();
+    for role in returned {
+        warnings.push(format!(
+            "the code of the role `{role}` returned, and its node does nothing from then on: serve in a loop, or panic if it cannot go on"
+        ));
+    }
+    for name in events.keys().filter(|name| system.events.iter().all(|known| known.name != **name)) {
+        warnings.push(format!(
+            "the event `{name}` is observed but not declared, so no scenario can wait for it: add `event` or `events_in_module_of` to `describe`"
+        ));
+    }
+    let kinds: Set<&str> = history.entries().iter().map(|entry| entry.kind).collect();
+    for kind in kinds.into_iter().filter(|kind| system.ops.iter().all(|known| known != kind)) {
+        warnings.push(format!(
+            "clients perform operations of the kind `{kind}`, which is not declared, so no scenario can wait for them: add their type with \
+             `ops` to `describe`, and the kind to its `KINDS`"
+        ));
+    }
+    warnings
+}

@@ -1,0 +1,382 @@
+//! Names that only the system knows: nodes, roles, selectors, events and their fields, operations, workloads.
+
+use std::ops::Range;
+
+use seedbed_core::api::probe::{PROBES, ProbeKind};
+use seedbed_core::base::collections::Set;
+use seedbed_core::base::failure::{VACUOUS, is_of};
+use seedbed_core::base::{Phase, glob_matches};
+use seedbed_core::fault::Fault;
+use toml::{Table, Value};
+
+use super::error::{Diagnostic, ScenarioError, suggest};
+use super::locate::{Item, Places};
+use super::max_down::MaxDown;
+use super::parse::Scenario;
+use super::plan::{ImagesTable, Plan, What, When, WorkloadTable};
+use super::target::{Target, Targets, ZONES};
+use super::translate::diagnostic;
+use crate::system::{Description, Instance, NodeSpec, OPERATOR};
+
+/// Compares the names in a plan with those of its system. `nodes` are the cluster's.
+///
+/// # Errors
+///
+/// All unknown names, with suggestions. An unknown name in `[expect]` counts zero, and is only a warning of
+/// [`super::examine()`].
+pub(crate) fn check(
+    scenario: &Scenario,
+    plan: &Plan,
+    description: &Description,
+    nodes: &[NodeSpec],
+) -> Result<(), ScenarioError> {
+    let problems =
+        Places::errors(scenario.draft().tree(), |places| unknown_names(places, plan, description, Some(nodes)));
+    if problems.is_empty() { Ok(()) } else { Err(scenario.error(problems)) }
+}
+
+/// Reports all unknown names. If the nodes are unknown because the parameters are invalid, any `ROLE-NUMBER` counts as
+/// a node.
+pub(super) fn unknown_names(
+    places: &Places<'_>,
+    plan: &Plan,
+    description: &Description,
+    nodes: Option<&[NodeSpec]>,
+) -> Vec<Diagnostic> {
+    let zones = plan.run.zones;
+    let mut names = Names { places, description, nodes, zones, problems: Vec::new() };
+    for workload in &plan.workloads {
+        let known = &description.workloads;
+        names.known("workload", "workloads", workload.name.get_ref(), known, workload.name.span());
+        if let Some(on) = &workload.on {
+            names.targets(on.get_ref(), false, &on.span());
+        }
+    }
+    names.exclusions(&plan.workloads);
+    for rule in &plan.faults {
+        let within = rule.what.span();
+        for what in rule.what.get_ref().all() {
+            what.targets().into_iter().for_each(|targets| names.targets(targets, true, &within));
+            names.what(what, &within);
+        }
+        if let Some(when) = &rule.when {
+            names.when(when.get_ref(), &when.span());
+        }
+    }
+    names.images(plan);
+    names.max_down(&plan.run.max_down);
+    plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
+    plan.expect
+        .known_signatures()
+        .iter()
+        .chain(&plan.expect.fails)
+        .for_each(|signature| names.accepted_failure(signature));
+    names.problems
+}
+
+/// Checks the [preconditions](crate::system::manifest::Manifest::precondition) of a plan whose arguments are readable.
+pub(crate) fn check_preconditions(
+    scenario: &Scenario,
+    plan: &Plan,
+    instance: &dyn Instance,
+    nodes: &[NodeSpec],
+) -> Result<(), ScenarioError> {
+    let problems = unmet_preconditions(plan, instance, nodes);
+    if problems.is_empty() { Ok(()) } else { Err(scenario.error(problems)) }
+}
+
+/// Reports each workload and action whose precondition does not hold.
+pub(super) fn unmet_preconditions(plan: &Plan, instance: &dyn Instance, nodes: &[NodeSpec]) -> Vec<Diagnostic> {
+    let mut problems = Vec::new();
+    let mut admit = |name: &str, clients, args: &Table, place| {
+        problems.extend(instance.admits(name, clients, args).err().map(|error| diagnostic(&error).at(place)));
+    };
+    let role = instance.client_role();
+    for workload in &plan.workloads {
+        let is_on = |node: &&NodeSpec| {
+            role.as_ref() == Some(&node.role) && workload.on.as_ref().is_none_or(|on| on.get_ref().names(node))
+        };
+        let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
+        admit(workload.name.get_ref(), nodes.iter().filter(is_on).count(), &args, workload.name.span());
+    }
+    for rule in &plan.faults {
+        for what in rule.what.get_ref().all() {
+            if let What::Fault(Fault::Action { name, args, .. }) = what {
+                admit(name, 1, args, rule.what.span());
+            }
+        }
+    }
+    problems
+}
+
+struct Names<'a> {
+    places: &'a Places<'a>,
+    description: &'a Description,
+    nodes: Option<&'a [NodeSpec]>,
+    zones: u16,
+    problems: Vec<Diagnostic>,
+}
+
+impl Names<'_> {
+    fn known(&mut self, one: &str, many: &str, name: &str, known: &[String], span: Range<usize>) -> bool {
+        let is_known = known.iter().any(|known| known == name);
+        if !is_known {
+            let system = &self.description.name;
+            let help = suggest(name, &format!("{many} of `{system}`"), known.iter().map(String::as_str));
+            let problem = Diagnostic::error(format!("unknown {one} `{name}`"));
+            self.report(problem.at(span).label(format!("not one of the {many} of `{system}`")).help(help));
+        }
+        is_known
+    }
+
+    /// The same name may be drawn or written twice; each span is reported once.
+    fn report(&mut self, problem: Diagnostic) {
+        if !self.problems.contains(&problem) {
+            self.problems.push(problem);
+        }
+    }
+
+    fn images(&mut self, plan: &Plan) {
+        let Some(ImagesTable { of, role, .. }) = &plan.images else { return };
+        let description = self.description;
+        let table = self.places.find(&(0..usize::MAX), |item| item == Item::Key("images")).unwrap_or(0..0);
+        let place = |name| self.find(&(table.start..usize::MAX), Item::Text(name));
+        if let Some(of) = of {
+            let known: Vec<String> = description.image_checks.keys().cloned().collect();
+            self.known("image check", "image checks", of, &known, place(of));
+        } else if let Some(role) = role {
+            let place = place(role);
+            self.known("role", "roles", role, &description.roles, place.clone());
+            if plan.workloads.iter().all(|workload| workload.phase != Phase::Final) {
+                let problem = Diagnostic::error("nothing reads what a restart on an image has left").at(place);
+                let help = "add a [[workload]] with `phase = \"final\"` that reads all data";
+                self.report(problem.label("needs a final workload, found none").help(help));
+            }
+        }
+    }
+
+    fn exclusions(&mut self, workloads: &[WorkloadTable]) {
+        for (nth, name) in workloads.iter().map(|workload| workload.name.get_ref()).enumerate() {
+            let Some(excluded) = self.description.excluded.get(name) else { continue };
+            let mut others = workloads.iter().enumerate().filter(|(other, _)| *other != nth).map(|(_, it)| &it.name);
+            if let Some(other) = others.rfind(|other| excluded.contains(other.get_ref())) {
+                let problem = Diagnostic::error(format!("the workload `{name}` excludes `{}`", other.get_ref()));
+                let help = "put the two into different scenarios";
+                self.report(problem.at(other.span()).label(format!("cannot run with `{name}`")).help(help));
+            }
+        }
+    }
+
+    fn when(&mut self, when: &When, span: &Range<usize>) {
+        let description = self.description;
+        if let Some(op) = &when.op {
+            self.known("operation", "operations", op, &description.ops, self.find(span, Item::Text(op)));
+        }
+        if let Some(event) = &when.event {
+            let names: Vec<String> = description.events.iter().map(|event| event.name.clone()).collect();
+            if self.known("event", "events", event, &names, self.find(span, Item::Text(event)))
+                && let Some(info) = description.events.iter().find(|info| info.name == *event)
+            {
+                for field in when.fields.keys().filter(|field| info.fields.iter().all(|known| known != *field)) {
+                    let help = suggest(field, "its fields", info.fields.iter().map(|known| &**known));
+                    let problem = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
+                    let place = self.find(span, Item::Key(field));
+                    self.report(problem.at(place).label("not a field of this event").help(help));
+                }
+            }
+        }
+        if let Some(node) = &when.node {
+            self.targets(node, true, span);
+        }
+        if let (Some(group), Some(nodes)) = (&when.group, self.nodes)
+            && !nodes.iter().any(|node| glob_matches(group, &node.group))
+        {
+            self.unknown_group(group, nodes.iter(), "a group", span);
+        }
+    }
+
+    fn unknown_group<'n>(
+        &mut self,
+        name: &str,
+        nodes: impl Iterator<Item = &'n NodeSpec>,
+        kind: &str,
+        within: &Range<usize>,
+    ) {
+        let place = self.find(within, Item::Text(name));
+        let help = suggest(name, "groups", nodes.map(|node| &*node.group).collect::<Set<&str>>());
+        let problem = Diagnostic::error(format!("unknown group `{name}`"));
+        self.report(problem.at(place).label(format!("not {kind} of `{}`", self.description.name)).help(help));
+    }
+
+    /// Checks that an action has a group: the group in its argument `group`, or any group of the right role.
+    fn acts_on(&mut self, action: &str, args: &Table, within: &Range<usize>) {
+        let (Some(roles), Some(nodes)) = (self.description.group_actions.get(action), self.nodes) else { return };
+        let mut can = nodes.iter().filter(|node| roles.contains(&node.role)).peekable();
+        let roles = roles.join("` or `");
+        if can.peek().is_none() {
+            let problem = Diagnostic::error(format!("there is no group for `{action}` to act on"));
+            let place = self.find(within, Item::Text(action));
+            let help = "the parameters in [system] decide which groups there are";
+            self.report(problem.at(place).label(format!("expected a group of the role `{roles}`")).help(help));
+        } else if let Some(group) = args.get("group").and_then(Value::as_str)
+            && !can.clone().any(|node| node.group == group)
+        {
+            self.unknown_group(group, can, &format!("a group of the role `{roles}`"), within);
+        } else {
+            self.positions(action, args, can, within);
+        }
+    }
+
+    /// Checks that each group that an action may choose has the nodes that the arguments name by position.
+    fn positions<'n>(
+        &mut self,
+        action: &str,
+        args: &Table,
+        nodes: impl Iterator<Item = &'n NodeSpec>,
+        within: &Range<usize>,
+    ) {
+        let named = args.get("group").and_then(Value::as_str);
+        let groups = nodes.map(|node| &*node.group).filter(|group| named.is_none_or(|named| named == *group));
+        let size = |group| self.nodes.unwrap_or_default().iter().filter(|node| node.group == group).count();
+        let Some((size, group)) = groups.map(|group| (size(group), group)).min() else { return };
+        for key in self.description.positions.get(action).into_iter().flatten() {
+            let Some(value) = args.get(key) else { continue };
+            let positions = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+            if let Some(beyond) = positions.iter().filter_map(Value::as_integer).find(|nth| *nth >= size as i64) {
+                let problem = Diagnostic::error(format!("the group `{group}` has no node at position {beyond}"));
+                let place = self.find(within, Item::Integer(key, beyond.into()));
+                let help = "the parameters in [system] decide a group's size";
+                self.report(problem.at(place).label(format!("expected 0 to {}", size - 1)).help(help));
+            }
+        }
+    }
+
+    /// Checks the names of actions and failpoints.
+    fn what(&mut self, what: &What, within: &Range<usize>) {
+        match what {
+            What::Fault(Fault::Action { name, args, on }) => {
+                let span = self.find(within, Item::Text(name));
+                self.known("action", "actions", name, &self.description.actions, span);
+                self.acts_on(name, args, within);
+                on.iter().flat_map(|on| &on.0).for_each(|target| self.operators(target, within));
+            }
+            What::Fault(Fault::Buggify(points)) => {
+                let sites = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify);
+                let known: Vec<&str> = sites.map(|probe| probe.name).collect();
+                if !known.iter().any(|name| glob_matches(points, name)) {
+                    let help = suggest(points, "failpoints", known);
+                    let problem = Diagnostic::error(format!("no failpoint is named `{points}`"));
+                    let span = self.find(within, Item::Text(points));
+                    self.report(problem.at(span).label("no `buggify!` in the code has this name").help(help));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn probes(&mut self, pattern: &str) {
+        let sites = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
+        if !self.description.may_have_probe(pattern) && !sites.clone().any(|probe| glob_matches(pattern, probe.name)) {
+            let help = suggest(pattern, "probes", sites.map(|probe| probe.name));
+            let problem = Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.anywhere(pattern));
+            self.report(problem.label("no `sometimes!` or `reachable!` has this name").help(help));
+        }
+    }
+
+    fn accepted_failure(&mut self, signature: &str) {
+        if is_of(signature, VACUOUS) {
+            let problem = Diagnostic::error(format!("expected the signature of a failure, found `{signature}`"));
+            let help = "remove it: a sweep reports an occasional vacuous run, and fails only if most runs are vacuous";
+            self.report(problem.at(self.anywhere(signature)).label("a run that tested nothing cannot pass").help(help));
+        }
+    }
+
+    fn anywhere(&self, text: &str) -> Range<usize> {
+        self.places.find(&(0..usize::MAX), |item| item == Item::Text(text)).unwrap_or(0..0)
+    }
+
+    /// Checks that the target of an action names operators.
+    fn operators(&mut self, target: &Target, within: &Range<usize>) {
+        let named: Vec<&str> = target.names().into_iter().map(|(name, _)| name).collect();
+        let is_operator = |node: &&NodeSpec| node.role == OPERATOR;
+        let nodes = self.nodes.unwrap_or_default();
+        let is_of = |name: &str, node: &NodeSpec| node.name == name || node.role == name || node.group == name;
+        let other = named.into_iter().find(|name| nodes.iter().any(|node| is_of(name, node) && !is_operator(&node)));
+        if let Some(other) = other {
+            let operators: Vec<&str> = nodes.iter().filter(is_operator).map(|node| node.name.as_str()).collect();
+            let problem = Diagnostic::error(format!("`{other}` is not an operator, and only operators run actions"));
+            let help = format!("the operators of `{}` are {}", self.description.name, operators.join(", "));
+            self.report(problem.at(self.places.of_target(target, within)).label("not an operator").help(help));
+        }
+    }
+
+    /// Checks the groups and roles that `max_down` names.
+    fn max_down(&mut self, max_down: &MaxDown) {
+        let Some(nodes) = self.nodes else { return };
+        for pattern in max_down.patterns() {
+            if nodes.iter().any(|node| MaxDown::is_of(pattern, node) && node.role != OPERATOR) {
+                continue;
+            }
+            let all = 0..usize::MAX;
+            let place = self.places.find(&all, |item| item == Item::Key(pattern)).unwrap_or(0..0);
+            let groups: Set<&str> = nodes
+                .iter()
+                .filter(|node| node.role != OPERATOR)
+                .flat_map(|node| [&*node.group, &*node.role])
+                .collect();
+            let problem = Diagnostic::error(format!("`max_down` has a limit for `{pattern}`, which is no group"));
+            let help = suggest(pattern, "groups and roles", groups);
+            self.report(problem.at(place).label(format!("no group or role of `{}`", self.description.name)).help(help));
+        }
+    }
+
+    fn find(&self, within: &Range<usize>, wanted: Item<'_>) -> Range<usize> {
+        self.places.find(within, |item| item == wanted).unwrap_or_else(|| within.clone())
+    }
+
+    fn targets(&mut self, targets: &Targets, selectors: bool, within: &Range<usize>) {
+        for target in &targets.0 {
+            for (name, drawn) in target.names() {
+                self.target(target, name, selectors, drawn, within);
+            }
+        }
+    }
+
+    /// Checks one name in a target. `selectors` allows selectors, and `drawn` means that the name is inside
+    /// `random(..)` or the like.
+    fn target(&mut self, target: &Target, name: &str, selectors: bool, drawn: bool, within: &Range<usize>) {
+        let Description { roles, selectors: known, .. } = self.description;
+        // Each run checks its plan, and most names are roles.
+        if roles.iter().any(|role| role == name) {
+            return;
+        }
+        let mut choices: Vec<&str> = vec!["all"];
+        let nodes = self.nodes.unwrap_or_default();
+        choices.extend(nodes.iter().flat_map(|node| [&*node.name, &*node.role, &*node.group]));
+        choices.extend(roles.iter().map(String::as_str));
+        let zones: Vec<String> = (0..self.zones).map(|zone| format!("{ZONES}-{zone}")).collect();
+        if selectors {
+            choices.extend(known.iter().map(String::as_str));
+            choices.extend(zones.iter().map(String::as_str));
+            choices.extend(drawn.then_some(ZONES));
+        }
+        let may_be_a_node = || match name.rsplit_once('-') {
+            _ if name.contains('*') => true,
+            Some((role, number)) => roles.iter().any(|known| known == role) && number.parse::<u32>().is_ok(),
+            None => false,
+        };
+        if choices.contains(&name) || (self.nodes.is_none() && may_be_a_node()) {
+            return;
+        }
+        let span = self.places.of_target(target, within);
+        let help = suggest(name, "names here", choices);
+        if !name.contains('*') {
+            let kinds = if selectors { "a node, group, role, zone or selector" } else { "a node, group or role" };
+            let problem = Diagnostic::error(format!("unknown target `{name}`"));
+            self.report(problem.at(span).label(format!("not {kinds} of `{}`", self.description.name)).help(help));
+        } else if !nodes.iter().any(|node| glob_matches(name, &node.name)) {
+            let problem = Diagnostic::error(format!("`{name}` matches no node"));
+            self.report(problem.at(span).label("no node has such a name").help(help));
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The names of the counters that `[expect]` can refer to.
+
+use seedbed_core::base::Effects;
+use seedbed_core::fault::Fault;
+
+/// The crash images of the run that were opened, and the images of their recoveries.
+pub(crate) const IMAGES: &str = "images.opened";
+pub(crate) const RECOVERY_IMAGES: &str = "images.of_recovery";
+/// The counter of the points at which crash states were enumerated.
+pub const IMAGE_POINTS: &str = "images.points";
+/// The counter of the crash states that were opened.
+pub const IMAGE_STATES: &str = "images.states";
+/// The counter that is 1 if a run has more crash states than its bound.
+pub const IMAGES_CUT: &str = "images.cut";
+/// The counter that is 1 if all crash states of a run were opened.
+pub const IMAGES_COMPLETE: &str = "images.complete";
+
+/// The only counter that is a duration, in milliseconds.
+pub(super) const UNAVAILABLE: &str = "unavailable";
+
+/// The name of a rule's counter. An unnamed rule (`fault-1`) has no counter.
+pub(crate) fn counted_as(rule: &str) -> Option<String> {
+    let position = |rest: &str| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
+    (!rule.strip_prefix("fault-").is_some_and(position)).then(|| format!("rule.{rule}"))
+}
+
+/// The names of all counters except those of events and rules.
+pub(crate) fn counted(ops: &[String]) -> Vec<String> {
+    let mut names: Vec<String> = Fault::<()>::NAMES.iter().chain(Effects::NAMES).map(|&name| name.to_owned()).collect();
+    names.extend(
+        ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, IMAGES, RECOVERY_IMAGES].map(str::to_owned),
+    );
+    names.extend([IMAGE_POINTS, IMAGE_STATES, IMAGES_CUT, IMAGES_COMPLETE].map(str::to_owned));
+    names.extend(ops.iter().map(|op| format!("op.{op}.ok")));
+    names
+}
+
+/// A counter of availability. A run computes it only if `[expect]` names it.
+#[derive(Clone, Copy)]
+pub(crate) enum Availability<'a> {
+    /// `unavailable`: the longest time in the main phase without a successful operation.
+    Unavailable,
+    /// `during.RULE` or `during.RULE.CLIENTS`: the successful operations that began and ended within one fault of a
+    /// rule.
+    During { rule: &'a str, clients: &'a str },
+}
+
+impl Availability<'_> {
+    pub(crate) fn parse(name: &str) -> Option<Availability<'_>> {
+        if name == UNAVAILABLE {
+            return Some(Availability::Unavailable);
+        }
+        let rest = name.strip_prefix("during.")?;
+        let (rule, clients) = rest.split_once('.').unwrap_or((rest, "*"));
+        Some(Availability::During { rule, clients })
+    }
+}

@@ -1,0 +1,341 @@
+//! Draws: `{ draw = [lo, hi] }`, `{ one_of = [..] }` and `{ chance = 0.3 }`, wherever a value may stand.
+//!
+//! Each draw is replaced in the tree before deserialization. Its value depends only on the seed and on its own key
+//! path, so adding or removing a draw changes no other draw. Three draws stay in the plan, because a fault repeats them
+//! each time it fires: `every`, `for`, and the `one_of` directly under `do`.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use seedbed_core::base::seed::{Draw, Probability, Purpose, Seed};
+use seedbed_core::base::{Offset, Time};
+use serde::Deserialize;
+use serde::de::value::{Error, StrDeserializer};
+use toml::Spanned;
+
+use super::error::Diagnostic;
+use super::renamed::former_path;
+use crate::document::{self, Table, Value};
+
+/// The source of the results of draws.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Choices {
+    /// The seed.
+    Seed(u64),
+    /// The n-th validation pass: every `one_of` gives its n-th alternative, every range one of its ends, and every
+    /// entry with a `chance` is enabled.
+    Pass(usize),
+    /// The seed's [`Corner`].
+    Corner(u64),
+}
+
+/// A way to pin all draws to their extremes. Consecutive seeds take turns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Corner {
+    /// All entries are enabled, with the low end of each range and the first of all alternatives.
+    Lowest,
+    /// All entries are enabled, with the high end of each range and the last of all alternatives.
+    Highest,
+    /// All entries are enabled, and faults are as frequent and as long as possible. The seed chooses the other ends and
+    /// the alternatives.
+    Densest,
+    /// The seed chooses the entries, the ends and the alternatives.
+    Mixed,
+}
+
+impl Corner {
+    fn of(seed: u64) -> Corner {
+        [Corner::Lowest, Corner::Highest, Corner::Densest, Corner::Mixed][(seed % 4) as usize]
+    }
+}
+
+/// The draws that give the ends of a range.
+const LOW: Draw = Draw(0);
+const HIGH: Draw = Draw(u64::MAX);
+
+impl Choices {
+    fn draw(self, path: &str) -> Draw {
+        match self {
+            Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, &former_path(path)).draw(0, 0),
+            Choices::Pass(n) => [LOW, HIGH][n % 2],
+            Choices::Corner(seed) => match Corner::of(seed) {
+                Corner::Lowest => LOW,
+                Corner::Highest => HIGH,
+                Corner::Densest if path.ends_with("].every") => LOW,
+                Corner::Densest if path.ends_with("].for") => HIGH,
+                Corner::Densest | Corner::Mixed => [LOW, HIGH][Choices::Seed(seed).index(path, 2)],
+            },
+        }
+    }
+
+    fn index(self, path: &str, len: usize) -> usize {
+        match self {
+            Choices::Pass(n) => n % len,
+            Choices::Corner(seed) if matches!(Corner::of(seed), Corner::Densest | Corner::Mixed) => {
+                Choices::Seed(seed).index(path, len)
+            }
+            Choices::Seed(_) | Choices::Corner(_) => self.draw(path).below(len as u64) as usize,
+        }
+    }
+
+    fn enables_all_entries(self) -> bool {
+        match self {
+            Choices::Seed(_) => false,
+            Choices::Pass(_) => true,
+            Choices::Corner(seed) => Corner::of(seed) != Corner::Mixed,
+        }
+    }
+}
+
+/// The result of a draw.
+enum Drawn {
+    /// A value, and its text in TOML.
+    Value(Value, String),
+    /// The index of an alternative of a `one_of`.
+    Alternative(usize),
+}
+
+/// The draws of a file.
+pub(super) struct Draws {
+    choices: Choices,
+    /// The key path of each draw with its result as TOML, inner draws first.
+    pub made: Vec<(String, String)>,
+    /// The largest number of alternatives of a draw. That many validation passes cover all alternatives.
+    pub widest: usize,
+    /// The errors of malformed draws, which stay in the tree.
+    pub problems: Vec<Diagnostic>,
+}
+
+/// The three kinds of draw.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Draw,
+    OneOf,
+    Chance,
+}
+
+/// The kind and the argument of a draw, which is a table with `draw`, `one_of` or `chance` as its only key.
+fn parts(value: &Value) -> Option<(Kind, &Spanned<Value>)> {
+    let (key, argument) = value.as_table().filter(|table| table.len() == 1)?.first_key_value()?;
+    let kind = match key.get_ref().as_str() {
+        "draw" => Kind::Draw,
+        "one_of" => Kind::OneOf,
+        "chance" => Kind::Chance,
+        _ => return None,
+    };
+    Some((kind, argument))
+}
+
+/// Replaces every draw in `root` by its result.
+///
+/// In key paths, entries count from one, as the default names of faults do. A named fault goes by its name, so that the
+/// removal of another fault does not change its draws.
+pub(super) fn resolve(root: &mut Table, choices: Choices) -> Draws {
+    let mut draws = Draws { choices, made: Vec::new(), widest: 1, problems: Vec::new() };
+    for (key, value) in root {
+        match value.get_mut() {
+            Value::Array(rules) if key.get_ref() == "fault" => {
+                for (i, rule) in rules.iter_mut().enumerate() {
+                    let name = rule.get_ref().get("name").and_then(|name| name.get_ref().as_str());
+                    let path = format!("fault[{}]", name.map_or((i + 1).to_string(), str::to_owned));
+                    draws.visit_rule(&path, rule.get_mut());
+                }
+            }
+            _ => draws.visit(key.get_ref(), value),
+        }
+    }
+    draws
+}
+
+/// Whether a value is a draw or contains one. Other values need no key path.
+fn may_draw(value: &Spanned<Value>) -> bool {
+    match value.get_ref() {
+        Value::Table(table) => parts(value.get_ref()).is_some() || table.values().any(may_draw),
+        Value::Array(array) => array.iter().any(may_draw),
+        _ => false,
+    }
+}
+
+impl Draws {
+    fn visit_rule(&mut self, path: &str, rule: &mut Value) {
+        let Some(rule) = rule.as_table_mut() else { return };
+        for (key, value) in rule.iter_mut().filter(|(_, value)| may_draw(value)) {
+            let path = [path, ".", key.get_ref()].concat();
+            match (key.get_ref().as_str(), parts(value.get_ref())) {
+                ("every" | "for", _) if !matches!(self.choices, Choices::Corner(_)) => {}
+                // The high end would only leave the fault out, and is invalid if it lies beyond the main phase.
+                ("every", _) if self.choices.draw(&path).0 != LOW.0 => {}
+                ("do", Some((Kind::OneOf, _))) => self.visit_children(&path, value.get_mut()),
+                _ => self.visit(&path, value),
+            }
+        }
+    }
+
+    fn visit_children(&mut self, path: &str, value: &mut Value) {
+        match value {
+            Value::Table(table) if table.values().any(may_draw) => {
+                for (key, value) in Arc::make_mut(table).iter_mut().filter(|(_, value)| may_draw(value)) {
+                    self.visit(&[path, ".", key.get_ref()].concat(), value);
+                }
+            }
+            Value::Array(array) => {
+                for (i, value) in array.iter_mut().enumerate().filter(|(_, value)| may_draw(value)) {
+                    self.visit(&format!("{path}[{}]", i + 1), value);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn visit(&mut self, path: &str, value: &mut Spanned<Value>) {
+        // The draw comes before those of its children, so the ends of a range cannot be draws.
+        let drawn = parts(value.get_ref()).map(|parts| draw(path, value.span(), parts, self.choices));
+        self.visit_children(path, value.get_mut());
+        match drawn {
+            Some(Ok((drawn, alternatives))) => {
+                self.widest = self.widest.max(alternatives);
+                self.replace(path, value, drawn);
+            }
+            Some(Err(problem)) => self.problems.push(problem),
+            None => {}
+        }
+    }
+
+    fn replace(&mut self, path: &str, value: &mut Spanned<Value>, drawn: Drawn) {
+        let text = match drawn {
+            Drawn::Value(new, text) => {
+                *value.get_mut() = new;
+                text
+            }
+            Drawn::Alternative(index) => {
+                let alternatives = value.get_ref().get("one_of").and_then(|all| all.get_ref().as_array());
+                *value = alternatives.expect("the index was drawn from this array")[index].clone();
+                // Draws inside the other alternatives have no effect.
+                let (all, chosen) = (format!("{path}.one_of["), format!("{path}.one_of[{}]", index + 1));
+                self.made.retain(|(path, _)| !path.starts_with(&all) || path.starts_with(&chosen));
+                document::from_value::<toml::Value>(value).map(|value| value.to_string()).unwrap_or_default()
+            }
+        };
+        self.made.push((path.to_owned(), text));
+    }
+}
+
+/// Makes one draw. Also returns the number of its alternatives.
+fn draw(
+    path: &str,
+    span: Range<usize>,
+    (kind, argument): (Kind, &Spanned<Value>),
+    choices: Choices,
+) -> Result<(Drawn, usize), Diagnostic> {
+    if path == "system.name" {
+        return Err(Diagnostic::error("the system cannot be drawn")
+            .at(span)
+            .label("expected a string")
+            .help("write one scenario for each system"));
+    }
+    match kind {
+        Kind::OneOf => match argument.get_ref().as_array().map(<[_]>::len) {
+            None => Err(expected_array("one_of", argument)),
+            Some(0) => Err(Diagnostic::error("`one_of` has nothing to choose from")
+                .at(argument.span())
+                .label("expected at least one value")),
+            Some(len) => Ok((Drawn::Alternative(choices.index(path, len)), len)),
+        },
+        Kind::Chance => {
+            let chance = number(argument.get_ref()).filter(|chance| (0.0..=1.0).contains(chance)).ok_or_else(|| {
+                Diagnostic::error("`chance` is not a probability")
+                    .at(argument.span())
+                    .label("expected a number from 0 to 1")
+            })?;
+            let entry = path.ends_with("].enabled");
+            let yes = (entry && choices.enables_all_entries()) || choices.draw(path).chance(Probability::new(chance));
+            Ok((Drawn::Value(Value::Boolean(yes), yes.to_string()), 2))
+        }
+        Kind::Draw => {
+            let drawn = bounds(argument)?.between(choices.draw(path)).map_err(|(low, high)| {
+                Diagnostic::error(format!("the range of a draw is empty: {low} is above {high}"))
+                    .at(argument.span())
+                    .label("expected [lowest, highest]")
+            })?;
+            Ok((drawn, 2))
+        }
+    }
+}
+
+fn expected_array(name: &str, found: &Spanned<Value>) -> Diagnostic {
+    Diagnostic::error(format!("`{name}` is not an array"))
+        .at(found.span())
+        .label(format!("expected an array, found a value of type {}", found.get_ref().type_str()))
+}
+
+/// The two ends of a range, both included.
+enum Bounds {
+    Integers(i64, i64),
+    Floats(f64, f64),
+    Times(Time, Time),
+    Offsets(Offset, Offset),
+}
+
+fn bounds(argument: &Spanned<Value>) -> Result<Bounds, Diagnostic> {
+    let Some(array) = argument.get_ref().as_array() else { return Err(expected_array("draw", argument)) };
+    let malformed = |span: Range<usize>, label: &str| {
+        Diagnostic::error("`draw` is not a range")
+            .at(span)
+            .label(label)
+            .help("give the lowest and the highest value: [3, 7], [0.1, 0.5] or [\"1ms\", \"50ms\"]")
+    };
+    let [low, high] = array else { return Err(malformed(argument.span(), "expected two values")) };
+    if let (Some(low), Some(high)) = (low.get_ref().as_integer(), high.get_ref().as_integer()) {
+        return Ok(Bounds::Integers(low, high));
+    }
+    if let (Some(low), Some(high)) = (number(low.get_ref()), number(high.get_ref())) {
+        return Ok(Bounds::Floats(low, high));
+    }
+    let (Some(low_text), Some(high_text)) = (low.get_ref().as_str(), high.get_ref().as_str()) else {
+        return Err(malformed(argument.span(), "expected two numbers or two durations"));
+    };
+    let malformed = |end: &Spanned<Value>| malformed(end.span(), "expected a duration such as \"50ms\"");
+    if [low_text, high_text].iter().any(|text| text.starts_with(['-', '+'])) {
+        let (from, to) =
+            (read(low_text).ok_or_else(|| malformed(low))?, read(high_text).ok_or_else(|| malformed(high))?);
+        return Ok(Bounds::Offsets(from, to));
+    }
+    Ok(Bounds::Times(read(low_text).ok_or_else(|| malformed(low))?, read(high_text).ok_or_else(|| malformed(high))?))
+}
+
+impl Bounds {
+    /// Draws a value from the range. Returns the ends as an error if the range is empty.
+    fn between(self, draw: Draw) -> Result<Drawn, (String, String)> {
+        // Offsets by wrapping, so that the whole range of 64-bit integers may be drawn from.
+        let integer = |low: i64, high: i64| low.wrapping_add_unsigned(draw.between(0, high.wrapping_sub(low) as u64));
+        let string = |text: String| Drawn::Value(Value::String(text.clone()), format!("\"{text}\""));
+        match self {
+            Bounds::Integers(low, high) if low <= high => {
+                let number = integer(low, high);
+                Ok(Drawn::Value(Value::Integer(number.into()), number.to_string()))
+            }
+            Bounds::Floats(low, high) if low <= high => {
+                let number = low + draw.unit() * (high - low);
+                Ok(Drawn::Value(Value::Float(number), format!("{number:?}")))
+            }
+            Bounds::Times(low, high) if low <= high => {
+                Ok(string(Time::from_nanos(draw.between(low.nanos(), high.nanos())).to_string()))
+            }
+            Bounds::Offsets(low, high) if low.nanos() <= high.nanos() => {
+                Ok(string(Offset::from_nanos(integer(low.nanos(), high.nanos())).to_string()))
+            }
+            Bounds::Integers(low, high) => Err((low.to_string(), high.to_string())),
+            Bounds::Floats(low, high) => Err((low.to_string(), high.to_string())),
+            Bounds::Times(low, high) => Err((low.to_string(), high.to_string())),
+            Bounds::Offsets(low, high) => Err((low.to_string(), high.to_string())),
+        }
+    }
+}
+
+fn number(value: &Value) -> Option<f64> {
+    value.as_number().filter(|number| number.is_finite())
+}
+
+fn read<'t, T: Deserialize<'t>>(text: &'t str) -> Option<T> {
+    T::deserialize(StrDeserializer::<Error>::new(text)).ok()
+}

@@ -1,0 +1,94 @@
+//! Prepares `[[fault]]` and `[[workload]]` entries for deserialization: names faults and removes disabled entries.
+
+use seedbed_core::base::Phase;
+use seedbed_core::base::collections::Set;
+use serde::Deserialize;
+use serde::de::value::{Error, StrDeserializer};
+use toml::Spanned;
+
+use super::error::Diagnostic;
+use crate::document::{Table, Value};
+
+/// Drops the entries that have `enabled = false`, and the faults that wait for a dropped one and so can never happen.
+/// Faults that have no name get their position in the file, `fault-1`, before any is dropped.
+pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
+    name_faults(root);
+    let mut problems = Vec::new();
+    let mut dropped = Set::new();
+    for list in ["fault", "workload"] {
+        retain(root, list, |entry| {
+            let enabled = match entry.remove("enabled") {
+                None => true,
+                Some(value) => value.get_ref().as_bool().unwrap_or_else(|| {
+                    let found = value.get_ref().type_str();
+                    problems.push(
+                        Diagnostic::error(format!("expected true or false, found a value of type {found}"))
+                            .at(value.span())
+                            .label("expected true, false or { chance = 0.5 }"),
+                    );
+                    true
+                }),
+            };
+            if !enabled && list == "fault" {
+                dropped.extend(text(entry, "name"));
+            }
+            enabled
+        });
+    }
+    loop {
+        let before = dropped.len();
+        retain(root, "fault", |entry| {
+            let waits_for = |key| text(entry, key).is_some_and(|name| dropped.contains(&name));
+            let waits = waits_for("after") || waits_for("while");
+            if waits {
+                dropped.extend(text(entry, "name"));
+            }
+            !waits
+        });
+        if dropped.len() == before {
+            return problems;
+        }
+    }
+}
+
+/// The phases whose workloads the file specifies, also by a disabled entry. An empty list specifies all phases.
+pub(super) fn phases(root: &Table) -> Set<Phase> {
+    match root.get("workload").map(Spanned::get_ref) {
+        None => Set::new(),
+        Some(Value::Array(entries)) if !entries.is_empty() => {
+            entries.iter().filter_map(|entry| phase(entry.get_ref().as_table()?)).collect()
+        }
+        Some(_) => Set::from([Phase::Setup, Phase::Main, Phase::Final]),
+    }
+}
+
+/// The phase of a workload entry, if it is valid.
+pub(super) fn phase(entry: &Table) -> Option<Phase> {
+    match entry.get("phase") {
+        None => Some(Phase::default()),
+        Some(name) => Phase::deserialize(StrDeserializer::<Error>::new(name.get_ref().as_str()?)).ok(),
+    }
+}
+
+fn name_faults(root: &mut Table) {
+    let Some(Value::Array(faults)) = root.get_mut("fault").map(Spanned::get_mut) else { return };
+    for (i, fault) in faults.iter_mut().enumerate() {
+        let span = fault.span();
+        if let Some(fault) = fault.get_mut().as_table_mut()
+            && !fault.contains_key("name")
+        {
+            let name = Value::String(format!("fault-{}", i + 1));
+            fault.insert(Spanned::new(span.clone(), "name".to_owned()), Spanned::new(span, name));
+        }
+    }
+}
+
+/// Keeps the tables of a list that satisfy `keep`. Other values stay for the deserializer to report.
+fn retain(root: &mut Table, list: &str, mut keep: impl FnMut(&mut Table) -> bool) {
+    let Some(Value::Array(entries)) = root.get_mut(list).map(Spanned::get_mut) else { return };
+    entries.retain_mut(|entry| entry.get_mut().as_table_mut().is_none_or(&mut keep));
+}
+
+fn text(entry: &Table, key: &str) -> Option<String> {
+    Some(entry.get(key)?.get_ref().as_str()?.to_owned())
+}

@@ -1,0 +1,164 @@
+//! The diagnostics of a scenario file, and their rendering.
+//!
+//! A [`ScenarioError`] holds every problem that was found and the file that has them, and prints them as rustc does:
+//! title, `path:line:column`, the excerpt with a caret, and help.
+
+use std::fmt;
+use std::ops::Range;
+
+use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
+use annotate_snippets::{AnnotationKind, Group, Level as Style, Origin, Renderer, Snippet};
+pub(super) use seedbed_core::base::{Diagnostic, Level};
+
+use super::source::Source;
+
+/// A position in a file. Lines and columns count from one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Place<'a> {
+    /// The file.
+    pub path: &'a str,
+    /// The line; `None` for the file as a whole.
+    pub line: Option<usize>,
+    /// The character in that line.
+    pub column: Option<usize>,
+}
+
+/// All errors and warnings of a scenario.
+#[derive(Clone, Debug)]
+pub struct ScenarioError {
+    diagnostics: Vec<Diagnostic>,
+    source: Source,
+}
+
+impl ScenarioError {
+    /// Sorts the problems of a file by position, and removes duplicates.
+    pub fn new(source: Source, mut diagnostics: Vec<Diagnostic>) -> ScenarioError {
+        diagnostics.sort_by_key(|diagnostic| diagnostic.span.as_ref().map_or(0, |span| span.start));
+        let mut unique: Vec<Diagnostic> = Vec::with_capacity(diagnostics.len());
+        diagnostics.into_iter().for_each(|diagnostic| {
+            if !unique.contains(&diagnostic) {
+                unique.push(diagnostic);
+            }
+        });
+        ScenarioError { diagnostics: unique, source }
+    }
+
+    /// Whether anything is an error, and not only a warning.
+    pub fn has_errors(&self) -> bool {
+        self.count(Level::Error) > 0
+    }
+
+    /// The number of problems with this severity.
+    pub fn count(&self, level: Level) -> usize {
+        self.diagnostics.iter().filter(|diagnostic| diagnostic.level == level).count()
+    }
+
+    /// The scenario's file.
+    pub fn path(&self) -> &str {
+        self.source.path()
+    }
+
+    /// The position of a problem.
+    pub fn place(&self, diagnostic: &Diagnostic) -> Place<'_> {
+        let Some(span) = &diagnostic.span else { return Place { path: self.path(), line: None, column: None } };
+        let text = self.source.text();
+        let before = &text[..within(text, span).start];
+        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+        Place {
+            path: self.path(),
+            line: Some(before.matches('\n').count() + 1),
+            column: Some(before[line_start..].chars().count() + 1),
+        }
+    }
+
+    /// The problems, in the order of the file.
+    pub fn diagnostics(&self) -> &[Diagnostic] {
+        &self.diagnostics
+    }
+
+    /// All problems as text for a terminal, with or without colour.
+    pub fn render(&self, color: bool) -> String {
+        self.render_within(color, None)
+    }
+
+    /// As [`ScenarioError::render`], with the excerpts trimmed to the columns of a terminal.
+    pub fn render_within(&self, color: bool, columns: Option<usize>) -> String {
+        let renderer = if color { Renderer::styled() } else { Renderer::plain() };
+        let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
+        let reports: Vec<String> =
+            self.diagnostics.iter().map(|diagnostic| renderer.render(&[self.group(diagnostic)])).collect();
+        reports.join("\n\n")
+    }
+
+    fn group<'a>(&'a self, diagnostic: &'a Diagnostic) -> Group<'a> {
+        let level = match diagnostic.level {
+            Level::Error => Style::ERROR,
+            Level::Warning => Style::WARNING,
+        };
+        let group = Group::with_title(level.primary_title(diagnostic.title.as_str()));
+        let group = match &diagnostic.span {
+            Some(span) => {
+                let text = self.source.text();
+                let mut annotation = AnnotationKind::Primary.span(within(text, span));
+                if !diagnostic.label.is_empty() {
+                    annotation = annotation.label(diagnostic.label.as_str());
+                }
+                group.element(Snippet::source(text).path(self.path()).annotation(annotation))
+            }
+            None => group.element(Origin::path(self.path())),
+        };
+        match &diagnostic.help {
+            Some(help) => group.element(Style::HELP.message(help.as_str())),
+            None => group,
+        }
+    }
+}
+
+/// The span, moved to the nearest whole characters of the text.
+fn within(text: &str, span: &Range<usize>) -> Range<usize> {
+    let start = (0..=span.start.min(text.len())).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
+    let end = (span.end..text.len()).find(|&at| text.is_char_boundary(at)).unwrap_or(text.len());
+    start..end.max(start)
+}
+
+impl fmt::Display for ScenarioError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.render(false))
+    }
+}
+
+impl std::error::Error for ScenarioError {}
+
+/// The help text for an unknown name: the probable spelling and the nearest eight of `known`. An empty name lists all
+/// of `known`.
+pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+    /// Longer lists are hard to read.
+    const MAX_LISTED: usize = 8;
+    let mut known: Vec<&str> = known.into_iter().collect();
+    if known.is_empty() {
+        return format!("there are no {what}");
+    }
+    let distance = |known: &str| strsim::damerau_levenshtein(name, known);
+    let nearest = nearest(name, &known);
+    known.sort_unstable();
+    known.dedup();
+    let mut more = String::new();
+    if known.len() > MAX_LISTED && !name.is_empty() {
+        more = format!(" and {} more", known.len() - MAX_LISTED);
+        known.sort_by_key(|known| distance(known));
+        known.truncate(MAX_LISTED);
+    }
+    let names = known.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+    match nearest {
+        Some(nearest) => format!("did you mean `{nearest}`? {what}: {names}{more}"),
+        None => format!("{what}: {names}{more}"),
+    }
+}
+
+/// The known name of which `name` is probably a misspelling.
+pub(super) fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+    // A third of the letters may be wrong: enough for a typo, too few for another word.
+    let allowed = (name.chars().count() / 3).max(1);
+    let distance = |known: &&str| strsim::damerau_levenshtein(name, known);
+    known.iter().copied().min_by_key(distance).filter(|known| distance(known) <= allowed)
+}

@@ -1,0 +1,54 @@
+//! Scenario files: a system, its workloads and its faults.
+//!
+//! A file is parsed once ([`Scenario::parse`]) and planned for each seed ([`Scenario::plan`]): planning makes every
+//! draw and gives a typed [`Plan`]. Errors carry file, line, column and caret.
+
+mod action;
+mod bounds;
+mod budget;
+mod check;
+pub(crate) mod counters;
+mod draw;
+mod entries;
+mod error;
+mod examine;
+pub(crate) mod freeze;
+mod known;
+mod locate;
+pub(crate) mod max_down;
+pub(crate) mod parse;
+mod paths;
+pub(crate) mod plan;
+mod read;
+mod recovery;
+mod renamed;
+pub(crate) mod roster;
+mod rules;
+mod schema;
+mod source;
+pub(crate) mod target;
+mod translate;
+mod warnings;
+
+pub use bounds::{Bounds, Unit};
+pub(crate) use check::{check, check_preconditions};
+pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
+pub use error::{Place, ScenarioError, suggest};
+pub use examine::{Examined, examine};
+pub(crate) use freeze::freeze;
+pub use known::Known;
+pub use max_down::MaxDown;
+pub use parse::Draft;
+pub(crate) use parse::Scenario;
+pub use plan::{
+    Action, DECLARED, Every, Exact, Expect, FaultRule, Frozen, ImagesTable, KNOWN, Panics, Plan, Replay, RunTable,
+    Weighted, What, When, WorkloadTable,
+};
+pub use read::read;
+pub use schema::schema;
+pub use seedbed_core::base::{Diagnostic, Level};
+pub use source::Source;
+pub use target::Targets;
+
+#[cfg(test)]
+mod tests;

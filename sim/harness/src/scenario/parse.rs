@@ -1,0 +1,289 @@
+//! From a text to a [`Plan`].
+//!
+//! The text is parsed once, into a tree in which each key and value has its span. A plan starts from a copy of that
+//! tree: draws are resolved, disabled entries are removed, and the result is deserialized and validated. A file without
+//! draws is planned only once.
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use seedbed_core::base::collections::Set;
+
+use super::draw::{self, Choices};
+use super::error::{Diagnostic, ScenarioError};
+use super::plan::{FaultRule, Plan, WorkloadTable};
+use super::recovery::{Recovery, Suppressed};
+use super::source::Source;
+use super::{entries, locate, paths, rules, translate};
+use crate::document::{self, ErrorKind, ReadError, Table};
+
+/// The parsed text of a scenario, valid or not.
+#[derive(Clone, Debug)]
+pub struct Draft {
+    source: Source,
+    tree: Arc<Table>,
+    /// Why the file could not be read or parsed.
+    problems: Arc<[Diagnostic]>,
+}
+
+/// A draft with one choice for each draw.
+pub(super) struct Sample {
+    /// The plan of the readable parts. It may be invalid if there are problems.
+    pub plan: Option<Plan>,
+    /// All errors.
+    pub problems: Vec<Diagnostic>,
+    /// The parts that the errors made unreadable.
+    pub suppressed: Suppressed,
+    /// The largest number of alternatives of a draw.
+    pub widest: usize,
+}
+
+/// The limit on validation passes. Later alternatives of a longer `one_of` are validated only when a seed draws them.
+pub(super) const MAX_PASSES: usize = 64;
+
+impl Draft {
+    /// Parses a text. [`super::examine()`] reports syntax errors.
+    pub fn new(source: Source) -> Draft {
+        let (tree, problems) = parse(source.text());
+        Draft { source, tree: Arc::new(tree), problems: problems.into() }
+    }
+
+    /// Reads and parses a scenario file. [`super::examine()`] reports an unreadable file.
+    pub fn load(path: &Path) -> Draft {
+        let (source, problems) = Source::read(path);
+        if problems.is_empty() {
+            Draft::new(source)
+        } else {
+            Draft { source, tree: Arc::default(), problems: problems.into() }
+        }
+    }
+
+    /// The name of the system with its span, if it is readable.
+    pub fn system(&self) -> Option<(String, Range<usize>)> {
+        let name = self.tree.get("system")?.get_ref().get("name")?;
+        Some((name.get_ref().as_str()?.to_owned(), name.span()))
+    }
+
+    /// The span of the first string with this value.
+    pub fn place_of(&self, text: &str) -> Option<Range<usize>> {
+        locate::Places::of(&self.tree).find(&(0..usize::MAX), |item| item == locate::Item::Text(text))
+    }
+
+    /// The file.
+    pub fn source(&self) -> &Source {
+        &self.source
+    }
+
+    pub(super) fn error(&self, problems: Vec<Diagnostic>) -> ScenarioError {
+        ScenarioError::new(self.source.clone(), problems)
+    }
+
+    /// Resolves the draws and reads the plan, recovering from each error.
+    pub(super) fn read(&self, choices: Choices) -> Sample {
+        if !self.problems.is_empty() {
+            return Sample {
+                plan: None,
+                problems: self.problems.to_vec(),
+                suppressed: Suppressed::default(),
+                widest: 1,
+            };
+        }
+        let mut tree = Table::clone(&self.tree);
+        let draws = draw::resolve(&mut tree, choices);
+        let mut recovery = Recovery::default();
+        recovery.remove_draws(&mut tree, draws.problems);
+        let phases = entries::phases(&tree);
+        recovery.problems.extend(entries::remove_disabled(&mut tree));
+        let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, phases, ..plan });
+        let Recovery { mut problems, suppressed, .. } = recovery;
+        if let Some(plan) = &plan {
+            problems.extend(
+                rules::problems(plan, &tree, &suppressed).into_iter().filter(|problem| !suppressed.hides(problem)),
+            );
+        }
+        Sample { plan, problems, suppressed, widest: draws.widest }
+    }
+
+    /// The tree of the text, before any draw.
+    pub(super) fn tree(&self) -> &Table {
+        &self.tree
+    }
+
+    /// Locates an error of the table at `span` by its path. Systems read their tables without spans.
+    pub(super) fn in_table(&self, span: Range<usize>, error: &ReadError) -> Diagnostic {
+        let place = locate::table_at(&self.tree, &span).and_then(|table| {
+            let key =
+                paths::key_span(table, &error.path).filter(|_| matches!(*error.kind, ErrorKind::UnknownKey { .. }));
+            // A path into a drawn value leads only as far as the draw.
+            let mut prefixes = (1..=error.path.len()).rev().map(|len| &error.path[..len]);
+            key.or_else(|| prefixes.find_map(|path| paths::value(table, path)).map(toml::Spanned::span))
+        });
+        translate::diagnostic(error).at(place.unwrap_or(span))
+    }
+}
+
+/// The tree of a text, and its syntax errors.
+fn parse(text: &str) -> (Table, Vec<Diagnostic>) {
+    let (tree, errors) = document::parse(text);
+    let mut lines = Set::new();
+    let mut problems: Vec<Diagnostic> = errors.iter().map(translate::syntax).collect();
+    problems.retain(|problem| {
+        let start = problem.span.as_ref().map_or(0, |span| span.start);
+        // Further errors on the same line come from the parser's recovery.
+        lines.insert(text.as_bytes()[..start.min(text.len())].iter().filter(|&&b| b == b'\n').count())
+    });
+    (tree, problems)
+}
+
+/// A well-formed scenario. Cheap to clone and to share among threads.
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    draft: Draft,
+    system: Arc<str>,
+    description: Arc<str>,
+    /// The plan of every seed, if the file has no draws.
+    fixed: Option<Arc<Plan>>,
+    /// How a seed settles the draws.
+    choices: fn(u64) -> Choices,
+}
+
+impl Scenario {
+    /// Parses the text of a scenario. `path` names the file in errors.
+    ///
+    /// # Errors
+    ///
+    /// All errors that do not depend on the seed: invalid TOML, unknown keys, wrong types in any alternative of a draw,
+    /// and contradictory rules. [`validate`](crate::run::validate) validates the names that only the system knows.
+    pub fn parse(path: &str, source: &str) -> Result<Scenario, ScenarioError> {
+        Scenario::of(&Draft::new(Source::new(path, source)))
+    }
+
+    /// Reads a scenario file.
+    ///
+    /// # Errors
+    ///
+    /// As [`Scenario::parse`], and if the file cannot be read.
+    pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {
+        Scenario::of(&Draft::load(path))
+    }
+
+    /// Validates a draft with every alternative of its draws.
+    pub(super) fn of(draft: &Draft) -> Result<Scenario, ScenarioError> {
+        let first = draft.read(Choices::Pass(0));
+        let mut findings = Findings::default();
+        findings.add(first.problems);
+        for pass in 1..first.widest.min(MAX_PASSES) {
+            findings.add(draft.read(Choices::Pass(pass)).problems);
+        }
+        match first.plan {
+            Some(plan) if findings.all.is_empty() => Ok(Scenario::validated(draft, plan)),
+            _ => Err(draft.error(findings.all)),
+        }
+    }
+
+    /// The scenario of a valid draft.
+    pub(super) fn validated(draft: &Draft, plan: Plan) -> Scenario {
+        Scenario {
+            system: plan.system_name().into(),
+            description: plan.description.as_str().into(),
+            fixed: plan.draws.is_empty().then(|| Arc::new(plan)),
+            draft: draft.clone(),
+            choices: Choices::Seed,
+        }
+    }
+
+    /// Makes the draws of a seed. The plan still lacks the system's default workloads: see [`Plan::with_suggested`].
+    ///
+    /// # Errors
+    ///
+    /// If the drawn values contradict each other, such as the separately drawn ends of a range.
+    pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
+        match &self.fixed {
+            Some(plan) => Ok(Plan::clone(plan)),
+            None => {
+                let Sample { plan, problems, .. } = self.draft.read((self.choices)(seed));
+                plan.filter(|_| problems.is_empty()).ok_or_else(|| self.error(problems))
+            }
+        }
+    }
+
+    /// This scenario with its draws pinned to their extremes, which ordinary seeds rarely combine.
+    ///
+    /// Each range gives one of its ends, except that the `every` of a fault is either at its low end or drawn as usual.
+    /// Four kinds of corner take turns from seed to seed: the lowest values, the highest values, the most frequent and
+    /// longest faults, and a random mix. In the first three, all entries are enabled. The text of the scenario does not
+    /// change, so `dst` can repeat a run of a corner only from a [frozen file](crate::run::RunOptions::freeze).
+    #[must_use]
+    pub fn corners(self) -> Scenario {
+        Scenario { choices: Choices::Corner, fixed: None, ..self }
+    }
+
+    /// The name of the system under test.
+    pub fn system(&self) -> &str {
+        &self.system
+    }
+
+    /// The `description` of the file.
+    pub fn description(&self) -> &str {
+        &self.description
+    }
+
+    /// The path of the file, as shown in errors.
+    pub fn path(&self) -> &str {
+        self.draft.source.path()
+    }
+
+    /// The text of the file.
+    pub fn source(&self) -> &str {
+        self.draft.source.text()
+    }
+
+    /// The draft, for [`super::examine()`].
+    pub fn draft(&self) -> &Draft {
+        &self.draft
+    }
+
+    /// Locates an error in the system's parameters.
+    pub fn system_error(&self, plan: &Plan, error: &ReadError) -> ScenarioError {
+        self.error(vec![self.draft.in_table(plan.system.span(), error)])
+    }
+
+    /// Locates an error in the arguments of a workload.
+    pub(crate) fn workload_error(&self, workload: &WorkloadTable, error: &ReadError) -> ScenarioError {
+        self.error(vec![self.draft.in_table(args_span(workload), error)])
+    }
+
+    /// Locates an error in the parameters or arguments of a fault.
+    pub(crate) fn action_error(&self, rule: &FaultRule, error: &ReadError) -> ScenarioError {
+        self.error(vec![self.draft.in_table(rule.what.span(), error)])
+    }
+
+    pub(super) fn error(&self, problems: Vec<Diagnostic>) -> ScenarioError {
+        self.draft.error(problems)
+    }
+}
+
+/// The problems of several samples of a draft. Each span is reported once, because drawn values vary the message.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// The problems so far.
+    pub all: Vec<Diagnostic>,
+}
+
+impl Findings {
+    /// Adds the problems of another sample.
+    pub(super) fn add(&mut self, problems: Vec<Diagnostic>) {
+        let known = |problem: &Diagnostic| match &problem.span {
+            Some(span) => self.all.iter().any(|known| known.span.as_ref() == Some(span)),
+            None => self.all.iter().any(|known| known.title == problem.title),
+        };
+        let new: Vec<Diagnostic> = problems.into_iter().filter(|problem| !known(problem)).collect();
+        self.all.extend(new);
+    }
+}
+
+/// The span of a workload's arguments, or else of its name.
+pub(super) fn args_span(workload: &WorkloadTable) -> Range<usize> {
+    workload.args.as_ref().map_or(workload.name.span(), toml::Spanned::span)
+}

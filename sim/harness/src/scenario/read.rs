@@ -1,0 +1,22 @@
+//! Reads other TOML files with the diagnostics of scenarios: position, caret and help.
+
+use serde::de::DeserializeOwned;
+
+use super::error::ScenarioError;
+use super::source::Source;
+use super::translate;
+use crate::document;
+
+/// Reads the text `source` of the file `path`.
+///
+/// # Errors
+///
+/// If the text is not TOML, or not a `T`.
+pub fn read<T: DeserializeOwned>(path: &str, source: &str) -> Result<T, ScenarioError> {
+    let fail = |problem| ScenarioError::new(Source::new(path, source), vec![problem]);
+    let (tree, errors) = document::parse(source);
+    match errors.first() {
+        Some(error) => Err(fail(translate::syntax(error))),
+        None => document::from_table(&tree).map_err(|error| fail(translate::diagnostic(&error))),
+    }
+}

@@ -1,0 +1,159 @@
+//! Validation of a rule's `do`: weights, targets, and the arguments of each fault and nemesis.
+
+use std::ops::Range;
+
+use seedbed_core::api::net::LinkConfig;
+use seedbed_core::base::Time;
+use seedbed_core::devices::disk::{DiskConfig, DiskPatch};
+use seedbed_core::fault::{Fault, MAX_DRIFT_PPM, MIN_DRIFT_PPM, Nemesis};
+
+use super::Rules;
+use crate::scenario::locate::Item;
+use crate::scenario::plan::{Action, FaultRule, What};
+use crate::scenario::target::{Target, Targets};
+
+impl Rules<'_> {
+    pub(super) fn action(&mut self, rule: &FaultRule) {
+        let span = rule.what.span();
+        if let Action::OneOf(choices) = rule.what.get_ref() {
+            let total = choices.iter().try_fold(0u64, |total, choice| total.checked_add(choice.weight));
+            match total {
+                Some(0) if choices.is_empty() => {
+                    self.report("`one_of` has nothing to choose from", span.clone(), "expected at least one fault", "");
+                }
+                Some(0) => self.report("all weights are zero", span.clone(), "nothing could be drawn", ""),
+                Some(_) => {}
+                None => self.report("the weights are too large", span.clone(), "their sum overflows", ""),
+            }
+        }
+        for what in rule.what.get_ref().all() {
+            for targets in what.targets() {
+                if rule.when.is_none()
+                    && let Some(target) = targets.mentions(&Target::This)
+                {
+                    let help = "`self` is the node that observed the event, or invoked the operation, of `when`";
+                    self.report("`self` without `when`", self.span_of(target, &span), "which node?", help);
+                }
+                if self.plan.frozen.is_none() {
+                    let key = self.places.find(&span, |item| item == Item::Key(what.name()));
+                    self.not_empty(targets, key.unwrap_or_else(|| span.clone()));
+                }
+            }
+            match what {
+                What::Fault(fault) => self.fault(fault, &span),
+                What::Nemesis(nemesis) => self.nemesis(nemesis, rule, &span),
+            }
+        }
+    }
+
+    fn nemesis(&mut self, nemesis: &Nemesis<Targets>, rule: &FaultRule, within: &Range<usize>) {
+        let key = |key| self.places.find(within, |item| item == Item::Key(key)).unwrap_or_else(|| within.clone());
+        if let Some(rest) = nemesis.targets().into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
+            let help = "`rest` is what is left over by the other groups of a partition";
+            let title = format!("`rest` in the fault `{}`", nemesis.name());
+            self.report(title, self.span_of(rest, within), "expected nodes", help);
+        }
+        if rule.lasts.is_some() && !nemesis.takes_time() {
+            let title = format!("`for` with `{}`", nemesis.name());
+            self.report(title, key(nemesis.name()), "it ends after its last node", "leave `for` out");
+        }
+        match nemesis {
+            Nemesis::CrashLoop { up, down, .. } => {
+                for (name, time) in [("up", *up), ("down", *down)] {
+                    if time.nanos() == 0 {
+                        self.report(format!("`{name}` is zero"), key(name), "expected a duration above zero", "");
+                    }
+                    self.within_a_year(name, time, key(name));
+                }
+                let lasts =
+                    rule.lasts.as_ref().map_or(self.plan.run.main, |lasts| lasts.ends().1).min(self.plan.run.main);
+                let (both, help) = (up.nanos().saturating_add(down.nanos()), "let the nodes be up or down for longer");
+                if both > 0 {
+                    self.check_frequency(Time::from_nanos(both), lasts, key("up"), help);
+                }
+            }
+            Nemesis::RollingPowerCycle { down, pause, .. } => {
+                self.within_a_year("down", *down, key("down"));
+                self.within_a_year("pause", *pause, key("pause"));
+            }
+            Nemesis::Swizzle(_) if rule.lasts.is_none() => {
+                let help = "say how long it takes from the first clog to the last release, for example: for = \"4s\"";
+                self.report("`swizzle` without `for`", key("swizzle"), "how long does it take?", help);
+            }
+            _ => {}
+        }
+    }
+
+    fn fault(&mut self, fault: &Fault<Targets>, within: &Range<usize>) {
+        let name = fault.name();
+        let key = |key| self.places.find(within, |item| item == Item::Key(key)).unwrap_or_else(|| within.clone());
+        if let Fault::Partition { groups, .. } = fault {
+            self.partition(groups, key("groups"), within);
+        } else if let Some(rest) = fault.targets().into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
+            let help = "`rest` is what is left over by the other groups of a partition";
+            let title = format!("`rest` in the fault `{name}`");
+            self.report(title, self.span_of(rest, within), "expected nodes", help);
+        }
+        match fault {
+            Fault::Link { set, .. } => {
+                if let Some(problem) = LinkConfig::default().patched(set).problem() {
+                    self.report(problem.title, key(problem.key), problem.expected, "");
+                }
+            }
+            Fault::Disk { set, .. } => {
+                if **set == DiskPatch::default() {
+                    let help = "say what they are like meanwhile, for example: set = { sync_error = 0.1 }";
+                    self.report("`disk` changes nothing", key("set"), "expected a property of a disk", help);
+                } else if let Some(problem) = DiskConfig::default().patched(set).problem() {
+                    self.report(problem.title, key(problem.key), problem.expected, "");
+                }
+            }
+            Fault::BitRot { sectors, files, .. } | Fault::BadSectors { sectors, files, .. } => {
+                if *sectors == 0 {
+                    self.report("`sectors` is zero", key("sectors"), "expected at least 1", "leave it out for one");
+                }
+                if files.is_empty() {
+                    let help = "leave it out for all files, or use * for any characters: \"wal/*\"";
+                    self.report("`files` names no file", key("files"), "expected a path", help);
+                }
+            }
+            Fault::Reconfigure { with, .. } if with.contains_key("name") => {
+                self.report("a node cannot change to another system", key("with"), "not `name`", "");
+            }
+            Fault::Clock { offset, drift_ppm, .. } => {
+                if offset.is_zero() && *drift_ppm == 0 {
+                    self.report("`clock` changes nothing", key("clock"), "expected `offset` or `drift_ppm`", "");
+                } else if !(MIN_DRIFT_PPM..=MAX_DRIFT_PPM).contains(drift_ppm) {
+                    let label = format!("expected {MIN_DRIFT_PPM} to {MAX_DRIFT_PPM} ppm");
+                    let help = "a real clock is off by less than 500; half and twice as fast are the limits here";
+                    self.report(format!("`drift_ppm` is {drift_ppm}"), key("drift_ppm"), label, help);
+                }
+            }
+            Fault::Action { name, .. } if name.is_empty() => {
+                self.report("the action has no name", key("name"), "expected one of the system's actions", "");
+            }
+            Fault::Buggify(points) if points.is_empty() => {
+                let help = "name a failpoint, or use * for any characters: \"kv.*\"";
+                self.report("no failpoint is named", key("buggify"), "expected a name", help);
+            }
+            Fault::SlowCpu { poll, .. } => self.within_a_year("poll", *poll, key("poll")),
+            _ => {}
+        }
+    }
+
+    fn partition(&mut self, groups: &[Targets], key: Range<usize>, within: &Range<usize>) {
+        let (earlier, last) = groups.split_at(groups.len().saturating_sub(1));
+        if groups.len() < 2 && self.plan.frozen.is_none() {
+            let help = "the second may be \"rest\": groups = [[\"primary\"], [\"rest\"]]";
+            self.report("a partition with one side", key, "expected at least two groups", help);
+        }
+        if let Some(rest) = earlier.iter().find_map(|group| group.mentions(&Target::Rest)) {
+            let help = "`rest` is every node that no group before it has";
+            self.report("`rest` before the last group", self.span_of(rest, within), "put it last", help);
+        }
+        if last.iter().any(|group| group.0.contains(&Target::All)) {
+            let help = "write \"rest\" for all that are not in the groups before";
+            self.report("`all` as one side", self.span_of(&Target::All, within), "includes the other sides", help);
+        }
+    }
+}

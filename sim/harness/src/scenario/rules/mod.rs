@@ -1,0 +1,461 @@
+//! Validation of a plan beyond its types, independent of the system: exactly one trigger, non-empty ranges, rules that
+//! can fire.
+
+mod actions;
+
+use std::ops::Range;
+
+use seedbed_core::api::fs::DiskConfig;
+use seedbed_core::api::net::LinkConfig;
+use seedbed_core::base::collections::{Map, Set};
+use seedbed_core::base::{Problem, Time};
+use toml::Spanned;
+
+use super::bounds::Unit;
+use super::counters::{UNAVAILABLE, counted};
+use super::error::{Diagnostic, suggest};
+use super::locate::{Item, Places, key_at, value_at};
+use super::plan::{Every, FaultRule, Plan, When};
+use super::recovery::Suppressed;
+use super::renamed;
+use super::target::{Target, Targets};
+use crate::document::{Table, Value};
+
+/// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same
+/// indexes.
+pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed) -> Vec<Diagnostic> {
+    Places::errors(tree, |places| apply(Rules { plan, tree, places, suppressed, problems: Vec::new() }))
+}
+
+fn apply(mut rules: Rules<'_>) -> Vec<Diagnostic> {
+    rules.integers();
+    rules.system();
+    rules.run();
+    rules.properties();
+    rules.images();
+    rules.workloads();
+    rules.names();
+    rules.expectations();
+    for (index, rule) in rules.plan.faults.iter().enumerate() {
+        rules.trigger(index, rule);
+        rules.times(index, rule);
+        rules.action(rule);
+    }
+    rules.problems
+}
+
+struct Rules<'a> {
+    plan: &'a Plan,
+    tree: &'a Table,
+    places: &'a Places<'a>,
+    suppressed: &'a Suppressed,
+    problems: Vec<Diagnostic>,
+}
+
+/// A fault that happens more often than this in a run leaves no time for anything else.
+const MAX_FIRINGS: u64 = 1_000_000;
+
+const HOUR_NS: u64 = 3600 * 1_000_000_000;
+
+/// A longer time is a mistake, and could overflow the clock.
+const YEAR_NS: u64 = 365 * 24 * HOUR_NS;
+
+/// The longest phase. A busy cluster costs milliseconds of real time for each virtual second, so a longer phase would
+/// not finish.
+const DAY_NS: u64 = 24 * HOUR_NS;
+
+impl Rules<'_> {
+    fn report(&mut self, title: impl Into<String>, span: Range<usize>, label: impl Into<String>, help: &str) {
+        let problem = Diagnostic::error(title).at(span).label(label);
+        self.problems.push(if help.is_empty() { problem } else { problem.help(help) });
+    }
+
+    /// The span of the value at a path of keys, or of its nearest ancestor.
+    fn span(&self, path: &[&str]) -> Range<usize> {
+        let known = (1..=path.len()).rev().find_map(|n| value_at(self.tree, &path[..n]));
+        known.map_or(0..0, Spanned::span)
+    }
+
+    fn span_in_fault(&self, index: usize, key: &str) -> Range<usize> {
+        self.span(&["fault", &index.to_string(), key])
+    }
+
+    /// Integers must fit into TOML's `i64`, so that a frozen file can hold them.
+    fn integers(&mut self) {
+        let mut too_large = Vec::new();
+        for (key, value) in self.tree {
+            // The seed is a `u64`.
+            if key.get_ref() != "frozen" && key.get_ref() != "replay" {
+                large_integers(value, &mut too_large);
+            }
+        }
+        for span in too_large {
+            self.report("the number is too large", span, format!("expected at most {}", i64::MAX), "");
+        }
+    }
+
+    fn system(&mut self) {
+        let expected = "expected the name of a system";
+        match self.plan.system.get_ref().get("name") {
+            Some(toml::Value::String(name)) if !name.is_empty() => {}
+            Some(_) => {
+                self.report("the name of the system is not a name", self.span(&["system", "name"]), expected, "")
+            }
+            None if self.suppressed.system => {}
+            None => self.report(
+                "missing key `name`",
+                self.plan.system.span(),
+                expected,
+                "say which system this is about, for example: name = \"primary_backup\"",
+            ),
+        }
+    }
+
+    /// Bounds must have the unit of their counter, and the counter its present name.
+    fn expectations(&mut self) {
+        let expect = &self.plan.expect;
+        let counters = counted(&[]);
+        for (table, expected) in [("run", &expect.run), ("sweep", &expect.sweep)] {
+            for (name, bounds) in expected {
+                let path = ["expect", table, name];
+                if let Some(error) = renamed::error(name, counters.iter().map(String::as_str)) {
+                    self.problems.push(error.at(key_at(self.tree, &path).unwrap_or(0..0)));
+                } else if name == UNAVAILABLE && bounds.unit != Unit::Milliseconds {
+                    let help = format!("give it a unit: {name} = {{ max = \"800ms\" }}");
+                    self.report(format!("`{name}` is a duration"), self.span(&path), "found a number", &help);
+                } else if name != UNAVAILABLE && bounds.unit != Unit::Count {
+                    self.report(format!("`{name}` is a count"), self.span(&path), "found a duration", "write a number");
+                }
+            }
+        }
+    }
+
+    fn run(&mut self) {
+        let run = &self.plan.run;
+        for (key, time, must_pass) in
+            [("setup", run.setup, false), ("main", run.main, true), ("quiet", run.quiet, true)]
+        {
+            if must_pass && time.nanos() == 0 {
+                self.report(format!("`{key}` is zero"), self.span(&["run", key]), "expected a duration above zero", "");
+            }
+            if time.nanos() > DAY_NS {
+                let help = "a longer phase would not finish: make faults more frequent instead";
+                self.report(
+                    format!("`{key}` is more than a day"),
+                    self.span(&["run", key]),
+                    "expected at most 24h",
+                    help,
+                );
+            }
+        }
+        for (key, time) in [("cpu_poll", run.cpu_poll), ("wake_jitter", run.wake_jitter)] {
+            self.within_a_year(key, time, self.span(&["run", key]));
+        }
+        if run.zones == 0 {
+            self.report("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");
+        }
+        for (key, budget, expected) in [
+            ("check_budget", run.check_budget, "expected at least 1 step"),
+            ("event_budget", run.event_budget, "expected at least 1 event"),
+        ] {
+            if budget == 0 {
+                self.report(
+                    format!("`{key}` is zero"),
+                    self.span(&["run", key]),
+                    expected,
+                    "leave it out for the default",
+                );
+            }
+        }
+    }
+
+    fn within_a_year(&mut self, key: &str, time: Time, span: Range<usize>) {
+        if time.nanos() > YEAR_NS {
+            self.report(format!("`{key}` is more than a year"), span, "expected less", "");
+        }
+    }
+
+    fn properties(&mut self) {
+        for (table, problem) in [("network", self.plan.network.get_ref().problem()), ("disk", self.plan.disk.problem())]
+        {
+            if let Some(Problem { key, title, expected }) = problem {
+                self.report(title, self.span(&[table, key]), expected, "");
+            }
+        }
+        if let Some(Problem { key, title, expected }) =
+            LinkConfig::default().patched(&self.plan.network.get_ref().quiet).problem()
+        {
+            self.report(title, self.span(&["network", "quiet", key]), expected, "");
+        }
+        if let Some(Problem { key, title, expected }) = DiskConfig::default().patched(&self.plan.disk.quiet).problem() {
+            self.report(title, self.span(&["disk", "quiet", key]), expected, "");
+        }
+    }
+
+    fn images(&mut self) {
+        let Some(images) = &self.plan.images else { return };
+        if images.every == 0 {
+            self.report("`every` is zero", self.span(&["images", "every"]), "expected at least 1", "");
+        }
+        if !(u64::from(images.states.is_none())..=1000).contains(&images.count) {
+            let (title, expected) = (format!("`count` is {}", images.count), "expected 1 to 1000, or 0 with `states`");
+            self.report(title, self.span(&["images", "count"]), expected, "");
+        }
+        if images.count == 0 && images.every > 1 {
+            let help = "it selects the moments of drawn images, and `states` visits all points";
+            self.report("`every` has no effect", self.span(&["images", "every"]), "`count` is 0", help);
+        }
+        if let Some(states) = images.states.filter(|states| !(1..=100_000).contains(states)) {
+            self.report(format!("`states` is {states}"), self.span(&["images", "states"]), "expected 1 to 100000", "");
+        }
+        if images.of.is_some() == images.role.is_some() {
+            let found = if images.of.is_some() { "both `of` and `role`" } else { "neither `of` nor `role`" };
+            let help = "`of` names a check that opens the images; `role` names the nodes to restart on them";
+            self.report(format!("[images] has {found}"), self.span(&["images", "role"]), "expected one of them", help);
+        }
+    }
+
+    fn workloads(&mut self) {
+        for workload in &self.plan.workloads {
+            if let Some(on) = &workload.on {
+                self.fixed(on.get_ref(), on.span());
+                self.not_empty(on.get_ref(), on.span());
+            }
+        }
+    }
+
+    /// Checks targets that must not be drawn: the clients of a workload, and the nodes of a trigger.
+    fn fixed(&mut self, targets: &Targets, within: Range<usize>) {
+        for target in &targets.0 {
+            let moves =
+                |part: &&Target| matches!(part, Target::Rest | Target::This | Target::Group(_) | Target::Random { .. });
+            if target.parts().iter().any(moves) {
+                let span = self.span_of(target, &within);
+                self.report(format!("`{target}` is not allowed here"), span, "expected nodes or roles", "");
+            }
+        }
+    }
+
+    fn not_empty(&mut self, targets: &Targets, span: Range<usize>) {
+        if targets.0.is_empty() {
+            self.report("no target is given", span, "expected at least one", "");
+        }
+    }
+
+    fn span_of(&self, target: &Target, within: &Range<usize>) -> Range<usize> {
+        self.places.of_target(target, within)
+    }
+
+    /// Checks that names are unique, and that `after` and `while` refer to other faults.
+    fn names(&mut self) {
+        let mut rules: Map<&str, &FaultRule> = Map::new();
+        for rule in &self.plan.faults {
+            let Some(name) = &rule.name else { continue };
+            if rules.insert(name.get_ref(), rule).is_some() {
+                let help = "give each fault a name of its own; one without a name has its position, such as `fault-1`";
+                self.report(format!("a second fault named `{name}`"), name.span(), "this name is taken", help);
+            }
+        }
+        for rule in &self.plan.faults {
+            let (Some(name), Some(after)) = (&rule.name, &rule.after) else { continue };
+            let others = rules.keys().copied().filter(|known| known != name.get_ref());
+            if after == name {
+                self.report("a fault waits for itself", after.span(), "expected the name of another fault", "");
+            } else if !rules.contains_key(after.get_ref().as_str()) {
+                if self.suppressed.names {
+                    continue;
+                }
+                let help = suggest(after.get_ref(), "other faults", others);
+                self.report(format!("no fault is named `{after}`"), after.span(), "not a fault of this file", &help);
+            } else if in_cycle(name.get_ref(), after.get_ref(), &rules) {
+                let help = "let one of them begin with `at`, `every` or `when`";
+                self.report("faults wait for each other", after.span(), "this leads back here", help);
+            }
+        }
+        for rule in &self.plan.faults {
+            let (Some(name), Some(during)) = (&rule.name, &rule.during) else { continue };
+            let other = rules.get(during.get_ref().as_str());
+            if during == name {
+                self.report("a fault waits for itself", during.span(), "expected the name of another fault", "");
+            } else if let Some(other) = other {
+                if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
+                    let title = format!("`{during}` is never active: it has no duration");
+                    self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
+                } else if in_cycle(name.get_ref(), during.get_ref(), &rules) {
+                    let help = "let one of them begin without the others";
+                    self.report("faults wait for each other", during.span(), "this leads back here", help);
+                }
+            } else if !self.suppressed.names {
+                let others = rules.keys().copied().filter(|known| known != name.get_ref());
+                let help = suggest(during.get_ref(), "other faults", others);
+                self.report(format!("no fault is named `{during}`"), during.span(), "not a fault of this file", &help);
+            }
+        }
+    }
+
+    fn trigger(&mut self, index: usize, rule: &FaultRule) {
+        let keys = [
+            ("at", rule.at.is_some()),
+            ("every", rule.every.is_some()),
+            ("when", rule.when.is_some()),
+            ("after", rule.after.is_some()),
+            ("exact", rule.exact.is_some()),
+        ];
+        let given: Vec<&str> = keys.iter().filter(|(_, given)| *given).map(|(key, _)| *key).collect();
+        let place = index.to_string();
+        match given[..] {
+            [] if self.suppressed.trigger(&self.span(&["fault", &place])) => {}
+            [] => self.report(
+                "the fault has no trigger",
+                self.span(&["fault", &place]),
+                "expected one of `at`, `every`, `when`, `after`",
+                "say when it happens, for example: at = \"5s\"",
+            ),
+            [_] => {}
+            [first, second, ..] => {
+                let span =
+                    key_at(self.tree, &["fault", &place, second]).unwrap_or_else(|| self.span_in_fault(index, second));
+                let title = format!("the fault has two triggers, `{first}` and `{second}`");
+                self.report(title, span, "expected only one", "write a [[fault]] for each");
+            }
+        }
+        if rule.exact.is_some() && self.plan.frozen.is_none() && !self.suppressed.frozen {
+            let help = "use `at`, or freeze a run: a frozen file has a table [frozen]";
+            self.report("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
+        }
+        if let Some(when) = &rule.when {
+            self.when(when);
+        }
+    }
+
+    fn when(&mut self, spanned: &Spanned<When>) {
+        let (when, span) = (spanned.get_ref(), spanned.span());
+        let key = |name| self.places.find(&span, |item| item == Item::Key(name)).unwrap_or_else(|| span.clone());
+        match (&when.event, &when.op) {
+            (None, None) => {
+                let help = "name an event or an operation, for example: when = { event = \"pb.became_primary\" }";
+                self.report("`when` waits for nothing", span.clone(), "expected `event` or `op`", help);
+            }
+            (Some(_), Some(_)) => {
+                let help = "write a [[fault]] for each";
+                self.report("`when` waits for two things", key("op"), "expected `event` or `op`, not both", help);
+            }
+            (None, Some(_)) if !when.fields.is_empty() => {
+                self.report(
+                    "only events have fields",
+                    key("where"),
+                    "not with `op`",
+                    "leave it out, or wait for an event",
+                );
+            }
+            _ => {}
+        }
+        if when.nth == Some(0) {
+            self.report("`nth` counts from one", key("nth"), "expected at least 1", "");
+        }
+        if let Some(node) = &when.node {
+            self.fixed(node, span.clone());
+            self.not_empty(node, key("node"));
+        }
+    }
+
+    fn times(&mut self, index: usize, rule: &FaultRule) {
+        // If the length of the main phase is drawn, a late fault may happen in some runs and not in others.
+        let drawn = self.plan.draws.iter().any(|(path, _)| path == "run" || path.starts_with("run.main"));
+        let main = if drawn || self.suppressed.main { Time::from_nanos(u64::MAX) } else { self.plan.run.main };
+        let never = |time: Time| format!("{time} is not before the end of the main phase, which lasts {main}");
+        if let Some(at) = &rule.at {
+            let time = Time::from_nanos(at.get_ref().nanos().saturating_add(rule.delay.nanos()));
+            if time >= main {
+                let help = "times count from the beginning of the main phase; make `main` in [run] longer";
+                self.report("the fault would never happen", at.span(), never(time), help);
+            }
+        } else if rule.delay >= main {
+            let span = self.span_in_fault(index, "delay");
+            self.report("the fault would never happen", span, never(rule.delay), "");
+        }
+        if let Some(every) = &rule.every {
+            self.every(rule, every, main);
+        }
+        if let Some(lasts) = &rule.lasts {
+            let span = self.span_in_fault(index, "for");
+            let (_, high) = self.ordered("for", lasts, span.clone());
+            self.within_a_year("for", high, span);
+        }
+        let span = self.span_in_fault(index, "times");
+        match rule.times {
+            Some(0) => {
+                let help = "leave the fault out, or give it enabled = false";
+                self.report("`times` is zero", span, "expected at least 1", help);
+            }
+            Some(_) if rule.at.is_some() || rule.exact.is_some() => {
+                let help = "use `every` for a fault that comes again";
+                self.report("`times` with a fault that happens once", span, "not with `at`", help);
+            }
+            _ => {}
+        }
+    }
+
+    fn every(&mut self, rule: &FaultRule, every: &Spanned<Every>, main: Time) {
+        let (low, high) = self.ordered("every", every.get_ref(), every.span());
+        let is_limited = rule.times.is_some_and(|times| times <= MAX_FIRINGS);
+        if high.nanos() == 0 {
+            self.report("`every` is zero", every.span(), "expected a duration above zero", "");
+        } else if low >= main {
+            let label = format!("{low} is not before the end of the main phase, which lasts {main}");
+            self.report("the fault would never happen", every.span(), label, "");
+        } else if !is_limited {
+            self.check_frequency(
+                high,
+                self.plan.run.main,
+                every.span(),
+                "make the time longer, or limit the fault with `times`",
+            );
+        }
+    }
+
+    /// Rejects a fault that would fire too often in `within`.
+    fn check_frequency(&mut self, every: Time, within: Time, span: Range<usize>, help: &str) {
+        if within.nanos() / every.nanos().max(1) > MAX_FIRINGS {
+            let label = format!("more than {MAX_FIRINGS} times in {within}");
+            self.report("the fault would fire too often", span, label, help);
+        }
+    }
+
+    /// Checks that a range is not empty, and returns its ends.
+    fn ordered(&mut self, key: &str, every: &Every, span: Range<usize>) -> (Time, Time) {
+        let (low, high) = every.ends();
+        if low > high {
+            let title = format!("the range of `{key}` is empty: {low} is above {high}");
+            self.report(title, span, "expected [lowest, highest]", "");
+        }
+        (low, high)
+    }
+}
+
+fn large_integers(value: &Spanned<Value>, found: &mut Vec<Range<usize>>) {
+    match value.get_ref() {
+        Value::Integer(integer) if i64::try_from(*integer).is_err() => {
+            found.push(value.span());
+        }
+        Value::Array(array) => array.iter().for_each(|value| large_integers(value, found)),
+        Value::Table(table) => table.values().for_each(|value| large_integers(value, found)),
+        _ => {}
+    }
+}
+
+/// Whether the chain of `after` and `while` from `first` leads back to the fault `name`.
+fn in_cycle(name: &str, first: &str, rules: &Map<&str, &FaultRule>) -> bool {
+    let (mut seen, mut ahead) = (Set::new(), vec![first]);
+    while let Some(at) = ahead.pop() {
+        if at == name {
+            return true;
+        }
+        if seen.insert(at)
+            && let Some(rule) = rules.get(at)
+        {
+            ahead.extend([&rule.after, &rule.during].into_iter().flatten().map(|other| other.get_ref().as_str()));
+        }
+    }
+    false
+}

@@ -1,0 +1,58 @@
+//! Turns the errors of the parser and the deserializer into diagnostics with a label and a help text.
+
+use super::error::{Diagnostic, suggest};
+use super::renamed;
+use crate::document::{ErrorKind, ReadError, SyntaxError};
+
+/// The diagnostic for a text that is not TOML.
+pub(super) fn syntax(error: &SyntaxError) -> Diagnostic {
+    Diagnostic::error(format!("not valid TOML: {error}")).at(error.span())
+}
+
+/// The diagnostic for a value that does not fit its type.
+pub(super) fn diagnostic(error: &ReadError) -> Diagnostic {
+    let diagnostic = Diagnostic::error(error.kind.to_string()).at(error.span.clone().unwrap_or(0..0));
+    match &*error.kind {
+        ErrorKind::UnknownKey { name, known } => match renamed::error(name, known.iter().copied()) {
+            Some(renamed) => Diagnostic { span: diagnostic.span, ..renamed },
+            None => {
+                diagnostic.label("not a key of this table").help(suggest(name, "its keys", valid_keys(error, known)))
+            }
+        },
+        ErrorKind::UnknownVariant { name, known } => {
+            let is_latency = known.contains(&"log_normal");
+            let example = if is_latency { ", in a table such as { constant = \"5ms\" }" } else { "" };
+            diagnostic
+                .label("not one of the choices")
+                .help(suggest(name, "expected one of", known.iter().copied()) + example)
+        }
+        ErrorKind::MissingKey(name) => missing_key(diagnostic, name),
+        ErrorKind::Mismatch { expected, .. } => diagnostic.label(format!("expected {expected}")),
+        ErrorKind::TableForArray => {
+            diagnostic.label("expected an array").help("a list of tables has double brackets, such as [[fault]]")
+        }
+        ErrorKind::NotOneKey => diagnostic.label("exactly one key says which kind it is"),
+        ErrorKind::BareVariant => diagnostic
+            .label("a bare name")
+            .help("write it as a table with one key and its value, such as { constant = \"5ms\" }"),
+        ErrorKind::Custom(custom) => Diagnostic { span: diagnostic.span, ..custom.clone() },
+    }
+}
+
+/// The keys of the table with the unknown key. Serde does not know `enabled`, which is removed from entries before.
+pub(super) fn valid_keys(error: &ReadError, fields: &[&'static str]) -> Vec<&'static str> {
+    let is_entry = matches!(super::paths::keys(&error.path)[..], ["fault" | "workload", "", _]);
+    fields.iter().copied().chain(is_entry.then_some("enabled")).collect()
+}
+
+fn missing_key(diagnostic: Diagnostic, name: &str) -> Diagnostic {
+    match name {
+        "system" => diagnostic
+            .label("expected a table `[system]`")
+            .help("say which system this is about: [system], and below it name = \"primary_backup\""),
+        "do" => diagnostic
+            .label("this fault does not say what happens")
+            .help("add what happens, for example: do = { crash = \"primary\" }"),
+        _ => diagnostic.label(format!("expected `{name} = ...` in this table")),
+    }
+}

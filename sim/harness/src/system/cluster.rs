@@ -1,0 +1,83 @@
+//! The nodes that a system creates for its parameters.
+
+use seedbed_core::base::{Diagnostic, NodeSpec};
+
+/// The maximum size of a cluster. Each ordered pair of nodes has a link of about 300 bytes, so more nodes would exceed
+/// a run's memory.
+pub(super) const MAX_NODES: usize = 2_000;
+
+/// The nodes of a cluster, in order: at most 2,000.
+///
+/// ```
+/// use seedbed::Cluster;
+///
+/// let mut cluster = Cluster::default();
+/// cluster.nodes("worker", 2).group("shard-1", "shard", 3).group("shard-2", "shard", 3);
+/// assert_eq!(cluster.list()[0].name, "worker-0");
+/// assert_eq!(cluster.list()[0].group, "worker");
+/// assert_eq!(cluster.list()[2].name, "shard-1-0");
+/// assert_eq!(cluster.list()[2].role, "shard");
+/// ```
+#[derive(Clone, Debug, Default)]
+pub struct Cluster {
+    pub(super) nodes: Vec<NodeSpec>,
+    pub(super) operators: Option<usize>,
+    /// The number of requested nodes, which may exceed the maximum.
+    pub(super) asked: usize,
+    /// Why the parameters are invalid.
+    pub(super) refused: Option<Diagnostic>,
+}
+
+impl Cluster {
+    /// Adds `count` nodes of a role, named `role-0`, `role-1` and so on, to the group of the role's name.
+    pub fn nodes(&mut self, role: &str, count: usize) -> &mut Self {
+        self.group(role, role, count)
+    }
+
+    /// Adds `count` nodes of a role to a group, named `group-0`, `group-1` and so on. The group is created if it is
+    /// new.
+    pub fn group(&mut self, group: &str, role: &str, count: usize) -> &mut Self {
+        let first = self.nodes.iter().filter(|node| node.group == group).count();
+        self.asked = self.asked.saturating_add(count);
+        // A cluster that is too large is an error of the scenario, and need not be built.
+        let count = count.min((MAX_NODES + 1).saturating_sub(self.nodes.len()));
+        self.nodes.extend((first..first + count).map(|i| NodeSpec {
+            name: format!("{group}-{i}"),
+            role: role.to_owned(),
+            group: group.to_owned(),
+        }));
+        self
+    }
+
+    /// Sets the number of operators, named `operator-0` and so on. A system with actions has one by default.
+    pub fn operators(&mut self, count: usize) -> &mut Self {
+        self.operators = Some(count);
+        self
+    }
+
+    /// Rejects a combination of parameters: the scenario is an error, with this diagnostic. Use schema bounds for
+    /// single parameters. [`Diagnostic::key`] puts the caret on a parameter.
+    ///
+    /// ```
+    /// use seedbed::Cluster;
+    /// use seedbed::scenario::Diagnostic;
+    ///
+    /// fn build(servers: usize, quorum: usize, cluster: &mut Cluster) {
+    ///     cluster.nodes("server", servers);
+    ///     if quorum > servers {
+    ///         let problem = Diagnostic::error(format!("a quorum of {quorum} needs more than {servers} servers"));
+    ///         cluster.refuse(problem.key("quorum").help("raise `servers`"));
+    ///     }
+    /// }
+    /// # build(3, 5, &mut Cluster::default());
+    /// ```
+    pub fn refuse(&mut self, problem: Diagnostic) -> &mut Self {
+        self.refused.get_or_insert(problem);
+        self
+    }
+
+    /// All nodes.
+    pub fn list(&self) -> &[NodeSpec] {
+        &self.nodes
+    }
+}

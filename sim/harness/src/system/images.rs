@@ -1,0 +1,26 @@
+//! Type-erased [`ImageCheck`]s.
+
+use std::pin::Pin;
+use std::rc::Rc;
+
+use seedbed_core::api::event::{Folds, On, Scope};
+use seedbed_core::base::Violation;
+use seedbed_core::check::ImageCheck;
+
+/// Opens a crash image, with the state of the fold and the parameters at the time of the image.
+pub(crate) type Opener = Rc<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), Violation>>>>>;
+
+/// Captures the current state as an [`Opener`], for a node with these parameters.
+pub(crate) type Snapshot<P> = Box<dyn Fn(P) -> Opener>;
+
+/// Subscribes a check to the events of the run.
+pub(super) type InstallImageCheck<P> = fn() -> Snapshot<Rc<P>>;
+
+pub(super) fn install<P: 'static, C: ImageCheck<P>>() -> Snapshot<Rc<P>> {
+    let folds = Folds::<C>::new(Scope::System);
+    C::subscribe(&mut On::new(folds.clone(), C::NAME));
+    Box::new(move |params| {
+        let fold = folds.each(C::clone).remove(0);
+        Rc::new(move || Box::pin(fold.clone().open(params.clone())))
+    })
+}

@@ -1,0 +1,284 @@
+//! Type-erased systems, and their instances with the parameters of a run.
+
+use std::rc::Rc;
+
+use schemars::{Schema, SchemaGenerator};
+use seedbed_core::base::Diagnostic;
+use seedbed_core::kernel::BoxFuture;
+use seedbed_core::world::RoleMain;
+
+use super::images::Snapshot;
+use super::manifest::{Manifest, NamedCheck, Task};
+use super::read::read;
+use super::shared::{NamedSelector, Protections};
+use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, names};
+use crate::metric::Measures;
+
+/// A type-erased [`System`], as the tools use it. The trait is sealed.
+pub trait DynSystem: sealed::Sealed + Send + Sync {
+    /// The static description of the system.
+    fn description(&self) -> Description;
+
+    /// The system's settings, with types, defaults and documentation.
+    fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas;
+
+    /// See [`System::for_scenario`].
+    #[doc(hidden)]
+    fn declared_by(&self, text: &str) -> Option<Box<dyn DynSystem>>;
+
+    /// Reads parameters and builds the cluster.
+    #[doc(hidden)]
+    fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError>;
+}
+
+mod sealed {
+    pub trait Sealed {}
+    impl<S: super::System> Sealed for S {}
+    pub trait SealedInstance {}
+    impl<S: super::System> SealedInstance for super::Typed<S> {}
+}
+
+/// The settings of a system, as JSON schemas.
+#[derive(Clone, Debug)]
+pub struct Schemas {
+    /// The keys of `[system]`.
+    pub params: Schema,
+    /// The arguments of each workload.
+    pub workloads: Vec<(String, Schema)>,
+    /// The arguments of each action.
+    pub actions: Vec<(String, Schema)>,
+}
+
+/// A system with the parameters of one run, for tools.
+#[doc(hidden)]
+pub trait Instance: sealed::SealedInstance {
+    /// The nodes, in order.
+    fn nodes(&self) -> Vec<NodeSpec>;
+    /// All parameters, with their defaults. Empty if they cannot be written as TOML.
+    fn params(&self) -> toml::Table;
+    /// The role of the client nodes.
+    fn client_role(&self) -> Option<String>;
+    /// The code of a role, with the instance's parameters or with some of them replaced.
+    #[doc(hidden)]
+    fn boot(&self, role: &str, with: Option<&toml::Table>) -> Result<Option<RoleMain>, ReadError>;
+    #[doc(hidden)]
+    fn workload(&self, name: &str, client: ClientSlot, args: toml::Table) -> Result<Option<BoxFuture>, ReadError>;
+    /// `None` if there is no such action.
+    #[doc(hidden)]
+    fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, ReadError>;
+    /// All arguments of a workload, with the defaults of those that `args` leaves out.
+    ///
+    /// # Errors
+    ///
+    /// If the workload cannot start with these arguments.
+    fn workload_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError>;
+    /// As [`Instance::workload_args`], for an action.
+    fn action_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError>;
+    /// Checks the [preconditions](Manifest::precondition) of a workload or an action that runs on so many clients.
+    fn admits(&self, name: &str, clients: usize, args: &toml::Table) -> Result<(), ReadError>;
+    #[doc(hidden)]
+    fn install_selectors(&self) -> Vec<NamedSelector>;
+    #[doc(hidden)]
+    fn install_protected(&self) -> Vec<Protections>;
+    #[doc(hidden)]
+    fn install_invariants(&self);
+    /// The snapshot takes the parameters that faults have replaced.
+    #[doc(hidden)]
+    fn install_image_check(self: Rc<Self>, name: &str) -> Option<Snapshot<toml::Table>>;
+    #[doc(hidden)]
+    fn install_measures(&self) -> Measures;
+    #[doc(hidden)]
+    fn checks(&self) -> Vec<NamedCheck>;
+}
+
+/// The client that a workload runs on.
+#[doc(hidden)]
+pub struct ClientSlot {
+    pub(crate) index: usize,
+    pub(crate) count: usize,
+    pub(crate) stop: Rc<std::cell::Cell<bool>>,
+}
+
+impl<S: System> DynSystem for S {
+    fn description(&self) -> Description {
+        let description = Manifest::of(self).shared.description;
+        Description { buggify: description.failpoints(), ..description }
+    }
+
+    fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas {
+        let manifest = Manifest::of(self);
+        let mut of = |tasks: &[Task<S::Params>]| {
+            tasks.iter().map(|task| (task.name.clone(), (task.args_schema)(generator))).collect()
+        };
+        let (workloads, actions) = (of(&manifest.workloads), of(&manifest.actions));
+        Schemas { params: generator.subschema_for::<S::Params>(), workloads, actions }
+    }
+
+    fn declared_by(&self, text: &str) -> Option<Box<dyn DynSystem>> {
+        Some(Box::new(self.for_scenario(text)?))
+    }
+
+    fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError> {
+        let typed: S::Params = read(params.clone())?;
+        let mut cluster = Cluster::default();
+        self.build(&typed, &mut cluster);
+        let manifest = Manifest::of(self);
+        if !manifest.actions.is_empty() {
+            cluster.nodes(OPERATOR, cluster.operators.unwrap_or(1));
+        }
+        let refused = cluster.refused.take();
+        let bad_names = || names::problem(&cluster, &manifest.shared.description).map(Diagnostic::error);
+        if let Some(problem) = refused.or_else(bad_names) {
+            return Err(problem.into());
+        }
+        Ok(Box::new(Typed::<S> { manifest, params, typed: Rc::new(typed), cluster }))
+    }
+}
+
+struct Typed<S: System> {
+    manifest: Manifest<S>,
+    params: toml::Table,
+    typed: Rc<S::Params>,
+    cluster: Cluster,
+}
+
+impl<S: System> Typed<S> {
+    fn params_with(&self, with: Option<&toml::Table>) -> Result<Rc<S::Params>, ReadError> {
+        let Some(with) = with.filter(|with| !with.is_empty()) else { return Ok(self.typed.clone()) };
+        let mut table = self.params.clone();
+        overlay(&mut table, with);
+        Ok(Rc::new(read(table)?))
+    }
+}
+
+impl<S: System> Instance for Typed<S> {
+    fn nodes(&self) -> Vec<NodeSpec> {
+        self.cluster.nodes.clone()
+    }
+
+    fn params(&self) -> toml::Table {
+        toml::Table::try_from(&*self.typed).unwrap_or_default()
+    }
+
+    fn client_role(&self) -> Option<String> {
+        self.manifest.client_role.clone()
+    }
+
+    fn boot(&self, role: &str, with: Option<&toml::Table>) -> Result<Option<RoleMain>, ReadError> {
+        let params = self.params_with(with)?;
+        Ok(self.manifest.roles.iter().find(|known| known.name == role).map(|known| {
+            let boot = known.boot.clone();
+            Rc::new(move || boot(params.clone())) as RoleMain
+        }))
+    }
+
+    fn workload(&self, name: &str, client: ClientSlot, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
+        let ClientSlot { index, count, stop } = client;
+        let client = Client { params: self.typed.clone(), index, count, stop };
+        start(&self.manifest.workloads, name, client, args)
+    }
+
+    fn workload_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError> {
+        complete_args(&self.manifest.workloads, name, args)
+    }
+
+    fn action_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError> {
+        complete_args(&self.manifest.actions, name, args)
+    }
+
+    fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
+        let client = Client { params: self.typed.clone(), index: 0, count: 1, stop: Rc::default() };
+        start(&self.manifest.actions, name, client, args)
+    }
+
+    fn admits(&self, name: &str, clients: usize, args: &toml::Table) -> Result<(), ReadError> {
+        let mut of_task = self.manifest.preconditions.iter().filter(|(task, _)| task == name);
+        of_task.try_for_each(|(_, holds)| {
+            holds(&Client { params: self.typed.clone(), index: 0, count: clients, stop: Rc::default() }, args.clone())
+        })
+    }
+
+    fn install_selectors(&self) -> Vec<NamedSelector> {
+        self.manifest.shared.selectors.iter().map(|install| install()).collect()
+    }
+
+    fn install_protected(&self) -> Vec<Protections> {
+        self.manifest.shared.protected.iter().map(|install| install()).collect()
+    }
+
+    fn install_invariants(&self) {
+        self.manifest.shared.invariants.iter().for_each(|install| install());
+    }
+
+    fn install_image_check(self: Rc<Self>, name: &str) -> Option<Snapshot<toml::Table>> {
+        let (_, install) = self.manifest.image_checks.iter().find(|(known, _)| *known == name)?;
+        let snapshot = install();
+        Some(Box::new(move |with| {
+            snapshot(self.params_with(Some(&with)).expect("the parameters of faults are validated"))
+        }))
+    }
+
+    fn install_measures(&self) -> Measures {
+        let spans = self.manifest.shared.consistencies.iter().map(|install| install()).collect();
+        let recoveries = self.manifest.recoveries.iter().map(|(kind, install)| (*kind, install())).collect();
+        Measures::new(spans, recoveries, &self.manifest.work, &self.manifest.shares)
+    }
+
+    fn checks(&self) -> Vec<NamedCheck> {
+        self.manifest.checks.clone()
+    }
+}
+
+/// Checks the parameters that result if a fault replaces some of `params` by those of `with`.
+pub(crate) fn check_replaced(
+    system: &dyn DynSystem,
+    mut params: toml::Table,
+    with: &toml::Table,
+) -> Result<(), ReadError> {
+    overlay(&mut params, with);
+    system.instantiate(params).map(drop)
+}
+
+/// Merges `with` into `table`, recursively.
+fn overlay(table: &mut toml::Table, with: &toml::Table) {
+    for (key, value) in with {
+        match (table.get_mut(key), value) {
+            (Some(toml::Value::Table(inner)), toml::Value::Table(with)) => overlay(inner, with),
+            _ => {
+                table.insert(key.clone(), value.clone());
+            }
+        }
+    }
+}
+
+/// `None` if there is no task of that name.
+fn start<P>(
+    tasks: &[Task<P>],
+    name: &str,
+    client: Client<P>,
+    args: toml::Table,
+) -> Result<Option<BoxFuture>, ReadError> {
+    tasks.iter().find(|task| task.name == name).map(|task| (task.start)(client, args)).transpose()
+}
+
+fn complete_args<P>(tasks: &[Task<P>], name: &str, args: toml::Table) -> Result<toml::Table, ReadError> {
+    match tasks.iter().find(|task| task.name == name) {
+        Some(task) => (task.complete_args)(args),
+        None => Ok(args),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overlay_changes_what_it_names_and_no_more() {
+        let read = |text: &str| text.parse::<toml::Table>().expect("it is TOML");
+        let mut table = read("a = 1\nlist = [1, 2]\n[raft]\ntick = \"20ms\"\npre_vote = true\n");
+        overlay(&mut table, &read("b = 2\nlist = [3]\n[raft]\npre_vote = false\n"));
+        assert_eq!(table, read("a = 1\nb = 2\nlist = [3]\n[raft]\ntick = \"20ms\"\npre_vote = false\n"));
+        overlay(&mut table, &read("raft = 5\n"));
+        assert_eq!(table["raft"].as_integer(), Some(5), "what is no table is replaced as a whole");
+    }
+}

@@ -1,0 +1,371 @@
+//! The manifest: the declarations of a system.
+
+use std::future::Future;
+use std::rc::Rc;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use seedbed_core::api::event::{Event, Scope};
+use seedbed_core::api::history::Op;
+use seedbed_core::base::{Diagnostic, Phase};
+use seedbed_core::check::{Check, Finished, ImageCheck, Invariant, Verdict};
+use seedbed_core::kernel::BoxFuture;
+use seedbed_linux::program::Executable;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::description::Suggested;
+use super::images::{self, InstallImageCheck};
+use super::planted::{Planted, PlantedInfo};
+use super::read::{complete, deserialize};
+use super::shared::{Install, PerGroup, Shared};
+use super::{Client, OPERATOR, Protect, ReadError, Selector, System};
+use crate::metric::{self, Consistency, Outcomes};
+
+/// The code of a role.
+pub(super) struct Role<P> {
+    pub name: String,
+    pub boot: Rc<dyn Fn(Rc<P>) -> BoxFuture>,
+}
+
+/// A workload or an action, which a scenario starts by name.
+pub(super) struct Task<P> {
+    pub name: String,
+    pub start: StartTask<P>,
+    /// Reads the arguments without starting the task, and adds the defaults.
+    pub complete_args: fn(toml::Table) -> Result<toml::Table, ReadError>,
+    /// The schema of the arguments.
+    pub args_schema: fn(&mut SchemaGenerator) -> Schema,
+}
+
+type StartTask<P> = Rc<dyn Fn(Client<P>, toml::Table) -> Result<BoxFuture, ReadError>>;
+
+/// Says whether a workload or an action can start on this client with these arguments.
+type Precondition<P> = Box<dyn Fn(&Client<P>, toml::Table) -> Result<(), ReadError>>;
+
+/// A [`Check`] of the system.
+#[derive(Clone)]
+pub struct NamedCheck {
+    pub(crate) name: &'static str,
+    pub(crate) check: fn(&Finished) -> Result<Verdict, String>,
+    /// [`Check::IS_SAFETY`].
+    pub(crate) is_safety: bool,
+}
+
+/// Collects the roles, workloads, events, selectors, oracles and planted bugs of a system.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use seedbed::check::Linearizable;
+/// use seedbed::models::{Kv, KvOp};
+/// use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System, time};
+///
+/// /// A service whose servers and clients do nothing.
+/// struct Idle;
+///
+/// async fn server(_: std::rc::Rc<NoArgs>) {
+///     std::future::pending().await
+/// }
+///
+/// async fn wait(cx: Client<NoArgs>, _: NoArgs) {
+///     while cx.running() {
+///         time::sleep(Duration::from_millis(100)).await;
+///     }
+/// }
+///
+/// impl System for Idle {
+///     type Params = NoArgs;
+///
+///     fn describe(m: &mut Manifest<Self>) {
+///         m.name("idle", "Servers that do nothing").role("server", server).client_role("client").ops::<KvOp>();
+///         m.workload("wait", wait).suggest(Phase::Main, "wait");
+///         m.check::<Linearizable<Kv>>();
+///         m.planted("idle.busy").breaks(["linearizable"]).found_by("swarm", 10);
+///     }
+///
+///     fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+///         cluster.nodes("server", 3).nodes("client", 1);
+///     }
+/// }
+///
+/// let description = seedbed::DynSystem::description(&Idle);
+/// assert_eq!(description.roles, ["server", "client"]);
+/// assert_eq!(description.checks, ["linearizable"]);
+/// ```
+pub struct Manifest<S: System> {
+    pub(super) shared: Shared,
+    pub(super) roles: Vec<Role<S::Params>>,
+    pub(super) client_role: Option<String>,
+    pub(super) workloads: Vec<Task<S::Params>>,
+    pub(super) actions: Vec<Task<S::Params>>,
+    pub(super) preconditions: Vec<(String, Precondition<S::Params>)>,
+    pub(super) checks: Vec<NamedCheck>,
+    pub(super) image_checks: Vec<(&'static str, InstallImageCheck<S::Params>)>,
+    pub(super) recoveries: Vec<(&'static str, Install<Outcomes>)>,
+    pub(super) work: Vec<&'static str>,
+    pub(super) shares: Vec<(&'static str, [&'static str; 2])>,
+}
+
+impl<S: System> Manifest<S> {
+    pub(crate) fn of(system: &S) -> Manifest<S> {
+        let mut manifest = Manifest {
+            shared: Shared::default(),
+            roles: Vec::new(),
+            client_role: None,
+            workloads: Vec::new(),
+            actions: Vec::new(),
+            preconditions: Vec::new(),
+            checks: Vec::new(),
+            image_checks: Vec::new(),
+            recoveries: Vec::new(),
+            work: Vec::new(),
+            shares: Vec::new(),
+        };
+        manifest.event::<seedbed_core::api::event::Booted>().event::<seedbed_core::api::event::Crashed>();
+        S::describe(&mut manifest);
+        system.declare(&mut manifest);
+        manifest.shared.description.add_events_of_programs();
+        manifest.shared.description.complete_suggestions();
+        manifest
+    }
+
+    /// Sets the name in scenario files, and a summary in one sentence.
+    pub fn name(&mut self, name: &str, doc: &str) -> &mut Self {
+        self.shared.description.name = name.to_owned();
+        self.shared.description.doc = doc.to_owned();
+        self
+    }
+
+    /// Declares a role, and the code that its nodes run at each boot.
+    pub fn role<F, Fut>(&mut self, name: &str, boot: F) -> &mut Self
+    where
+        F: Fn(Rc<S::Params>) -> Fut + 'static,
+        Fut: Future<Output = ()> + 'static,
+    {
+        self.shared.description.roles.push(name.to_owned());
+        let boot = Rc::new(move |params| Box::pin(boot(params)) as BoxFuture);
+        self.roles.push(Role { name: name.to_owned(), boot });
+        self
+    }
+
+    /// Declares an executable that nodes start as a [`Program`](seedbed_linux::program::Program). It is built or found
+    /// before the first run.
+    pub fn executable(&mut self, executable: Executable) -> &mut Self {
+        self.shared.description.executables.push(executable);
+        self
+    }
+
+    /// Declares the role of the nodes on which workloads run.
+    pub fn client_role(&mut self, name: &str) -> &mut Self {
+        self.shared.description.roles.push(name.to_owned());
+        self.client_role = Some(name.to_owned());
+        self
+    }
+
+    /// Declares an event, so that it can trigger faults.
+    pub fn event<E: Event>(&mut self) -> &mut Self {
+        self.shared.description.add_event(E::kind());
+        self
+    }
+
+    /// Declares `E` and all other events of its module. If only some of the systems that share a module report an
+    /// event, give that event a module of its own, so that no system declares an event that it never reports.
+    pub fn events_in_module_of<E: Event>(&mut self) -> &mut Self {
+        self.shared.description.add_events_of(E::kind().module);
+        self
+    }
+
+    /// Declares the kinds of client operations.
+    pub fn ops<O: Op>(&mut self) -> &mut Self {
+        self.shared.description.ops.extend(O::KINDS.iter().map(|&kind| kind.to_owned()));
+        self
+    }
+
+    /// Declares a selector, such as `leader`, which scenarios can use as a target.
+    pub fn selector<T: Selector>(&mut self) -> &mut Self {
+        self.shared.add_selector(T::NAME, Scope::System, T::subscribe, T::nodes);
+        self
+    }
+
+    /// Declares data that faults must not destroy.
+    pub fn protected<T: Protect>(&mut self) -> &mut Self {
+        self.shared.add_protected::<T>(Scope::System);
+        self
+    }
+
+    /// Declares folds that are kept for each group of nodes: see [`PerGroup`].
+    pub fn per_group(&mut self) -> PerGroup<'_> {
+        PerGroup(&mut self.shared)
+    }
+
+    /// Declares a workload. Its arguments are the scenario's `args`; use [`NoArgs`](crate::system::traits::NoArgs) if
+    /// there are none.
+    pub fn workload<A, F, Fut>(&mut self, name: &str, start: F) -> &mut Self
+    where
+        A: Serialize + DeserializeOwned + JsonSchema + 'static,
+        F: Fn(Client<S::Params>, A) -> Fut + 'static,
+        Fut: Future<Output = ()> + 'static,
+    {
+        self.shared.description.workloads.push(name.to_owned());
+        self.workloads.push(task(name, start));
+        self
+    }
+
+    /// Declares the default workload of a phase, which runs on all clients with default arguments. Without such a
+    /// declaration, the first workload runs in the main phase, and none in the other phases.
+    pub fn suggest(&mut self, phase: Phase, workload: &str) -> &mut Self {
+        self.shared.description.suggested.push(Suggested { phase, workload: workload.to_owned(), on: None });
+        self
+    }
+
+    /// As [`Manifest::suggest`], on the clients that `on` names as in a scenario, such as `client-0`.
+    pub fn suggest_on(&mut self, phase: Phase, workload: &str, on: &str) -> &mut Self {
+        self.shared.description.suggested.push(Suggested {
+            phase,
+            workload: workload.to_owned(),
+            on: Some(on.to_owned()),
+        });
+        self
+    }
+
+    /// Declares an operator action, such as adding a server or moving a shard. A system with actions has the extra node
+    /// `operator-0` to run them; [`Cluster::operators`](super::Cluster::operators) adds more operators. The arguments
+    /// are the scenario's `args`.
+    pub fn action<A, F, Fut>(&mut self, name: &str, start: F) -> &mut Self
+    where
+        A: Serialize + DeserializeOwned + JsonSchema + 'static,
+        F: Fn(Client<S::Params>, A) -> Fut + 'static,
+        Fut: Future<Output = ()> + 'static,
+    {
+        if self.actions.is_empty() {
+            self.shared.description.roles.push(OPERATOR.to_owned());
+        }
+        self.shared.description.actions.push(name.to_owned());
+        self.actions.push(task(name, start));
+        self
+    }
+
+    /// As [`Manifest::action`], for an action on one group of nodes, which must have one of these roles. A scenario may
+    /// name the group with the argument `group`; the name of another group, or of none, is an error of the scenario.
+    /// Without the argument, the action chooses among [`group::of_roles`](seedbed_core::api::group::of_roles).
+    pub fn group_action<A, F, Fut>(&mut self, name: &str, roles: &[&str], start: F) -> &mut Self
+    where
+        A: Serialize + DeserializeOwned + JsonSchema + 'static,
+        F: Fn(Client<S::Params>, A) -> Fut + 'static,
+        Fut: Future<Output = ()> + 'static,
+    {
+        let roles = roles.iter().map(|&role| role.to_owned()).collect();
+        self.shared.description.group_actions.insert(name.to_owned(), roles);
+        self.action(name, start)
+    }
+
+    /// Declares the arguments of a [`Manifest::group_action`] that name nodes by their positions in the group, from 0.
+    /// Each argument is a number or a list of numbers. A position beyond a group that the action may choose is an error
+    /// of the scenario.
+    pub fn positions(&mut self, action: &str, args: &[&str]) -> &mut Self {
+        self.shared.description.positions.insert(action.to_owned(), args.iter().map(|&arg| arg.to_owned()).collect());
+        self
+    }
+
+    /// Declares what the workload or action `name` needs of the system's parameters, its own arguments and the number
+    /// of its clients. If `holds` returns a diagnostic, the scenario is an error, also for `dst check`. `holds` runs
+    /// outside of the simulation. For parameters alone, use [`Cluster::refuse`](super::Cluster::refuse).
+    ///
+    /// ```
+    /// # use seedbed::{Manifest, NoArgs, System, scenario::Diagnostic};
+    /// # fn describe<S: System>(m: &mut Manifest<S>) {
+    /// m.precondition("only-writer", |cx, _: NoArgs| match cx.count {
+    ///     1 => Ok(()),
+    ///     count => Err(Diagnostic::error(format!("`only-writer` needs one client, and has {count}")).help("set `on`")),
+    /// });
+    /// # }
+    /// ```
+    pub fn precondition<A: DeserializeOwned + 'static>(
+        &mut self,
+        name: &str,
+        holds: fn(&Client<S::Params>, A) -> Result<(), Diagnostic>,
+    ) -> &mut Self {
+        let holds = move |client: &_, args| holds(client, deserialize(args)?).map_err(ReadError::from);
+        self.preconditions.push((name.to_owned(), Box::new(holds)));
+        self
+    }
+
+    /// Declares that a scenario with this workload is an error if it has one of the `others` too. They may include the
+    /// workload itself, which then cannot occur twice.
+    pub fn excludes(&mut self, workload: &str, others: &[&str]) -> &mut Self {
+        let others = others.iter().map(|&other| other.to_owned()).collect();
+        self.shared.description.excluded.insert(workload.to_owned(), others);
+        self
+    }
+
+    /// Declares a check, which runs after the run.
+    pub fn check<C: Check>(&mut self) -> &mut Self {
+        self.shared.description.checks.push(C::NAME.to_owned());
+        self.checks.push(NamedCheck { name: C::NAME, check: C::check, is_safety: C::IS_SAFETY });
+        self
+    }
+
+    /// Declares a check of the crash images of the nodes of a role.
+    pub fn image_check<C: ImageCheck<S::Params>>(&mut self, role: &str) -> &mut Self {
+        self.shared.description.checks.push(C::NAME.to_owned());
+        self.shared.description.image_checks.insert(C::NAME.to_owned(), role.to_owned());
+        self.image_checks.push((C::NAME, images::install::<S::Params, C>));
+        self
+    }
+
+    /// Declares an invariant, which is checked at each event that it subscribes to.
+    pub fn invariant<I: Invariant>(&mut self) -> &mut Self {
+        self.shared.add_invariant(I::NAME, Scope::System, I::subscribe);
+        self
+    }
+
+    /// Declares when an operation is visible on all required nodes, which enables consistency latency: see [`metric`].
+    pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
+        self.shared.add_consistency(Scope::System, C::subscribe);
+        self
+    }
+
+    /// Declares spans of unavailability that only the system can see, such as that of a shard while it moves. They
+    /// count as fault recovery times of the kind `kind`. See [`metric`].
+    pub fn recovery<C: Consistency>(&mut self, kind: &'static str) -> &mut Self {
+        self.recoveries.push((kind, Rc::new(|| metric::install(Scope::System, C::subscribe))));
+        self
+    }
+
+    /// Declares an event as a unit of work for load balance: see [`metric`]. By default, work is the datagrams that
+    /// reach a node.
+    pub fn work<E: Event>(&mut self) -> &mut Self {
+        self.work.push(E::kind().name);
+        self
+    }
+
+    /// Declares a metric: the fraction of `Part` among the events of both types, from 0 to 1. See [`metric`].
+    pub fn share<Part: Event, Rest: Event>(&mut self, name: &'static str) -> &mut Self {
+        self.shares.push((name, [Part::kind().name, Rest::kind().name]));
+        self
+    }
+
+    /// Declares a planted bug, whose site is the [`planted!`](seedbed_core::planted!) of the same name. See
+    /// [`Planted`].
+    ///
+    /// Each system that exposes a bug of a library may declare that bug, with its own scenarios.
+    pub fn planted(&mut self, name: &str) -> Planted<'_> {
+        let bugs = &mut self.shared.description.planted;
+        bugs.push(PlantedInfo { name: name.to_owned(), ..PlantedInfo::default() });
+        Planted::new(bugs.last_mut().expect("one was just added"))
+    }
+}
+
+fn task<P, A, F, Fut>(name: &str, start: F) -> Task<P>
+where
+    A: Serialize + DeserializeOwned + JsonSchema + 'static,
+    F: Fn(Client<P>, A) -> Fut + 'static,
+    Fut: Future<Output = ()> + 'static,
+{
+    Task {
+        name: name.to_owned(),
+        start: Rc::new(move |client, args| Ok(Box::pin(start(client, deserialize(args)?)))),
+        complete_args: complete::<A>,
+        args_schema: SchemaGenerator::subschema_for::<A>,
+    }
+}

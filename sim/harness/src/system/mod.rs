@@ -1,0 +1,44 @@
+//! The interface of a system under test.
+//!
+//! [`System::describe`] declares roles, workloads, events, selectors, oracles and planted bugs. It needs no parameters,
+//! so it suffices for listing, validation and completion. [`System::build`] creates the nodes for given parameters. The
+//! system's code runs on those nodes and uses `seedbed::{time, task, net, rpc, fs, rand}`.
+//!
+//! A system declares the events that its own code and its libraries report; [`Manifest::events_in_module_of`] declares
+//! a whole module at once. A planted bug is declared in one place, with all that tests and tools need to search for it:
+//! see [`Planted`].
+
+pub(crate) mod client;
+pub(crate) mod cluster;
+mod description;
+mod images;
+pub(crate) mod instance;
+pub(crate) mod manifest;
+mod named;
+mod names;
+mod planted;
+mod read;
+mod shared;
+pub(crate) mod traits;
+
+use client::Client;
+use cluster::{Cluster, MAX_NODES};
+pub use description::{Description, EventInfo, Suggested};
+pub(crate) use images::{Opener, Snapshot};
+pub use instance::Schemas;
+#[doc(hidden)]
+pub use instance::{ClientSlot, Instance};
+pub(crate) use instance::{DynSystem, check_replaced};
+use manifest::Manifest;
+pub(crate) use manifest::NamedCheck;
+pub use planted::{Planted, PlantedInfo, Search};
+pub use seedbed_core::base::NodeSpec;
+pub(crate) use seedbed_core::base::{OPERATOR, of_role};
+pub(crate) use seedbed_core::world::RoleMain;
+pub(crate) use shared::NamedSelector;
+pub use shared::PerGroup;
+pub(crate) use traits::Protected;
+use traits::System;
+pub use traits::{Protect, Selector};
+
+pub use crate::document::ReadError;

@@ -1,0 +1,130 @@
+//! The part of a manifest that does not depend on the type of the system. A library that declares its folds through
+//! [`PerGroup`] has them compiled once, and not again for each system.
+
+use std::rc::Rc;
+
+use seedbed_core::api::event::{Folds, On, Scope};
+use seedbed_core::base::NodeId;
+use seedbed_core::check::Invariant;
+use seedbed_core::world;
+
+use super::description::Description;
+use super::{Protect, Protected, Selector};
+use crate::metric::{self, Consistency, Outcomes, Watch};
+
+/// A [`Selector`] that is subscribed to the events of a run.
+pub struct NamedSelector {
+    pub(crate) name: &'static str,
+    pub(crate) nodes: Rc<dyn Fn() -> Vec<NodeId>>,
+}
+
+/// Queries the current state of a [`Protect`] fold.
+pub(super) type Protections = Rc<dyn Fn() -> Protected>;
+/// Subscribes a fold to the events of the run that is about to begin.
+pub(super) type Install<T> = Rc<dyn Fn() -> T>;
+
+#[derive(Default)]
+pub(super) struct Shared {
+    pub description: Description,
+    pub selectors: Vec<Install<NamedSelector>>,
+    pub protected: Vec<Install<Protections>>,
+    pub invariants: Vec<Install<()>>,
+    pub consistencies: Vec<Install<Outcomes>>,
+}
+
+impl Shared {
+    pub(super) fn add_selector<T: Default + 'static>(
+        &mut self,
+        name: &'static str,
+        scope: Scope,
+        subscribe: impl Fn(&mut On<T>) + 'static,
+        nodes_of: fn(&T) -> Vec<NodeId>,
+    ) {
+        self.description.selectors.push(name.to_owned());
+        self.selectors.push(Rc::new(move || {
+            let folds = Folds::<T>::new(scope);
+            subscribe(&mut On::new(folds.clone(), name));
+            let nodes = move || {
+                let mut nodes: Vec<NodeId> = Vec::new();
+                for node in folds.each(nodes_of).into_iter().flatten() {
+                    if !nodes.contains(&node) {
+                        nodes.push(node);
+                    }
+                }
+                nodes
+            };
+            NamedSelector { name, nodes: Rc::new(nodes) }
+        }));
+    }
+
+    pub(super) fn add_protected<T: Protect>(&mut self, scope: Scope) {
+        self.protected.push(Rc::new(move || {
+            let folds = Folds::<T>::new(scope);
+            T::subscribe(&mut On::new(folds.clone(), "protected"));
+            Rc::new(move || {
+                let flat = |of: fn(&T) -> Vec<Vec<NodeId>>| folds.each(of).into_iter().flatten().collect();
+                Protected { memories: flat(T::memories), disks: flat(T::disks) }
+            })
+        }));
+    }
+
+    pub(super) fn add_invariant<T: Default + 'static>(
+        &mut self,
+        name: &'static str,
+        scope: Scope,
+        subscribe: impl Fn(&mut On<T>) + 'static,
+    ) {
+        self.description.checks.push(name.to_owned());
+        self.description.invariants.push(name.to_owned());
+        self.invariants.push(Rc::new(move || {
+            if world::with(|world| world.is_checked(name)) {
+                subscribe(&mut On::new(Folds::new(scope), name));
+            }
+        }));
+    }
+
+    pub(super) fn add_consistency<T: Default + 'static>(
+        &mut self,
+        scope: Scope,
+        subscribe: impl Fn(&mut Watch<T>) + 'static,
+    ) {
+        self.consistencies.push(Rc::new(move || metric::install(scope, &subscribe)));
+    }
+}
+
+/// Declares folds with one instance for each [group](mod@seedbed_core::api::group) of nodes, created at the first event
+/// of the group. An invariant of one Raft cluster thus works for many.
+///
+/// A fold sees the events of its group. An event belongs to the observing node's group, unless the node names another
+/// group. The simulator's events ([`Booted`](seedbed_core::api::event::Booted),
+/// [`Crashed`](seedbed_core::api::event::Crashed)) reach the node's home group and all groups in which the node has
+/// been seen. A violation names the group; its signature does not.
+pub struct PerGroup<'m>(pub(super) &'m mut Shared);
+
+impl PerGroup<'_> {
+    /// As [`Manifest::selector`](crate::system::manifest::Manifest::selector). The selector matches the union of its
+    /// nodes in all groups.
+    pub fn selector<T: Selector>(&mut self) -> &mut Self {
+        self.0.add_selector(T::NAME, Scope::Group, T::subscribe, T::nodes);
+        self
+    }
+
+    /// As [`Manifest::protected`](crate::system::manifest::Manifest::protected).
+    pub fn protected<T: Protect>(&mut self) -> &mut Self {
+        self.0.add_protected::<T>(Scope::Group);
+        self
+    }
+
+    /// As [`Manifest::invariant`](crate::system::manifest::Manifest::invariant).
+    pub fn invariant<I: Invariant>(&mut self) -> &mut Self {
+        self.0.add_invariant(I::NAME, Scope::Group, I::subscribe);
+        self
+    }
+
+    /// As [`Manifest::consistency`](crate::system::manifest::Manifest::consistency). Keys of operations are local to a
+    /// group. A client names the group of its command with [`note_of`](seedbed_core::api::event::note_of).
+    pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
+        self.0.add_consistency(Scope::Group, C::subscribe);
+        self
+    }
+}

@@ -1,0 +1,101 @@
+//! The test of a function with `#[seedbed::test]`.
+
+use std::fmt::Debug;
+use std::pin::Pin;
+use std::time::Duration;
+
+use seedbed_core::host::Sim;
+use seedbed_core::host::simulation::SimulationBuilder;
+use seedbed_core::world::panics;
+
+use super::{Ran, Test, describe};
+
+/// How long an `async fn` may take in virtual time, unless its test has a `timeout`.
+pub const TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Passed, or why not.
+type Verdict = Result<(), String>;
+
+/// The function of a test, as a program of the host.
+type Program<'a> = &'a (dyn Fn(&Sim) -> Verdict + Sync);
+
+/// What the function of a test may return.
+#[diagnostic::on_unimplemented(message = "a test returns `()` or `Result<(), E>` with `E: Debug`, not `{Self}`")]
+pub trait TestResult {
+    /// Passed, or why not.
+    fn verdict(self) -> Verdict;
+}
+
+impl TestResult for () {
+    fn verdict(self) -> Verdict {
+        Ok(())
+    }
+}
+
+impl<E: Debug> TestResult for Result<(), E> {
+    fn verdict(self) -> Verdict {
+        self.map_err(|error| format!("the test returned the error {error:?}"))
+    }
+}
+
+/// Runs the code of a test on a node of its own, to its end.
+#[track_caller]
+pub fn on_a_node(sim: &Sim, timeout: Duration, code: Pin<Box<dyn Future<Output = Verdict>>>) -> Verdict {
+    match sim.wait(sim.client("test", code), timeout) {
+        Ok(verdict) => verdict,
+        // The failure says it all, and fails the test.
+        Err(_) if seedbed_core::world::has_failed() => Ok(()),
+        Err(_) => Err(format!("the test did not finish within its `timeout`, {timeout:?} of virtual time")),
+    }
+}
+
+impl Test {
+    /// Runs `program` in a new `world` for each seed, and panics at the first failure.
+    #[doc(hidden)]
+    #[track_caller]
+    pub fn function(
+        &self,
+        is_ignored: bool,
+        should_panic: bool,
+        world: &dyn Fn() -> SimulationBuilder,
+        program: Program<'_>,
+    ) {
+        // Only a failure of the function or in its world is the panic that `#[should_panic]` asks for. A test that
+        // expects one fails by returning.
+        let is_broken = |why: &str| if should_panic { eprintln!("{why}") } else { panic!("{why}") };
+        if let Err(error) = world().build() {
+            return is_broken(&format!("the `world` of the test is invalid: {error}"));
+        }
+        let Some(failed) = self.first_failure(usize::MAX, &|seed| run(world().seed(seed), program)) else { return };
+        let why = format!("FAIL with seed {}: {}", failed.seed, failed.why);
+        let repeat = format!("repeat:  {}", self.command(&failed, is_ignored));
+        match (should_panic, failed.is_repeatable) {
+            (false, _) => panic!("{why}\n\n{repeat}\n"),
+            (true, false) => is_broken(&format!("{why}\n\n{repeat}")),
+            (true, true) => {
+                // The name of the test must not match `expected`.
+                eprintln!("{repeat}");
+                panic!("{why}");
+            }
+        }
+    }
+}
+
+fn run(world: SimulationBuilder, program: Program<'_>) -> Ran {
+    let simulated = world.build().expect("the seed makes no world invalid").run(|sim| {
+        // Caught here, since a failure in the world is often the cause of the panic, and must not be lost.
+        panics::catch(|| program(sim)).map_err(|panic| format!("the test panicked: {}", panic.message()))??;
+        match sim.polls() == 0 && sim.live_tasks() > 0 {
+            true => Err("no task of the test has run: let time pass, with `Sim::wait` or `Sim::run_for`".to_owned()),
+            false => Ok(()),
+        }
+    });
+    match simulated {
+        Ok(run) => {
+            let reasons: Vec<String> = run.failures.iter().map(describe).chain(run.value.err()).collect();
+            let verdict = if reasons.is_empty() { Ok(()) } else { Err(reasons.join("\n")) };
+            Ran::new(format!("{:032x}", run.digest), verdict)
+        }
+        Err(error) => Ran::new(String::new(), Err(error.to_string())),
+    }
+}

@@ -1,0 +1,137 @@
+//! Simulations in `cargo test`: what runs the tests of `#[seedbed::test]` and of
+//! `scenario_tests!`.
+//!
+//! A test runs with the seeds from 0, and ends at the first one that fails. It then prints the command that repeats
+//! this run. Runs of a scenario that are [vacuous](crate::run::report::Report::vacuous) fail the test only if they are
+//! the majority. Variables of the environment change the seeds of all tests:
+//!
+//! | variable | effect |
+//! |---|---|
+//! | `DST_SEED=17` | only this seed; with `DST_SEEDS`, the first seed |
+//! | `DST_SEEDS=1000` | this many seeds, in place of the test's own number |
+//! | `DST_VERIFY=1` | each run is made twice, and fails if the two differ in their digests or verdicts |
+//!
+//! An empty variable counts as unset. An invalid one ends the process with the exit code 2.
+
+#![allow(clippy::disallowed_methods, reason = "tests read their scenarios from the machine's own disk")]
+
+pub(crate) mod function;
+pub(crate) mod scenario;
+mod settings;
+
+use std::num::NonZeroU64;
+
+use settings::Settings;
+
+use crate::run::vacuous::is_mostly_vacuous;
+
+/// A test that makes a run for each of its seeds. The macros declare these; a test harness of your own can too.
+#[derive(Clone, Debug)]
+pub struct Test {
+    name: String,
+    seeds: NonZeroU64,
+}
+
+/// The result of one run.
+struct Ran {
+    digest: String,
+    /// Why the run failed, if it did.
+    verdict: Result<(), String>,
+    /// Whether it has not passed only because it has tested nothing.
+    is_vacuous: bool,
+}
+
+impl Ran {
+    fn new(digest: String, verdict: Result<(), String>) -> Ran {
+        Ran { digest, verdict, is_vacuous: false }
+    }
+}
+
+/// The first seed that did not pass.
+struct Failed {
+    seed: u64,
+    why: String,
+    /// False if two runs of the seed differed.
+    is_repeatable: bool,
+}
+
+impl Test {
+    /// The test that its harness lists as `name`, with this many seeds unless the environment chooses others.
+    pub fn new(name: impl Into<String>, seeds: NonZeroU64) -> Test {
+        Test { name: name.into(), seeds }
+    }
+
+    /// The test of a function in the module with this `module_path!`.
+    #[doc(hidden)]
+    pub fn in_module(module: &str, function: &str, seeds: NonZeroU64) -> Test {
+        // libtest leaves out the name of the crate.
+        Test::new(module.split("::").skip(1).chain([function]).collect::<Vec<_>>().join("::"), seeds)
+    }
+
+    /// Makes the runs of the first `most` seeds, until one fails. Vacuous runs are a failure only if most runs are.
+    fn first_failure(&self, most: usize, run: &dyn Fn(u64) -> Ran) -> Option<Failed> {
+        let settings = Settings::of_process();
+        let (mut runs, mut vacuous, mut first_vacuous) = (0, 0, None);
+        for seed in settings.seeds(self.seeds).take(most) {
+            let first = run(seed);
+            let differs =
+                |second: &Ran| second.digest != first.digest || second.verdict.is_ok() != first.verdict.is_ok();
+            if let Some(second) = settings.verify.then(|| run(seed)).filter(differs) {
+                return Some(Failed { seed, why: difference(&first, &second), is_repeatable: false });
+            }
+            runs += 1;
+            let Err(why) = first.verdict else { continue };
+            let failed = Failed { seed, why, is_repeatable: true };
+            if !first.is_vacuous {
+                return Some(failed);
+            }
+            vacuous += 1;
+            first_vacuous.get_or_insert(failed);
+        }
+        let Failed { seed, why, is_repeatable } = first_vacuous?;
+        let why = format!("{why}\n{vacuous} of {runs} runs tested nothing");
+        if !is_mostly_vacuous(vacuous, runs) {
+            eprintln!("note: seed {seed} does not count: {why}");
+            return None;
+        }
+        Some(Failed { seed, why, is_repeatable })
+    }
+
+    /// The command that repeats a failure, from any folder of the workspace.
+    fn command(&self, failed: &Failed, is_ignored: bool) -> String {
+        let verify = if failed.is_repeatable { "" } else { " DST_VERIFY=1" };
+        // Cargo and nextest set it. Neither says which target of the package this is.
+        let package = std::env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
+        let ignored = if is_ignored { " --include-ignored" } else { "" };
+        // A name that ends in `::` stands for the tests of a module.
+        let exact = if self.name.ends_with("::") { "" } else { " --exact" };
+        format!(
+            "DST_SEED={}{verify} cargo test{package} --tests --{ignored}{exact} {}",
+            failed.seed,
+            quoted(&self.name)
+        )
+    }
+}
+
+fn difference(first: &Ran, second: &Ran) -> String {
+    let line = |ran: &Ran| format!("digest {}: {}", ran.digest, ran.verdict.as_ref().err().map_or("passed", |why| why));
+    let help =
+        "look for state that outlives a run, such as a `static`, and for what `seedbed::boundary` passes through";
+    format!("not deterministic: two runs differ\n  {}\n  {}\nhelp: {help}", line(first), line(second))
+}
+
+/// A failure of a run, as `dst replay` shows it.
+fn describe(failure: &seedbed_core::base::Failure) -> String {
+    let (seconds, nanos) = (failure.at_ns / 1_000_000_000, failure.at_ns % 1_000_000_000);
+    let explanation = failure.explanation.trim_end().replace('\n', "\n  ");
+    format!("{} at {seconds}.{nanos:09}s\n  {explanation}", failure.signature)
+}
+
+/// Quotes a word for the shell, if necessary.
+fn quoted(word: &str) -> String {
+    if word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:".contains(c)) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}

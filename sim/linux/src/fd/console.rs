@@ -1,0 +1,181 @@
+//! The standard output and the standard error of a program, which the simulator reads line by line.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::net::SocketAddrV4;
+use std::rc::Rc;
+
+use seedbed_core::base::wait_queue::{Events, IN, OUT, WaitQueue};
+use seedbed_core::trace::digest::{Tag, hash_bytes};
+use seedbed_core::trace::{Kind, OutputStream, Payload};
+use seedbed_core::world;
+
+use super::stream::{CallingThread, Stream, announce};
+use crate::abi::Result;
+
+/// The number of lines that a failure shows.
+const TAIL: usize = 12;
+
+/// Output without a line break is cut into lines of this many bytes.
+const MAX_LINE: usize = 16 << 20;
+
+/// A function that sees each line of output.
+pub(crate) type Watcher = Rc<dyn Fn(&str, OutputStream)>;
+
+/// What the standard output of a program is used for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StdoutUse {
+    /// It is a log, which only the trace and the watcher see.
+    Log,
+    /// The workload reads the lines too.
+    Results,
+    /// The lines are the messages of a server. The trace shows them when they are sent, and not as output.
+    Messages,
+}
+
+/// The lines that a process has printed.
+pub(crate) struct Console {
+    stdout_use: StdoutUse,
+    /// The last lines of both streams.
+    pub tail: RefCell<VecDeque<String>>,
+    /// The unread lines of standard output. It is empty if that is a log.
+    pub unread: RefCell<VecDeque<String>>,
+    /// Announces a line, and the end of the process.
+    pub changed: WaitQueue,
+    pub watcher: RefCell<Option<Watcher>>,
+    /// The beginning of the next line of each stream.
+    partial_stdout: RefCell<Vec<u8>>,
+    partial_stderr: RefCell<Vec<u8>>,
+}
+
+impl Console {
+    pub(crate) fn new(stdout_use: StdoutUse) -> Console {
+        Console {
+            stdout_use,
+            tail: RefCell::default(),
+            unread: RefCell::default(),
+            changed: WaitQueue::default(),
+            watcher: RefCell::default(),
+            partial_stdout: RefCell::default(),
+            partial_stderr: RefCell::default(),
+        }
+    }
+
+    fn has_messages(&self, stream: OutputStream) -> bool {
+        stream == OutputStream::Stdout && self.stdout_use == StdoutUse::Messages
+    }
+
+    fn print(&self, stream: OutputStream, bytes: &[u8]) {
+        let partial = match stream {
+            OutputStream::Stdout => &self.partial_stdout,
+            OutputStream::Stderr => &self.partial_stderr,
+        };
+        for part in bytes.split_inclusive(|byte| *byte == b'\n') {
+            // The buffer is not borrowed during the line, whose watcher may trigger a fault that ends the process.
+            let mut line = partial.take();
+            line.extend(part);
+            if part.ends_with(b"\n") || line.len() >= MAX_LINE {
+                self.take_line(stream, &line);
+                line.clear();
+            }
+            partial.replace(line);
+        }
+    }
+
+    /// Whether a log ends in the middle of a line.
+    pub(crate) fn has_partial_line(&self) -> bool {
+        let is_complete = self.partial_stdout.borrow().is_empty() && self.partial_stderr.borrow().is_empty();
+        self.stdout_use != StdoutUse::Messages && !is_complete
+    }
+
+    /// Ends the lines that have no line break yet.
+    pub(crate) fn flush(&self) {
+        let partial =
+            [(OutputStream::Stdout, self.partial_stdout.take()), (OutputStream::Stderr, self.partial_stderr.take())];
+        for (stream, line) in partial {
+            if !line.is_empty() {
+                self.take_line(stream, &line);
+            }
+        }
+    }
+
+    /// Passes a line to the digest, the trace, the reader, the tail and the watcher.
+    fn take_line(&self, stream: OutputStream, bytes: &[u8]) {
+        let line = bytes.strip_suffix(b"\n").unwrap_or(bytes);
+        // The strict conversion is several times as fast.
+        let line = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
+        world::with(|world| {
+            let node = world.kernel.here();
+            world.kernel.hash(Tag::Output, u64::from(node.0), hash_bytes(bytes));
+            if !self.has_messages(stream) {
+                world.record_with(node, Kind::Log, |_| {
+                    let line = printable(&line);
+                    let name = if stream == OutputStream::Stderr { "stderr" } else { "stdout" };
+                    (format!("{name}: {line}"), Payload::Output { stream, line })
+                });
+            }
+        });
+        if stream == OutputStream::Stdout && self.stdout_use != StdoutUse::Log {
+            self.unread.borrow_mut().push_back(line.to_string());
+            announce(&self.changed, IN);
+        }
+        self.add_to_tail(&line);
+        self.tell_watcher(&line, stream);
+    }
+
+    fn add_to_tail(&self, line: &str) {
+        let mut tail = self.tail.borrow_mut();
+        // The oldest line gives its buffer to the newest.
+        let mut kept = if tail.len() == TAIL { tail.pop_front().unwrap_or_default() } else { String::new() };
+        line.clone_into(&mut kept);
+        tail.push_back(kept);
+    }
+
+    pub(crate) fn tell_watcher(&self, line: &str, stream: OutputStream) {
+        let watcher = self.watcher.borrow().clone();
+        if let Some(watcher) = watcher {
+            watcher(&printable(line), stream);
+        }
+    }
+}
+
+/// A line without its colours and other control characters.
+pub(crate) fn printable(line: &str) -> String {
+    let mut parts = line.split("\x1b[");
+    let first = parts.next().unwrap_or_default();
+    let rest = parts.map(|part| part.split_once(|c: char| c.is_ascii_alphabetic()).map_or("", |(_, text)| text));
+    first.chars().chain(rest.flat_map(str::chars)).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+/// Standard output or standard error: a pipe or a terminal whose reader never falls behind.
+pub(crate) struct Output {
+    pub console: Rc<Console>,
+    pub stream: OutputStream,
+    pub is_terminal: bool,
+}
+
+impl Stream for Output {
+    fn write(&self, thread: &dyn CallingThread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+        let print = || self.console.print(self.stream, bytes);
+        // No panic is reported among messages.
+        if self.console.has_messages(self.stream) {
+            print()
+        } else {
+            thread.print(bytes, &print)
+        }
+        Ok(bytes.len())
+    }
+
+    fn events(&self) -> Events {
+        OUT
+    }
+
+    fn file_type(&self) -> u32 {
+        if self.is_terminal { libc::S_IFCHR } else { libc::S_IFIFO }
+    }
+
+    fn is_terminal(&self) -> bool {
+        self.is_terminal
+    }
+}

@@ -1,0 +1,53 @@
+//! eventfd(2): a counter to which writes add, and from which reads take.
+
+use std::cell::Cell;
+use std::net::SocketAddrV4;
+
+use seedbed_core::api::net::socket::Received;
+use seedbed_core::base::wait_queue::{Events, IN, OUT, WaitQueue};
+
+use super::stream::{CallingThread, Stream, announce, received};
+use crate::abi::errno::*;
+use crate::abi::{Result, require};
+
+pub(crate) struct EventFd {
+    count: Cell<u64>,
+    is_semaphore: bool,
+    queue: WaitQueue,
+}
+
+impl EventFd {
+    /// A counter with the flags of eventfd(2), of which only `EFD_SEMAPHORE` concerns it.
+    pub(crate) fn new(count: u64, flags: i32) -> EventFd {
+        EventFd { count: Cell::new(count), is_semaphore: flags & libc::EFD_SEMAPHORE != 0, queue: WaitQueue::default() }
+    }
+}
+
+impl Stream for EventFd {
+    fn read(&self, _: &dyn CallingThread, limit: usize, _: bool, into: &mut Vec<u8>) -> Result<Received> {
+        require(limit >= 8, EINVAL)?;
+        require(self.count.get() > 0, EAGAIN)?;
+        let taken = if self.is_semaphore { 1 } else { self.count.get() };
+        self.count.update(|count| count - taken);
+        announce(&self.queue, OUT);
+        received(taken.to_ne_bytes(), into)
+    }
+
+    fn write(&self, _: &dyn CallingThread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+        let added = u64::from_ne_bytes(bytes.try_into().map_err(|_| EINVAL)?);
+        require(added < u64::MAX, EINVAL)?;
+        self.count.set(self.count.get().checked_add(added).filter(|count| *count < u64::MAX).ok_or(EAGAIN)?);
+        announce(&self.queue, IN);
+        Ok(bytes.len())
+    }
+
+    fn events(&self) -> Events {
+        let readable = if self.count.get() > 0 { IN } else { 0 };
+        let writable = if self.count.get() < u64::MAX - 1 { OUT } else { 0 };
+        readable | writable
+    }
+
+    fn wait_queue(&self) -> Option<&WaitQueue> {
+        Some(&self.queue)
+    }
+}

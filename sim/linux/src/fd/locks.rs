@@ -1,0 +1,154 @@
+//! Locks of files. Those of flock(2) and the `F_OFD_` locks of fcntl(2) belong to an open file description.
+//!
+//! POSIX record locks belong to a process, which loses them when it closes any descriptor of their file.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Range;
+use std::rc::Rc;
+use std::task::Waker;
+
+use seedbed_core::base::wait_queue::{ANY, WaitQueue};
+
+use super::stream::announce;
+
+/// The range of a lock on a whole file, however long that becomes.
+pub(crate) const WHOLE: Range<u64> = 0..u64::MAX;
+
+/// The call that has made a lock. Locks of different families do not conflict.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Family {
+    Flock,
+    Fcntl,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Shared,
+    Exclusive,
+}
+
+#[derive(Clone)]
+pub(crate) struct Lock {
+    owner: u64,
+    process: i32,
+    inode: u64,
+    family: Family,
+    range: Range<u64>,
+    mode: Mode,
+}
+
+impl Lock {
+    /// As a `struct flock`, with zeros for its padding.
+    pub(crate) fn describe(&self) -> [u64; 4] {
+        let Range { start, end } = self.range;
+        let kind = if self.mode == Mode::Exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
+        let len = if end == WHOLE.end { 0 } else { end - start };
+        [kind as u64, start, len, u64::from(self.process as u32)]
+    }
+
+    fn conflicts_with(&self, other: &Lock) -> bool {
+        let overlaps = self.range.start < other.range.end && other.range.start < self.range.end;
+        (self.inode, self.family) == (other.inode, other.family)
+            && self.owner != other.owner
+            && overlaps
+            && (self.mode == Mode::Exclusive || other.mode == Mode::Exclusive)
+    }
+}
+
+/// The locks of a node.
+#[derive(Default)]
+struct Locks {
+    held: RefCell<Vec<Lock>>,
+    owners: Cell<u64>,
+    released: WaitQueue,
+}
+
+seedbed_core::node_local! {
+    static LOCKS: Rc<Locks> = Rc::default();
+}
+
+/// The locks of an open file or of a process on one file, which end with it.
+pub(crate) struct Owner {
+    locks: Rc<Locks>,
+    number: u64,
+    /// -1 for an open file.
+    process: i32,
+    pub inode: u64,
+}
+
+impl Owner {
+    pub(crate) fn open_file(inode: u64) -> Owner {
+        Owner::process(-1, inode)
+    }
+
+    fn process(process: i32, inode: u64) -> Owner {
+        let locks = LOCKS.with(Rc::clone);
+        Owner { number: locks.owners.replace(locks.owners.get() + 1), locks, process, inode }
+    }
+
+    pub(crate) fn request(&self, family: Family, range: Range<u64>, mode: Mode) -> Lock {
+        Lock { owner: self.number, process: self.process, inode: self.inode, family, range, mode }
+    }
+
+    /// A lock of another owner that prevents the wanted one.
+    pub(crate) fn conflict(&self, wanted: &Lock) -> Option<Lock> {
+        self.locks.held.borrow().iter().find(|held| held.conflicts_with(wanted)).cloned()
+    }
+
+    /// Registers a waker for the next release of any lock of the node.
+    pub(crate) fn wake_on_release(&self, waker: &Waker) {
+        self.locks.released.sleep(ANY, waker);
+    }
+
+    /// Takes a lock that has no conflict, in place of the owner's own locks in its range.
+    pub(crate) fn acquire(&self, wanted: Lock) {
+        assert!(self.conflict(&wanted).is_none(), "two owners would hold conflicting locks");
+        self.release(wanted.family, &wanted.range);
+        self.locks.held.borrow_mut().push(wanted);
+    }
+
+    /// Unlocks a range. The bytes before and after it stay locked.
+    pub(crate) fn release(&self, family: Family, range: &Range<u64>) {
+        let mut held = self.locks.held.borrow_mut();
+        let own: Vec<Lock> = held.extract_if(.., |lock| (lock.owner, lock.family) == (self.number, family)).collect();
+        for lock in &own {
+            let Range { start, end } = lock.range;
+            let parts = [start..end.min(range.start), start.max(range.end)..end].into_iter();
+            held.extend(parts.filter(|part| !part.is_empty()).map(|range| Lock { range, ..lock.clone() }));
+        }
+        if !own.is_empty() {
+            announce(&self.locks.released, ANY);
+        }
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.release(Family::Flock, &WHOLE);
+        self.release(Family::Fcntl, &WHOLE);
+    }
+}
+
+/// The POSIX record locks of a process, with one owner for each file.
+#[derive(Default)]
+pub(crate) struct RecordLocks(RefCell<Vec<Rc<Owner>>>);
+
+impl RecordLocks {
+    pub(crate) fn owner(&self, process: i32, inode: u64) -> Rc<Owner> {
+        let mut owners = self.0.borrow_mut();
+        if let Some(known) = owners.iter().find(|owner| owner.inode == inode) {
+            return known.clone();
+        }
+        let owner = Rc::new(Owner::process(process, inode));
+        owners.push(owner.clone());
+        owner
+    }
+
+    pub(crate) fn release_file(&self, inode: u64) {
+        self.0.borrow_mut().retain(|owner| owner.inode != inode);
+    }
+
+    pub(crate) fn release_all(&self) {
+        self.0.take();
+    }
+}

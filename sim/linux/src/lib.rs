@@ -1,0 +1,39 @@
+//! Linux's system calls on the clocks, the network and the disk of a simulated node, for unmodified programs.
+//!
+//! This crate is a part of `seedbed`, which re-exports [`program`]. It has no unsafe code: `seedbed-platform` loads the
+//! programs and switches to their threads.
+//!
+//! # Layers
+//!
+//! The directories of this crate are layers. A directory imports only from lower layers, and a test enforces that.
+//!
+//! | layer | directories | contents |
+//! |---|---|---|
+//! | 7 | `program` | the interface: executables, command lines and running programs |
+//! | 6 | `exec` | starts a program, and runs each of its threads as a task |
+//! | 5 | `syscalls` | the table of system calls, and their handlers |
+//! | 4 | `paths` | what a path names |
+//! | 3 | `monitor` | notices and explains the failures of programs |
+//! | 2 | `process` | processes and threads, with their memory, signals and futexes |
+//! | 1 | `fd` | open files of all kinds, and the table of descriptors |
+//! | 0 | `abi`, `machine` | Linux's constants and structures; the files of the real machine |
+
+#![forbid(unsafe_code)]
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod abi;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod exec;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod fd;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod machine;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod monitor;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod paths;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod process;
+pub mod program;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod syscalls;

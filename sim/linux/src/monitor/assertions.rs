@@ -1,0 +1,137 @@
+//! The file to which Antithesis' SDK writes, one JSON object a line: assertions become failures, probes and events.
+//!
+//! The format is version 1.1.0 of its protocol, as the crate `antithesis_sdk` has it from 0.2 to 0.4.
+
+use seedbed_core::api::event::observe_named;
+use seedbed_core::base::Failure;
+use seedbed_core::base::failure::short;
+use seedbed_core::observation::assertion::{MissedProbe, PASSED, PREFIX, SENT, SETUP_COMPLETE};
+use seedbed_core::trace::OutputStream;
+use seedbed_core::trace::digest::{Tag, hash_bytes};
+use seedbed_core::world;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::failures::{MAX_LINE_SHOWN, fail_run};
+use crate::fd::console::printable;
+use crate::process::Thread;
+
+/// The variable that names the file, and its path.
+pub(crate) const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+pub(crate) const PATH: &str = "/dev/antithesis";
+
+/// The SDK writes no file if it can load this library.
+pub(crate) const LIBRARY: &str = "/usr/lib/libvoidstar.so";
+
+#[derive(Deserialize)]
+struct Assertion {
+    assert_type: Type,
+    message: String,
+    location: Location,
+    /// False for an entry of the catalogue, whose `condition` means nothing.
+    hit: bool,
+    condition: bool,
+    must_hit: bool,
+    #[serde(default)]
+    details: Value,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Type {
+    Always,
+    Sometimes,
+    Reachability,
+}
+
+#[derive(Deserialize)]
+struct Location {
+    file: String,
+    begin_line: u32,
+}
+
+/// Takes bytes that were written to the file. The SDK 0.2 writes a line in many pieces and without a lock, so each
+/// thread has its own unfinished line.
+pub(super) fn write(thread: &Thread, bytes: &[u8]) {
+    for part in bytes.split_inclusive(|byte| *byte == b'\n') {
+        let mut line = thread.unfinished.assertion.take();
+        line.extend(part);
+        if !part.ends_with(b"\n") {
+            thread.unfinished.assertion.set(line);
+        } else if !world::with(|world| world.kernel.current.alive) {
+            // An earlier line has triggered a crash.
+            return;
+        } else if let Err(error) = take_line(thread, line.trim_ascii_end()) {
+            let line: String = printable(&String::from_utf8_lossy(&line)).trim().chars().take(MAX_LINE_SHOWN).collect();
+            let text = format!(
+                "wrote `{line}` to {PATH}, expected a JSON object of Antithesis' SDK: {error}; if the file is \
+                 meant for something else, set {VARIABLE} to another path"
+            );
+            return fail_run(&thread.process, format!("program:{}:bad-assertion", thread.process.name()), &text);
+        }
+    }
+}
+
+fn take_line(thread: &Thread, line: &[u8]) -> serde_json::Result<()> {
+    world::with(|world| world.kernel.hash(Tag::Output, u64::from(world.kernel.here().0), hash_bytes(line)));
+    let watch = || thread.process.console.tell_watcher(&String::from_utf8_lossy(line), OutputStream::Stderr);
+    for (name, value) in serde_json::from_slice::<Map<String, Value>>(line)? {
+        match name.as_str() {
+            "antithesis_assert" => take_assertion(thread, serde_json::from_value(value)?),
+            // Its version, and hints for a guided search.
+            "antithesis_sdk" | "antithesis_guidance" => {}
+            "antithesis_setup" => {
+                observe(SETUP_COMPLETE, None, &value["details"]);
+                watch();
+            }
+            _ => {
+                observe(SENT, Some(("name", name)), &value);
+                watch();
+            }
+        }
+    }
+    Ok(())
+}
+
+fn take_assertion(thread: &Thread, assertion: Assertion) {
+    let Assertion { assert_type, message, location, hit, condition, must_hit, details } = assertion;
+    let (message, Location { file, begin_line: line }) = (printable(&message), location);
+    let (kind, holds, fails) = match assert_type {
+        Type::Always => ("always", condition, !condition),
+        Type::Sometimes => ("sometimes", condition, false),
+        Type::Reachability => ("reachable", must_hit, !must_hit),
+    };
+    let name = format!("{PREFIX}{message}");
+    world::with(|world| {
+        let known = &mut world.probes.of_programs;
+        let at = format!("{}:{line}", short(&file));
+        if must_hit {
+            known.required.insert(MissedProbe { name: name.clone(), kind: kind.to_owned(), at });
+        }
+        // A violation is reported as such, and not as a missed probe too.
+        if hit && (holds || fails) {
+            known.held.insert(name.clone());
+        }
+        known.declared.insert(name);
+        if hit && fails && world.is_checked("always") {
+            let what = if kind == "always" { "does not hold" } else { "must be unreachable, but was reached" };
+            let (node, details) = (world.name_of(world.kernel.here()), as_text(&details).unwrap_or_default());
+            let text = format!("{} on {node}: `{message}` {what} at {file}:{line} {details}", thread.process.name());
+            let failure = Failure::new(format!("always:{message}"), world.kernel.now, text.trim_end());
+            world.report_violation(failure.reported_at(&file, line));
+        }
+    });
+    if hit && holds {
+        observe(PASSED, Some(("message", message)), &details);
+    }
+}
+
+/// Details as JSON, unless there are none. As a table they would lose what TOML cannot express.
+fn as_text(details: &Value) -> Option<String> {
+    (!details.is_null() && !details.as_object().is_some_and(Map::is_empty)).then(|| details.to_string())
+}
+
+fn observe(event: &str, field: Option<(&str, String)>, details: &Value) {
+    let fields = field.into_iter().chain(as_text(details).map(|text| ("with", text)));
+    observe_named(event, fields.map(|(name, text)| (name.to_owned(), text.into())).collect());
+}

@@ -1,0 +1,110 @@
+//! Where the threads of a program are, and what they are doing.
+
+use std::rc::Rc;
+
+use platform::loader::{Context, Frame};
+use seedbed_core::base::Time;
+use seedbed_core::base::failure::short;
+use seedbed_core::trace::{Kind, Payload, Preemption};
+use seedbed_core::world::progress::Busy;
+use seedbed_core::world::{self, Passthrough};
+
+use super::MAX_LISTED;
+use crate::abi::Sysno;
+use crate::process::{Process, Thread};
+
+/// The most frames of one thread that a failure shows.
+const MAX_FRAMES: usize = 12;
+
+pub(super) fn is_file_of_std(file: &str) -> bool {
+    file.starts_with("/rustc/") || file.contains("/rustlib/") || file.starts_with("library/")
+}
+
+/// Whether a frame belongs to the program, and not to std or the C library.
+pub(super) fn is_own(frame: &Frame) -> bool {
+    let is_std = |name: &str| {
+        ["std::", "core::", "alloc::", "__rust", "__tsan", "atomics::"].iter().any(|start| name.starts_with(start))
+    };
+    frame.is_in_executable
+        && match &frame.site {
+            Some((file, _)) => !is_file_of_std(file),
+            None => !is_std(frame.function.trim_start_matches('<')) && !["main", "_start"].contains(&&*frame.function),
+        }
+}
+
+fn shortened(frame: &Frame) -> Frame {
+    Frame { site: frame.site.as_ref().map(|(file, line)| (short(file).to_owned(), *line)), ..frame.clone() }
+}
+
+/// One line for each of the program's own frames; for all frames if it has none.
+pub(crate) fn show(frames: &[Frame]) -> String {
+    let has_own = frames.iter().any(is_own);
+    let shown = frames.iter().filter(|frame| !has_own || is_own(frame)).take(MAX_FRAMES);
+    shown.map(|frame| format!("\n    {}", shortened(frame))).collect()
+}
+
+/// The frames of each thread, innermost first. There are none once the process has ended.
+fn backtraces(process: &Process, threads: &[&Thread]) -> Vec<Vec<Frame>> {
+    let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
+    let contexts: Vec<Context> = threads.iter().map(|thread| thread.context().clone()).collect();
+    process.memory.space().map_or(Vec::new(), |space| space.backtraces(&contexts.iter().collect::<Vec<_>>()))
+}
+
+/// The frames of a thread, innermost first.
+pub(crate) fn frames(thread: &Thread) -> Vec<Frame> {
+    backtraces(&thread.process, &[thread]).concat()
+}
+
+/// Each thread with what it waits for, and its backtrace. Threads in the same place share one backtrace.
+pub(super) fn describe_threads(process: &Process) -> String {
+    /// The lines that name some threads, and their backtrace.
+    struct Place {
+        threads: String,
+        backtrace: String,
+    }
+
+    let threads = process.threads();
+    let backtraces = backtraces(process, &threads.iter().map(Rc::as_ref).collect::<Vec<_>>());
+    // Beside the program's own code, a thread of a runtime such as libtest's is of no interest.
+    let has_own = backtraces.iter().flatten().any(is_own);
+    let mut places: Vec<Place> = Vec::new();
+    for (thread, frames) in threads.iter().zip(&backtraces).take(MAX_LISTED) {
+        let backtrace = if frames.iter().any(is_own) == has_own { show(frames) } else { String::new() };
+        let line = format!("\n  {} {}", thread.title(), activity(thread));
+        match places.iter_mut().find(|place| place.backtrace == backtrace) {
+            Some(place) => place.threads.push_str(&line),
+            None => places.push(Place { threads: line, backtrace }),
+        }
+    }
+    places.into_iter().map(|place| place.threads + &place.backtrace).collect()
+}
+
+/// What a thread is doing, as a predicate.
+fn activity(thread: &Thread) -> String {
+    use Sysno::*;
+    let (_, [first, ..]) = thread.context().call();
+    if thread.process.futexes.has(thread) {
+        return format!("waits for the futex at {first:#x}");
+    }
+    match thread.call.number.get() {
+        Some(call @ (read | readv | recvfrom | recvmsg | write | writev | sendto | sendmsg | connect | accept4)) => {
+            format!("waits in {call} on descriptor {}", first as i32)
+        }
+        Some(call) => format!("waits in {call}"),
+        None => "runs".to_owned(),
+    }
+}
+
+/// Writes to the trace that other threads have run while this one was preempted for the time `away`.
+#[cold]
+pub(crate) fn record_preemption(thread: &Thread, away: Time) {
+    let frame = {
+        let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
+        thread.process.memory.space().and_then(|space| space.find_frame(&thread.context(), is_own))
+    };
+    let shown = frame.as_ref().map_or(String::new(), |frame| format!(" {}", shortened(frame)));
+    let text = format!("{} was preempted for {away:#}{shown}", thread.title());
+    let place = frame.filter(|frame| frame.site.is_some()).map(|frame| shortened(&frame).to_string());
+    let payload = Payload::Preemption(Box::new(Preemption { thread: thread.title(), away_ns: away.nanos(), place }));
+    world::with(|world| world.record_with(world.kernel.here(), Kind::Preempt, |_| (text, payload)));
+}

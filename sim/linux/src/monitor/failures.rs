@@ -1,0 +1,170 @@
+//! The failures of a program, with what its threads were doing and what it printed last.
+
+use std::time::Duration;
+
+use platform::loader::Frame;
+use seedbed_core::api::node;
+use seedbed_core::base::{Failure, Time};
+use seedbed_core::trace::{Down, Kind, Payload};
+use seedbed_core::world::{self, fatal};
+
+use super::backtraces::{describe_threads, frames, is_own, show};
+use crate::abi::signal::signal_name;
+use crate::fd::console::printable;
+use crate::process::memory::FailedStore;
+use crate::process::{ExitStatus, Process, Thread};
+
+/// A bad access this close to the stack pointer is an overflow of the stack.
+const NEAR_STACK: usize = 64 << 10;
+
+/// The most characters of a line of output that a failure shows.
+pub(super) const MAX_LINE_SHOWN: usize = 400;
+
+/// As [`last_lines`], including a line that has no line break yet.
+fn last_output(process: &Process) -> String {
+    process.console.flush();
+    last_lines(process)
+}
+
+/// The last lines of output, as the end of an explanation.
+pub(super) fn last_lines(process: &Process) -> String {
+    let tail = process.console.tail.borrow();
+    let lines = tail.iter().filter(|line| !line.trim().is_empty());
+    let lines: String = lines
+        .map(|line| format!("\n    {}", printable(line).chars().take(MAX_LINE_SHOWN).collect::<String>()))
+        .collect();
+    if lines.is_empty() { lines } else { format!("\n  its last output:{lines}") }
+}
+
+/// Reports that the program has died. Its node fails as after a panic, so a supervisor may restart it.
+pub(super) fn fail_node(process: &Process, how: &str, place: Option<&str>, text: &str) {
+    let text = format!("{} on {} {text}{}", process.name(), node::this().name(), last_output(process));
+    let failure = Failure::new(format!("program:{}:{how}", process.name()), world::now(), text);
+    let failure = if let Some(place) = place { failure.refined(place) } else { failure };
+    world::with(|world| world::panics::end(world, world.kernel.here(), failure));
+}
+
+/// Reports the end of a server that nothing has asked to stop.
+pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
+    match status {
+        ExitStatus::Exited(code) if process.program.restarts_on_exit => restart_after_exit(process, code),
+        ExitStatus::Exited(code) => {
+            let output = last_output(process);
+            let how = match process.program.causes.iter().find(|(text, _)| output.contains(text)) {
+                Some((_, cause)) => format!("exit-{code}:{cause}"),
+                None => format!("exit-{code}"),
+            };
+            fail_node(process, &how, None, &format!("exited with code {code}"));
+        }
+        ExitStatus::Signaled(signal) => {
+            let name = signal_name(signal);
+            fail_node(process, &name, None, &format!("was ended by {name}"));
+        }
+    }
+}
+
+fn restart_after_exit(process: &Process, code: u8) {
+    let text = format!("{} on {} exited with code {code}{}", process.name(), node::this().name(), last_output(process));
+    world::with(|world| {
+        let node = world.kernel.here();
+        world.record_with(node, Kind::Node, |_| (format!("exited with code {code}"), Payload::Down(Down::Exited)));
+        world.effects.exits_restarted += 1;
+        world.restart_later(node, text);
+    });
+}
+
+/// Fails the run, whatever supervises the node, and stops the program where it is.
+pub(super) fn fail_run(process: &Process, signature: String, text: &str) {
+    let text = format!("{} on {} {text}{}", process.name(), node::this().name(), last_lines(process));
+    world::with(|world| {
+        world.record(world.kernel.here(), Kind::Failure, |_| text.lines().next().unwrap_or_default().to_owned());
+        world.fail(Failure::new(signature, world.kernel.now, text));
+    });
+    process.abort_threads();
+    process.memory.unmap_all();
+}
+
+/// The dynamic linker has given up, so a library of the machine is missing or does not fit.
+#[cold]
+pub(crate) fn fail_linking(process: &Process) {
+    let (name, output) = (process.name(), last_output(process));
+    world::fail_machine(format!("the dynamic linker cannot load {name}: install the libraries that it needs{output}"));
+}
+
+/// Fails the run if nothing can ever wake a thread of the process.
+pub(crate) fn check_for_deadlock(process: &Process) {
+    if process.is_deadlocked() {
+        let threads = describe_threads(process);
+        let text = format!("is deadlocked: every thread waits for another, without a timeout{threads}");
+        fail_run(process, format!("deadlock:{}", process.name()), &text);
+    }
+}
+
+/// Reports a signal that the thread does not survive. `address` is that of a bad access.
+#[cold]
+pub(crate) fn fail_signaled(thread: &Thread, signal: i32, address: usize) {
+    let frames = frames(thread);
+    if Some(signal) == fatal::hang_signal() {
+        exit_hanging(thread, &frames);
+    }
+    let (how, what) = match signal {
+        libc::SIGSEGV if address.abs_diff(thread.context().stack()) < NEAR_STACK => {
+            ("stack-overflow".to_owned(), "overflowed its stack".to_owned())
+        }
+        libc::SIGSEGV => (signal_name(signal), format!("got SIGSEGV at the address {address:#x}")),
+        libc::SIGBUS => (signal_name(signal), bus_error(thread, address, "beyond the end of the file")),
+        libc::SIGABRT => (signal_name(signal), "aborted".to_owned()),
+        _ => (signal_name(signal), format!("got {}", signal_name(signal))),
+    };
+    die(thread, signal, &how, &what, &frames);
+}
+
+/// The watchdog has interrupted the thread, which has not returned to the simulator for a long time.
+fn exit_hanging(thread: &Thread, frames: &[Frame]) -> ! {
+    let place = match frames.iter().find(|frame| is_own(frame)).or(frames.first()) {
+        Some(frame) => show(std::slice::from_ref(frame)).trim().to_owned(),
+        None => "at an unknown place".to_owned(),
+    };
+    let help = "it makes no system call, and has no counted atomics there";
+    let whose = format!("{} of {} on {}", thread.title(), thread.process.name(), node::this().name());
+    fatal::exit("hang", &format!("{whose} does not return to the simulator: it is {place}; {help}"))
+}
+
+/// Ends the process with `SIGBUS`, as Linux does when a store to a shared mapping fails.
+#[cold]
+pub(crate) fn fail_store(thread: &Thread, FailedStore { address, error }: FailedStore) {
+    let why = format!("and its last store there has failed: {error}");
+    die(thread, libc::SIGBUS, "SIGBUS", &bus_error(thread, address, &why), &frames(thread));
+}
+
+fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
+    let place = thread.process.memory.mappings.place(address);
+    let place = place.map(|(file, offset)| format!(", which is byte {offset} of {}, {why}", file.path()));
+    format!("got SIGBUS at the address {address:#x}{}", place.unwrap_or_default())
+}
+
+fn die(thread: &Thread, signal: i32, how: &str, what: &str, frames: &[Frame]) {
+    let place = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
+    fail_node(&thread.process, how, place, &format!("died: {} {what}{}", thread.title(), show(frames)));
+    thread.process.end(ExitStatus::Signaled(signal));
+}
+
+/// Fails the run because the call with this number is not simulated.
+#[cold]
+pub(crate) fn fail_refused(thread: &Thread, number: usize, why: &str) {
+    let call = thread.call.number.get().map_or_else(|| format!("syscall-{number}"), |call| call.name().to_owned());
+    let text = format!("called {call} in {}: {why}{}", thread.title(), show(&frames(thread)));
+    fail_run(&thread.process, format!("boundary:{call}:{}", thread.process.name()), &text);
+}
+
+/// Fails the run because the thread has not waited for this long.
+#[cold]
+pub(crate) fn fail_livelock(thread: &Thread, span: Duration) {
+    let text = format!(
+        "spins: {} has run for {:#} without waiting once{}",
+        thread.title(),
+        Time::new(span),
+        describe_threads(&thread.process)
+    );
+    fail_run(&thread.process, format!("livelock:{}", thread.process.name()), &text);
+}

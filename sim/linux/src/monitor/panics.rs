@@ -1,0 +1,129 @@
+//! The panics of a Rust program, which tokio and `JoinHandle` would keep from ending it.
+//!
+//! A stripped executable has no symbol to hook, and an unwinder sees neither `panic = "abort"` nor the place. But the
+//! panicking thread prints the place, while its stack points to std's `Location` of it. Together they are a panic. A
+//! program that only prints such words has no such pointer.
+
+use platform::loader::Frame;
+use seedbed_core::base::failure::short;
+
+use super::backtraces::{self, is_file_of_std, is_own, show};
+use super::failures::fail_node;
+use crate::fd::console::printable;
+use crate::process::{ExitStatus, Thread};
+
+/// What each release of std prints, and `Display` of a `PanicHookInfo` too.
+const MARK: &str = "panicked at ";
+
+/// The bytes of stack that the frames of a panic hook may take.
+const HOOK_STACK: usize = 128 << 10;
+
+/// The most bytes of an unfinished line that are searched.
+const MAX_UNFINISHED: usize = 1 << 20;
+
+/// std keeps a frame with each of these names for its own backtraces: above a thread's code, and above a panic's.
+const THREAD_FRAME: &str = "__rust_begin_short_backtrace";
+const PANIC_FRAME: &str = "__rust_end_short_backtrace";
+
+/// The exit code of a Rust program whose main thread has panicked.
+const PANIC_EXIT_CODE: u8 = 101;
+
+/// A panic as it was printed.
+#[derive(Debug, PartialEq)]
+struct Panic<'a> {
+    file: &'a str,
+    line: u32,
+    column: u32,
+    message: &'a str,
+}
+
+impl<'a> Panic<'a> {
+    /// Reads what follows the mark: `PLACE:` and the message, or before Rust 1.73 `'MESSAGE', PLACE`.
+    fn parse(text: &'a str) -> Option<Panic<'a>> {
+        let (place, message) = match text.strip_prefix('\'') {
+            Some(quoted) => quoted.rsplit_once("', ").map(|(message, place)| (place.trim_end(), message))?,
+            // A logger may have escaped the line break.
+            None => text.split_once(":\n").or_else(|| text.split_once(":\\n"))?,
+        };
+        let (place, column) = place.rsplit_once(':')?;
+        let (file, line) = place.rsplit_once(':')?;
+        Some(Panic { file, line: line.parse().ok()?, column: column.parse().ok()?, message })
+    }
+}
+
+/// Fails the node if these bytes of output complete the report of a panic. `print` passes them on.
+///
+/// std writes a long report in pieces, and older releases each report. Other threads may print in between.
+pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
+    if thread.process.program.allows_panics {
+        return print();
+    }
+    let mut text = thread.unfinished.output.take();
+    // Before Rust 1.73 the message came in a write of its own, and its line break does not end the report.
+    let is_quoted_message = text.strip_suffix('\'').is_some_and(|text| text.ends_with(MARK));
+    text.push_str(&String::from_utf8_lossy(bytes));
+    let mut is_finished = text.ends_with('\n') && !is_quoted_message;
+    let marks = is_finished.then(|| text.match_indices(MARK)).into_iter().flatten();
+    for panic in marks.filter_map(|(at, _)| Panic::parse(&text[at + MARK.len()..])) {
+        if panic.message.is_empty() && text.ends_with(":\n") {
+            // The message follows in the next write.
+            is_finished = false;
+        } else if let Some(frames) = frames_of(thread, &panic) {
+            print();
+            return fail_panicked(thread, &panic, &frames);
+        }
+    }
+    if is_finished || text.len() > MAX_UNFINISHED {
+        text.clear();
+    }
+    thread.unfinished.output.set(text);
+    print();
+}
+
+/// The frames that have led to a panic; `None` unless the thread is in its hook.
+fn frames_of(thread: &Thread, panic: &Panic<'_>) -> Option<Vec<Frame>> {
+    let stack = thread.context().stack();
+    let mut words = (stack..stack + HOOK_STACK).step_by(8).map_while(|at| thread.memory.read::<usize>(at).ok());
+    words.find(|word| is_location(thread, *word, panic))?;
+    let mut frames = backtraces::frames(thread);
+    let position = |name| frames.iter().position(|frame| frame.function.contains(name));
+    match (position(PANIC_FRAME), position(THREAD_FRAME)) {
+        (Some(hook), _) => Some(frames.split_off(hook)),
+        // The program has symbols, and prints `Location::caller()` in std's words.
+        (None, Some(_)) => None,
+        (None, None) => Some(frames),
+    }
+}
+
+/// Whether a `core::panic::Location` with this place is at an address: a string slice, and two `u32`.
+fn is_location(thread: &Thread, address: usize, panic: &Panic<'_>) -> bool {
+    let Ok([name, len, position]) = thread.memory.read::<[usize; 3]>(address) else { return false };
+    // Some releases count a NUL after the name.
+    position == (panic.column as usize) << 32 | panic.line as usize
+        && thread.memory.read_string(name, len.min(panic.file.len() + 1)).is_ok_and(|it| it == panic.file.as_bytes())
+}
+
+/// As for a native panic, the line is only in the identity, and a place in std gives way to its caller.
+#[cold]
+fn fail_panicked(thread: &Thread, Panic { file, line, column, message }: &Panic<'_>, frames: &[Frame]) {
+    let caller = frames.iter().filter(|frame| is_file_of_std(file) && is_own(frame)).find_map(|it| it.site.as_ref());
+    let (culprit, at) = caller.map_or((*file, line), |(file, line)| (file, line));
+    let message = message.trim_end().lines().map(printable).collect::<Vec<_>>().join("\n  ");
+    let text = format!("panicked at {file}:{line}:{column}: {message}\n  in {}{}", thread.title(), show(frames));
+    fail_node(&thread.process, &format!("panic:{}", short(culprit)), Some(&at.to_string()), &text);
+    thread.process.end(ExitStatus::Exited(PANIC_EXIT_CODE));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_formats_are_read() {
+        let panic = |message| Some(Panic { file: "src/a b.rs", line: 12, column: 5, message });
+        assert_eq!(Panic::parse("src/a b.rs:12:5:\nat x.rs:1:2:\nlast\n"), panic("at x.rs:1:2:\nlast\n"));
+        assert_eq!(Panic::parse("'it's 'a', b:\nc', src/a b.rs:12:5\n"), panic("it's 'a', b:\nc"));
+        assert_eq!(Panic::parse("src/a b.rs:12:5:\\nescaped\n"), panic("escaped\n"));
+        assert_eq!(Panic::parse("dawn:\n"), None);
+    }
+}

@@ -1,0 +1,100 @@
+//! The threads of a node that wait for futexes, which are behind all locks, condition variables and channels.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::task::Waker;
+
+use super::{Process, Thread};
+
+/// The signals with which another program could wake a process.
+const SENT_FROM_OUTSIDE: [i32; 5] = [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGUSR1, libc::SIGUSR2];
+
+/// The bits of a wait or a wake that names none.
+pub(crate) const ANY_BITS: u32 = u32::MAX;
+
+/// Which futex a call means. The programs of a node have no address in common.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Key {
+    Address(usize),
+    /// A word of a shared mapping, which other programs may have too.
+    File {
+        inode: u64,
+        offset: u64,
+    },
+}
+
+/// A thread that waits. It is woken by being taken off the list.
+pub(crate) struct Waiter {
+    pub key: Key,
+    /// Only a wake that has one of these bits concerns it.
+    pub bits: u32,
+    pub process: i32,
+    pub thread: i32,
+    pub has_timeout: bool,
+    pub waker: Waker,
+}
+
+/// The waiters of a node, oldest first.
+#[derive(Default)]
+pub(crate) struct Waiters(RefCell<Vec<Waiter>>);
+
+seedbed_core::node_local! {
+    static WAITERS: Rc<Waiters> = Rc::default();
+}
+
+impl Waiters {
+    pub(super) fn of_node() -> Rc<Waiters> {
+        WAITERS.with(Rc::clone)
+    }
+
+    pub(crate) fn add(&self, waiter: Waiter) {
+        self.0.borrow_mut().push(waiter);
+    }
+
+    pub(crate) fn has(&self, thread: &Thread) -> bool {
+        self.0.borrow().iter().any(|waiter| waiter.thread == thread.id)
+    }
+
+    pub(crate) fn remove(&self, thread: &Thread) {
+        self.0.borrow_mut().retain(|waiter| waiter.thread != thread.id);
+    }
+
+    pub(super) fn remove_process(&self, process: i32) {
+        self.0.borrow_mut().retain(|waiter| waiter.process != process);
+    }
+
+    /// Wakes up to `most` of the waiters for a futex, and returns their number.
+    pub(crate) fn wake(&self, key: Key, most: u32, bits: u32) -> usize {
+        let mut waiters = self.0.borrow_mut();
+        let mut count = 0;
+        for waiter in waiters.extract_if(.., |waiter| waiter.key == key && waiter.bits & bits != 0).take(most as usize)
+        {
+            waiter.waker.wake();
+            count += 1;
+        }
+        count
+    }
+
+    /// Lets up to `most` of the waiters for a futex wait for another one, and returns their number.
+    pub(crate) fn requeue(&self, from: Key, to: Key, most: u32) -> usize {
+        let mut count = 0;
+        for waiter in self.0.borrow_mut().iter_mut().filter(|waiter| waiter.key == from).take(most as usize) {
+            waiter.key = to;
+            count += 1;
+        }
+        count
+    }
+}
+
+impl Process {
+    /// Whether nothing can ever wake any of its threads.
+    pub(crate) fn is_deadlocked(&self) -> bool {
+        let is_stuck = |waiter: &&Waiter| {
+            waiter.process == self.id && !waiter.has_timeout && matches!(waiter.key, Key::Address(_))
+        };
+        self.futexes.0.borrow().iter().filter(is_stuck).count() == self.thread_count()
+            && !SENT_FROM_OUTSIDE.iter().any(|signal| self.signals.is_handled(*signal))
+            // A thread that a signal has woken stays on the list until it runs.
+            && !self.threads().iter().any(|thread| thread.has_signal())
+    }
+}

@@ -1,0 +1,163 @@
+//! The memory of a process: its address space, and the shared [mappings](super::mappings) of files in it.
+
+use std::cell::{Ref, RefCell};
+use std::io;
+use std::ops::Range;
+use std::rc::Rc;
+
+use libc::PROT_WRITE;
+use platform::loader::{self, AddressSpace, LoadError, MapRequest, Memory, PAGE, Source};
+use seedbed_core::api::fs;
+use seedbed_core::base::Errno;
+use seedbed_core::world::{self, Passthrough};
+
+use super::mappings::{Mapping, Mappings, clean, pages};
+use crate::abi::errno::*;
+use crate::abi::{Result, require};
+use crate::fd::OpenFile;
+
+pub(crate) struct VirtualMemory {
+    /// Absent once the process has ended.
+    space: RefCell<Option<AddressSpace>>,
+    pub mappings: Mappings,
+}
+
+/// The page cache has not taken a dirty page of a shared mapping, as on a full disk.
+pub(crate) struct FailedStore {
+    pub address: usize,
+    pub error: io::Error,
+}
+
+impl VirtualMemory {
+    pub(super) fn new(space: AddressSpace) -> VirtualMemory {
+        VirtualMemory { space: RefCell::new(Some(space)), mappings: Mappings::default() }
+    }
+
+    /// The address space, unless the process has ended.
+    #[inline]
+    pub(crate) fn space(&self) -> Option<Ref<'_, AddressSpace>> {
+        Ref::filter_map(self.space.borrow(), Option::as_ref).ok()
+    }
+
+    pub(crate) fn unmap_all(&self) {
+        self.space.take();
+    }
+
+    /// Changes the address space by the system call with this name. If the machine denies that call, the run is void.
+    pub(crate) fn change<T>(&self, call: &str, change: impl FnOnce(&mut AddressSpace) -> SpaceResult<T>) -> Result<T> {
+        self.try_change(change, |errno| LoadError::denied(call, &io::Error::from_raw_os_error(errno)))
+    }
+
+    fn try_change<T>(
+        &self,
+        change: impl FnOnce(&mut AddressSpace) -> SpaceResult<T>,
+        explain_denial: impl FnOnce(i32) -> LoadError,
+    ) -> Result<T> {
+        let result = change(self.space.borrow_mut().as_mut().expect("a process ends after its threads"));
+        if let Err(errno) = result
+            && loader::is_denial(errno)
+        {
+            world::fail_machine(explain_denial(errno));
+        }
+        result.map_err(Errno)
+    }
+
+    /// Maps pages in place of those that were there, and returns their address.
+    pub(crate) fn map(&self, request: MapRequest, source: Source<'_>) -> Result {
+        let map = |space: &mut AddressSpace| space.mmap(request, source);
+        let address = match source {
+            Source::Elf(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
+            Source::Zeros | Source::Shared(..) => self.change("mmap", map)?,
+        };
+        self.mappings.remove(&pages(address, request.len));
+        Ok(address)
+    }
+
+    /// Maps a file of the disk with `MAP_SHARED`, and returns the address.
+    pub(crate) fn map_shared(&self, request: MapRequest, open: &Rc<OpenFile>, file: &fs::File, offset: u64) -> Result {
+        let mirror = file.mirror(|| {
+            let _passthrough = Passthrough::begin();
+            loader::memory_file()
+        });
+        let mirror = mirror.map_err(|error| {
+            world::fail_machine(LoadError::denied("a file from memfd_create for each mapped file", &error));
+            ENODEV
+        })?;
+        let MapRequest { len, protection, .. } = request;
+        let address =
+            self.map(MapRequest { protection: clean(protection), ..request }, Source::Shared(&mirror, offset))?;
+        let range = pages(address, len);
+        self.mappings.extend([Mapping {
+            range,
+            offset,
+            protection,
+            file: file.clone(),
+            open: open.clone(),
+            _mirror: mirror,
+        }]);
+        Ok(address)
+    }
+
+    /// mprotect(2), of any memory. The pages of shared mappings stay read-only until their next store.
+    pub(crate) fn mprotect(&self, address: usize, len: usize, protection: i32) -> Result<()> {
+        let range = pages(address, len);
+        let mut shared = self.mappings.within(&range);
+        require(protection & PROT_WRITE == 0 || shared.iter().all(|mapping| mapping.open.is_writable()), EACCES)?;
+        let result = self.change("mprotect", |space| space.mprotect(address, len, protection));
+        // A call that fails may have changed some pages, so their protection is restored in either case.
+        for mapping in &mut shared {
+            if result.is_ok() {
+                mapping.protection = protection;
+            }
+            self.protect(&mapping.range, clean(mapping.protection));
+        }
+        self.mappings.remove(&range);
+        self.mappings.extend(shared);
+        result
+    }
+
+    fn protect(&self, range: &Range<usize>, protection: i32) {
+        self.change("mprotect", |space| space.mprotect(range.start, range.len(), protection))
+            .expect("the pages are mapped");
+    }
+
+    /// Makes the clean pages of these bytes dirty, where the program may write. Returns whether there were any.
+    pub(crate) fn make_dirty(&self, address: usize, len: usize) -> bool {
+        let mappings = &self.mappings;
+        let before = mappings.dirty.borrow().len();
+        for mapping in mappings.within(&pages(address, len)).iter().filter(|it| it.protection & PROT_WRITE != 0) {
+            self.protect(&mapping.range, mapping.protection);
+            mappings.dirty.borrow_mut().extend(mapping.range.clone().step_by(PAGE));
+        }
+        mappings.dirty.borrow().len() > before
+    }
+
+    #[inline]
+    pub(crate) fn dirty_pages(&self) -> usize {
+        self.mappings.dirty.borrow().len()
+    }
+
+    /// Writes the dirty pages to the page cache, and makes them read-only again. Returns the first error.
+    pub(crate) async fn save_stores(&self, memory: Memory) -> std::result::Result<(), FailedStore> {
+        // All pages are read first, since a write may evict other pages.
+        let mut dirty = Vec::new();
+        for address in self.mappings.dirty.take() {
+            let mut bytes = Vec::new();
+            // A page beyond the end of its file has no bytes.
+            _ = memory.read_bytes(address, PAGE, &mut bytes);
+            dirty.extend(self.mappings.at(address).map(|page| (page, bytes)));
+        }
+        let mut result = Ok(());
+        for (page, mut bytes) in dirty {
+            let stored = page.file.store(&mut bytes, page.offset).await;
+            result = result.and(stored.map_err(|error| FailedStore { address: page.range.start, error }));
+            // What has not reached the file must not stay in the mapping, such as bytes beyond its end.
+            _ = memory.write_bytes(page.range.start, &bytes);
+            self.protect(&page.range, clean(page.protection));
+        }
+        result
+    }
+}
+
+/// The errors of an address space are Linux's numbers.
+type SpaceResult<T> = std::result::Result<T, i32>;

@@ -1,0 +1,55 @@
+//! The settings with which a program is started.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::fd::console::StdoutUse;
+use crate::machine::files;
+
+/// What a program is started with.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Spawn {
+    /// The name in its arguments, and in failures.
+    pub name: String,
+    /// The executable on the machine, and where all paths of the machine are looked up.
+    pub path: PathBuf,
+    pub root: files::Root,
+    pub args: Vec<String>,
+    /// `NAME=VALUE`.
+    pub env: Vec<String>,
+    /// Folders of the machine, each with the path at which the program sees it.
+    pub mounts: Vec<(PathBuf, String)>,
+    /// Folders of the machine that are copied to the disk as they are used.
+    pub overlays: Vec<PathBuf>,
+    /// The working directory, if it is not the root.
+    pub directory: Option<String>,
+    /// Read-only files: the absolute path and the text of each.
+    pub files: Vec<(String, String)>,
+    /// Ports for which a bind to loopback is a bind to all addresses.
+    pub published: Vec<u16>,
+    pub cpus: usize,
+    /// A thread that runs this long without waiting is a livelock.
+    pub livelock: Duration,
+    /// Texts in its last output, each with the name that it adds to the signature of an exit.
+    pub causes: Vec<(String, String)>,
+    /// Whether it is the node's server.
+    pub is_server: bool,
+    /// Whether a supervisor restarts the node when its server exits.
+    pub restarts_on_exit: bool,
+    /// Whether standard output is a terminal. By default only that of a server whose output is a log is one.
+    pub has_terminal: Option<bool>,
+    /// Whether a panic is only output.
+    pub allows_panics: bool,
+    /// Whether its standard output has a reader.
+    pub is_read: bool,
+}
+
+impl Spawn {
+    pub(crate) fn stdout_use(&self) -> StdoutUse {
+        match (self.is_read, self.is_server) {
+            (false, _) => StdoutUse::Log,
+            (true, false) => StdoutUse::Results,
+            (true, true) => StdoutUse::Messages,
+        }
+    }
+}

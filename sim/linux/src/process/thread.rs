@@ -1,0 +1,235 @@
+//! A thread of a program. It is a task of the kernel, so pauses, slow processors and crashes act on it.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
+use std::task::{Poll, Waker};
+
+use platform::loader::{Context, Memory, Plain};
+use seedbed_core::api::task::AbortHandle;
+use seedbed_core::api::time::{self, Instant};
+use seedbed_core::base::Errno;
+use seedbed_core::world;
+
+use super::{ExitStatus, Process, signals};
+use crate::abi::errno::{ERESTARTSYS, REFUSED};
+use crate::abi::{Result, Sysno};
+use crate::fd::OpenFile;
+
+thread_local!(static RUNNING: RefCell<Weak<Thread>> = const { RefCell::new(Weak::new()) });
+
+pub(crate) struct Thread {
+    pub process: Rc<Process>,
+    pub id: i32,
+    /// The name that it has set with prctl(2).
+    pub name: RefCell<String>,
+    /// The memory that the pointers of its calls may reach.
+    pub memory: Memory,
+    pub task: Task,
+    pub cpu: Cpu,
+    pub call: Call,
+    pub signals: signals::OfThread,
+    pub unfinished: UnfinishedLines,
+    /// The address of the word that is cleared at its exit, for those who join it.
+    pub clear_on_exit: Cell<usize>,
+    /// Its registers.
+    context: RefCell<Context>,
+    /// The number of random words that it has drawn.
+    draws: Cell<u64>,
+}
+
+/// The task of the kernel that runs a thread.
+pub(crate) struct Task {
+    handle: Cell<Option<AbortHandle>>,
+    /// It does nothing until the task is first polled.
+    pub waker: RefCell<Waker>,
+    has_exited: Cell<bool>,
+}
+
+impl Task {
+    #[inline]
+    pub(crate) fn has_exited(&self) -> bool {
+        self.has_exited.get()
+    }
+
+    pub(super) fn wake(&self) {
+        self.waker.borrow().wake_by_ref();
+    }
+
+    pub(super) fn abort(&self) {
+        self.has_exited.set(true);
+        if let Some(handle) = self.handle.get() {
+            handle.abort();
+        }
+    }
+}
+
+/// The share that a thread has of the processor, in steps.
+#[derive(Default)]
+pub(crate) struct Cpu {
+    /// The steps that are left of its time slice.
+    pub budget: Cell<i64>,
+    /// All steps that it has taken.
+    pub steps: Cell<u64>,
+}
+
+impl Cpu {
+    /// Gives up the rest of the time slice.
+    pub(crate) fn end_slice(&self) {
+        self.budget.set(0);
+    }
+}
+
+/// The system call that a thread is in.
+#[derive(Default)]
+pub(crate) struct Call {
+    /// `None` between calls, and for a number that Linux does not have.
+    pub number: Cell<Option<Sysno>>,
+    /// Whether the dynamic linker has made the call.
+    pub is_in_linker: Cell<bool>,
+    /// Why the call was refused.
+    pub refusal: Cell<String>,
+    /// The thread that the call has created. It is started before the call returns.
+    pub child: Cell<Option<Rc<Thread>>>,
+    /// A buffer that reads and writes reuse.
+    pub scratch: Cell<Vec<u8>>,
+}
+
+/// What a thread has written of lines that the monitor reads. Other threads may write between the pieces of a line.
+#[derive(Default)]
+pub(crate) struct UnfinishedLines {
+    /// A line of output, or the report of a panic.
+    pub output: Cell<String>,
+    pub assertion: Cell<Vec<u8>>,
+}
+
+/// The random words of a thread from an index on. Each thread of each incarnation has a stream of its own.
+pub(crate) fn random_words(thread: i32, from: u64) -> impl Iterator<Item = u64> {
+    let (key, incarnation) =
+        world::with(|world| (world.node(world.kernel.here()).random, world.kernel.current.incarnation));
+    (from..=u64::MAX).map(move |index| key.draw(u64::from(incarnation) << 32 | thread as u64, index).0)
+}
+
+/// A crash or the end of the run ends a process even if its `Child` was leaked. Its address space would block all later
+/// runs.
+impl Drop for Thread {
+    fn drop(&mut self) {
+        if !self.task.has_exited() && self.process.threads().is_empty() {
+            self.process.end(ExitStatus::Signaled(libc::SIGKILL));
+        }
+    }
+}
+
+impl Thread {
+    /// A thread that has not been started.
+    pub(crate) fn new(process: Rc<Process>, id: i32, memory: Memory, context: Context) -> Rc<Thread> {
+        Rc::new(Thread {
+            process,
+            id,
+            name: RefCell::default(),
+            memory,
+            task: Task {
+                handle: Cell::new(None),
+                waker: RefCell::new(Waker::noop().clone()),
+                has_exited: Cell::new(false),
+            },
+            cpu: Cpu::default(),
+            call: Call::default(),
+            signals: signals::OfThread::default(),
+            unfinished: UnfinishedLines::default(),
+            clear_on_exit: Cell::new(0),
+            context: RefCell::new(context),
+            draws: Cell::new(0),
+        })
+    }
+
+    /// Adds the thread to its process, with the task that runs it.
+    pub(crate) fn join_process(self: &Rc<Self>, task: AbortHandle) {
+        self.process.threads.borrow_mut().push(Rc::downgrade(self));
+        self.task.handle.set(Some(task));
+    }
+
+    /// Removes the thread from its process. Its task ends after the current call.
+    pub(crate) fn leave_process(&self) {
+        self.task.has_exited.set(true);
+        self.process.threads.borrow_mut().retain(|thread| !std::ptr::eq(thread.as_ptr(), self));
+    }
+
+    /// The thread that is being polled. A sink of records cannot ask the world, which is borrowed while it runs.
+    pub(crate) fn running() -> Option<Rc<Thread>> {
+        RUNNING.with_borrow(Weak::upgrade)
+    }
+
+    /// Sets what [`Thread::running`] returns, and returns the previous value.
+    #[inline]
+    pub(crate) fn replace_running(thread: Weak<Thread>) -> Weak<Thread> {
+        RUNNING.replace(thread)
+    }
+
+    #[inline]
+    pub(crate) fn context(&self) -> RefMut<'_, Context> {
+        self.context.borrow_mut()
+    }
+
+    /// The open file of a descriptor.
+    #[inline]
+    pub(crate) fn file(&self, number: i32) -> Result<Rc<OpenFile>> {
+        Ok(self.process.descriptors.borrow_mut().get(number)?.file.clone())
+    }
+
+    /// Waits until an attempt has a result; `None` after the deadline. An attempt without one registers the waker.
+    ///
+    /// A signal ends the wait with [`ERESTARTSYS`].
+    pub(crate) async fn wait(
+        &self,
+        deadline: Option<Instant>,
+        attempt: &mut dyn FnMut(&Waker) -> Option<Result>,
+    ) -> Result<Option<usize>> {
+        let mut sleep = deadline.map(time::sleep_until);
+        poll_fn(|cx| {
+            if let Some(result) = attempt(cx.waker()) {
+                Poll::Ready(result.map(Some))
+            } else if self.has_signal() {
+                Poll::Ready(Err(ERESTARTSYS))
+            } else {
+                sleep.as_mut().map_or(Poll::Pending, |sleep| Pin::new(sleep).poll(cx).map(|()| Ok(None)))
+            }
+        })
+        .await
+    }
+
+    /// The error of a call that is not simulated. `why` also says what to do.
+    #[cold]
+    pub(crate) fn refuse(&self, why: impl Into<String>) -> Errno {
+        self.call.refusal.set(why.into());
+        REFUSED
+    }
+
+    pub(crate) fn is_in_linker(&self) -> bool {
+        self.call.is_in_linker.get()
+    }
+
+    /// Stores a result of the call, unless the caller has passed a null pointer for it. Returns 0, as most calls do.
+    pub(crate) fn write_optional<T: Plain>(&self, address: usize, value: T) -> Result {
+        if address != 0 {
+            self.memory.write(address, value)?;
+        }
+        Ok(0)
+    }
+
+    pub(crate) fn random_bytes(&self) -> impl Iterator<Item = u8> {
+        random_words(self.id, self.draws.get())
+            .inspect(|_| self.draws.update(|draws| draws + 1))
+            .flat_map(u64::to_le_bytes)
+    }
+
+    /// How a failure names the thread.
+    pub(crate) fn title(&self) -> String {
+        match &**self.name.borrow() {
+            _ if self.id == self.process.id => "the main thread".to_owned(),
+            "" => format!("thread {}", self.id),
+            name => format!("thread {} ({name})", self.id),
+        }
+    }
+}

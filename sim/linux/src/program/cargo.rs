@@ -1,0 +1,166 @@
+//! The build of Rust programs and tests with counted atomics.
+//!
+//! LLVM's pass `tsan` replaces each atomic operation by a call, and touches nothing else in functions that are not
+//! marked for the sanitizer. Stable rustc takes the flag, but does not promise the pass, so each build checks for it.
+//!
+//! A wrapper of the compiler adds the flags. As `rustflags` they would replace the user's, since Cargo takes those from
+//! only one of four places.
+
+use std::io::{self, IsTerminal, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::{env, fs};
+
+use seedbed_core::trace::digest::hash_bytes;
+use serde_json::Value;
+
+use super::ExecutableError;
+
+const PASS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
+
+/// With a target, the wrapper can tell programs from build scripts and procedural macros.
+const TARGET: &str = "x86_64-unknown-linux-gnu";
+
+/// A workspace that is ready to be built.
+pub(super) struct Workspace {
+    folder: PathBuf,
+    /// What `cargo metadata` says about its members.
+    pub metadata: Value,
+    /// The target directory of these builds, which has the wrapper too.
+    target: PathBuf,
+}
+
+impl Workspace {
+    /// The workspace that Cargo finds in a folder, or by a flag `--manifest-path=PATH` among `flags`.
+    pub(super) fn open(folder: &Path, flags: &[String]) -> Result<Workspace, String> {
+        if !folder.is_dir() {
+            return Err("there is no such folder, expected one with a Cargo.toml".to_owned());
+        }
+        let mut cargo = tool("cargo", folder);
+        cargo.args(["metadata", "--no-deps", "--format-version=1"]);
+        let metadata = output(cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path="))), "")?;
+        let metadata: Value = serde_json::from_str(&metadata).map_err(|error| error.to_string())?;
+        let wrapper = format!(
+            "#!/bin/sh\ncase \" $* \" in *' --target '*) exec \"$@\" '{}' -Clink-arg=\"${{0%/*}}/atomics.o\";; esac\n\
+             exec \"$@\"\n",
+            PASS.join("' '")
+        );
+        // Cargo does not notice another wrapper or object file, so each pair has a folder of its own.
+        let version = hash_bytes(&[wrapper.as_bytes(), platform::loader::ATOMICS_OBJECT].concat()) as u32;
+        let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target"));
+        let target = target.join(format!("programs/{version:08x}"));
+        for (name, bytes) in [("atomics.o", platform::loader::ATOMICS_OBJECT), ("wrapper", wrapper.as_bytes())] {
+            write_once(&target.join(name), bytes).map_err(|error| format!("{}: {error}", target.display()))?;
+        }
+        check_pass(tool("rustc", folder).arg("--out-dir").arg(&target))?;
+        Ok(Workspace { folder: folder.to_owned(), metadata, target })
+    }
+
+    /// A command of Cargo that builds with counted atomics.
+    pub(super) fn cargo(&self, command: &str) -> Command {
+        let mut cargo = tool("cargo", &self.folder);
+        cargo.args([command, "--target", TARGET, "--target-dir"]).arg(&self.target);
+        cargo.env("RUSTC_WRAPPER", self.target.join("wrapper"));
+        cargo
+    }
+}
+
+/// `cargo` or `rustc`, or what the variable of that name says.
+fn tool(name: &str, folder: &Path) -> Command {
+    let mut command = Command::new(env::var_os(name.to_uppercase()).unwrap_or(name.into()));
+    command.current_dir(folder).stderr(Stdio::piped());
+    command
+}
+
+/// Builds a binary, and returns its path. A terminal shows Cargo's progress.
+pub(super) fn build(folder: &Path, bin: &str) -> Result<PathBuf, ExecutableError> {
+    let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", folder.display()));
+    let workspace = Workspace::open(folder, &[]).map_err(failed)?;
+    let mut cargo = workspace.cargo("build");
+    cargo.args(["--package", package_of(&workspace.metadata, bin).map_err(failed)?, "--bin", bin]);
+    if io::stderr().is_terminal() {
+        cargo.stderr(Stdio::inherit());
+    }
+    output(&mut cargo, "").map_err(failed)?;
+    Ok(workspace.target.join(TARGET).join("debug").join(bin))
+}
+
+/// The standard output of a command, or else its standard error.
+pub(super) fn output(command: &mut Command, input: &str) -> Result<String, String> {
+    let cannot = |error| format!("cannot run {}: {error}", command.get_program().display());
+    let cannot_start = cannot(String::new());
+    let failed = |error: std::io::Error| format!("{cannot_start}{error}");
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
+    // A command that ends early says why.
+    _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
+    let output = child.wait_with_output().map_err(failed)?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
+    match text(&output.stderr) {
+        _ if output.status.success() => Ok(text(&output.stdout)),
+        shown if shown.is_empty() => Err("the error is above".to_owned()),
+        error => Err(format!("\n{error}")),
+    }
+}
+
+/// The package that has a binary. Naming it keeps the features of the other packages out of the build.
+fn package_of<'a>(metadata: &'a Value, bin: &str) -> Result<&'a str, String> {
+    let list = |value: &'a Value| value.as_array().into_iter().flatten();
+    let mut found = Vec::new();
+    for package in list(&metadata["packages"]) {
+        for target in list(&package["targets"]).filter(|target| target["kind"][0] == "bin") {
+            match target["name"].as_str() {
+                Some(name) if name == bin => return Ok(package["name"].as_str().unwrap_or_default()),
+                name => found.extend(name),
+            }
+        }
+    }
+    Err(format!("there is no such binary, expected one of: {}", found.join(", ")))
+}
+
+/// Checks that the compiler turns an atomic load into a call.
+fn check_pass(rustc: &mut Command) -> Result<(), String> {
+    let probe = "#![no_std] use core::sync::atomic::*; \
+                 #[no_mangle] pub fn f(a: &AtomicU32) -> u32 { a.load(Ordering::SeqCst) }";
+    // The compiler names a temporary file after the crate, and other processes may make this check at the same time.
+    let name = format!("--crate-name=probe_{}", std::process::id());
+    let assembly = output(
+        rustc.args(PASS).args(["-", &name, "--crate-type=lib", "-O", "--emit=asm=-", "--target", TARGET]),
+        probe,
+    );
+    if assembly.as_ref().is_ok_and(|assembly| assembly.contains("__tsan_atomic32_load")) {
+        return Ok(());
+    }
+    Err(format!(
+        "the compiler does not count atomics with `{}`, so races would stay hidden: use a release of Rust that does, \
+         such as 1.95{}",
+        PASS[0],
+        assembly.err().unwrap_or_default()
+    ))
+}
+
+/// Writes an executable file, unless it exists. Other processes may do so at the same time.
+fn write_once(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    if !path.exists() {
+        let partial = path.with_extension(std::process::id().to_string());
+        fs::create_dir_all(path.with_file_name(""))?;
+        fs::write(&partial, bytes)?;
+        fs::set_permissions(&partial, fs::Permissions::from_mode(0o755))?;
+        fs::rename(partial, path)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_compiler_without_the_pass_is_noticed() {
+        assert_eq!(check_pass(&mut Command::new("rustc")), Ok(()));
+        // It drops the first flag, as a compiler would that ignores the pass.
+        let mut ignoring = Command::new("sh");
+        let error = check_pass(ignoring.args(["-c", "shift; exec rustc \"$@\"", "sh"])).unwrap_err();
+        assert!(error.ends_with("use a release of Rust that does, such as 1.95"), "{error}");
+    }
+}

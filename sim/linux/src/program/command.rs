@@ -1,0 +1,318 @@
+//! Starting a program on a node.
+
+use std::future::pending;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use platform::loader::LoadError;
+use seedbed_core::api::node;
+use seedbed_core::base::Failure;
+use seedbed_core::trace::OutputStream;
+use seedbed_core::world::{self, Crash};
+
+use super::Executables;
+use super::executable::file_name;
+use crate::exec;
+use crate::machine::files::Root;
+use crate::monitor::{assertions, failures};
+use crate::process::{ExitStatus, Process, Spawn};
+
+/// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
+#[derive(Clone, Debug)]
+#[must_use = "nothing runs before `serve` or `spawn`"]
+pub struct Program(Spawn);
+
+impl Program {
+    /// The executable with this [name](super::Executable::name), or at this absolute path.
+    pub fn new(executable: impl AsRef<Path>) -> Program {
+        let path = executable.as_ref().to_owned();
+        Program(Spawn {
+            name: file_name(&path),
+            path,
+            cpus: 2,
+            livelock: Duration::from_secs(5),
+            is_read: true,
+            ..Spawn::default()
+        })
+        .env(assertions::VARIABLE, assertions::PATH)
+    }
+
+    /// Adds an argument.
+    pub fn arg(self, arg: impl ToString) -> Program {
+        self.args([arg])
+    }
+
+    /// Adds arguments.
+    pub fn args(mut self, args: impl IntoIterator<Item: ToString>) -> Program {
+        self.0.args.extend(args.into_iter().map(|arg| arg.to_string()));
+        self
+    }
+
+    /// Sets a variable of the environment, which otherwise has only that for [assertions](super#assertions).
+    pub fn env(mut self, name: &str, value: impl ToString) -> Program {
+        self.0.env.retain(|variable| variable.split_once('=').is_none_or(|(known, _)| known != name));
+        self.0.env.push(format!("{name}={}", value.to_string()));
+        self
+    }
+
+    /// As [`env`](Program::env), for a value that must not be saved. From now on the trace and the failures of the run
+    /// show `${NAME}` in its place, unless it is shorter than six bytes. An encoded or partial value is not recognized,
+    /// and the raw bytes of messages are not masked.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a run.
+    pub fn secret_env(self, name: &str, value: &str) -> Program {
+        world::with(|world| world.kernel.secrets.add(name, value));
+        self.env(name, value)
+    }
+
+    /// Lets the program read a folder or a file of the real machine, at the absolute path `at`. A write there fails
+    /// with `EROFS`. A relative `folder` begins at the simulator's working directory, which differs between its
+    /// processes.
+    pub fn mount(mut self, folder: impl Into<PathBuf>, at: &str) -> Program {
+        self.0.mounts.push((folder.into(), at.to_owned()));
+        self
+    }
+
+    /// Lets the program read and change a folder of the real machine, at the same absolute path. Each file and folder
+    /// in it is copied to the node's disk when the program first names it, so the machine's own never change.
+    ///
+    /// A copy is durable at once. It has the mode 644 or 755 and the date 1970, and a link becomes what it leads to.
+    pub fn overlay(mut self, folder: impl Into<PathBuf>) -> Program {
+        self.0.overlays.push(folder.into());
+        self
+    }
+
+    /// Sets the working directory, which must be on the node's disk or in an [overlay](Program::overlay). The default
+    /// is `/`.
+    pub fn current_dir(mut self, path: &str) -> Program {
+        self.0.directory = Some(path.to_owned());
+        self
+    }
+
+    /// Lets the program read this text at the absolute path `at`. The file is not on the disk, so no fault acts on it,
+    /// and no listing shows it. A write fails with `EROFS`.
+    pub fn file(mut self, at: &str, text: impl ToString) -> Program {
+        self.0.files.push((at.to_owned(), text.to_string()));
+        self
+    }
+
+    /// Lets other nodes reach a port that the program binds on loopback: it is bound on `0.0.0.0` instead.
+    pub fn publish(mut self, port: u16) -> Program {
+        self.0.published.push(port);
+        self
+    }
+
+    /// Sets the number of processors that the program sees, and so the size of most thread pools. The default is 2.
+    ///
+    /// # Panics
+    ///
+    /// Unless it is from 1 to 64.
+    pub fn cpus(mut self, cpus: usize) -> Program {
+        assert!((1..=64).contains(&cpus), "a program has 1 to 64 processors, found {cpus}");
+        self.0.cpus = cpus;
+        self
+    }
+
+    /// Sets the virtual time for which a thread may run without waiting, before the run fails with `livelock:NAME`. The
+    /// default is 5 seconds.
+    pub fn livelock_after(mut self, span: Duration) -> Program {
+        self.0.livelock = span;
+        self
+    }
+
+    /// Names a cause for which a server exits. If its last lines of output contain `text`, the signature of the failure
+    /// is `program:NAME:exit-CODE:CAUSE`. A scenario can then expect this exit, and no other with the same code.
+    ///
+    /// ```
+    /// let server = seedbed::program::Program::new("server").exit_cause("bad-log", "cannot read the log");
+    /// ```
+    pub fn exit_cause(mut self, cause: &str, text: &str) -> Program {
+        self.0.causes.push((text.to_owned(), cause.to_owned()));
+        self
+    }
+
+    /// Lets the program panic. By default the [panic](super#panics) of any thread or task fails the node, even if the
+    /// program would catch it.
+    ///
+    /// Use it for a program that judges its panics itself, as an executable of libtest does. A panic is then only
+    /// output, and what follows decides: the exit code 101, an abort, or nothing.
+    pub fn allow_panics(mut self) -> Program {
+        self.0.allows_panics = true;
+        self
+    }
+
+    /// Lets a supervisor start the server again 100 ms after it has exited, with any code, as systemd's
+    /// `Restart=always` does. The node keeps its page cache, as after a kill. A panic, an abort or a fatal signal still
+    /// fails the run.
+    ///
+    /// Use it for a server that is designed to exit on an error, such as a failed sync. The counter `exit.restarted`
+    /// has the number of such restarts.
+    pub fn restart_on_exit(mut self) -> Program {
+        self.0.restarts_on_exit = true;
+        self
+    }
+
+    /// Chooses whether standard output is a terminal or a pipe. Standard error is always a pipe.
+    ///
+    /// The C library, Python and Perl write each line to a terminal at once, and collect kilobytes for a pipe. A
+    /// [watcher](Child::watch) would see a line from such a buffer late or never. So the default is a terminal for
+    /// [`serve`](Program::serve) and [`serve_watched`](Program::serve_watched), and otherwise a pipe.
+    pub fn terminal(mut self, is_terminal: bool) -> Program {
+        self.0.has_terminal = Some(is_terminal);
+        self
+    }
+
+    /// Runs the program as the server of the calling node, with an empty standard input. It never returns.
+    ///
+    /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the
+    /// node is down as after a kill. Any other end fails the node as a panic does, with the signature
+    /// `program:NAME:exit-CODE` or `program:NAME:SIGNAL`, and with the last lines of its output. See also
+    /// [`restart_on_exit`](Program::restart_on_exit).
+    pub async fn serve(self) {
+        self.serve_watched(|_, _| {}).await;
+    }
+
+    /// As [`serve`](Program::serve), with a function that [watches](Child::watch) the output.
+    pub async fn serve_watched(mut self, watcher: impl Fn(&str, OutputStream) + 'static) {
+        self.0.is_read = false;
+        let talk = async |child: &mut Child| {
+            child.watch(watcher);
+            child.close_stdin();
+        };
+        self.serve_piped(talk).await;
+    }
+
+    /// As [`serve`](Program::serve), for a server that speaks over standard input and output. `talk` must return when
+    /// [`Child::next_line`] has no more lines. Those lines are messages, and not output in the trace.
+    pub async fn serve_piped(mut self, talk: impl AsyncFnOnce(&mut Child)) {
+        self.0.is_server = true;
+        let mut child = self.spawn();
+        talk(&mut child).await;
+        if let Some(process) = &child.0 {
+            match process.ended().await {
+                ExitStatus::Exited(0 | 143) | ExitStatus::Signaled(libc::SIGTERM) if process.is_terminating.get() => {
+                    world::crash(&[node::this()], Crash::Process);
+                }
+                status => failures::fail_ended(process, status),
+            }
+        }
+        pending().await
+    }
+
+    /// Starts the program on the calling node. If it cannot be loaded, the run fails with `program:NAME:cannot-load`.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a node's task.
+    pub fn spawn(mut self) -> Child {
+        let node = node::this();
+        if !world::with(|world| world.kernel.current.alive) {
+            return Child(None);
+        }
+        let (name, Executables { mut paths, root, unread }) = (self.0.name.clone(), Executables::provided());
+        let declared = paths.remove(&*self.0.path.to_string_lossy());
+        let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
+        let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
+        let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
+            (self.0.path, self.0.root) = (path, Root { folder: root, unread });
+            exec::spawn(self.0)
+        });
+        let fail = |why| {
+            if let LoadError::Machine(why) = why {
+                return world::fail_machine(why);
+            }
+            let text = format!("{} cannot start {name}: {why}", node.name());
+            world::with(|world| {
+                world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text))
+            });
+        };
+        Child(process.map_err(fail).ok())
+    }
+}
+
+/// A running program. Dropping it kills the process, as does a crash of its node.
+///
+/// A panic, a fault or an abort of the program fails its node, as for a server. Its exit code is left to the caller.
+#[must_use = "dropping it kills the process"]
+pub struct Child(Option<Rc<Process>>);
+
+impl Child {
+    /// Writes a line to standard input, and adds the line break. It never blocks.
+    pub fn write_line(&mut self, line: &str) {
+        if let Some(process) = &self.0
+            && let Some(input) = &*process.input.borrow()
+        {
+            input.push(&[line.as_bytes(), b"\n"].concat());
+        }
+    }
+
+    /// Calls a function with each further line of output, without its colours, and with the stream that has it.
+    /// The call happens inside of the program's `write`. So a fault that it triggers comes before the thread's
+    /// next step, and an operation that it records begins before its request is sent.
+    ///
+    /// The JSON lines of `setup_complete` and `send_event` of [Antithesis' SDK](super#assertions) come too, as if they
+    /// were of standard error.
+    pub fn watch(&mut self, watcher: impl Fn(&str, OutputStream) + 'static) {
+        if let Some(process) = &self.0 {
+            process.console.watcher.replace(Some(Rc::new(watcher)));
+        }
+    }
+
+    /// Closes standard input.
+    pub fn close_stdin(&mut self) {
+        if let Some(process) = &self.0 {
+            process.input.take();
+        }
+    }
+
+    /// The next line of standard output, without its line break; `None` once the program has ended. Cancel-safe.
+    /// A line that has no end after 16 MiB is cut.
+    pub async fn next_line(&mut self) -> Option<String> {
+        self.process().await.next_line().await
+    }
+
+    /// Waits for the end, and returns the exit code, or 128 plus the number of the signal. Cancel-safe.
+    pub async fn wait(&mut self) -> i32 {
+        match self.process().await.ended().await {
+            ExitStatus::Exited(code) => code.into(),
+            ExitStatus::Signaled(signal) => 128 + signal,
+        }
+    }
+
+    /// Sends a signal.
+    ///
+    /// # Panics
+    ///
+    /// Unless its number is from 1 to 64, and for `SIGSTOP`: use the fault `pause`.
+    pub fn signal(&self, signal: i32) {
+        assert!((1..=64).contains(&signal), "a signal has a number from 1 to 64, found {signal}");
+        assert!(signal != libc::SIGSTOP, "a program cannot be stopped by a signal: use the fault `pause`");
+        if let Some(process) = &self.0 {
+            process.send(signal);
+        }
+    }
+
+    /// Without a process the run has failed, or the node has crashed.
+    async fn process(&self) -> &Process {
+        if let Some(process) = &self.0 { process } else { pending().await }
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        if let Some(process) = &self.0 {
+            // The watcher must not get half a line.
+            process.console.watcher.take();
+            process.end(ExitStatus::Signaled(libc::SIGKILL));
+        }
+    }
+}
+
+impl std::fmt::Debug for Child {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Child").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,162 @@
+//! Unmodified programs as nodes: ordinary executables, with threads, sockets, epoll and tokio.
+//!
+//! A [`Program`] is loaded into the simulator's process, with a C library, a heap and statics of its own. Each of its
+//! threads is a task of its node, and each of its system calls goes to the node's clocks, disk and network. So all
+//! faults act on it, and a run repeats from its seed. A crash unmaps it: no destructor runs.
+//!
+//! A system declares an [`Executable`], and a role [serves](Program::serve) it. A workload is native code, or drives a
+//! client program as a [`Child`]. `tools/guide/programs.md` has an example, and says what runs.
+//!
+//! ```
+//! use std::time::Duration;
+//! use seedbed::program::{Executable, Program};
+//!
+//! Executable::installed("date").prepare()?;
+//! let run = seedbed::simulate(1, |sim| {
+//!     let job = sim.client("a", async {
+//!         seedbed::time::sleep(Duration::from_secs(3600)).await;
+//!         Program::new("date").arg("+%F %T").spawn().next_line().await
+//!     });
+//!     sim.wait(job, Duration::from_secs(4000))
+//! })?;
+//! assert_eq!(run.value?.unwrap(), "2026-01-01 01:00:00");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # System calls
+//!
+//! A call is answered, declined with an errno that Linux could give too, or refused, which fails the run. None reaches
+//! the machine. `sim/linux/src/syscalls/table.rs` lists each call.
+//!
+//! | family | answered | declined | refused |
+//! |---|---|---|---|
+//! | files | the node's disk: see [below](#files); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders and [overlays](Program::overlay) | `sendfile`, reading extended attributes; most of `/proc`, and `/sys` | special files, setting extended attributes, io_uring, inotify |
+//! | sockets | TCP and UDP over IPv4: see [`net`](seedbed_core::api::net); pairs of stream sockets | IPv6, Unix sockets with names, netlink | urgent data, control messages, `sendmmsg`, rare options |
+//! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd | | signalfd |
+//! | threads | `clone`, futexes, `sched_yield` | `clone3`, `rseq` | `fork`, `exec`, priority inheritance |
+//! | signals | handlers, masks, `sigwait`, `EINTR` and `SA_RESTART`; `SIGPIPE`, and `SIGTERM` from the fault `terminate` | | timers that send signals |
+//! | time, chance | the node's skewed clocks, sleeps, `rdtsc`; `getrandom` | | setting a clock |
+//!
+//! `rdrand` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that depends on the first.
+//! `pthread_cancel` does not end a thread that waits in a read, a write or a poll. A robust mutex stays locked when its
+//! owner ends.
+//!
+//! # Files
+//!
+//! The root directory of a program is the disk of its node, and [`fs`](seedbed_core::api::fs) describes what a crash
+//! leaves of it. Random scripts of file system calls give the same results here and on Linux 7.3.
+//!
+//! | subject | behaviour |
+//! |---|---|
+//! | hard and symbolic links, `renameat2`, `O_TMPFILE` with `linkat` | Each is a change of names, which a crash may lose until its directory is synced. An exchange is atomic. |
+//! | the order of a listing | It is drawn from the seed, and stays for the run, as an order of hashes does. |
+//! | modes | A program is the user 1000 and owns all files, so the owner's bits bind it. `chown` does nothing. |
+//! | times | They follow the node's wall clock, to the nanosecond. Reads do not change the access time, as with `noatime`. |
+//! | modes and times in a crash | They stay as they were, although Linux may lose an unsynced `chmod`. |
+//! | `fallocate` | It reserves space, punches holes and zeroes ranges. It cannot collapse or insert them. |
+//! | `O_DIRECT` | Offsets, lengths and addresses must be multiples of 512, or the call gives `EINVAL`. A write still needs a sync. |
+//! | `POSIX_FADV_DONTNEED`, a direct read | They evict what a failed sync has left in the cache, for the whole file. |
+//! | `statfs`, `statvfs` | They follow `capacity` and the fault `disk_full`; an unlimited disk shows 1 TiB. The type is that of `model`, and a number of its own for `posix`. |
+//! | `syncfs`, `sync` | They sync each dirty file and then all names, one after the other. |
+//! | `/proc/self/fd/N` | It is a link to an open file or directory, for `linkat` and for `Debug` of a `File`. |
+//! | `/tmp` | It appears, durably, when an absolute path first names it. |
+//!
+//! # Shared mappings
+//!
+//! A file that is mapped with `MAP_SHARED` shows the page cache: reads, writes and the mappings of all programs of the
+//! node see the same bytes, and share futexes there. A store makes its page dirty, as a write does. So a kill keeps it,
+//! and a loss of power may keep it or not, until `fsync` or `msync` with `MS_SYNC` has made it durable. An access
+//! beyond the end of the file is `program:NAME:SIGBUS`, as is a store for which the disk has no room. On ext4 and XFS
+//! that may also be a store to a written page, since Linux reserves room for the holes around it.
+//!
+//! Of the stores that a thread makes between two system calls or preemptions, a crash sees each page only as they left
+//! it. Loads and stores take no time, and meet no errors of the device: an unreadable sector has zeros. A private
+//! mapping is a copy of the file.
+//!
+//! # Threads
+//!
+//! One thread runs at a time. It can be preempted after each system call, and in a program from [`Executable::cargo`]
+//! also before each atomic operation, and so at each lock and channel. Such *counted atomics* find races that have no
+//! system call in their window. The [`Policy`](seedbed_core::kernel::Policy) and the seed decide where. Weak memory
+//! orderings and data races on plain memory are not explored.
+//!
+//! A system call takes the virtual time of a poll, and an atomic operation a sixteenth of that. Other code takes none.
+//! That time passes when the thread is preempted. A thread that waits first is not charged.
+//!
+//! # Failures
+//!
+//! | signature | the program | the explanation has |
+//! |---|---|---|
+//! | `program:NAME:exit-CODE` | is a server, and has exited unasked; see also [`Program::exit_cause`] | its last output |
+//! | `program:NAME:panic:FILE` | has [panicked](#panics) in any thread; the identity adds `:LINE` | the message, the backtrace, and its last output |
+//! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | has died | the backtrace, and its last output |
+//! | `always:MESSAGE` | has an [assertion](#assertions) that does not hold | its place and its details |
+//! | `program:NAME:bad-assertion` | has written something else to the file of assertions | the line, and what is wrong |
+//! | `program:NAME:cannot-load` | is no position-independent executable for x86-64 | what to do |
+//! | `boundary:CALL:NAME` | has made a call that is refused | the backtrace, and what to do |
+//! | `deadlock:NAME` | has only threads that wait for each other | each thread, its futex and its backtrace |
+//! | `livelock:NAME` | has a thread that ran for 5 virtual seconds without waiting | each thread and its backtrace |
+//! | `process:hang` | loops without system calls and counted atomics | the place |
+//!
+//! The first three are failures of the node, which `panics = "restart"` turns into restarts.
+//! [`Program::restart_on_exit`] does so for exits alone. A failure of liveness lists the threads and connections of the
+//! programs too.
+//! A handler of a signal such as `SIGTERM` could wake a thread, so the deadlock of such a program, like that of only
+//! some threads, shows as a failure of liveness.
+//!
+//! Trouble on the machine is no failure of the program. If the machine denies a call that the simulator needs, does not
+//! map a file as code, or lacks a library, the run has no report and ends with
+//! [`HarnessError::Machine`](seedbed_core::boundary::HarnessError::Machine).
+//!
+//! # Panics
+//!
+//! A panic of a Rust program fails its node at once, in any thread or task, even if the program would catch it.
+//! [`Program::allow_panics`] turns that off. A panic counts when a thread prints `panicked at` and a place in std's
+//! format, while its stack points to std's record of that place. So a program that only logs such words passes, and
+//! neither symbols nor unwinding are needed. A hook that prints its `PanicHookInfo`, or calls std's hook, is seen too.
+//!
+//! A panic escapes if a hook prints other words or none, or if the words reach neither standard output nor standard
+//! error from the same thread. Then only an exit or an abort that follows is a failure.
+//!
+//! # Assertions
+//!
+//! The assertions of Antithesis' SDK, the crate `antithesis_sdk`, work without a change: see
+//! `tools/guide/assertions.md`. Each program has the variable `ANTITHESIS_SDK_LOCAL_OUTPUT`, which names the device
+//! `/dev/antithesis`. No fault acts on it, and each line takes effect inside of its `write`. Set the variable to
+//! `/dev/null` to ignore the assertions.
+//!
+//! | line | becomes |
+//! |---|---|
+//! | an `always` that does not hold, an `unreachable` that is reached | the violation `always:MESSAGE`, as of [`always!`](seedbed_core::always) |
+//! | an entry of the catalogue | the probe `antithesis:MESSAGE`, which is missed if it must be hit and is not |
+//! | the first pass of an assertion in a process | a hit of that probe, and the event `antithesis.passed { message, with }` |
+//! | `setup_complete` | the event `antithesis.setup_complete { with }`, and a line for the [watcher](Child::watch) |
+//! | `send_event` | the event `antithesis.event { name, with }`, and a line for the watcher |
+//!
+//! Each system that declares an executable has these events. `with` has the details, as JSON. Guidance is ignored. The
+//! machine's `/usr/lib/libvoidstar.so` is hidden, since the SDK would prefer it to the file.
+//!
+//! # Limits
+//!
+//! - Programs need Linux 5.11 or later on x86-64, and no privileges.
+//! - It is no sandbox. A wild pointer can reach other nodes and the simulator, and hostile code can reach the machine.
+//! - A node runs at most four programs at once. Each has 32 GiB of addresses.
+//! - A digest holds for the same executables, libraries and `/etc/ld.so.cache`: see
+//!   `Report::machine_files`.
+//! - A process makes one run with programs at a time, since their addresses are fixed. Others wait.
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod cargo;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod command;
+mod debugger;
+mod executable;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod test_target;
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub use command::{Child, Program};
+pub use debugger::{RunningThread, running_thread, stop_debugger};
+pub use executable::{Executable, ExecutableError, Executables};
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub use test_target::TestTarget;
