@@ -161,9 +161,5 @@ pub use seedbed_harness::{
 };
 pub use seedbed_linux::program;
 
-/// For the macros of this crate; not part of its interface.
 #[doc(hidden)]
-pub mod private {
-    pub use seedbed_core::private::serde;
-    pub use seedbed_harness::private::*;
-}
+pub use seedbed_harness::private;

@@ -24,9 +24,6 @@ compile_error!(
      that: unset RUSTFLAGS, or add `--cfg madsim` to it."
 );
 
-// `event!` names the crate in an attribute, where `$crate` is not allowed.
-extern crate self as seedbed;
-
 pub mod api;
 pub mod base;
 pub mod boundary;

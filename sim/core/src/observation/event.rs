@@ -83,9 +83,23 @@ macro_rules! event {
         $($(#[$field_meta:meta])* $field_vis:vis $field:ident : $field_type:ty),* $(,)?
     })+) => {$(
         $(#[$($attribute)*])*
-        #[derive(Clone, Debug, PartialEq, Eq, Hash, $crate::private::serde::Serialize)]
-        #[serde(crate = "seedbed::private::serde")]
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         $vis struct $type { $($(#[$field_meta])* $field_vis $field: $field_type),* }
+
+        // Serde's derive would need the name under which the caller knows this crate.
+        impl $crate::private::serde::Serialize for $type {
+            fn serialize<S: $crate::private::serde::Serializer>(
+                &self,
+                serializer: S,
+            ) -> ::core::result::Result<S::Ok, S::Error> {
+                use $crate::private::serde::ser::SerializeStruct;
+                let len = <[&str]>::len(&[$(stringify!($field)),*]);
+                #[allow(unused_mut, reason = "an event may have no fields")]
+                let mut fields = serializer.serialize_struct(stringify!($type), len)?;
+                $(fields.serialize_field(stringify!($field), &self.$field)?;)*
+                fields.end()
+            }
+        }
 
         impl $crate::api::event::Event for $type {
             fn kind() -> &'static $crate::api::event::EventKind {
