@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use seedbed::fs::DiskConfig;
 use seedbed::net::LinkConfig;
-use seedbed::trace::{Kind as Of, Record, Recorder};
+use seedbed::trace::{Data, Event, Kind as Of, Record, Recorder};
 use seedbed::{Latency, Policy, Simulation, SimulationBuilder, Time};
 
 /// A simulation with fixed latencies and FIFO scheduling: a message takes a millisecond, and so does a write.
@@ -69,11 +69,10 @@ impl Transcript {
     }
 
     fn hear(&self, record: Record) {
-        let Record { at_ns, node, kind, text, .. } = record;
-        let server = node.as_deref().and_then(|node| node.strip_prefix("server-"));
-        let what = if kind == Of::Event { event(&text) } else { Some(What::Does(text)) };
+        let server = record.node.as_deref().and_then(|node| node.strip_prefix("server-"));
+        let what = record.event().map_or_else(|| Some(What::Does(record.text.clone())), in_words);
         if let (Some(server), Some(what)) = (server, what) {
-            let line = Line { at_ns, who: vec![server.to_owned()], what };
+            let line = Line { at_ns: record.at_ns, who: vec![server.to_owned()], what };
             self.0.lock().expect("one thread at a time").push(line);
         }
     }
@@ -129,21 +128,14 @@ impl Transcript {
     }
 }
 
-/// The value of a field in an event's text.
-fn field<'a>(text: &'a str, name: &str) -> &'a str {
-    let key = format!(" {name}: ");
-    let at = text.find(&key).unwrap_or_else(|| panic!("no field {name} in {text}")) + key.len();
-    let rest = &text[at..];
-    let end = if rest.starts_with('[') { rest.find(']').map(|at| at + 1) } else { rest.find([',', ' ']) };
-    &rest[..end.unwrap_or(rest.len())]
-}
-
 /// An event of a server in words. Redundant events and those of the disk are omitted.
-fn event(text: &str) -> Option<What> {
-    let name = text.split(' ').next().unwrap_or(text);
-    let of = |name: &str| field(text, name);
-    let number = |name: &str| of(name).parse().unwrap_or_else(|_| panic!("{name} in {text}"));
-    Some(What::Does(match name {
+fn in_words(event: &Event) -> Option<What> {
+    let of = |name: &str| event.data.field(name).unwrap_or_else(|| panic!("{} has no field `{name}`", event.name));
+    let number = |name: &str| match of(name) {
+        Data::Unsigned(number) => *number,
+        other => panic!("`{name}` of {} is {other}, expected a number", event.name),
+    };
+    Some(What::Does(match event.name.as_str() {
         "raft.restored" => {
             let (term, snapshot, last) = (of("term"), of("snapshot"), of("last"));
             return Some(What::Restores(format!("starts in term {term}: snapshot up to {snapshot}, log up to {last}")));
@@ -158,11 +150,17 @@ fn event(text: &str) -> Option<What> {
         "raft.state" => return Some(What::Executes { commands: number("count"), index: number("index") }),
         "raft.installed" => format!("installs a snapshot up to {}", of("index")),
         "raft.compacted" => format!("has a snapshot up to {}", of("index")),
-        "raft.membership" if of("base") == "false" => match (of("outgoing"), of("learners")) {
-            ("[]", "[]") => format!("membership of entry {}: {}", of("index"), of("incoming")),
-            ("[]", learners) => format!("membership of entry {}: {}, learners {learners}", of("index"), of("incoming")),
-            (outgoing, _) => format!("membership of entry {}: {outgoing} and {} jointly", of("index"), of("incoming")),
-        },
+        "raft.membership" if *of("base") == Data::Bool(false) => {
+            let [incoming, outgoing, learners] = ["incoming", "outgoing", "learners"].map(of);
+            let members = if !outgoing.parts().is_empty() {
+                format!("{outgoing} and {incoming} jointly")
+            } else if !learners.parts().is_empty() {
+                format!("{incoming}, learners {learners}")
+            } else {
+                incoming.to_string()
+            };
+            format!("membership of entry {}: {members}", of("index"))
+        }
         _ => return None,
     }))
 }
