@@ -36,6 +36,6 @@ pub use system::traits::{NoArgs, System};
 /// For the macros of `seedbed`; not part of the interface.
 #[doc(hidden)]
 pub mod private {
-    pub use crate::testing::function::{TIMEOUT, TestResult, on_a_node};
+    pub use crate::testing::function::{TIMEOUT, TestAttributes, TestResult, on_a_node};
     pub use crate::testing::scenario::package;
 }

@@ -18,6 +18,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let (name, seedbed, seeds) = (&sig.ident, options.seedbed(), options.seeds());
     let has = |attribute| attrs.iter().any(|each| each.path().is_ident(attribute));
     let (is_ignored, should_panic) = (has("ignore"), has("should_panic"));
+    let attributes = quote!(#seedbed::private::TestAttributes { is_ignored: #is_ignored, should_panic: #should_panic });
     let world = options.get("world").unwrap_or_else(|| quote!(#seedbed::Simulation::builder()));
     // With these spans, the compiler reports a wrong type where it is written.
     let verdict = |call| quote_spanned!(sig.output.span()=> #seedbed::private::TestResult::verdict(#call));
@@ -36,7 +37,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
             #sig #block
 
             #seedbed::testing::Test::in_module(::core::module_path!(), ::core::stringify!(#name), #seeds)
-                .function(#is_ignored, #should_panic, &|| #world, &#program);
+                .function(#attributes, &|| #world, &#program);
         }
     })
 }

@@ -80,5 +80,5 @@ fn nodes_that_never_ran_are_no_pass(sim: &Sim) {
 #[should_panic(expected = "the `world` of the test is invalid: network: loss is 2")]
 fn an_invalid_world_fails() {
     let world = || Simulation::builder().network(LinkConfig { loss: 2.0, ..LinkConfig::default() });
-    seedbed::testing::Test::new("test", std::num::NonZeroU64::MIN).function(false, false, &world, &|_| Ok(()));
+    seedbed::testing::Test::new("test", std::num::NonZeroU64::MIN).function(Default::default(), &world, &|_| Ok(()));
 }

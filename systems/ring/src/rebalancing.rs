@@ -121,22 +121,29 @@ impl Node {
     async fn change_strictly(&self) {
         let rings = self.view.rings();
         let Some(&changing) = rings.changes.first() else { return };
+
+        // A node commits its own change. The removal of a dead node is left to the first member that is up.
         let (committer, status) = match self.status_of(changing) {
             Status::Joining => (Some(changing), Status::Up),
             Status::Leaving => (Some(changing), Status::Draining),
             _ => (rings.members.with(&[Status::Up]).first().copied(), Status::Left),
         };
-        let mut by_node: Map<NodeId, Vec<u32>> = Default::default();
-        let mut partitions: u64 = Default::default();
+
+        // The partitions that change owners, by the node that this one must send them to.
+        let mut by_node: Map<NodeId, Vec<u32>> = Map::new();
+        let mut partitions = 0;
         for partition in 0..self.params.partitions {
             let [now, next] = rings.owners(partition);
             let is_due = changing == self.me || !planted!("ring.only-the-changing-node-transfers");
             if now.contains(&self.me) && now != next && is_due {
                 partitions += 1;
-                let others = next.iter().filter(|other| **other != self.me);
-                others.for_each(|other| by_node.entry(*other).or_default().push(partition));
+                for other in next.iter().filter(|other| **other != self.me) {
+                    by_node.entry(*other).or_default().push(partition);
+                }
             }
         }
+
+        // The change is committed once all other nodes have finished their transfers.
         let mut unready = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Removing]);
         unready.retain(|other| *other != changing);
         while self.view.is_current(&rings) {

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use anyhow::Result;
 use check::ParseError;
-use check::jepsen::{Error, History, Model, Options, Value, Verdict};
+use check::jepsen::{Error, History, Model, Options, Validity, Value};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
@@ -114,7 +114,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     } else {
         console.print(&format!("{judgement}\n"))?;
     }
-    if let Some((file, force)) = output.filter(|_| judgement.verdict == Verdict::Fail) {
+    if let Some((file, force)) = output.filter(|_| judgement.verdict == Validity::Fail) {
         let place = |at| history.place(at);
         let page = page::of_history(&name, &judgement.to_string(), judgement.details.as_deref(), &place);
         files::create(file, page, force, "the page")?;
@@ -122,7 +122,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     } else if output.is_some() {
         console.say("no page: the history has no violation to show\n");
     }
-    Ok(if judgement.verdict == Verdict::Pass { Exit::Passed } else { Exit::BugFound })
+    Ok(if judgement.verdict == Validity::Pass { Exit::Passed } else { Exit::BugFound })
 }
 
 fn read_stdin() -> io::Result<Vec<u8>> {

@@ -42,11 +42,14 @@ impl Object<'_, '_> {
         let Some((first, (_, first_found))) = reads.first().filter(|_| !is_empty) else {
             return Ok(Finding::Unknown("the accounts were never read, so nothing was checked".to_owned()));
         };
+
+        // Transfers keep the total, so without an initial one the first read sets it.
         let initial = self.options.initial.as_ref().and_then(|initial| total(initial).ok());
         let (expected, source) = match initial {
             Some(total) => (total, "the initial total".to_owned()),
             None => (sum(first_found), format!("that of the read of {}", Stamp(*first))),
         };
+
         for (at, (accounts, found)) in &reads {
             let mistake = if found.contains(&None) {
                 "an account without a balance".to_owned()

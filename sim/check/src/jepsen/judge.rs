@@ -13,10 +13,10 @@ use crate::lines::NO_MODEL;
 use crate::transactions::{Isolation, Level, Order, check_named};
 use crate::{Details, Violation};
 
-/// Whether a history has the property that was asked for.
+/// Whether a history has the property that was asked for: what Jepsen's checkers report as `:valid?`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub enum Validity {
     /// The property holds, and at least one operation succeeded.
     Pass,
     /// The property is violated.
@@ -30,7 +30,7 @@ pub enum Verdict {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Judgement {
     /// The verdict.
-    pub verdict: Verdict,
+    pub verdict: Validity,
     /// The name of the model; `None` for exported operations that have none.
     pub model: Option<&'static str>,
     /// How the operations ended.
@@ -80,7 +80,7 @@ impl Display for Judgement {
         self.notes.iter().try_for_each(|note| writeln!(f, "note: {note}"))?;
         self.anomalies.iter().try_for_each(|anomaly| writeln!(f, "\n{}: {}", anomaly.name, anomaly.explanation))?;
         let gap = if self.anomalies.is_empty() { "" } else { "\n" };
-        let unknown = if self.verdict == Verdict::Unknown { "unknown: " } else { "" };
+        let unknown = if self.verdict == Validity::Unknown { "unknown: " } else { "" };
         write!(f, "{gap}{unknown}{}", self.explanation)
     }
 }
@@ -103,7 +103,7 @@ fn is_checked_as(exported: Model, wanted: Model) -> bool {
 }
 
 impl History {
-    /// Checks the history. Verdict and explanation depend only on the file and the options.
+    /// Checks the history. Validity and explanation depend only on the file and the options.
     ///
     /// # Errors
     ///
@@ -242,18 +242,18 @@ impl<'h> Judge<'h> {
             }
         }
         (judgement.verdict, judgement.explanation) = match (earliest, unknown) {
-            _ if judgement.counts.ok == 0 => (Verdict::Unknown, NOTHING_SUCCEEDED.to_owned()),
+            _ if judgement.counts.ok == 0 => (Validity::Unknown, NOTHING_SUCCEEDED.to_owned()),
             (Some(mut violation), _) => {
                 judgement.details = violation.details.take();
-                (Verdict::Fail, judgement.violation.insert(violation).explanation.clone())
+                (Validity::Fail, judgement.violation.insert(violation).explanation.clone())
             }
-            (None, Some(why)) => (Verdict::Unknown, why),
-            (None, None) if model == Model::Bank => (Verdict::Pass, "every read has the same total".to_owned()),
-            (None, None) if is_bounded => (Verdict::Pass, "every read is within its bounds".to_owned()),
+            (None, Some(why)) => (Validity::Unknown, why),
+            (None, None) if model == Model::Bank => (Validity::Pass, "every read has the same total".to_owned()),
+            (None, None) if is_bounded => (Validity::Pass, "every read is within its bounds".to_owned()),
             (None, None) if is_eventual => {
-                (Verdict::Pass, "nothing is lost in the end, and nothing is made up".to_owned())
+                (Validity::Pass, "nothing is lost in the end, and nothing is made up".to_owned())
             }
-            (None, None) => (Verdict::Pass, "linearizable".to_owned()),
+            (None, None) => (Validity::Pass, "linearizable".to_owned()),
         };
         Ok(())
     }
@@ -294,24 +294,14 @@ impl<'h> Judge<'h> {
     fn transactions(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<(), Error> {
         let Judge { ref legend, model, options } = *self;
         let history = legend.history;
-        let level_of = |call: &Call<'h>| {
-            let name = call.field("level").filter(|name| !name.is_nil())?;
-            let unknown = || call.bad_input(name.is_not("`:level` to be an isolation level such as `:serializable`"));
-            Some(name.name().and_then(Level::named).ok_or_else(|| history.error(unknown())))
-        };
-        let wanted = match &options.level {
-            Some(name) => Wanted::named(name)?,
-            None => {
-                let levels = calls.iter().filter_map(level_of).collect::<Result<Vec<Level>, _>>()?;
-                levels.into_iter().reduce(Level::common).unwrap_or(Isolation::Serializable.with(Order::RealTime)).into()
-            }
-        };
+        let wanted = self.wanted_level(calls)?;
         let all = transactions(calls, Workload::of(model), options.initial.as_ref(), legend)
             .map_err(|misfit| history.error(misfit))?;
         if judgement.counts.ok == 0 {
             judgement.explanation = NOTHING_SUCCEEDED.to_owned();
             return Ok(());
         }
+
         let report = check_named(&all, &|process| history.process(process), options.budget);
         for anomaly in &report.anomalies {
             let (mark, explanation) = (history.mark(anomaly.at), legend.restored(&anomaly.explanation));
@@ -320,6 +310,8 @@ impl<'h> Judge<'h> {
         }
         let held: Vec<Level> = Level::all().filter(|level| report.holds(*level)).collect();
         judgement.holds = held.iter().map(Level::to_string).collect();
+
+        // Some levels have no exact check. A violation of a weaker one refutes them, and a stronger one proves them.
         let Wanted { name, weaker, stronger } = wanted;
         let (verdict, text) = if let Some(worst) = report.worst(weaker) {
             let details = Some(Box::new(Details::Cycle(worst.cycle.clone())));
@@ -328,14 +320,15 @@ impl<'h> Judge<'h> {
             legend.restore(&mut violation);
             judgement.details = violation.details.take();
             judgement.violation = Some(violation);
-            (Verdict::Fail, format!("not {name}"))
+            (Validity::Fail, format!("not {name}"))
         } else if report.holds(stronger) {
-            (Verdict::Pass, name)
+            (Validity::Pass, name)
         } else if weaker == stronger {
-            (Verdict::Unknown, format!("no violation found, but the search was incomplete, so {name} is not proven"))
+            (Validity::Unknown, format!("no violation found, but the search was incomplete, so {name} is not proven"))
         } else {
-            (Verdict::Unknown, format!("no violation found of {weaker}, but {name} is proven only through {stronger}"))
+            (Validity::Unknown, format!("no violation found of {weaker}, but {name} is proven only through {stronger}"))
         };
+
         let is_implied = |level: &&Level| held.iter().any(|other| other != *level && other.common(**level) == **level);
         let strongest: Vec<String> = held.iter().filter(|level| !is_implied(level)).map(Level::to_string).collect();
         judgement.verdict = verdict;
@@ -344,5 +337,22 @@ impl<'h> Judge<'h> {
             false => format!("{text}. The strongest that holds: {}", strongest.join(", ")),
         };
         Ok(())
+    }
+
+    /// The level of the options; or else the strongest that all operations ask for; or else strict serializability.
+    fn wanted_level(&self, calls: &[Call<'h>]) -> Result<Wanted, Error> {
+        if let Some(name) = &self.options.level {
+            return Wanted::named(name);
+        }
+        let mut common = None;
+        for call in calls {
+            let Some(name) = call.field("level").filter(|name| !name.is_nil()) else { continue };
+            let Some(level) = name.name().and_then(Level::named) else {
+                let expected = name.is_not("`:level` to be an isolation level such as `:serializable`");
+                return Err(self.legend.history.error(call.bad_input(expected)).into());
+            };
+            common = Some(common.map_or(level, |common: Level| common.common(level)));
+        }
+        Ok(common.unwrap_or(Isolation::Serializable.with(Order::RealTime)).into())
     }
 }

@@ -17,7 +17,7 @@
 //! Then only the order within each process is known.
 //!
 //! ```
-//! use check::jepsen::{History, Model, Verdict};
+//! use check::jepsen::{History, Model, Validity};
 //!
 //! let history = History::parse(
 //!     "{:process 0, :type :invoke, :f :txn, :value [[:append :x 7]]}
@@ -26,7 +26,7 @@
 //!      {:process 1, :type :ok, :f :txn, :value [[:r :x [7]]]}",
 //! )?;
 //! let judgement = history.check(&Model::ListAppend.into())?;
-//! assert_eq!((judgement.verdict, &*judgement.anomalies[0].name), (Verdict::Fail, "G1a"));
+//! assert_eq!((judgement.verdict, &*judgement.anomalies[0].name), (Validity::Fail, "G1a"));
 //! # Ok::<(), check::jepsen::Error>(())
 //! ```
 //!
@@ -62,7 +62,7 @@ mod value;
 mod write;
 
 pub use history::{Counts, History};
-pub use judge::{Anomaly, Judgement, Verdict};
+pub use judge::{Anomaly, Judgement, Validity};
 pub use options::{Error, Model, Options};
 pub use recorder::{Recorder, Rejected};
 pub use transactions::Workload;

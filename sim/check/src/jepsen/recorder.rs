@@ -2,7 +2,7 @@
 
 use super::history::Pairing;
 use super::syntax::Place;
-use super::{Error, Options, Value, Verdict};
+use super::{Error, Options, Validity, Value};
 use crate::{Details, Violation};
 
 /// Collects events as clients report them. Its explanations name clients and times, in place of lines of a file.
@@ -69,9 +69,9 @@ impl Recorder {
             options => Rejected::Misfit(options.to_string()),
         })?;
         let violation = match judgement.verdict {
-            Verdict::Pass => return Ok(()),
-            Verdict::Unknown => return Err(Rejected::Unknown(judgement.explanation)),
-            Verdict::Fail => judgement.violation.expect("a failure has its violation"),
+            Validity::Pass => return Ok(()),
+            Validity::Unknown => return Err(Rejected::Unknown(judgement.explanation)),
+            Validity::Fail => judgement.violation.expect("a failure has its violation"),
         };
         let convert = |process: &mut u32, invoked: &mut u64, ended: &mut Option<u64>| {
             *process = history.invocation_at(*invoked).map_or(u32::MAX, process_of);

@@ -55,10 +55,14 @@ pub(super) fn transactions<'h>(
         let workload = call.field("model").and_then(Value::name).and_then(Model::named).map_or(workload, Workload::of);
         let reader = Reader { workload, initial, legend, has_scans, has_results: call.ok().is_some() };
         let accesses = reader.accesses(steps)?;
+
+        // Apart from its results, a completion must repeat its invocation.
         let invoked = Reader { has_results: false, ..reader };
         if reader.has_results && !call.input.is_nil() && invoked.accesses(call.input)? != invoked.accesses(steps)? {
             return Err(steps.is_not(&format!("the micro-operations of the invocation, `{}`", call.input.short())));
         }
+
+        // A read identifies its writer by the value, so values must be unique for each key.
         for access in accesses.iter().filter(|_| status != Status::Aborted) {
             if let Access::Append { key, value } | Access::Write { key, value } = *access
                 && let Some(first) = writers.insert((key, value), call.ok().unwrap_or(call.pair.invoked))

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use check::jepsen::{History, Model, Options, Value, Verdict};
+use check::jepsen::{History, Model, Options, Validity, Value};
 
 #[test]
 fn every_verdict_is_right() {
@@ -18,9 +18,9 @@ fn every_verdict_is_right() {
         let found =
             History::parse(&read(&format!("{file}.edn"))).map_err(Into::into).and_then(|all| all.check(&options));
         let verdict = match found.as_ref().map(|judgement| judgement.verdict) {
-            Ok(Verdict::Pass) => "pass",
-            Ok(Verdict::Fail) => "fail",
-            Ok(Verdict::Unknown) => "unknown",
+            Ok(Validity::Pass) => "pass",
+            Ok(Validity::Fail) => "fail",
+            Ok(Validity::Unknown) => "unknown",
             Err(_) => "bad input",
         };
         if !right.split('|').any(|right| right == verdict) {

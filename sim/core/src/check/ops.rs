@@ -78,7 +78,7 @@ impl<O: Op> Op for KeyedOp<O> {
 mod tests {
     use std::rc::Rc;
 
-    use ::check::jepsen::{self, Options, Verdict};
+    use ::check::jepsen::{self, Options, Validity};
 
     use super::*;
     use crate::base::NodeId;
@@ -86,7 +86,7 @@ mod tests {
     use crate::observation::history::{Ended, History, Value};
 
     /// The verdict on the export of one client's operations.
-    fn read_back<O: Op>(calls: &[(O, O::Ret)]) -> Verdict {
+    fn read_back<O: Op>(calls: &[(O, O::Ret)]) -> Validity {
         let mut history = History::default();
         for (now, (op, ret)) in (0..).zip(calls.iter().cloned()) {
             let index = history.begin(NodeId::new(0), op.kind(), now, Rc::new(op));
@@ -99,7 +99,7 @@ mod tests {
     /// The calls are right, and without the first they are wrong.
     #[track_caller]
     fn is_read_back<O: Op>(calls: &[(O, O::Ret)]) {
-        assert_eq!((read_back(calls), read_back(&calls[1..])), (Verdict::Pass, Verdict::Fail));
+        assert_eq!((read_back(calls), read_back(&calls[1..])), (Validity::Pass, Validity::Fail));
     }
 
     #[test]

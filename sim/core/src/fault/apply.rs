@@ -69,7 +69,7 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
                 world::spawn_on(operator, action);
             }
         }
-        _ => wake(world::with(|world| switch(world, id, fault, true))),
+        _ => wake(world::with(|world| switch(world, id, fault, Switch::On))),
     }
 }
 
@@ -96,7 +96,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
         Fault::AbortJournal(nodes) => {
-            wake(world::with(|world| switch(world, id, fault, false)));
+            wake(world::with(|world| switch(world, id, fault, Switch::Off)));
             let has_ended = |node: &NodeId| world::with(|world| world.disk_of(*node).device.aborted.is_some());
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
@@ -106,7 +106,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
             restart_with_new_code(nodes, Crash::Power, hooks);
         }
-        _ => wake(world::with(|world| switch(world, id, fault, false))),
+        _ => wake(world::with(|world| switch(world, id, fault, Switch::Off))),
     }
 }
 
@@ -177,8 +177,15 @@ fn pairs(from: &[NodeId], to: &[NodeId]) -> impl Iterator<Item = (NodeId, NodeId
     from.iter().flat_map(|&a| to.iter().filter(move |&&b| b != a).map(move |&b| (a, b)))
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Switch {
+    On,
+    Off,
+}
+
 /// Switches a fault of CPUs, clocks, links or disks on or off. Returns the foreign wakers to wake.
-fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> {
+fn switch(world: &mut World, id: u32, fault: &Resolved, to: Switch) -> Vec<Waker> {
+    let on = to == Switch::On;
     let (now, sign) = (world.kernel.now, if on { 1 } else { -1 });
     let mut wakers = Vec::new();
     match fault {

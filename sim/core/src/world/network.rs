@@ -1,5 +1,6 @@
 //! The network in the world: the kernel schedules its messages, and they go into counters, digest and trace.
 
+use std::sync::Arc;
 use std::task::Waker;
 
 use super::{Mutation, World};
@@ -126,20 +127,7 @@ impl World {
         let (segment, payload) = (packet == Packet::Tcp).then(|| segment_of(message)).unzip();
         let payload = payload.unwrap_or(&message.payload);
         let (arrow, peer) = if kind == Kind::Recv { ("<-", from) } else { ("->", to) };
-        let (name, content, data) = match (segment, packet) {
-            (Some(segment), _) => {
-                (segment.name().to_owned(), segment.describe(from.port, payload), Some(segment.body(payload).into()))
-            }
-            (_, Packet::Unreachable | Packet::LocalUnreachable) => {
-                let data = Data::named("Unreachable", Fields::Unit);
-                ("Unreachable".to_owned(), format!("Unreachable, port {}", from.port), Some(data.into()))
-            }
-            _ => match content::of(payload).filter(|decoded| !decoded.text.is_empty()) {
-                Some(decoded) => (decoded.name.clone(), decoded.text.clone(), Some(decoded.data.clone())),
-                None if packet == Packet::Datagram => (String::new(), format!("{} bytes", payload.len()), None),
-                None => (String::new(), format!("{} bytes: {}", payload.len(), excerpt(payload)), None),
-            },
-        };
+        let Described { name, content, data } = describe(message, segment, payload);
         let lost = loss.map(|loss| loss.why().to_owned());
         let why = lost.as_ref().map_or(String::new(), |why| format!("{why}: "));
         let text = format!("#{number} {arrow} {}:{} {why}{content}", self.name_of(peer.node), peer.port);
@@ -164,4 +152,37 @@ pub(super) fn segment_of(message: &Message) -> (Segment, &[u8]) {
 #[inline]
 pub(super) fn route(message: &Message) -> u64 {
     u64::from(message.from.node.0) << 32 | u64::from(message.to.node.0) << 16 | u64::from(message.to.port)
+}
+
+/// What the trace shows of the contents of a message.
+struct Described {
+    /// The kind of segment or the type of the encoded value; empty for plain bytes.
+    name: String,
+    content: String,
+    data: Option<Arc<Data>>,
+}
+
+/// Describes a message, whose `payload` is without the header of its `segment`.
+fn describe(message: &Message, segment: Option<Segment>, payload: &[u8]) -> Described {
+    let port = message.from.port;
+    if let Some(segment) = segment {
+        let data = Some(segment.body(payload).into());
+        return Described { name: segment.name().to_owned(), content: segment.describe(port, payload), data };
+    }
+    if let Packet::Unreachable | Packet::LocalUnreachable = message.packet {
+        let data = Some(Data::named("Unreachable", Fields::Unit).into());
+        return Described { name: "Unreachable".to_owned(), content: format!("Unreachable, port {port}"), data };
+    }
+    if let Some(decoded) = content::of(payload).filter(|decoded| !decoded.text.is_empty()) {
+        return Described {
+            name: decoded.name.clone(),
+            content: decoded.text.clone(),
+            data: Some(decoded.data.clone()),
+        };
+    }
+    let content = match message.packet {
+        Packet::Datagram => format!("{} bytes", payload.len()),
+        _ => format!("{} bytes: {}", payload.len(), excerpt(payload)),
+    };
+    Described { name: String::new(), content, data: None }
 }

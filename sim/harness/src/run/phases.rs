@@ -168,6 +168,8 @@ impl<'a> Prepared<'a> {
             if world.failures.found.is_empty() {
                 warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
             }
+
+            // The warnings have seen only the counters of events. The others follow.
             world.effects.add_to(&mut counters);
             if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.fired {
                 counters.insert("planted".to_owned(), fired);
@@ -179,9 +181,12 @@ impl<'a> Prepared<'a> {
             }
             let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
             let held_probes = world.probes.held();
+
+            // A probe is a counter only if an expectation names it.
             let expect = &self.run.plan.expect;
             let is_expected = |probe: &&String| expect.run.contains_key(*probe) || expect.sweep.contains_key(*probe);
             counters.extend(held_probes.iter().filter(is_expected).map(|probe| (probe.clone(), 1)));
+
             Ended {
                 prepared: self,
                 finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },

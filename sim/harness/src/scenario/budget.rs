@@ -16,16 +16,16 @@ fn is_zones(of: &Target) -> bool {
 }
 
 /// The nodes of a cluster, by their numbers.
-pub(super) struct Cluster {
+pub(super) struct Nodes {
     pub roster: Roster,
     client_role: Option<String>,
     selectors: Vec<String>,
     max_down: MaxDown,
 }
 
-impl Cluster {
-    pub(super) fn new(plan: &Plan, description: &Description, instance: &dyn Instance) -> Cluster {
-        Cluster {
+impl Nodes {
+    pub(super) fn new(plan: &Plan, description: &Description, instance: &dyn Instance) -> Nodes {
+        Nodes {
             roster: Roster::new(instance.nodes(), plan.run.zones),
             client_role: instance.client_role(),
             selectors: description.selectors.clone(),

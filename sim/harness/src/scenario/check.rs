@@ -49,14 +49,14 @@ pub(super) fn unknown_names(
         let known = &description.workloads;
         names.known("workload", "workloads", workload.name.get_ref(), known, workload.name.span());
         if let Some(on) = &workload.on {
-            names.targets(on.get_ref(), false, &on.span());
+            names.targets(on.get_ref(), Choice::AtStart, &on.span());
         }
     }
     names.exclusions(&plan.workloads);
     for rule in &plan.faults {
         let within = rule.what.span();
         for what in rule.what.get_ref().all() {
-            what.targets().into_iter().for_each(|targets| names.targets(targets, true, &within));
+            what.targets().into_iter().for_each(|targets| names.targets(targets, Choice::WhenFired, &within));
             names.what(what, &within);
         }
         if let Some(when) = &rule.when {
@@ -186,7 +186,7 @@ impl Names<'_> {
             }
         }
         if let Some(node) = &when.node {
-            self.targets(node, true, span);
+            self.targets(node, Choice::WhenFired, span);
         }
         if let (Some(group), Some(nodes)) = (&when.group, self.nodes)
             && !nodes.iter().any(|node| glob_matches(group, &node.group))
@@ -334,17 +334,18 @@ impl Names<'_> {
         self.places.find(within, |item| item == wanted).unwrap_or_else(|| within.clone())
     }
 
-    fn targets(&mut self, targets: &Targets, selectors: bool, within: &Range<usize>) {
+    fn targets(&mut self, targets: &Targets, choice: Choice, within: &Range<usize>) {
         for target in &targets.0 {
-            for (name, drawn) in target.names() {
-                self.target(target, name, selectors, drawn, within);
+            for (name, is_drawn) in target.names() {
+                let choice = if is_drawn && choice == Choice::WhenFired { Choice::Drawn } else { choice };
+                self.target(target, name, choice, within);
             }
         }
     }
 
-    /// Checks one name in a target. `selectors` allows selectors, and `drawn` means that the name is inside
-    /// `random(..)` or the like.
-    fn target(&mut self, target: &Target, name: &str, selectors: bool, drawn: bool, within: &Range<usize>) {
+    /// Checks one name in a target.
+    fn target(&mut self, target: &Target, name: &str, choice: Choice, within: &Range<usize>) {
+        let selectors = choice != Choice::AtStart;
         let Description { roles, selectors: known, .. } = self.description;
         // Each run checks its plan, and most names are roles.
         if roles.iter().any(|role| role == name) {
@@ -358,7 +359,7 @@ impl Names<'_> {
         if selectors {
             choices.extend(known.iter().map(String::as_str));
             choices.extend(zones.iter().map(String::as_str));
-            choices.extend(drawn.then_some(ZONES));
+            choices.extend((choice == Choice::Drawn).then_some(ZONES));
         }
         let may_be_a_node = || match name.rsplit_once('-') {
             _ if name.contains('*') => true,
@@ -379,4 +380,15 @@ impl Names<'_> {
             self.report(problem.at(span).label("no node has such a name").help(help));
         }
     }
+}
+
+/// When and how the nodes of a name are chosen. That decides which names are allowed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    /// Before the run, so only nodes, groups and roles.
+    AtStart,
+    /// When a fault fires, so also selectors and zones.
+    WhenFired,
+    /// Inside of `random(..)` or the like, where the set of all zones can be named too.
+    Drawn,
 }

@@ -34,6 +34,8 @@ pub fn schema(systems: &[&dyn DynSystem]) -> Value {
         systems.iter().map(|system| (system.description().name, system.schemas(&mut generator))).collect();
     let mut root = generator.into_root_schema_for::<Plan>().to_value();
     root["title"] = json!("A scenario of cargo dst");
+
+    // `enabled` and draws are resolved before a `Plan` is read, so its types do not have them.
     for entries in ["/definitions/WorkloadTable/properties", "/definitions/FaultRule/properties"] {
         let enabled =
             json!({ "description": "Whether the entry is part of the run", "type": "boolean", "default": true });
@@ -45,6 +47,8 @@ pub fn schema(systems: &[&dyn DynSystem]) -> Value {
         }
     }
     root[TYPES]["Draw"] = draw();
+
+    // `[system]` has the name of the system beside its parameters.
     for (_, Schemas { params, .. }) in &known {
         let place = params.get("$ref").and_then(Value::as_str).map(|place| place.trim_start_matches('#').to_owned());
         if let Some(params) = place.and_then(|place| root.pointer_mut(&place)) {
@@ -59,6 +63,8 @@ pub fn schema(systems: &[&dyn DynSystem]) -> Value {
         "properties": { "name": { "description": "The system under test", "enum": names } },
         "anyOf": offered(known.iter().map(|(_, schemas)| &schemas.params)),
     });
+
+    // Editors offer the keys of all systems. The conditions then allow only those of the system that is named.
     let args = offered(known.iter().flat_map(|(_, schemas)| &schemas.workloads).map(|(_, args)| args));
     root[TYPES]["WorkloadTable"]["properties"]["args"]["anyOf"] = args;
     root["allOf"] = known.iter().map(|(name, schemas)| of_system(name, schemas)).collect();

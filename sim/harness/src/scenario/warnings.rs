@@ -14,7 +14,7 @@ use seedbed_core::fault::{Fault, Nemesis};
 use toml::Spanned;
 
 use super::bounds::Bounds;
-use super::budget::Cluster;
+use super::budget::Nodes;
 use super::counters::{Availability, counted, counted_as};
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
@@ -40,7 +40,7 @@ struct Linter<'w, 'a> {
     warnings: &'w mut Warnings<'a>,
     plan: &'w Plan,
     description: &'w Description,
-    cluster: Cluster,
+    cluster: Nodes,
 }
 
 impl<'a> Warnings<'a> {
@@ -53,7 +53,7 @@ impl<'a> Warnings<'a> {
         // A frozen file records a run, and gets no warnings.
         self.frozen |= plan.frozen.is_some();
         self.suggested.extend(description.suggested.iter().map(|suggested| suggested.phase));
-        let cluster = Cluster::new(plan, description, instance);
+        let cluster = Nodes::new(plan, description, instance);
         let mut lint = Linter { warnings: self, plan, description, cluster };
         lint.workloads();
         lint.buggify();

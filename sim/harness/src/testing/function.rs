@@ -14,33 +14,33 @@ use super::{Ran, Test, describe};
 pub const TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Passed, or why not.
-type Verdict = Result<(), String>;
+type Returned = Result<(), String>;
 
 /// The function of a test, as a program of the host.
-type Program<'a> = &'a (dyn Fn(&Sim) -> Verdict + Sync);
+type Program<'a> = &'a (dyn Fn(&Sim) -> Returned + Sync);
 
 /// What the function of a test may return.
 #[diagnostic::on_unimplemented(message = "a test returns `()` or `Result<(), E>` with `E: Debug`, not `{Self}`")]
 pub trait TestResult {
     /// Passed, or why not.
-    fn verdict(self) -> Verdict;
+    fn verdict(self) -> Returned;
 }
 
 impl TestResult for () {
-    fn verdict(self) -> Verdict {
+    fn verdict(self) -> Returned {
         Ok(())
     }
 }
 
 impl<E: Debug> TestResult for Result<(), E> {
-    fn verdict(self) -> Verdict {
+    fn verdict(self) -> Returned {
         self.map_err(|error| format!("the test returned the error {error:?}"))
     }
 }
 
 /// Runs the code of a test on a node of its own, to its end.
 #[track_caller]
-pub fn on_a_node(sim: &Sim, timeout: Duration, code: Pin<Box<dyn Future<Output = Verdict>>>) -> Verdict {
+pub fn on_a_node(sim: &Sim, timeout: Duration, code: Pin<Box<dyn Future<Output = Returned>>>) -> Returned {
     match sim.wait(sim.client("test", code), timeout) {
         Ok(verdict) => verdict,
         // The failure says it all, and fails the test.
@@ -49,14 +49,22 @@ pub fn on_a_node(sim: &Sim, timeout: Duration, code: Pin<Box<dyn Future<Output =
     }
 }
 
+/// The attributes of a test function that concern its runs.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TestAttributes {
+    /// `#[ignore]`
+    pub is_ignored: bool,
+    /// `#[should_panic]`
+    pub should_panic: bool,
+}
+
 impl Test {
     /// Runs `program` in a new `world` for each seed, and panics at the first failure.
     #[doc(hidden)]
     #[track_caller]
     pub fn function(
         &self,
-        is_ignored: bool,
-        should_panic: bool,
+        TestAttributes { is_ignored, should_panic }: TestAttributes,
         world: &dyn Fn() -> SimulationBuilder,
         program: Program<'_>,
     ) {

@@ -44,9 +44,14 @@ pub(crate) struct Maelstrom {
     workload: Option<Value>,
 }
 
+fn text(value: &Option<Value>) -> Option<&str> {
+    value.as_ref()?.as_str()
+}
+
 impl Maelstrom {
     fn executable(&self) -> Option<seedbed::program::Executable> {
-        crate::programs::executable([&self.command, &self.bin, &self.workspace].map(|it| it.as_ref()?.as_str()))
+        let (command, bin, workspace) = (text(&self.command), text(&self.bin), text(&self.workspace));
+        crate::programs::Source { command, bin, workspace }.executable()
     }
 }
 
@@ -68,7 +73,9 @@ impl System for Maelstrom {
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
-        self.executable().into_iter().for_each(|executable| _ = m.executable(executable));
+        if let Some(executable) = self.executable() {
+            m.executable(executable);
+        }
         if self.workload.clone().and_then(|workload| workload.try_into().ok()) == Some(Workload::Broadcast) {
             m.consistency::<checks::Stable>();
         }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::services::Services;
 use super::topology::Topology;
-use crate::programs::{executable, source_mistake};
+use crate::programs::Source;
 
 /// The node, and what its clients ask of it.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -102,12 +102,12 @@ pub(super) struct Shared {
 }
 
 impl Params {
-    fn source(&self) -> [Option<&str>; 3] {
-        [&self.command, &self.bin, &self.workspace].map(Option::as_deref)
+    fn source(&self) -> Source<'_> {
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
     }
 
     pub(super) fn executable(&self) -> Option<Executable> {
-        executable(self.source())
+        self.source().executable()
     }
 
     pub(super) fn level(&self) -> Level {
@@ -140,7 +140,7 @@ impl Params {
             ("max_writes_per_key", self.max_writes_per_key.is_some() && !is_txn, txn),
         ];
         let in_vain = in_vain.into_iter().find_map(|(key, is_in_vain, why)| is_in_vain.then_some((key, why)));
-        if let Some((key, why)) = source_mistake(self.source()).or(in_vain) {
+        if let Some((key, why)) = self.source().mistake().or(in_vain) {
             Some(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why))
         } else if let Some(name) = self.consistency_model.as_deref().filter(|name| Level::named(name).is_none()) {
             let names: Vec<String> = Level::all().map(Level::name).collect();

@@ -20,7 +20,7 @@ const NONE: &str = "none";
 /// How the output of client programs is judged: as by the flags of `dst check-history`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct History {
+pub(super) struct CheckSettings {
     /// The data that the operations read and write. With "none", each line is an operation that nothing judges.
     model: String,
     /// An isolation level of Elle, or for some objects "eventual" or "bounds". By default the strongest.
@@ -33,9 +33,9 @@ pub(super) struct History {
     allow_negative_balances: bool,
 }
 
-impl Default for History {
-    fn default() -> History {
-        History {
+impl Default for CheckSettings {
+    fn default() -> CheckSettings {
+        CheckSettings {
             model: "kv".to_owned(),
             level: None,
             independent: None,
@@ -45,9 +45,9 @@ impl Default for History {
     }
 }
 
-impl History {
+impl CheckSettings {
     fn options(&self) -> Options {
-        let History { level, independent, allow_negative_balances, .. } = self.clone();
+        let CheckSettings { level, independent, allow_negative_balances, .. } = self.clone();
         let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
         let model = Model::named(&self.model);
         Options { model, level, independent, initial, allow_negative_balances, ..Options::default() }
@@ -81,13 +81,13 @@ impl History {
 
 /// What all client programs of a run have printed, in order.
 pub(super) struct Log {
-    settings: History,
+    settings: CheckSettings,
     recorder: RefCell<Recorder>,
     sessions: Cell<i64>,
 }
 
 impl Log {
-    pub(super) fn new(settings: History) -> Log {
+    pub(super) fn new(settings: CheckSettings) -> Log {
         Log { settings, recorder: RefCell::default(), sessions: Cell::new(0) }
     }
 

@@ -34,7 +34,7 @@ use folds::{Candidates, Invariant, Metrics, Selector};
 use history::Judged;
 use output::{Event, READY, event_name};
 use params::{CLIENT, Params};
-pub(crate) use role::{executable, source_mistake};
+pub(crate) use role::Source;
 
 pub(crate) const NAME: &str = "programs";
 
@@ -56,8 +56,7 @@ impl Programs {
 
     fn executables(&self) -> impl Iterator<Item = Executable> {
         let versions = self.roles().filter_map(|(_, role)| role.get("versions")?.as_table()).flatten();
-        let source = |table| ["command", "bin", "workspace"].map(|key| Value::get(table, key)?.as_str());
-        self.roles().chain(versions).filter_map(move |(_, table)| role::executable(source(table)))
+        self.roles().chain(versions).filter_map(|(_, table)| Source::in_table(table).executable())
     }
 
     fn declare_clients(&self, m: &mut Manifest<Self>) {

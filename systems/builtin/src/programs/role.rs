@@ -8,7 +8,7 @@ use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
-use super::history::History;
+use super::history::CheckSettings;
 use super::output::Pattern;
 use super::redis::Redis;
 use super::template::Template;
@@ -57,7 +57,7 @@ pub(super) struct Role {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub versions: BTreeMap<String, Version>,
     /// For a program of the role `client`: how its standard output is judged.
-    pub history: Option<History>,
+    pub history: Option<CheckSettings>,
     /// For the role `client`, in place of a program: the built-in client for Redis' protocol.
     pub redis: Option<Redis>,
     /// For the role `client`, in place of a program: the built-in client that only connects.
@@ -92,41 +92,59 @@ pub(super) struct Version {
     pub args: Option<Vec<Template>>,
 }
 
-/// An executable is named as it is written, so that two files of one name differ.
-pub(crate) fn executable([command, bin, workspace]: [Option<&str>; 3]) -> Option<Executable> {
-    let built = |bin| match workspace {
-        Some(folder) => Executable::cargo(folder, bin).named(&format!("{folder}/{bin}")),
-        None => Executable::cargo(".", bin),
-    };
-    command.map(|command| Executable::installed(command).named(command)).or(bin.map(built))
+/// The keys that say where an executable comes from.
+#[derive(Clone, Copy)]
+pub(crate) struct Source<'a> {
+    pub command: Option<&'a str>,
+    pub bin: Option<&'a str>,
+    pub workspace: Option<&'a str>,
 }
 
-/// The wrong one of `command`, `bin` and `workspace`, if any, and why.
-pub(crate) fn source_mistake([command, bin, workspace]: [Option<&str>; 3]) -> Option<(&'static str, &'static str)> {
-    match (command, bin, workspace) {
-        (Some(_), Some(_), _) => Some(("bin", "there is either `command` or `bin`")),
-        (_, None, Some(_)) => Some(("workspace", "it needs `bin`")),
-        _ => None,
+impl<'a> Source<'a> {
+    /// Reads the keys from a table that has not been validated. A value that is not a string counts as absent.
+    pub(super) fn in_table(table: &'a toml::Value) -> Source<'a> {
+        let text = |key| table.get(key)?.as_str();
+        Source { command: text("command"), bin: text("bin"), workspace: text("workspace") }
+    }
+
+    /// An executable is named as it is written, so that two files of one name differ.
+    pub(crate) fn executable(self) -> Option<Executable> {
+        match self {
+            Source { command: Some(command), .. } => Some(Executable::installed(command).named(command)),
+            Source { bin: Some(bin), workspace: Some(folder), .. } => {
+                Some(Executable::cargo(folder, bin).named(&format!("{folder}/{bin}")))
+            }
+            Source { bin, .. } => bin.map(|bin| Executable::cargo(".", bin)),
+        }
+    }
+
+    /// The key that has no effect, if there is one, and why.
+    pub(crate) fn mistake(self) -> Option<(&'static str, &'static str)> {
+        match self {
+            Source { command: Some(_), bin: Some(_), .. } => Some(("bin", "there is either `command` or `bin`")),
+            Source { bin: None, workspace: Some(_), .. } => Some(("workspace", "it needs `bin`")),
+            _ => None,
+        }
     }
 }
 
 impl Version {
-    fn source(&self) -> [Option<&str>; 3] {
-        [&self.command, &self.bin, &self.workspace].map(Option::as_deref)
+    fn source(&self) -> Source<'_> {
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
     }
 
     pub(super) fn executable(&self) -> Option<Executable> {
-        executable(self.source())
+        self.source().executable()
     }
 }
 
 impl Role {
-    fn source(&self) -> [Option<&str>; 3] {
-        [&self.command, &self.bin, &self.workspace].map(Option::as_deref)
+    fn source(&self) -> Source<'_> {
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
     }
 
     pub(super) fn executable(&self) -> Option<Executable> {
-        executable(self.source())
+        self.source().executable()
     }
 
     /// The servers of a built-in client, with the key that names them.
@@ -140,7 +158,7 @@ impl Role {
         let in_vain = |(key, why): (&str, &str)| {
             (key.to_owned(), Diagnostic::error(format!("`{key}` has no effect here")).help(why))
         };
-        let in_version = |(name, version): (&String, &Version)| match source_mistake(version.source()).map(in_vain) {
+        let in_version = |(name, version): (&String, &Version)| match version.source().mistake().map(in_vain) {
             None if version.executable().is_none() && version.args.is_none() => {
                 Some((format!("versions.{name}"), Diagnostic::error("expected `command`, `bin` or `args`, found none")))
             }
@@ -148,7 +166,7 @@ impl Role {
         };
         let relative = self.files.keys().find(|path| !path.starts_with('/'));
         let nothing_runs = self.executable().is_none() && self.servers().is_none();
-        (self.key_in_vain(is_client).or(source_mistake(self.source())).map(in_vain))
+        (self.key_in_vain(is_client).or(self.source().mistake()).map(in_vain))
             .or(nothing_runs.then(|| (String::new(), Diagnostic::error("expected `command` or `bin`, found neither"))))
             .or(relative.map(|path| {
                 ("files".to_owned(), Diagnostic::error(format!("expected an absolute path, found `{path}`")))

@@ -8,6 +8,15 @@ use crate::core::{Core, Role};
 use crate::messages::{Body, Id, Position, Term};
 use crate::quorum::VoteResult;
 
+/// Why a server starts an election.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// It has not heard from a leader in time.
+    Timeout,
+    /// The leader has asked for it with `TimeoutNow`.
+    Transfer,
+}
+
 impl Core {
     /// The election timeout elapsed: starts a pre-vote, or an election if pre-votes are off.
     pub(super) fn on_election_timeout(&mut self) {
@@ -17,7 +26,7 @@ impl Core {
         sometimes!(self.leader.is_some(), "raft: a follower's election timeout elapses");
         sometimes!(matches!(self.role, Role::PreCandidate(_)), "raft: a pre-vote times out");
         sometimes!(matches!(self.role, Role::Candidate(_)), "raft: an election ends without a winner");
-        if self.config.pre_vote { self.start_pre_vote() } else { self.start_election(false) }
+        if self.config.pre_vote { self.start_pre_vote() } else { self.start_election(Cause::Timeout) }
     }
 
     /// Asks the voters whether the server could win an election. No server's term rises.
@@ -33,8 +42,7 @@ impl Core {
     }
 
     /// Figure 2, Candidates: increments the term, votes for itself, resets the election timer and requests votes.
-    /// `transfer` marks an election that the leader asked for with `TimeoutNow`.
-    pub(super) fn start_election(&mut self, transfer: bool) {
+    pub(super) fn start_election(&mut self, cause: Cause) {
         self.reset_election_timer();
         self.term += 1;
         self.voted_for = Some(self.id);
@@ -42,7 +50,7 @@ impl Core {
         self.role = Role::Candidate(Map::new());
         let last = self.log.last();
         for to in self.other_voters() {
-            let request = Body::RequestVote { last, transfer };
+            let request = Body::RequestVote { last, transfer: cause == Cause::Transfer };
             match planted!("raft.candidate-before-sync") {
                 true => self.send(to, request),
                 false => self.send_after_sync(to, request),
@@ -88,7 +96,7 @@ impl Core {
         }
         votes.insert(from, granted);
         match self.log.membership().voters.tally(|voter| votes.get(&voter).copied()) {
-            VoteResult::Won => self.start_election(false),
+            VoteResult::Won => self.start_election(Cause::Timeout),
             VoteResult::Lost => {
                 reachable!("raft: a pre-vote is lost");
                 self.become_follower(self.term);
@@ -132,7 +140,7 @@ impl Core {
     /// The leader transfers its leadership to this server, which starts an election without a pre-vote.
     pub(super) fn on_timeout_now(&mut self, from: Id) {
         if self.leader == Some(from) && self.log.is_promotable(self.id) {
-            self.start_election(true);
+            self.start_election(Cause::Transfer);
         }
     }
 }

@@ -25,6 +25,13 @@ pub struct Timeouts {
     pub session: Duration,
 }
 
+/// The server that a request is meant for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recipient {
+    Leader,
+    AnyServer,
+}
+
 impl Default for Timeouts {
     fn default() -> Self {
         Timeouts {
@@ -90,7 +97,7 @@ impl<S: StateMachine> Client<S> {
             self.session = None;
         }
         if self.session.is_none() {
-            let opened = self.request(Request::Open, false, deadline).await;
+            let opened = self.request(Request::Open, Recipient::Leader, deadline).await;
             if let Ok(Outcome::Opened(id)) = opened {
                 self.session = Some(Session { id, number: 0, used: time::now() });
             }
@@ -99,7 +106,7 @@ impl<S: StateMachine> Client<S> {
         session.number += 1;
         notes::begun(self.group, session.id, session.number);
         let request = Request::Execute { session: session.id, number: session.number, command };
-        let result = self.request(request, false, deadline).await.and_then(reply_of);
+        let result = self.request(request, Recipient::Leader, deadline).await.and_then(reply_of);
         self.end(result)
     }
 
@@ -112,7 +119,7 @@ impl<S: StateMachine> Client<S> {
     /// deadline.
     pub async fn command(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
         self.monitor.begins(deadline);
-        let result = self.request(Request::Command(command), false, deadline).await.and_then(reply_of);
+        let result = self.request(Request::Command(command), Recipient::Leader, deadline).await.and_then(reply_of);
         self.end(result)
     }
 
@@ -127,7 +134,7 @@ impl<S: StateMachine> Client<S> {
     ///
     /// [`OpError::Failed`] after the deadline, or if the query is too large for the log.
     pub async fn query(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
-        self.answer(query, false, deadline).await
+        self.answer(query, Recipient::Leader, deadline).await
     }
 
     /// Sends a query to any server (a follower read). The answer is as fresh as the leader's. With
@@ -137,7 +144,7 @@ impl<S: StateMachine> Client<S> {
     ///
     /// As [`Client::query`].
     pub async fn query_anywhere(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
-        self.answer(query, true, deadline).await
+        self.answer(query, Recipient::AnyServer, deadline).await
     }
 
     /// The timeout of the next request: see [`Backoff`].
@@ -145,9 +152,9 @@ impl<S: StateMachine> Client<S> {
         self.backoff.timeout()
     }
 
-    async fn answer(&mut self, query: S::Query, anywhere: bool, deadline: Instant) -> Result<S::Answer, OpError> {
+    async fn answer(&mut self, query: S::Query, to: Recipient, deadline: Instant) -> Result<S::Answer, OpError> {
         self.monitor.begins(deadline);
-        let result = match self.request(Request::Query(query), anywhere, deadline).await {
+        let result = match self.request(Request::Query(query), to, deadline).await {
             Ok(Outcome::Answered(answer)) => Ok(answer),
             _ => Err(OpError::Failed),
         };
@@ -157,12 +164,12 @@ impl<S: StateMachine> Client<S> {
     /// Sends a request to the leader, or to any server, until it has an outcome.
     ///
     /// At the deadline the outcome is unknown, also if all servers refused: a delayed duplicate may still be executed.
-    async fn request(&mut self, request: Request<S>, anywhere: bool, deadline: Instant) -> Result<Outcome<S>, OpError> {
+    async fn request(&mut self, request: Request<S>, to: Recipient, deadline: Instant) -> Result<Outcome<S>, OpError> {
         let Client { backoff, route, session, monitor, timeouts, .. } = self;
         let pause = Pause::UpTo(timeouts.pause * if buggify!("rsm.long-pause") { 10 } else { 1 });
         let (mut kind, mut request) = (RequestKind::of(&request), service::Request::Client(request));
         let result = backoff.retry(deadline, pause, async |attempt| {
-            let server = if anywhere { route.any() } else { route.next() };
+            let server = if to == Recipient::AnyServer { route.any() } else { route.next() };
             if matches!(kind, RequestKind::Execute { .. } | RequestKind::Command) && buggify!("rsm.request-sent-twice")
             {
                 let _ = rpc::send::<Service<S>>(server, &request);
@@ -181,7 +188,7 @@ impl<S: StateMachine> Client<S> {
                     return ControlFlow::Break(Ok(outcome));
                 }
                 Some(Reply::TooLarge) => return ControlFlow::Break(Err(OpError::Failed)),
-                _ if anywhere => {}
+                _ if to == Recipient::AnyServer => {}
                 Some(Reply::Elsewhere(leader)) => {
                     route.redirect(leader.filter(|_| !buggify!("rsm.leader-hint-ignored")))
                 }

@@ -65,12 +65,16 @@ pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
     let indirect = || calls.iter().filter(|call| matches!(call.request, Request::PingReq(of) if of == other));
     let helpers: Set<NodeId> = indirect().map(|call| call.to).filter(|to| ![node.me, other].contains(to)).collect();
     let reply = direct.and_then(|call| call.reply.as_ref());
+
+    // After an answer, each side must have learned what the other knows.
     if let Some(Reply::Up(Some(theirs))) = reply {
         has_merged(node, theirs);
         let has_news = step.members.iter().any(|(of, member)| rank(Some(member)) > rank(theirs.get(of)));
         let is_sent = calls.iter().any(|call| call.to == other && matches!(call.request, Request::Gossip(_)));
         always!(is_sent || !has_news, "ring.gossip-goes-both-ways", "with {other:?}");
     }
+
+    // Only a node whose state has not changed during the probe must have been asked to help.
     let is_silent = direct.is_some() && reply.is_none() && !indirect().any(|call| call.is_ok());
     let could_help = |of: &NodeId| ![node.me, other].contains(of) && step.members.get(*of) == members.get(*of);
     let enough = members.with(&[Status::Up]).into_iter().filter(could_help).count().min(INDIRECT_PROBES);
@@ -79,6 +83,8 @@ pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
         false => !is_silent || !step.was_alive(node, other),
     };
     always!(is_right, "ring.silent-nodes-are-suspected", "{other:?} through {helpers:?}; suspected: {is_suspected}");
+
+    // A member that is probed first in one round and last in the next waits for almost two rounds.
     let unprobed = &mut node.monitor.records.rounds.borrow_mut().unprobed;
     let most = 2 * members.iter().count();
     for (of, member) in members.iter() {

@@ -55,6 +55,8 @@ pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool
     let writes: Vec<&Call> = calls.iter().filter(|call| sends(call, key, versions)).collect();
     coordinates(node, &owners, &writes);
     let stored: Set<NodeId> = writes.iter().filter(|call| call.is_ok()).map(|call| call.to).chain([node.me]).collect();
+
+    // The fallbacks are asked in their order, until one has stored the write for each silent owner.
     let mut lacks = if sloppy { owners.difference(&stored).count() } else { 0 };
     for other in step.rings.now.fallbacks(partition).into_iter().filter(|of| *of != node.me && !owners.contains(of)) {
         let is_asked = writes.iter().any(|call| call.to == other);
@@ -62,6 +64,8 @@ pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool
         always!(is_right, "ring.fallbacks-replace-silent-owners", "{key} lacks {lacks}; {other:?} asked: {is_asked}");
         lacks -= usize::from(lacks > 0 && stored.contains(&other));
     }
+
+    // During a change of members, both the old and the new owners need a quorum. Hints count for either.
     let hints = if sloppy { stored.difference(&owners).count() } else { 0 };
     let missing = |of: &[NodeId]| of.iter().filter(|owner| !stored.contains(*owner)).count();
     let has_quorum = rings.iter().all(|of| missing(of) <= hints + of.len().saturating_sub(node.params.write_quorum()));

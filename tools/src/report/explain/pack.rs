@@ -109,6 +109,8 @@ pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
         let causes = run.causes_of(event).into_iter().filter(|led| *led).count();
         packed.failure = Some(FailedAt { event, at: failure.at_ns, causes });
     }
+
+    // Each field of the records is a column. Times and causes are differences, which compress better.
     let mut last = 0;
     let mut known = BTreeMap::new();
     for (event, record) in run.records.iter().enumerate() {
@@ -124,6 +126,8 @@ pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
             _ => strings.place(&record.text),
         });
         packed.name.push(record.event().map_or(-1, |event| strings.place(&event.name)));
+
+        // The records of one message share its entry. Entries count from 1, and 0 stands for none.
         packed.message.push(record.message().map_or(0, |message| {
             *known.entry(message.number).or_insert_with(|| {
                 let Messages { number, from, to, port, name, content } = &mut packed.messages;

@@ -94,6 +94,8 @@ pub(crate) fn of(run: &Recording) -> Vec<Span> {
             spans.push(Span { kind, node, from: now, to: end, text, event });
         }
     }
+
+    // A fault without a duration is never undone, but does not last to the end either.
     for span in &mut spans {
         if span.to == end && span.fault(run).is_some_and(|fault| fault.is_instant) {
             span.to = span.from;

@@ -43,10 +43,13 @@ const LARGEST: usize = 65_535;
 pub(crate) fn capture(run: &Recording) -> Vec<u8> {
     let mut out = Vec::new();
     let mut section = Vec::new();
+    // The magic number that tells the byte order, version 1.0, and an unknown length.
     section.extend(0x1A2B_3C4D_u32.to_le_bytes());
     section.extend([1, 0, 0, 0]);
     section.extend(u64::MAX.to_le_bytes());
     block(&mut out, SECTION, &section);
+
+    // Each node is an interface.
     for node in &run.nodes {
         let mut body = Vec::new();
         body.extend(LINKTYPE_RAW.to_le_bytes());
@@ -56,6 +59,8 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
         option(&mut body, END, &[]);
         block(&mut out, INTERFACE, &body);
     }
+
+    // Only the record of a send has the payload, and only a later record says that the message was lost.
     let messages = || run.records.iter().filter_map(|record| Some((record, record.message()?)));
     let mut sent: BTreeMap<u64, &Message> = BTreeMap::new();
     let mut lost: BTreeMap<u64, &str> = BTreeMap::new();
@@ -78,6 +83,7 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
         let why = lost.get(&message.number).filter(|_| record.kind == Kind::Send);
         let why = why.map_or(String::new(), |why| format!("LOST, {why}: "));
         let mut body = Vec::new();
+        // The interface, the time in two halves, the captured length and the original length.
         body.extend((interface.index() as u32).to_le_bytes());
         body.extend(((record.at_ns >> 32) as u32).to_le_bytes());
         body.extend((record.at_ns as u32).to_le_bytes());

@@ -104,22 +104,47 @@ fn planted(search: &Search) -> TestCase {
     case
 }
 
+/// The test case of a scenario. Its output has the counts of its runs, and links to the files of its failures.
 fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let failures: Vec<&Failure> =
         summary.failures.iter().filter(|failure| failure.scenarios.contains_key(&row.path)).collect();
+    let mut out = row.counts.line();
+    if let Some(declared) = row.declared() {
+        out += &format!("; {declared}");
+    }
+    if let Some(vacuous) = &row.vacuous {
+        out += &format!("\n{}: {}", vacuous.share_of(row.counts.runs), vacuous.replay);
+    }
+    for unmet in summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path) {
+        out += &format!("\n{}", unmet.explanation);
+    }
+    let files = failures.iter().take(MAX_FAILURES).flat_map(|failure| attachments(failure));
+    let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
+    let mut case = TestCase::new(clean(&row.path), scenario_status(row, &failures, summary));
+    case.set_system_out(clean(&out) + &links);
+    case
+}
+
+/// A test case has one status, so the gravest problem of the scenario decides. Its text has the others too.
+fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) -> TestCaseStatus {
     let unmet: Vec<&Unmet> = summary.unmet.iter().filter(|unmet| unmet.scenario == row.path).collect();
     let wrong = summary.bad_scenario.as_ref().filter(|wrong| wrong.scenario == row.path);
     let shown = &failures[..failures.len().min(MAX_FAILURES)];
+
     let errors = summary.harness.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
     let mut texts: Vec<String> = wrong.into_iter().chain(errors).map(run_error).collect();
     texts.extend(unmet.iter().map(|unmet| format!("{}\n  {}\n", unmet.explanation, unmet.replay)));
     texts.extend(shown.iter().map(|failure| bug(failure, row, summary)));
-    texts.extend((failures.len() > shown.len()).then(|| format!("and {} more\n", failures.len() - shown.len())));
+    if failures.len() > shown.len() {
+        texts.push(format!("and {} more\n", failures.len() - shown.len()));
+    }
     let texts = texts.join("\n");
+
     let signatures = shown.iter().map(|failure| text::signature(failure.name_among(&summary.failures)));
     let signatures: Vec<String> =
         signatures.chain(unmet.iter().map(|unmet| format!("expect:{}", unmet.name))).collect();
-    let status = if let Some(wrong) = wrong {
+
+    if let Some(wrong) = wrong {
         let message = format!("the scenario is invalid with seed {}, and the sweep ended there", wrong.seed);
         failed(NonSuccessKind::Error, "bad-scenario", &message, &texts)
     } else if row.harness_failures > 0 {
@@ -142,16 +167,7 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
         status
     } else {
         TestCaseStatus::success()
-    };
-    let mut out = row.counts.line() + &row.declared().map_or(String::new(), |declared| format!("; {declared}"));
-    out.extend(row.vacuous.iter().map(|it| format!("\n{}: {}", it.share_of(row.counts.runs), it.replay)));
-    let not_yet = summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path);
-    out.extend(not_yet.map(|unmet| format!("\n{}", unmet.explanation)));
-    let files = shown.iter().flat_map(|failure| attachments(failure));
-    let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
-    let mut case = TestCase::new(clean(&row.path), status);
-    case.set_system_out(clean(&out) + &links);
-    case
+    }
 }
 
 pub(crate) fn failed(kind: NonSuccessKind, what: &str, message: &str, description: &str) -> TestCaseStatus {

@@ -21,50 +21,14 @@ const MAX_LINES: usize = 40;
 
 /// The whole page, with the most important sections first.
 pub(super) fn page(summary: &Summary) -> String {
-    let shard = summary.shard.map_or(String::new(), |shard| format!(", in {shard}"));
-    let title = summary.verdict().title();
-    let commit = summary.build.known_commit().map_or(String::new(), |commit| format!("; commit {}", code(commit)));
-    let fresh = |label: &String| format!("; seeds from {}, for {}", summary.first_seed, code(label));
-    let fresh = summary.label.as_ref().map(fresh).unwrap_or_default();
-    let mut page = Page(format!("# {title}\n\n{}{shard}{commit}{fresh}\n", summary.extent()));
-    page.section("Not complete", "\n", summary.unfinished.iter().map(listed));
-    page.section("Errors of the harness", "\n", summary.errors.iter().map(listed));
-    page.section("An invalid scenario ended the sweep", "", summary.bad_scenario.iter().map(run_error));
-    let harness =
-        [(summary.nondeterministic, "ran nondeterministically"), (summary.harness_failures, "could not be run")];
-    let harness = harness.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{} {what}", count(*n, "seed")));
-    let harness = format!("The harness failed: {}", harness.collect::<Vec<_>>().join(", "));
-    page.section(&harness, "", summary.harness.iter().map(|harness| run_error(&harness.error)));
-    page.section(&findings(&summary.failures, 0), "", summary.failures.iter().map(|failure| bug(failure, summary)));
-    let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
-    let head = ["scenario", "expectation", "sweep"];
-    page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
-    let drift = |drift: &Drift| [code(&drift.scenario), code(&drift.explanation()), code(&drift.refresh_line())];
-    page.table("Kept runs that have drifted", ["run", "digest", "refresh"], summary.drifted.iter().map(drift));
-    page.vacuous(summary);
-    if let Some(trends) = &summary.trends {
-        page.trends(trends);
-    }
-    let later = |it: &Secondary| [code(&it.signature), code(&it.system), it.count.to_string()];
-    page.table(
-        "Seen only after another violation",
-        ["violation", "system", "runs"],
-        summary.only_later.iter().map(later),
-    );
+    let mut page = Page(heading(summary));
+    page.harness_trouble(summary);
+    page.failures(summary);
     page.planted("Planted bugs", &summary.planted);
     page.planted("Canaries", &summary.canaries);
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
     page.section("Crash states", "\n", summary.crash_states.iter().map(|states| listed(states.to_string())));
-    let declared = summary
-        .scenarios
-        .iter()
-        .filter(|row| !row.is_mostly_vacuous)
-        .filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
-    page.table("Counted as passed", ["scenario", "runs"], declared);
-    let warnings = summary.warnings.iter().map(|warning| [code(&warning.system), code(&warning.text)]);
-    page.table("Warnings", ["system", "warning"], warnings);
-    let not_yet = summary.not_yet.iter().map(|unmet| [code(&unmet.scenario), code(&unmet.explanation)]);
-    page.table("Expectations that this sweep cannot judge", ["scenario", "expectation"], not_yet);
+    page.caveats(summary);
     page.metrics(summary);
     let never = summary.never.iter().map(|never| [format!("{}!", never.kind), code(&never.name), code(&never.at)]);
     page.table("Probes that never held", ["probe", "name", "where"], never);
@@ -73,12 +37,72 @@ pub(super) fn page(summary: &Summary) -> String {
     page.0
 }
 
+/// The verdict, and a line that says what was swept.
+fn heading(summary: &Summary) -> String {
+    let mut text = format!("# {}\n\n{}", summary.verdict().title(), summary.extent());
+    if let Some(shard) = summary.shard {
+        text += &format!(", in {shard}");
+    }
+    if let Some(commit) = summary.build.known_commit() {
+        text += &format!("; commit {}", code(commit));
+    }
+    if let Some(label) = &summary.label {
+        text += &format!("; seeds from {}, for {}", summary.first_seed, code(label));
+    }
+    text + "\n"
+}
+
 /// A page with a verdict and its reason.
 pub(super) fn notice(verdict: SweepVerdict, why: &str) -> String {
     format!("# {}\n\n{}", verdict.title(), excerpt(why))
 }
 
 impl Page {
+    /// What has kept the sweep from testing all that it was asked to.
+    fn harness_trouble(&mut self, summary: &Summary) {
+        self.section("Not complete", "\n", summary.unfinished.iter().map(listed));
+        self.section("Errors of the harness", "\n", summary.errors.iter().map(listed));
+        self.section("An invalid scenario ended the sweep", "", summary.bad_scenario.iter().map(run_error));
+        let kinds =
+            [(summary.nondeterministic, "ran nondeterministically"), (summary.harness_failures, "could not be run")];
+        let counts = kinds.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{} {what}", count(*n, "seed")));
+        let title = format!("The harness failed: {}", counts.collect::<Vec<_>>().join(", "));
+        self.section(&title, "", summary.harness.iter().map(|harness| run_error(&harness.error)));
+    }
+
+    /// The bugs, and all else that fails a sweep.
+    fn failures(&mut self, summary: &Summary) {
+        self.section(&findings(&summary.failures, 0), "", summary.failures.iter().map(|failure| bug(failure, summary)));
+
+        let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
+        let head = ["scenario", "expectation", "sweep"];
+        self.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
+
+        let drift = |drift: &Drift| [code(&drift.scenario), code(&drift.explanation()), code(&drift.refresh_line())];
+        self.table("Kept runs that have drifted", ["run", "digest", "refresh"], summary.drifted.iter().map(drift));
+
+        self.vacuous(summary);
+        if let Some(trends) = &summary.trends {
+            self.trends(trends);
+        }
+        let later = |it: &Secondary| [code(&it.signature), code(&it.system), it.count.to_string()];
+        let head = ["violation", "system", "runs"];
+        self.table("Seen only after another violation", head, summary.only_later.iter().map(later));
+    }
+
+    /// What a reader should know although it fails nothing.
+    fn caveats(&mut self, summary: &Summary) {
+        let judged = summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous);
+        let declared = judged.filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
+        self.table("Counted as passed", ["scenario", "runs"], declared);
+
+        let warnings = summary.warnings.iter().map(|warning| [code(&warning.system), code(&warning.text)]);
+        self.table("Warnings", ["system", "warning"], warnings);
+
+        let not_yet = summary.not_yet.iter().map(|unmet| [code(&unmet.scenario), code(&unmet.explanation)]);
+        self.table("Expectations that this sweep cannot judge", ["scenario", "expectation"], not_yet);
+    }
+
     /// The bugs of earlier commits that this sweep did not show.
     fn trends(&mut self, trends: &Context) {
         for (is_fixed, title) in [(true, "Fixed"), (false, "Not seen, but not yet known to be fixed")] {

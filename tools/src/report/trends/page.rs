@@ -179,6 +179,8 @@ fn systems(commits: &[Commit]) -> String {
     let measured: Vec<BTreeMap<&str, Measured>> = commits.iter().map(Commit::measured).collect();
     let total =
         |column: &Column| column.series(measured.iter().map(|systems| systems.values().map(column.value).sum()));
+
+    // The axis names the first and the last commit, which may be the same.
     let mut ends = vec![dated(&commits[0].id), dated(&commits[commits.len() - 1].id)];
     ends.truncate(commits.len());
     let axis: String = ends.iter().map(|end| format!("<span>{end}</span>")).collect();
@@ -189,6 +191,8 @@ fn systems(commits: &[Commit]) -> String {
     let (runs, situations) = (total(&COLUMNS[0]), total(&COLUMNS[1]));
     let runs = figure("runs at the last commit", &runs, runs.bars(commits));
     let situations = figure("situations reached, summed over the scenarios", &situations, situations.line(commits));
+
+    // A row for each system, with a small chart in each cell.
     let head = COLUMNS.map(|Column { title, unit, .. }| format!("<th>{title} <small>{unit}</small></th>")).concat();
     let mut rows = String::new();
     for name in measured.iter().flat_map(BTreeMap::keys).collect::<BTreeSet<_>>() {

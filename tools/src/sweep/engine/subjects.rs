@@ -39,6 +39,8 @@ pub(super) fn named<'a>(
             observer.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
         }
     }
+
+    // With `--planted`, only the scenarios whose systems have one of those bugs are swept.
     let all = subjects.len();
     subjects.retain(|subject| planted.is_empty() || subject.planted.iter().any(|name| planted.contains(name)));
     let not_planted = planted.iter().filter(|name| subjects.iter().all(|subject| !subject.planted.contains(name)));
@@ -75,6 +77,7 @@ pub(super) fn of<'a>(
         let help = "use the program that began the sweep, or build it from the same commit without changes";
         return Err(BadInput::error(format!("the sweep `{sweep}` is of another build: {difference}"), help));
     }
+
     let help =
         format!("run this in the folder of the project, with the scenarios of commit {}", folder.revision.commit);
     let paths: Vec<PathBuf> = swept.iter().map(|swept| swept.path.clone().into()).collect();
@@ -91,6 +94,7 @@ pub(super) fn of<'a>(
         let hashes = format!("expected the hash {}, found {}", swept.hash, subject.loaded.hash());
         return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
     }
+
     executables::adopt(expected);
     for (name, found) in executables(&subjects, observer)? {
         if let Some(Built { hash, .. }) = expected.get(&name).filter(|built| built.hash != found.hash) {

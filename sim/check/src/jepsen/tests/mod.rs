@@ -5,7 +5,7 @@ mod fields;
 mod models;
 mod reading;
 
-use super::Verdict::{Fail, Pass, Unknown};
+use super::Validity::{Fail, Pass, Unknown};
 use super::*;
 
 /// A history in short: events with `;` between them, each a row such as `0 ok read 1`. Without a type, as in
@@ -35,7 +35,7 @@ fn judged(text: &str, options: impl Into<Options>) -> Result<Judgement, Error> {
 }
 
 #[track_caller]
-fn verdict(rows: &str, options: impl Into<Options>) -> Verdict {
+fn verdict(rows: &str, options: impl Into<Options>) -> Validity {
     judged(&edn(rows), options).unwrap().verdict
 }
 

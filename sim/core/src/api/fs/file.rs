@@ -10,7 +10,7 @@ use super::{on_disk, request};
 use crate::api::time::wall_clock;
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::devices::disk::{Attributes, Content, Entry, Handle, Inode, Metadata, Synced, WriteStamp, error};
+use crate::devices::disk::{Attributes, Content, Entry, Handle, Inode, Metadata, SyncKind, Synced, WriteStamp, error};
 use crate::trace::digest::hash_bytes;
 use crate::world::{Mutation, World};
 
@@ -343,7 +343,7 @@ impl File {
     ///
     /// As [`File::sync_all`].
     pub async fn sync_data(&self) -> io::Result<()> {
-        self.sync(None, true).await
+        self.sync(None, SyncKind::Data).await
     }
 
     /// Makes bytes and length durable, as fsync(2) does. When the call returns, everything written before the call is
@@ -357,16 +357,16 @@ impl File {
     ///
     /// After a failed commit of the journal, a sync of any file may succeed and save nothing, as on ext4.
     pub async fn sync_all(&self) -> io::Result<()> {
-        self.sync(None, false).await
+        self.sync(None, SyncKind::All).await
     }
 
     /// As [`File::sync_data`], for the pages of a range and the length that they need.
     #[doc(hidden)]
     pub async fn sync_range(&self, range: Range<u64>) -> io::Result<()> {
-        self.sync(Some(range), true).await
+        self.sync(Some(range), SyncKind::Data).await
     }
 
-    async fn sync(&self, range: Option<Range<u64>>, is_datasync: bool) -> io::Result<()> {
+    async fn sync(&self, range: Option<Range<u64>>, kind: SyncKind) -> io::Result<()> {
         let _turn = self.inode.syncs.lock().await;
         let begun = self.with(|world, inode| {
             if let Some(answer) = world.disk().sync_after_abort() {
@@ -381,7 +381,7 @@ impl File {
         self.with(|world, inode| {
             let what = self.end_sync(world, synced);
             if matches!(synced, Synced::Done(_)) {
-                world.disk().sync_name(inode, since, is_datasync);
+                world.disk().sync_name(inode, since, kind);
             }
             world.record_disk_op("sync", inode.number, what, || self.path.to_string());
             let has_failed = matches!(synced, Synced::Failed(_));

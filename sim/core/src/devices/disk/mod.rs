@@ -75,6 +75,15 @@ pub enum Loss {
     Drawn(u64),
 }
 
+/// What a sync of a file saves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SyncKind {
+    /// The data and all metadata, as fsync(2) does.
+    All,
+    /// The data, and the metadata that is needed to read it, as fdatasync(2) does.
+    Data,
+}
+
 /// A file system on its device.
 pub struct Disk {
     /// The timing and the faults of its operations.
@@ -219,8 +228,8 @@ impl Disk {
     }
 
     /// Ends the successful sync of a file. Some file systems save its name too.
-    pub(crate) fn sync_name(&mut self, inode: &Inode, since: u64, is_datasync: bool) {
-        self.namespace.sync_name(inode.number, since, is_datasync);
+    pub(crate) fn sync_name(&mut self, inode: &Inode, since: u64, kind: SyncKind) {
+        self.namespace.sync_name(inode.number, since, kind);
     }
 
     /// Makes everything durable at once. That completes the syncs in progress.

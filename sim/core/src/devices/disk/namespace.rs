@@ -19,7 +19,7 @@ use super::inode::Inode;
 use super::metadata::{Attributes, S_IFDIR};
 use super::model::{Behaviour, FileSystem};
 use super::pages::Pages;
-use super::path;
+use super::{SyncKind, path};
 
 type Entries = BTreeMap<Rc<str>, Entry>;
 
@@ -157,13 +157,13 @@ impl Namespace {
 
     /// Makes a directory's changes up to `since` durable. Returns their number.
     pub(crate) fn sync(&mut self, dir: DirNo, since: u64) -> u64 {
-        let own = self.sync_name(dir, since, false);
+        let own = self.sync_name(dir, since, SyncKind::All);
         own + self.commit_all(|change| change.first <= since && change.sets.iter().any(|set| set.dir == dir))
     }
 
     /// Makes the name of a synced file or directory durable, where the file system does that, and returns the number of
     /// changes. fdatasync(2) saves only its creation, and that of the directories above it.
-    pub(crate) fn sync_name(&mut self, number: u64, since: u64, is_datasync: bool) -> u64 {
+    pub(crate) fn sync_name(&mut self, number: u64, since: u64, kind: SyncKind) -> u64 {
         if self.model.allows(Behaviour::SyncedFileLosesName) {
             return 0;
         }
@@ -179,7 +179,7 @@ impl Namespace {
         }
         let is_own = |change: &Change| {
             let is_named = change.links(number) || change.unlinks == Some(number);
-            change.first <= since && is_named && (change.is_creation || !is_datasync || skips)
+            change.first <= since && is_named && (change.is_creation || kind == SyncKind::All || skips)
         };
         let sets = self.changes.iter().filter(|(_, change)| is_own(change)).flat_map(|(_, change)| &change.sets);
         let above: BTreeSet<DirNo> = sets.flat_map(|set| self.ancestors(set.dir)).collect();

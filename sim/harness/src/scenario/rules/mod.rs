@@ -257,40 +257,55 @@ impl Rules<'_> {
             }
         }
         for rule in &self.plan.faults {
-            let (Some(name), Some(after)) = (&rule.name, &rule.after) else { continue };
-            let others = rules.keys().copied().filter(|known| known != name.get_ref());
-            if after == name {
-                self.report("a fault waits for itself", after.span(), "expected the name of another fault", "");
-            } else if !rules.contains_key(after.get_ref().as_str()) {
-                if self.suppressed.names {
-                    continue;
-                }
-                let help = suggest(after.get_ref(), "other faults", others);
-                self.report(format!("no fault is named `{after}`"), after.span(), "not a fault of this file", &help);
-            } else if in_cycle(name.get_ref(), after.get_ref(), &rules) {
-                let help = "let one of them begin with `at`, `every` or `when`";
-                self.report("faults wait for each other", after.span(), "this leads back here", help);
+            if let (Some(name), Some(after)) = (&rule.name, &rule.after) {
+                self.after(name, after, &rules);
             }
         }
         for rule in &self.plan.faults {
-            let (Some(name), Some(during)) = (&rule.name, &rule.during) else { continue };
-            let other = rules.get(during.get_ref().as_str());
-            if during == name {
-                self.report("a fault waits for itself", during.span(), "expected the name of another fault", "");
-            } else if let Some(other) = other {
-                if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
-                    let title = format!("`{during}` is never active: it has no duration");
-                    self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
-                } else if in_cycle(name.get_ref(), during.get_ref(), &rules) {
-                    let help = "let one of them begin without the others";
-                    self.report("faults wait for each other", during.span(), "this leads back here", help);
-                }
-            } else if !self.suppressed.names {
-                let others = rules.keys().copied().filter(|known| known != name.get_ref());
-                let help = suggest(during.get_ref(), "other faults", others);
-                self.report(format!("no fault is named `{during}`"), during.span(), "not a fault of this file", &help);
+            if let (Some(name), Some(during)) = (&rule.name, &rule.during) {
+                self.during(name, during, &rules);
             }
         }
+    }
+
+    /// Checks the `after` of the fault `name`.
+    fn after(&mut self, name: &Spanned<String>, after: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
+        if self.referred_rule(name, after, rules).is_some() && in_cycle(name.get_ref(), after.get_ref(), rules) {
+            let help = "let one of them begin with `at`, `every` or `when`";
+            self.report("faults wait for each other", after.span(), "this leads back here", help);
+        }
+    }
+
+    /// Checks the `while` of the fault `name`.
+    fn during(&mut self, name: &Spanned<String>, during: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
+        let Some(other) = self.referred_rule(name, during, rules) else { return };
+        if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
+            let title = format!("`{during}` is never active: it has no duration");
+            self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
+        } else if in_cycle(name.get_ref(), during.get_ref(), rules) {
+            let help = "let one of them begin without the others";
+            self.report("faults wait for each other", during.span(), "this leads back here", help);
+        }
+    }
+
+    /// The fault that the fault `name` refers to. A reference to itself or to no fault is reported.
+    fn referred_rule<'r>(
+        &mut self,
+        name: &Spanned<String>,
+        other: &Spanned<String>,
+        rules: &Map<&str, &'r FaultRule>,
+    ) -> Option<&'r FaultRule> {
+        if other == name {
+            self.report("a fault waits for itself", other.span(), "expected the name of another fault", "");
+            return None;
+        }
+        let rule = rules.get(other.get_ref().as_str()).copied();
+        if rule.is_none() && !self.suppressed.names {
+            let help =
+                suggest(other.get_ref(), "other faults", rules.keys().copied().filter(|known| known != name.get_ref()));
+            self.report(format!("no fault is named `{other}`"), other.span(), "not a fault of this file", &help);
+        }
+        rule
     }
 
     fn trigger(&mut self, index: usize, rule: &FaultRule) {

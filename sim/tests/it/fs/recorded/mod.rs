@@ -57,7 +57,7 @@ fn parse(record: &str) -> Vec<Sequence<'_>> {
 }
 
 /// What a model makes of a sequence.
-struct Verdict<'a> {
+struct Comparison<'a> {
     /// The facts that it does not allow.
     outside: Vec<&'a Fact<'a>>,
     /// The number of its distinct states, at all points.
@@ -66,9 +66,9 @@ struct Verdict<'a> {
     shows_garbage: bool,
 }
 
-fn judge<'a>(model: FileSystem, Sequence { calls, facts, .. }: &'a Sequence, seeds: u64) -> Verdict<'a> {
-    let mut verdict =
-        Verdict { outside: facts.iter().collect(), states: 0, loses_synced_file: false, shows_garbage: false };
+fn judge<'a>(model: FileSystem, Sequence { calls, facts, .. }: &'a Sequence, seeds: u64) -> Comparison<'a> {
+    let mut comparison =
+        Comparison { outside: facts.iter().collect(), states: 0, loses_synced_file: false, shows_garbage: false };
     let mut states = BTreeSet::new();
     for seed in 0..seeds {
         let points = replay(model, seed, calls);
@@ -79,7 +79,7 @@ fn judge<'a>(model: FileSystem, Sequence { calls, facts, .. }: &'a Sequence, see
                 replay(model, seed, &calls)[call].states.contains(files)
             })
         };
-        verdict.outside.retain(|fact| match **fact {
+        comparison.outside.retain(|fact| match **fact {
             Fact::Answer(call, answer) => points[call].answer != answer,
             Fact::After(call, files) => !points[call].states.contains(files),
             Fact::During(call, files) => {
@@ -89,14 +89,14 @@ fn judge<'a>(model: FileSystem, Sequence { calls, facts, .. }: &'a Sequence, see
         });
         // After a fault, a sync promises less.
         let mut healthy = points.iter().take_while(|point| point.answer == "ok");
-        verdict.loses_synced_file |= healthy.any(|point| point.loses_synced_file);
-        verdict.shows_garbage |= points.iter().any(|point| point.shows_garbage);
+        comparison.loses_synced_file |= healthy.any(|point| point.loses_synced_file);
+        comparison.shows_garbage |= points.iter().any(|point| point.shows_garbage);
         states.extend(points.into_iter().flat_map(|point| point.states));
-        if verdict.outside.is_empty() {
+        if comparison.outside.is_empty() {
             break;
         }
     }
-    Verdict { states: states.len(), ..verdict }
+    Comparison { states: states.len(), ..comparison }
 }
 
 /// Prints how tight the models are, and fails with all that they do not allow.
@@ -108,13 +108,13 @@ fn check(record: &str) {
         println!("{name}: {} sequences had {real} distinct outcomes", sequences.len());
         for model in [file_system, Posix] {
             let verdicts: Vec<_> = sequences.iter().map(|sequence| judge(model, sequence, SEEDS)).collect();
-            for (sequence, verdict) in sequences.iter().zip(&verdicts).filter(|(_, it)| !it.outside.is_empty()) {
+            for (sequence, comparison) in sequences.iter().zip(&verdicts).filter(|(_, it)| !it.outside.is_empty()) {
                 let calls = sequence.calls.join("; ");
-                errors.push(format!("{name}: {calls}\n  {model:?} does not allow {:?}", verdict.outside));
+                errors.push(format!("{name}: {calls}\n  {model:?} does not allow {:?}", comparison.outside));
             }
-            let states: usize = verdicts.iter().map(|verdict| verdict.states).sum();
-            let lost = verdicts.iter().filter(|verdict| verdict.loses_synced_file).count();
-            let garbage = verdicts.iter().filter(|verdict| verdict.shows_garbage).count();
+            let states: usize = verdicts.iter().map(|comparison| comparison.states).sum();
+            let lost = verdicts.iter().filter(|comparison| comparison.loses_synced_file).count();
+            let garbage = verdicts.iter().filter(|comparison| comparison.shows_garbage).count();
             println!(
                 "  {model:?} has {states}; it loses a synced file in {lost} sequences, and has garbage in {garbage}"
             );

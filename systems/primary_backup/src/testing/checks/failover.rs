@@ -47,6 +47,8 @@ impl Failover {
             let (incarnation, seen) = heard(server);
             incarnation > server.incarnation || now > seen.unwrap_or_default().max(self.started) + FAILURE_TIMEOUT
         };
+
+        // A new view must be justified: it deposes only failed servers, and appoints only live ones.
         let roles = [view.primary, view.backup];
         if view != before {
             ensure!(roles != [before.primary, before.backup], about = "needless", "{view} changes no role");
@@ -68,6 +70,8 @@ impl Failover {
             );
             return Ok(());
         }
+
+        // An unchanged view must be justified too: no next view is possible yet.
         let mut servers = self.heard.iter().map(|(&node, &(incarnation, _))| Server { node, incarnation });
         let has_spare = servers.any(|server| is_alive(server) && !roles.contains(&Some(server)));
         let is_due = match view.primary {

@@ -39,30 +39,45 @@ fn check(ring: &HashRing, nodes: &[NodeId], layout: Layout) -> Result<(), Violat
     ensure(positions == due, "members", || format!("{nodes:?} have {positions} positions, not {due}"))?;
     let zone = |node: &NodeId| node.index() % usize::from(layout.zones);
     let zones = |of: &[NodeId]| of.iter().map(zone).collect::<Set<_>>().len();
-    let (count, mut loads) = (layout.replicas.min(nodes.len()), Map::<NodeId, u32>::new());
+    let count = layout.replicas.min(nodes.len());
+    let mut loads = Map::<NodeId, u32>::new();
     for partition in 0..layout.partitions {
         let owners = ring.owners(partition);
         let text = || format!("{owners:?} own partition {partition}, of {nodes:?}");
         ensure(owners.len() == count && owners.iter().collect::<Set<_>>().len() == count, "owners", text)?;
         ensure(zones(owners) == zones(nodes).min(count), "zones", text)?;
-        owners.iter().for_each(|owner| *loads.entry(*owner).or_default() += 1);
-        if !partition.is_multiple_of(layout.partitions.div_ceil(SAMPLE)) {
-            continue;
+        for owner in owners {
+            *loads.entry(*owner).or_default() += 1;
         }
-        let mut distances: Map<NodeId, u64> = Map::new();
-        for (position, node) in ring.positions() {
-            let distance = distances.entry(*node).or_insert(u64::MAX);
-            *distance = position.wrapping_sub(layout.start(partition)).min(*distance);
+
+        /// Checks the owners and the fallbacks of a partition against a walk around the ring, which prefers new zones.
+        fn check_order(ring: &HashRing, nodes: &[NodeId], layout: Layout, partition: u32) -> Result<(), Violation> {
+            let owners = ring.owners(partition);
+            // The nodes in the order in which the walk meets them.
+            let mut distances: Map<NodeId, u64> = Map::new();
+            for (position, node) in ring.positions() {
+                let distance = distances.entry(*node).or_insert(u64::MAX);
+                *distance = position.wrapping_sub(layout.start(partition)).min(*distance);
+            }
+            let mut order = nodes.to_vec();
+            order.sort_by_key(|node| distances.get(node));
+
+            let mut zones = Set::new();
+            let (first_of_zone, rest): (Vec<NodeId>, Vec<NodeId>) =
+                order.iter().partition(|node| zones.insert(node.index() % usize::from(layout.zones)));
+            // A bound on the load may skip any node.
+            let is_expected = layout.load_bound > 0.0 || *owners == [first_of_zone, rest].concat()[..owners.len()];
+            ensure(is_expected, "order", || format!("{owners:?} own partition {partition}, of {nodes:?}"))?;
+
+            order.retain(|node| !owners.contains(node));
+            ensure(ring.fallbacks(partition) == order, "order", || {
+                format!("{order:?} are not the fallbacks of {owners:?}")
+            })
         }
-        let mut order = nodes.to_vec();
-        order.sort_by_key(|node| distances.get(node));
-        let mut taken = Set::new();
-        let (first, rest): (Vec<NodeId>, Vec<NodeId>) = order.iter().partition(|node| taken.insert(zone(node)));
-        ensure(layout.load_bound > 0.0 || *owners == [first, rest].concat()[..count], "order", text)?;
-        order.retain(|node| !owners.contains(node));
-        ensure(ring.fallbacks(partition) == order, "order", || {
-            format!("{order:?} are not the fallbacks of {owners:?}")
-        })?;
+        // The order takes longest to check.
+        if partition.is_multiple_of(layout.partitions.div_ceil(SAMPLE)) {
+            check_order(ring, nodes, layout, partition)?;
+        }
     }
     let average = f64::from(layout.partitions) * count as f64 / nodes.len() as f64;
     let most = (average * (1.0 + layout.load_bound)).ceil();

@@ -50,8 +50,17 @@ pub(super) struct GitHub {
 
 impl GitHub {
     pub(super) fn new(repository: TempDir, program: PathBuf) -> GitHub {
-        let (storage, context, jobs, summary, log) = Default::default();
-        GitHub { repository, program, storage, run: 0, attempt: 0, context, jobs, summary, log }
+        GitHub {
+            repository,
+            program,
+            storage: Default::default(),
+            run: 0,
+            attempt: 0,
+            context: Default::default(),
+            jobs: Default::default(),
+            summary: String::new(),
+            log: Default::default(),
+        }
     }
 
     /// Makes a new run, and asserts that exactly these jobs fail.

@@ -32,8 +32,9 @@ impl Dentry {
 }
 
 impl Disk {
-    /// Checks that a name can be created, and returns the sequence number for that.
-    fn begin_creation(&mut self, at: &Dentry, is_dir: bool) -> io::Result<u64> {
+    /// Checks that a name for a file of this type can be created, and returns the sequence number for that.
+    fn begin_creation(&mut self, at: &Dentry, file_type: u32) -> io::Result<u64> {
+        let is_dir = file_type == S_IFDIR;
         if at.entry()?.is_some() {
             return Err(error::already_exists());
         }
@@ -53,7 +54,7 @@ impl Disk {
 
     /// Creates a file that does not exist yet.
     pub(crate) fn create(&mut self, at: &Dentry, mode: u32) -> io::Result<Rc<Inode>> {
-        let (seq, inode) = (self.begin_creation(at, false)?, self.new_inode(S_IFREG | mode, at.caller, None));
+        let (seq, inode) = (self.begin_creation(at, S_IFREG)?, self.new_inode(S_IFREG | mode, at.caller, None));
         self.namespace.add(at, &Entry::File(inode.clone()), seq);
         Ok(inode)
     }
@@ -76,14 +77,15 @@ impl Disk {
         if target.is_empty() {
             return Err(error::not_found());
         }
-        let (seq, inode) = (self.begin_creation(at, false)?, self.new_inode(S_IFLNK | 0o777, at.caller, Some(target)));
+        let (seq, inode) =
+            (self.begin_creation(at, S_IFLNK)?, self.new_inode(S_IFLNK | 0o777, at.caller, Some(target)));
         self.namespace.add(at, &Entry::File(inode), seq);
         Ok(())
     }
 
     /// Gives a file one more name.
     pub(crate) fn link(&mut self, original: &Dentry, at: &Dentry) -> io::Result<()> {
-        let (entry, seq) = (original.found()?, self.begin_creation(at, false)?);
+        let (entry, seq) = (original.found()?, self.begin_creation(at, S_IFREG)?);
         let Entry::File(inode) = entry else { return Err(error::not_permitted()) };
         if inode.links.get() == 0 && !inode.is_linkable.take() {
             return Err(error::not_found());
@@ -93,7 +95,7 @@ impl Disk {
     }
 
     pub(crate) fn create_dir(&mut self, at: &Dentry, mode: u32) -> io::Result<()> {
-        let (seq, number) = (self.begin_creation(at, true)?, self.number());
+        let (seq, number) = (self.begin_creation(at, S_IFDIR)?, self.number());
         self.namespace.dirs.insert(number, Directory::new(Attributes::new(S_IFDIR | mode, at.caller.now)));
         self.namespace.add(at, &Entry::Dir(number), seq);
         Ok(())

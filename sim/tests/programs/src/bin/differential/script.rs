@@ -89,17 +89,16 @@ pub struct Script<'a> {
 
 impl Script<'_> {
     pub fn new(number: u64, is_on_linux: bool, skipped: &[u64]) -> Script<'_> {
-        let (slots, addresses, transcript) = Default::default();
         Script {
             number,
             is_on_linux,
-            slots,
-            addresses,
+            slots: Default::default(),
+            addresses: Default::default(),
             is_ordered: true,
             skipped,
             step: 0,
             state: number << 32,
-            transcript,
+            transcript: Default::default(),
         }
     }
 

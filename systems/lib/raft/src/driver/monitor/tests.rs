@@ -3,6 +3,7 @@
 use super::*;
 use crate::Config;
 use crate::core::Restored;
+use crate::election::Cause;
 use crate::membership::{Membership, NewMembers};
 use crate::messages::{Entry, Payload, SnapshotMeta};
 
@@ -38,7 +39,7 @@ fn an_election_between_one_timeout_and_two_is_in_time() {
 fn leader(change: fn(&mut Config)) -> (Core, Monitor) {
     let mut core = server();
     change(&mut core.config);
-    core.start_election(false);
+    core.start_election(Cause::Timeout);
     core.become_leader();
     let mut monitor = Monitor::new(GroupId::new(0));
     let output = core.output();
@@ -188,7 +189,7 @@ breaks! {
     a_candidate_without_a_vote: "only-voters-campaign", {
         let mut core = server();
         core.id = Id(7);
-        core.start_election(false);
+        core.start_election(Cause::Timeout);
         Voting::default().ticked(&core, 0)
     };
 }
