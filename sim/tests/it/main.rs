@@ -3,7 +3,7 @@
 //! | module | what |
 //! |---|---|
 //! | [`kernel`], [`edges`], [`time`], [`sync`] | tasks, nodes, clocks, and what tasks share |
-//! | [`net`], [`connections`], [`rpc`], [`tcp`] | datagrams, connections, calls and streams |
+//! | [`net`], [`rpc`], [`tcp`] | datagrams, calls and streams |
 //! | [`fs`] | files, their faults, and what a crash leaves |
 //! | [`programs`] | unmodified executables: `sim/tests/programs` has their sources |
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
@@ -15,7 +15,6 @@
 
 mod boundary;
 mod causes;
-mod connections;
 mod edges;
 mod fs;
 mod kernel;

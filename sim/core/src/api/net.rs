@@ -10,7 +10,7 @@
 //! to other nodes still arrive. Datagrams in flight *to* the node reach the port of a later incarnation if it is bound
 //! by then, as with UDP.
 //!
-//! With [`Order::Fifo`] each link keeps the order of sending. [`Connections`] also report every loss to both ends.
+//! With [`Order::Fifo`] each link keeps the order of sending.
 //!
 //! Loopback does not use a link, so no network fault affects it. A program's TCP and UDP arrive there before its call
 //! returns, as on Linux. With [`LinkConfig::loopback`] they are delayed and split as between two nodes.
@@ -54,7 +54,6 @@
 //! - Congestion control is slow start, and one segment after a loss. Throughput under loss is not that of CUBIC.
 //! - There is no urgent data, and closing never blocks, whatever the time of `SO_LINGER`.
 
-mod connection;
 #[doc(hidden)]
 pub mod socket;
 mod tcp;
@@ -63,7 +62,6 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-pub use connection::{ConnectionEvent, Connections};
 pub use tcp::{KeepAlive, TcpListener, TcpStream};
 
 use crate::base::{Addr, codec};

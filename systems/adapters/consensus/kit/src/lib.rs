@@ -9,12 +9,14 @@
 //! |---|---|
 //! | `server` | that loop |
 //! | `links` | datagrams or connections between servers |
+//! | `connections` | frames over TCP, and heartbeats that detect a break |
 //! | `journal` | records on the node's disk |
 //! | `clients` | the workloads, and the operator's actions |
 //! | `checks` | the events, and the invariants over them |
 
 mod checks;
 mod clients;
+mod connections;
 mod journal;
 mod links;
 mod server;
@@ -135,8 +137,8 @@ pub struct Params<C: Default> {
     /// The number of clients.
     #[schemars(range(min = 1, max = 9))]
     pub clients: usize,
-    /// Whether servers talk over connections, which keep the order and report each loss to both ends. Otherwise they
-    /// send datagrams.
+    /// Whether servers talk over TCP connections, which keep the order and report each break to both ends. Otherwise
+    /// they send datagrams.
     pub connections: bool,
     /// The maximum number of inputs in one step.
     #[schemars(range(min = 1))]

@@ -2,20 +2,17 @@
 //! datagrams, datagrams in order (`[network] order = "fifo"`), and connections. The weakest kind that a defect needs is
 //! part of its report.
 
-use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::time::Duration;
 
-use seedbed::net::{ConnectionEvent, Connections, UdpSocket};
-use seedbed::{NodeId, codec};
+use seedbed::net::UdpSocket;
+use seedbed::{NodeId, codec, node};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::connections::{Connections, Event};
 use crate::{Input, ServerId};
 
 const PORT: u16 = 1;
-/// About an election timeout: some outages break connections and keep the leader, and others do the reverse.
-const TIMEOUT: Duration = Duration::from_millis(60);
 
 pub fn node_of(server: ServerId) -> NodeId {
     NodeId::new(server as u16 - 1)
@@ -25,57 +22,45 @@ pub fn server_of(node: NodeId) -> ServerId {
     node.index() as u64 + 1
 }
 
-enum Port {
+pub enum Links {
     Datagrams(UdpSocket),
     Connections(Connections),
 }
 
-pub struct Links {
-    port: Port,
-    broken: BTreeSet<NodeId>,
-}
-
 impl Links {
     pub fn bind(connections: bool) -> Links {
-        let port = match connections {
-            true => Connections::bind(PORT, TIMEOUT).map(Port::Connections),
-            false => UdpSocket::bind(PORT).map(Port::Datagrams),
-        };
-        Links { port: port.expect("the port is free"), broken: BTreeSet::new() }
+        if connections {
+            Links::Connections(Connections::bind(PORT, &node::of_role("server")).expect("the port is free"))
+        } else {
+            Links::Datagrams(UdpSocket::bind(PORT).expect("the port is free"))
+        }
     }
 
     pub fn send<M: Serialize + Debug>(&self, messages: Vec<(ServerId, M)>) {
         for (to, message) in messages {
             tracing::debug!("to {to}: {message:?}");
-            let (bytes, to) = (codec::encode(&message).expect("messages are small"), node_of(to).port(PORT));
-            match &self.port {
-                Port::Datagrams(port) => port.send_to(bytes, to),
-                Port::Connections(port) => port.send_to(bytes, to),
+            let bytes = codec::encode(&message).expect("messages are small");
+            match self {
+                Links::Datagrams(socket) => socket.send_to(bytes, node_of(to).port(PORT)),
+                Links::Connections(connections) => connections.send_to(bytes, node_of(to)),
             }
         }
     }
 
     /// Cancel-safe.
     pub async fn recv<M: DeserializeOwned>(&mut self) -> Input<M> {
-        loop {
-            let event = match &mut self.port {
-                Port::Datagrams(port) => ConnectionEvent::Message(port.recv_from().await),
-                Port::Connections(port) => port.recv().await,
-            };
-            match event {
-                ConnectionEvent::Message(datagram) => {
-                    let message = codec::decode(&datagram.payload).expect("only servers send to the port");
-                    return Input::Message(server_of(datagram.from.node), message);
-                }
-                ConnectionEvent::Broken(peer) => {
-                    self.broken.insert(peer.node);
-                    return Input::Disconnected(server_of(peer.node));
-                }
-                ConnectionEvent::Opened(peer) if self.broken.remove(&peer.node) => {
-                    return Input::Reconnected(server_of(peer.node));
-                }
-                ConnectionEvent::Opened(_) => {}
+        let (peer, event) = match self {
+            Links::Datagrams(socket) => {
+                let datagram = socket.recv_from().await;
+                (datagram.from.node, Event::Message(datagram.payload))
             }
+            Links::Connections(connections) => connections.recv().await,
+        };
+        let peer = server_of(peer);
+        match event {
+            Event::Message(bytes) => Input::Message(peer, codec::decode(&bytes).expect("only servers send here")),
+            Event::Broken => Input::Disconnected(peer),
+            Event::Reopened => Input::Reconnected(peer),
         }
     }
 }
