@@ -240,8 +240,18 @@ impl Replica for Server {
     fn start(id: ServerId, params: Rc<Params<Config>>, saved: Vec<Record>) -> Server {
         SNAPSHOTS.with(|snapshots| snapshots.set(params.config.snapshots));
         let epoch = Epoch { cluster: params.config.cluster(1, (1..=params.servers).collect()), before: Vec::new() };
-        let (store, paxos, log, read, records, messages, decided) = Default::default();
-        let mut server = Server { id, params, epoch, store, paxos, log, read, records, messages, decided };
+        let mut server = Server {
+            id,
+            params,
+            epoch,
+            store: Store::default(),
+            paxos: None,
+            log: Vec::new(),
+            read: (0, 0),
+            records: Vec::new(),
+            messages: Vec::new(),
+            decided: Vec::new(),
+        };
         saved.into_iter().for_each(|record| server.apply(record));
         server.decided.push(Decided { from: 0, commands: server.log.clone() });
         server
