@@ -27,7 +27,7 @@
 
 mod checks;
 mod client;
-mod process;
+mod engine;
 mod server;
 
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ use shell::protocol::Call;
 use shell::transaction::WRITERS;
 
 use checks::{Durability, Survives, unexpected_error};
-use process::Process;
+use engine::EngineHandle;
 
 fn main() -> ExitCode {
     tools::main(vec![Box::new(Storage::default())])
@@ -127,11 +127,11 @@ impl ImageCheck<Params> for Durability {
     }
 
     async fn open(self, params: Rc<Params>) -> Result<(), Violation> {
-        let process = Process::spawn(&params);
+        let engine = EngineHandle::spawn(&params);
         let recovered = async {
-            process.call(0, &Call::Open, |_| {}).await.map_err(|text| unexpected_error("open", &text))?;
+            engine.call(0, &Call::Open, |_| {}).await.map_err(|text| unexpected_error("open", &text))?;
             let read = Call::Read { all: true, hold_us: 0, choice: rand::below(u64::MAX) };
-            let found = process.call(0, &read, |_| {}).await.map_err(|text| unexpected_error("read", &text))?;
+            let found = engine.call(0, &read, |_| {}).await.map_err(|text| unexpected_error("read", &text))?;
             Ok(server::event(0, true, &found.expect("a read has a result")))
         };
         self.judge_image(recovered.await)

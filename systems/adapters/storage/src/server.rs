@@ -11,13 +11,13 @@ use shell::transaction::WRITERS;
 use crate::Params;
 use crate::checks::{Attempt, Committed, Failed, Opening, Read, Reading, SyncFailed};
 use crate::client::{self, Request};
-use crate::process::Process;
+use crate::engine::EngineHandle;
 
 /// The code of the role `database`.
 pub async fn serve(params: Rc<Params>) {
     let mut calls = client::listen();
     let server = Rc::new(Server {
-        process: Process::spawn(&params),
+        engine: EngineHandle::spawn(&params),
         params,
         is_open: RwLock::new(false),
         newest: Default::default(),
@@ -34,7 +34,7 @@ pub async fn serve(params: Rc<Params>) {
 
 struct Server {
     params: Rc<Params>,
-    process: Process,
+    engine: EngineHandle,
     /// Calls share the lock. Closing and opening take it alone.
     is_open: RwLock<bool>,
     /// The number of the last transaction of each writer. The lock is held during a request.
@@ -112,7 +112,7 @@ impl Server {
                 observe!(SyncFailed {});
             }
         };
-        self.process.call(writer, &call, report).await.ok().map(drop)
+        self.engine.call(writer, &call, report).await.ok().map(drop)
     }
 }
 

@@ -9,7 +9,7 @@ use openraft::{EmptyNode, RaftMetrics, StorageError, StorageIOError, raft::*, st
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use wire::{Peer, json};
 
-use crate::machine::{Builder, Image, Machine};
+use crate::machine::{Builder, Contents, Machine};
 use crate::wal::{Change, Wal};
 use crate::{Failure, Link, Network, Request, unknown};
 
@@ -144,10 +144,10 @@ impl RaftLogStorage<Types> for Wal {
 }
 
 /// Snapshots up to the same entry have the same bytes, so they may share an id.
-fn snapshot(image: Image) -> Snapshot<Types> {
-    let (snapshot, snapshot_id) = (Box::new(Cursor::new(json(&image).into())), json(image.applied));
+fn snapshot(contents: Contents) -> Snapshot<Types> {
+    let (snapshot, snapshot_id) = (Box::new(Cursor::new(json(&contents).into())), json(contents.applied));
     Snapshot {
-        meta: SnapshotMeta { last_log_id: image.applied, last_membership: image.members, snapshot_id },
+        meta: SnapshotMeta { last_log_id: contents.applied, last_membership: contents.members, snapshot_id },
         snapshot,
     }
 }
@@ -162,8 +162,8 @@ impl RaftStateMachine<Types> for Machine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Stored<(Option<LogId>, Members)> {
-        let image = self.image();
-        Ok((image.applied, image.members))
+        let contents = self.contents();
+        Ok((contents.applied, contents.members))
     }
 
     async fn apply<I: IntoIterator<Item = Entry, IntoIter: Send>>(&mut self, entries: I) -> Stored<Vec<()>> {
@@ -175,7 +175,7 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder(self.clone(), self.image())
+        Builder(self.clone(), self.contents())
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Stored<Bytes> {

@@ -11,8 +11,9 @@ use wire::{json, log, setting};
 use crate::api::{Entry, LogId, Members};
 use crate::wal::{hash, replace};
 
+/// All that the state machine holds after some entry. A snapshot is a copy of it.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Image {
+pub struct Contents {
     pub applied: Option<LogId>,
     pub members: Members,
     values: BTreeMap<String, String>,
@@ -20,7 +21,7 @@ pub struct Image {
     digest: u64,
 }
 
-impl Image {
+impl Contents {
     fn report(&self, what: &str) {
         self.applied.inspect(|id| log!("{what} index {} with digest {}", id.index, self.digest));
     }
@@ -33,13 +34,13 @@ impl Image {
 
 #[derive(Clone)]
 pub struct Machine {
-    live: Arc<Mutex<Image>>,
-    snapshot: Arc<tokio::sync::Mutex<Option<Image>>>,
+    live: Arc<Mutex<Contents>>,
+    snapshot: Arc<tokio::sync::Mutex<Option<Contents>>>,
     durable: bool,
 }
 
 /// A snapshot that is yet to be kept.
-pub struct Builder(pub Machine, pub Image);
+pub struct Builder(pub Machine, pub Contents);
 
 impl Machine {
     pub fn open() -> io::Result<Machine> {
@@ -52,56 +53,56 @@ impl Machine {
         self.live.lock().unwrap().values.get(key).cloned().unwrap_or_default()
     }
 
-    pub fn image(&self) -> Image {
+    pub fn contents(&self) -> Contents {
         self.live.lock().unwrap().clone()
     }
 
-    pub async fn snapshot(&self) -> Option<Image> {
+    pub async fn snapshot(&self) -> Option<Contents> {
         self.snapshot.lock().await.clone()
     }
 
     pub async fn execute(&self, entry: Entry) -> io::Result<()> {
-        let mut image = self.image();
-        (image.applied, image.digest) = (Some(entry.log_id), hash((image.digest, json(&entry))));
+        let mut contents = self.contents();
+        (contents.applied, contents.digest) = (Some(entry.log_id), hash((contents.digest, json(&entry))));
         match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Normal(command) => {
                 let (key, value) = command.split_once(['=', '+']).unwrap();
-                let old = image.values.remove(key).filter(|_| command.contains('+')).unwrap_or_default();
-                image.values.insert(key.into(), old + value);
+                let old = contents.values.remove(key).filter(|_| command.contains('+')).unwrap_or_default();
+                contents.values.insert(key.into(), old + value);
             }
             EntryPayload::Membership(members) => {
                 log!("voters are {:?}", members.get_joint_config());
-                image.members = Members::new(image.applied, members);
+                contents.members = Members::new(contents.applied, members);
             }
         }
-        self.publish(image, "applied").await
+        self.publish(contents, "applied").await
     }
 
-    pub async fn install(&self, image: Image) -> io::Result<()> {
-        self.keep(&image, "installing").await?;
-        self.publish(image, "installed").await
+    pub async fn install(&self, contents: Contents) -> io::Result<()> {
+        self.keep(&contents, "installing").await?;
+        self.publish(contents, "installed").await
     }
 
     /// A slow builder must not replace a newer snapshot from the leader.
-    pub async fn keep(&self, image: &Image, what: &str) -> io::Result<()> {
-        image.report(what);
+    pub async fn keep(&self, contents: &Contents, what: &str) -> io::Result<()> {
+        contents.report(what);
         let mut snapshot = self.snapshot.lock().await;
-        if snapshot.as_ref().is_none_or(|old| old.applied < image.applied) {
+        if snapshot.as_ref().is_none_or(|old| old.applied < contents.applied) {
             if !self.durable {
-                image.save().await?;
+                contents.save().await?;
             }
-            *snapshot = Some(image.clone());
+            *snapshot = Some(contents.clone());
         }
         Ok(())
     }
 
-    async fn publish(&self, image: Image, what: &str) -> io::Result<()> {
+    async fn publish(&self, contents: Contents, what: &str) -> io::Result<()> {
         if self.durable {
-            image.save().await?;
+            contents.save().await?;
         }
-        image.report(what);
-        *self.live.lock().unwrap() = image;
+        contents.report(what);
+        *self.live.lock().unwrap() = contents;
         Ok(())
     }
 }

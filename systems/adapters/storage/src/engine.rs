@@ -1,4 +1,4 @@
-//! Calls to a running program.
+//! Calls to the engine, which runs as a program.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,14 +14,14 @@ use crate::Params;
 /// What happens when the call of each writer returns.
 type Pending = BTreeMap<u64, Box<dyn FnOnce(Outcome)>>;
 
-/// The program runs until this is dropped.
-pub struct Process {
+/// Passes calls to the program, which runs until this is dropped.
+pub struct EngineHandle {
     input: mpsc::UnboundedSender<String>,
     pending: Rc<RefCell<Pending>>,
 }
 
-impl Process {
-    pub fn spawn(params: &Params) -> Process {
+impl EngineHandle {
+    pub fn spawn(params: &Params) -> EngineHandle {
         let mut settings = params.settings.clone();
         if let Some(version) = &params.version {
             settings.insert("version".to_owned(), version.as_str().into());
@@ -50,7 +50,7 @@ impl Process {
                 child.write_line(&line);
             }
         });
-        Process { input, pending }
+        EngineHandle { input, pending }
     }
 
     /// A writer makes one call at a time. `at_once` runs within the program's `write` of the reply, so that no fault
