@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use seedbed::models::{RegisterOp, RegisterRet};
-use seedbed::{Client, NoArgs, OpError, node, rand, rpc, time};
+use seedbed::{Client, NoArgs, OpError, Time, node, rand, rpc, time};
 use serde::{Deserialize, Serialize};
 
 use crate::links::node_of;
 use crate::{Admin, ServerId};
 
 pub const PORT: u16 = 2;
-const FINAL_TIMEOUT_MS: u64 = 100;
+const FINAL_TIMEOUT: Duration = Duration::from_millis(100);
 
 #[derive(Serialize, Deserialize)]
 pub enum Request {
@@ -39,7 +39,7 @@ fn servers() -> u64 {
 }
 
 /// Reads, or writes a unique value. Returns the members as the server knows them.
-async fn ask<P>(cx: &Client<P>, server: ServerId, reads: bool, timeout_ms: u64) -> Option<Vec<ServerId>> {
+async fn ask<P>(cx: &Client<P>, server: ServerId, reads: bool, timeout: Duration) -> Option<Vec<ServerId>> {
     seedbed::node_local! {
         static COUNT: Cell<i64> = Cell::new(0);
     }
@@ -48,7 +48,7 @@ async fn ask<P>(cx: &Client<P>, server: ServerId, reads: bool, timeout_ms: u64) 
     let (op, request) =
         if reads { (RegisterOp::Read, Request::Read) } else { (RegisterOp::Write { value }, Request::Write(value)) };
     let call = cx.invoke(op);
-    let reply = rpc::call::<Calls>(node_of(server).port(PORT), &request, Duration::from_millis(timeout_ms)).await.ok();
+    let reply = rpc::call::<Calls>(node_of(server).port(PORT), &request, timeout).await.ok();
     call.end_with(reply.as_ref().map(|reply| reply.ret.clone()).ok_or(OpError::Unknown));
     reply.map(|reply| reply.members)
 }
@@ -60,24 +60,24 @@ pub struct Mixed {
     /// The share of reads.
     #[schemars(range(min = 0, max = 1))]
     reads: f64,
-    /// The longest think time between two operations, in milliseconds.
-    think_ms: u64,
-    /// The timeout of an operation, in milliseconds.
-    #[schemars(range(min = 1))]
-    timeout_ms: u64,
+    /// The longest think time between two operations.
+    think: Time,
+    /// The timeout of an operation.
+    #[schemars(extend("minDuration" = "1ms"))]
+    timeout: Time,
 }
 
 impl Default for Mixed {
     fn default() -> Self {
-        Mixed { reads: 0.4, think_ms: 20, timeout_ms: 30 }
+        Mixed { reads: 0.4, think: Time::from_millis(20), timeout: Time::from_millis(30) }
     }
 }
 
 pub async fn mixed<P>(cx: Client<P>, args: Mixed) {
     let servers = servers();
     while cx.running() {
-        ask(&cx, rand::between(1, servers), rand::chance(args.reads), args.timeout_ms).await;
-        time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(args.think_ms))).await;
+        ask(&cx, rand::between(1, servers), rand::chance(args.reads), args.timeout.duration()).await;
+        time::sleep(rand::duration(Duration::ZERO, args.think.duration())).await;
     }
 }
 
@@ -85,9 +85,9 @@ pub async fn mixed<P>(cx: Client<P>, args: Mixed) {
 pub async fn read_all<P>(cx: Client<P>, _: NoArgs) {
     let mut answered = Vec::new();
     for server in (1..=servers()).cycle() {
-        let Some(members) = ask(&cx, server, false, FINAL_TIMEOUT_MS).await else { continue };
+        let Some(members) = ask(&cx, server, false, FINAL_TIMEOUT).await else { continue };
         for &member in &members {
-            if !answered.contains(&member) && ask(&cx, member, true, FINAL_TIMEOUT_MS).await.is_some() {
+            if !answered.contains(&member) && ask(&cx, member, true, FINAL_TIMEOUT).await.is_some() {
                 answered.push(member);
             }
         }

@@ -1,8 +1,10 @@
 //! Changes the members' keys, and compares each copy of a state with its original. It logs what is wrong.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use wire::{Peer, json, log, setting, sleep_ms};
+use tokio::time::sleep;
+use wire::{Peer, duration, json, log, setting};
 
 use crate::{PATIENCE, Request, State, View};
 
@@ -35,6 +37,7 @@ fn audit(observer: &View, owner: &View) {
 pub async fn work(mut members: Vec<Peer>) {
     // The default seed comes from the clock, which is much the same in all simulated runs.
     fastrand::seed(std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0));
+    let think = duration("think", Duration::from_millis(200));
     loop {
         let [observer, owner] = [(); 2].map(|()| fastrand::usize(..members.len()));
         if let Ok(copy) = members[observer].call(Request::View, PATIENCE).await
@@ -53,7 +56,7 @@ pub async fn work(mut members: Vec<Peer>) {
             let Ok(()) = members[owner].call(&request, PATIENCE).await else { break };
             println!("{owner}: {}", json(request));
         }
-        sleep_ms(fastrand::u64(..=setting("think_ms", 200))).await;
+        sleep(Duration::from_millis(fastrand::u64(..=think.as_millis() as u64))).await;
     }
 }
 
@@ -91,8 +94,8 @@ async fn agree(members: &mut [Peer]) -> Result<(), String> {
 
 /// Waits until all members see exactly each other, with the same keys.
 pub async fn settle(mut members: Vec<Peer>) {
-    for left in (0..setting("settle_s", 40)).rev() {
-        sleep_ms(1000).await;
+    for left in (0..duration("settle", Duration::from_secs(40)).as_secs()).rev() {
+        sleep(Duration::from_secs(1)).await;
         match agree(&mut members).await {
             Ok(()) => return println!("settled"),
             Err(why) if left == 0 => log!("{why}"),

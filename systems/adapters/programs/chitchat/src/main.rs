@@ -19,7 +19,7 @@ use chitchat::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use wire::{Peer, json, log, setting};
+use wire::{Peer, duration, json, log, setting};
 
 const PATIENCE: Duration = Duration::from_millis(200);
 /// The last value that the listener was told, by member and key.
@@ -106,8 +106,8 @@ fn answer(chat: &mut Chitchat, request: Request) -> String {
 }
 
 fn config(id: usize, members: &[String]) -> ChitchatConfig {
-    let time = |name, default| Duration::from_millis(setting(name, default));
-    let (address, gossip_interval) = (members[id].parse().unwrap(), time("gossip_ms", 200));
+    let address = members[id].parse().unwrap();
+    let gossip_interval = duration("gossip_interval", Duration::from_millis(200));
     ChitchatConfig {
         chitchat_id: ChitchatId::new(id.to_string(), UNIX_EPOCH.elapsed().unwrap().as_millis() as u64, address),
         cluster_id: "cluster".into(),
@@ -119,9 +119,9 @@ fn config(id: usize, members: &[String]) -> ChitchatConfig {
             sampling_window_size: setting("window", 1000),
             max_interval: gossip_interval * 10,
             initial_interval: gossip_interval,
-            dead_node_grace_period: time("dead_ms", 8000),
+            dead_node_grace_period: duration("dead_grace", Duration::from_secs(8)),
         },
-        marked_for_deletion_grace_period: time("tombstone_ms", 2000),
+        marked_for_deletion_grace_period: duration("tombstone_grace", Duration::from_secs(2)),
         catchup_callback: Some(Box::new(|| LAGGING.notify_one())),
         extra_liveness_predicate: None,
         protocol_version: [chitchat::ProtocolVersion::V0, chitchat::ProtocolVersion::V1][setting("protocol", 0)],

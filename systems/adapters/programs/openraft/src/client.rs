@@ -1,15 +1,20 @@
 //! `openraft-client SERVERS` reads, writes and administers for ever, and prints its history. With a further argument it
 //! writes once, reads all keys on each member, and exits.
-//! Settings: `sessions`, `think_ms`, `reads`, `admin`, `admin_ms`.
+//! Settings: `sessions`, `think`, `reads`, `admin`, `admin_pause`.
 
 mod protocol;
 
 use std::time::Duration;
 
 use protocol::{Call, Failure, Read, Reply, Request};
-use wire::{Peer, log, setting, sleep_ms};
+use tokio::time::sleep;
+use wire::{Peer, duration, log, setting};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
+
+async fn sleep_up_to(longest: Duration) {
+    sleep(Duration::from_millis(fastrand::u64(..=longest.as_millis() as u64))).await
+}
 
 struct Session {
     process: usize,
@@ -67,14 +72,14 @@ impl Session {
                 }
                 _ => self.get(key, *fastrand::choice(&reads).unwrap()).await,
             };
-            sleep_ms(fastrand::u64(..=setting("think_ms", 100))).await;
+            sleep_up_to(duration("think", Duration::from_millis(100))).await;
         }
     }
 
     async fn administer(mut self) {
         let kinds: Vec<String> = setting("admin", vec![]);
         while let Some(kind) = fastrand::choice(&kinds) {
-            sleep_ms(fastrand::u64(..=setting("admin_ms", 400))).await;
+            sleep_up_to(duration("admin_pause", Duration::from_millis(400))).await;
             let voters = (0..=self.any() + 1).map(|_| self.any()).collect();
             let call = match (kind.as_str(), fastrand::u8(..4)) {
                 ("members", 0) => Call::AddLearner(self.any()),
@@ -121,7 +126,7 @@ fn main() {
             while session.read_all().await.is_none() {
                 // A removed server may name a wrong leader for ever.
                 session.target = session.any() as usize;
-                sleep_ms(100).await;
+                sleep(Duration::from_millis(100)).await;
             }
         } else {
             tokio::spawn(session(0).administer());

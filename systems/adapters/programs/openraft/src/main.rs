@@ -118,7 +118,16 @@ impl Node {
 /// A release ignores the settings that it does not have.
 fn config() -> io::Result<Config> {
     let mut fields = serde_json::to_value(Config::default())?;
-    fields.as_object_mut().unwrap().iter_mut().for_each(|(name, value)| *value = setting(name, value.take()));
+    for (name, value) in fields.as_object_mut().unwrap() {
+        // openraft has durations as numbers of milliseconds.
+        let is_duration = name.contains("timeout") || name.contains("interval");
+        *value = match value.as_u64() {
+            Some(default) if is_duration => {
+                (wire::duration(name, Duration::from_millis(default)).as_millis() as u64).into()
+            }
+            _ => setting(name, value.take()),
+        };
+    }
     serde_json::from_value::<Config>(fields)?.validate().map_err(io::Error::other)
 }
 

@@ -17,8 +17,8 @@ struct Settings {
     /// Bytes of a segment, and of the cache.
     segment: usize,
     cache: u64,
-    /// The period of the background flush, or 0 for none.
-    flush_every_ms: u64,
+    /// The period of the background flush, or `"0s"` for none.
+    flush_every: String,
     high_throughput: bool,
     /// Commits are transactions over so many trees. With 0 they are batches on one tree, unless they count.
     trees: u64,
@@ -42,8 +42,9 @@ impl Engine for Database {
         {
             file.lock()?;
         }
+        let flush_every = humantime::parse_duration(&settings.flush_every)?;
         let db = (sled::Config::new().path(path).segment_size(settings.segment).cache_capacity(settings.cache))
-            .flush_every_ms(Some(settings.flush_every_ms).filter(|&period| period > 0))
+            .flush_every_ms(Some(flush_every.as_millis() as u64).filter(|&period| period > 0))
             .mode(if settings.high_throughput { Mode::HighThroughput } else { Mode::LowSpace })
             .idgen_persist_interval(2)
             .open()?;

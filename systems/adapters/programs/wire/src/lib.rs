@@ -18,15 +18,16 @@ pub fn setting<T: DeserializeOwned>(name: &str, default: T) -> T {
     env::var(name).map_or(default, |text| serde_json::from_str(&text).expect(name))
 }
 
+/// A variable of the environment that is a duration with its unit, such as `50ms`.
+pub fn duration(name: &str, default: Duration) -> Duration {
+    env::var(name).map_or(default, |text| humantime::parse_duration(&text).expect(name))
+}
+
 /// Runs a future on the calling thread, with as many further workers as the setting `workers` says.
 pub fn run<T>(future: impl Future<Output = T>) -> T {
     let workers = setting("workers", 0);
     let mut builder = if workers == 0 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
     builder.worker_threads(workers.max(1)).enable_all().build().unwrap().block_on(future)
-}
-
-pub async fn sleep_ms(milliseconds: u64) {
-    tokio::time::sleep(Duration::from_millis(milliseconds)).await
 }
 
 pub fn json(value: impl Serialize) -> String {
