@@ -40,6 +40,16 @@ fn flag(writer: u64) -> String {
     format!("second-{writer}")
 }
 
+/// Opens a keyspace, or creates it.
+fn open_keyspace(database: &Database, settings: &Settings, name: &str) -> Result<Keyspace> {
+    let needs_sync = settings.sync_new_keyspaces && !database.keyspace_exists(name);
+    let keyspace = database.keyspace(name, || settings.keyspace())?;
+    if needs_sync {
+        File::open(keyspace.path().join(".."))?.sync_all()?;
+    }
+    Ok(keyspace)
+}
+
 /// Makes the changes in either kind of transaction, and returns it.
 macro_rules! transact {
     ($this:expr, $database:expr, $transaction:expr, $batch:expr, $home:expr) => {{
@@ -72,7 +82,7 @@ impl Fjall {
                 (database.inner().clone(), Transactions::Optimistic(database))
             }
         };
-        let shared = database.keyspace(SHARED, || settings.keyspace())?;
+        let shared = open_keyspace(&database, settings, SHARED)?;
         if !shared.contains_key("created")? {
             shared.insert("created", "")?;
         }
@@ -80,7 +90,7 @@ impl Fjall {
     }
 
     fn keyspace(&self, name: &str) -> Result<Keyspace> {
-        Ok(self.database.keyspace(name, || self.settings.keyspace())?)
+        open_keyspace(&self.database, &self.settings, name)
     }
 
     fn is_shared(&self, key: u64) -> bool {
@@ -98,9 +108,11 @@ impl Fjall {
 
     /// Commits the changes, or drops them after they were made.
     fn write(&self, batch: &Batch, name: &str, commits: bool) -> Result {
+        // Also for a transaction, which would create the keyspace without `sync_new_keyspaces`.
+        let home = self.keyspace(name)?;
         match &self.transactions {
             Transactions::None => {
-                let (home, mut write) = (self.keyspace(name)?, self.database.batch());
+                let mut write = self.database.batch();
                 for (&key, value) in &batch.changes {
                     let keyspace = if self.is_shared(key) { &self.shared } else { &home };
                     match value {

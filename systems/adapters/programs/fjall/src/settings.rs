@@ -62,6 +62,8 @@ pub struct Settings {
     pub create_once: bool,
     /// Whether the adapter syncs all folders before each open. So does that.
     pub sync_before_open: bool,
+    /// Whether the adapter syncs the folder `keyspaces` after it has created a keyspace. That avoids a third bug.
+    pub sync_new_keyspaces: bool,
 }
 
 /// Small tables and blob files let a short run reach compactions of several.
