@@ -48,6 +48,9 @@ impl Engine for Database {
             Err(Error::RestoreInterrupted(_)) => return start_anew(),
             tree => tree?,
         };
+        if settings.sync_parent {
+            fs::File::open(format!("{path}/.."))?.sync_all()?;
+        }
         Ok(Database { tree, runtime, path: path.to_owned(), settings: settings.clone(), gate: RwLock::default() })
     }
 

@@ -54,6 +54,9 @@ pub struct Settings {
     /// Cursors turn round at each entry.
     #[serde(default)]
     pub zigzag: bool,
+    /// Whether the adapter syncs the parent of the database after each open. That avoids a bug: see `FOUND.md`.
+    #[serde(default)]
+    pub sync_parent: bool,
     /// Each maintenance is one of these.
     pub chores: Vec<Chore>,
 }
