@@ -9,14 +9,15 @@
 //!
 //! | layer | directories | contents |
 //! |---|---|---|
-//! | 7 | `program` | the interface: executables, command lines and running programs |
-//! | 6 | `exec` | starts a program, and runs each of its threads as a task |
-//! | 5 | `syscalls` | the table of system calls, and their handlers |
-//! | 4 | `paths` | what a path names |
-//! | 3 | `monitor` | notices and explains the failures of programs |
-//! | 2 | `process` | processes and threads, with their memory, signals and futexes |
-//! | 1 | `fd` | open files of all kinds, and the table of descriptors |
-//! | 0 | `abi`, `machine` | Linux's constants and structures; the files of the real machine |
+//! | 8 | `program` | the interface: executables, command lines and running programs |
+//! | 7 | `exec` | starts a program, and runs each of its threads as a task |
+//! | 6 | `syscalls` | the table of system calls, and their handlers |
+//! | 5 | `paths` | what a path names |
+//! | 4 | `monitor` | notices and explains the failures of programs |
+//! | 3 | `process` | processes and threads, with their memory, signals and futexes |
+//! | 2 | `fd` | open files of all kinds, and the table of descriptors |
+//! | 1 | `machine` | the files of the real machine that programs read, and the calls that were declined |
+//! | 0 | `abi` | Linux's constants and structures |
 
 #![forbid(unsafe_code)]
 

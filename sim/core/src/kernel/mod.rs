@@ -122,7 +122,8 @@ impl Kernel {
     /// Checks the invariants of the event queue.
     pub(crate) fn assert_invariants(&self) {
         let queued = self.queue.assert_invariants(|timer| self.timers.contains(timer));
-        assert_eq!(queued, self.timers.len(), "each pending timer has one event");
+        // A timer at the end of time has no event.
+        assert!(queued <= self.timers.len(), "a timer has several events");
         assert!(self.queue.next_at() >= self.now, "an event lies in the past");
     }
 

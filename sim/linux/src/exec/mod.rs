@@ -18,13 +18,14 @@ use seedbed_core::devices::disk::Follow;
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world::{self, Passthrough, fatal};
 
+use crate::abi;
 use crate::fd::Object;
 use crate::fd::console::{Output, StdoutUse};
 use crate::fd::directory::Directory;
 use crate::fd::pipe::PipeEnd;
 use crate::machine::files::{self, Root};
+use crate::paths;
 use crate::process::{Process, Spawn, Thread, next_id, random_words};
-use crate::{abi, paths};
 
 /// The number of programs that a node can run at once.
 const PER_NODE: usize = 4;
