@@ -191,7 +191,7 @@ impl NemesisRun {
     }
 
     /// The next step.
-    pub fn next(&mut self) -> Step {
+    pub fn next_step(&mut self) -> Step {
         self.step += 1;
         let in_flight = InFlight::Drop;
         match &self.nemesis {
@@ -260,7 +260,7 @@ mod tests {
     fn steps(mut course: NemesisRun, most: usize) -> Vec<(u64, Fault<Vec<NodeId>>, u64)> {
         let (mut at, mut all) = (course.first(), Vec::new());
         while all.len() < most {
-            let step = course.next();
+            let step = course.next_step();
             all.push((at, step.fault, step.lasts));
             match step.then {
                 Some(then) => at += then,

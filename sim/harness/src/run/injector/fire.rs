@@ -81,7 +81,7 @@ impl Injector {
             return self.missed(cause.rule, format!("`{name}` needs more nodes: `{wanted}` named {found}"));
         };
         if progress.is_one_fault() {
-            return self.inject(Cause { bridge: progress.bridge(), ..cause }, progress.next().fault, lasts);
+            return self.inject(Cause { bridge: progress.bridge(), ..cause }, progress.next_step().fault, lasts);
         }
         let firing = {
             let mut state = self.state.borrow_mut();
@@ -109,7 +109,7 @@ impl Injector {
             let mut state = self.state.borrow_mut();
             let main_ends = state.main_ends;
             let Some(Firing { rule, progress, ends }) = state.firings.get_mut(&firing) else { return };
-            (progress.next(), *rule, ends.saturating_sub(now), main_ends)
+            (progress.next_step(), *rule, ends.saturating_sub(now), main_ends)
         };
         // No fault outlasts its nemesis. A fault that lasts to the heal needs no end of its own.
         let lasts = Some(lasts.min(left)).filter(|lasts| now.saturating_add(*lasts) < main_ends);
