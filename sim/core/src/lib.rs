@@ -20,8 +20,8 @@
 
 #[cfg(not(madsim))]
 compile_error!(
-    "`seedbed` needs `--cfg madsim`. The workspace's .cargo/config.toml sets it, but RUSTFLAGS in the environment replaces \
-     that: unset RUSTFLAGS, or add `--cfg madsim` to it."
+    "`seedbed` needs `--cfg madsim`. The workspace's .cargo/config.toml sets it, but RUSTFLAGS in the environment \
+     replaces that: unset RUSTFLAGS, or add `--cfg madsim` to it."
 );
 
 pub mod api;

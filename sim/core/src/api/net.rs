@@ -171,8 +171,8 @@ fn foreign(world: &World, socket: &UdpSocket) -> ! {
     let name = &world.nodes[socket.local.node.index()].name;
     let UdpSocket { local, incarnation } = socket;
     panic!(
-        "seedbed: the socket of port {} belongs to incarnation {incarnation} of {name}, and is used by another: a socket \
-         is closed by a crash, and cannot move to another node; bind the port again",
+        "seedbed: the socket of port {} belongs to incarnation {incarnation} of {name}, and is used by another: a \
+         socket is closed by a crash, and cannot move to another node; bind the port again",
         local.port
     );
 }
