@@ -64,7 +64,7 @@ impl Project {
         let mut alone = self.start(["sweep", "--json", "--results", "alone"].into_iter().chain(flags.split(' ')));
         let alone = alone.summary(summary["exit_code"].as_i64().unwrap() as i32);
         for field in [summary, &alone].into_iter().flat_map(|summary| summary.as_object().unwrap().keys()) {
-            assert_eq!(summary[field], alone[field], "{field}");
+            assert_eq!(as_installed(&summary[field]), as_installed(&alone[field]), "{field}");
         }
     }
 
@@ -79,7 +79,7 @@ impl Project {
         self.assert_as_alone(&summary, flags);
         assert_eq!(summary["failures"].as_array().unwrap().len(), code as usize);
         if let Some(replay) = summary["failures"][0]["replay"].as_str() {
-            let mut replay = self.start(replay.strip_prefix("cargo dst ").unwrap().split(' '));
+            let mut replay = self.start(replay.trim_start_matches("cargo ").strip_prefix("dst ").unwrap().split(' '));
             replay.end(1);
             assert!(replay.read("out").contains(summary["failures"][0]["signature"].as_str().unwrap()));
         }
@@ -176,4 +176,9 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
         assert!(began.elapsed() < Duration::from_secs(300), "waited in vain until {what}");
         thread::sleep(Duration::from_millis(100));
     }
+}
+
+/// A part of a summary as text. In a pod `dst` is installed, so the commands that it prints do not begin with `cargo`.
+fn as_installed(value: &Value) -> String {
+    value.to_string().replace("cargo dst ", "dst ")
 }
