@@ -70,7 +70,7 @@ pub(crate) struct LimitFlags {
     /// End a run after this much CPU time: it is `unknown` if it still makes progress, or else a hang [default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = timeout)]
     timeout: Option<Duration>,
-    /// End a run as `unknown` if it takes more memory than this; `none` for no limit [default: 4GiB on Linux]
+    /// End a run as `unknown` if it uses more memory than this; `none` for no limit [default: 4GiB on Linux]
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<Memory>,
 }

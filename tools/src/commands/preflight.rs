@@ -15,7 +15,7 @@ use seedbed::program::Executables;
 use crate::base::observer::Silent;
 use crate::base::stop::Stop;
 use crate::commands::console::Console;
-use crate::exec::worker::limits::{Limits, limit_memory};
+use crate::exec::worker::limits::Limits;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::watchdog::Watchdog;
@@ -38,8 +38,8 @@ pub(crate) fn set_up_copy() -> Result<()> {
             process::exit(1)
         }
     };
-    Watchdog::start(limits.run_time(), end)?.begin(limits.run_time());
-    limits.memory_bytes().map_or(Ok(()), limit_memory)
+    Watchdog::start(limits.run_time(), limits.memory_bytes(), end)?.begin(limits.run_time());
+    Ok(())
 }
 
 /// The report of a run that ends its process; none if it does not.

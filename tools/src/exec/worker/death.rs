@@ -70,6 +70,11 @@ fn overran(overrun: Overrun, limit: Duration) -> (&'static str, String) {
             format!("a check was still reading the history after {limit} of CPU time, so the run has no verdict"),
             "raise --timeout, or make the history shorter",
         ),
+        Overrun::Memory => (
+            OUT_OF_MEMORY,
+            "the run exceeded its memory limit, so it has no verdict".to_owned(),
+            "raise --memory, unless the run allocates without end",
+        ),
         Overrun::Spinning => (
             HANG,
             format!("the run made no progress for {stuck} of CPU time"),
@@ -105,10 +110,10 @@ pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
                 (format!("{PREFIX}exit-{code}"), format!("the run ended its process with exit code {code}"))
             }
             Some(_) if says(OVERFLOW) => (format!("{PREFIX}stack-overflow"), "the run overflowed its stack".to_owned()),
-            Some((_, Ok(Signal::SIGABRT))) if says(NO_MEMORY) => {
-                let help = "raise --memory, unless the run allocates without end";
-                (OUT_OF_MEMORY.to_owned(), format!("the run exceeded its memory limit, so it has no verdict; {help}"))
-            }
+            Some((_, Ok(Signal::SIGABRT))) if says(NO_MEMORY) => (
+                OUT_OF_MEMORY.to_owned(),
+                "the machine has refused an allocation, so the run has no verdict".to_owned(),
+            ),
             Some((_, Ok(Signal::SIGABRT))) => (format!("{PREFIX}abort"), "the run aborted its process".to_owned()),
             Some((number, signal)) => {
                 let name = signal.map_or_else(|_| number.to_string(), |signal| format!("{number}, {signal}"));

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
+use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 
 /// The limits that were asked for; `None` stands for the default.
@@ -42,26 +41,21 @@ impl Limits {
     }
 }
 
-/// The limit of the machine that a worker may reach before its own limit of `bytes`, as the shell names it.
-pub(super) fn tighter_limit_of_machine(bytes: Option<u64>) -> Option<&'static str> {
-    let is_below = |limit: u64| limit != RLIM_INFINITY && bytes.is_none_or(|bytes| limit < bytes);
-    // Addresses that are only reserved count for the first limit, so it has no safe size. A worker raises the second
-    // up to its hard value if it has a limit of its own.
-    if getrlimit(Resource::RLIMIT_AS).is_ok_and(|(soft, _)| soft != RLIM_INFINITY) {
-        Some("ulimit -v")
-    } else {
-        let (soft, hard) = getrlimit(Resource::RLIMIT_DATA).ok()?;
-        is_below(if bytes.is_some() { hard } else { soft }).then_some("ulimit -d")
-    }
+/// The limit of the machine that may have made an allocation fail, as the shell names it. Both also count addresses
+/// that are only reserved, so neither has a safe size.
+pub(super) fn limit_of_machine() -> Option<&'static str> {
+    let is_set = |resource| getrlimit(resource).is_ok_and(|(soft, _)| soft != RLIM_INFINITY);
+    let limits = [(Resource::RLIMIT_AS, "ulimit -v"), (Resource::RLIMIT_DATA, "ulimit -d")];
+    limits.into_iter().find(|(resource, _)| is_set(*resource)).map(|(_, name)| name)
 }
 
-/// Limits the private writable mappings of this process. A limit on its address space would also count what programs
-/// only reserve, which is gigabytes.
-///
-/// # Errors
-///
-/// If the operating system refuses.
-pub(crate) fn limit_memory(bytes: u64) -> Result<()> {
-    let (_, hard) = getrlimit(Resource::RLIMIT_DATA).context("cannot read the memory limit")?;
-    setrlimit(Resource::RLIMIT_DATA, bytes.min(hard), bytes.min(hard)).context("cannot limit the memory")
+/// The memory that a process uses, in bytes, if the operating system reports it. Addresses that it has only reserved
+/// do not count, and neither do the pages of files, which the kernel can drop.
+pub(super) fn memory_in_use(pid: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let bytes = |key: &str| {
+        let kib = status.lines().find_map(|line| line.strip_prefix(key))?.trim().strip_suffix(" kB")?;
+        Some(kib.parse::<u64>().ok()? << 10)
+    };
+    Some(["RssAnon:", "RssShmem:", "VmSwap:"].into_iter().filter_map(bytes).sum())
 }

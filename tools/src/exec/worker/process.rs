@@ -136,15 +136,6 @@ pub(crate) enum Received {
     Malformed(String),
 }
 
-/// The memory of a process, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Memory {
-    /// The size of its private writable mappings, to which the limit applies.
-    pub data: u64,
-    /// The resident set size.
-    pub resident: u64,
-}
-
 impl WorkerProcess {
     /// Starts a worker and waits until it is ready. `None` if the sweep ended meanwhile.
     ///
@@ -212,14 +203,9 @@ impl WorkerProcess {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// The worker's memory use, if the operating system reports it.
-    pub(crate) fn memory(&self) -> Option<Memory> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).ok()?;
-        let bytes = |key: &str| {
-            let kib = status.lines().find_map(|line| line.strip_prefix(key))?.trim().strip_suffix(" kB")?;
-            Some(kib.parse::<u64>().ok()? << 10)
-        };
-        Some(Memory { data: bytes("VmData:")?, resident: bytes("VmRSS:")? })
+    /// The worker's memory use in bytes, if the operating system reports it.
+    pub(crate) fn memory(&self) -> Option<u64> {
+        super::limits::memory_in_use(self.child.id())
     }
 
     /// Waits for the worker to exit, and kills it after a timeout. Returns its exit status and its last output.

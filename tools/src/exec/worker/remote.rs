@@ -119,9 +119,14 @@ impl<'a> Remote<'a> {
     fn has_grown(&self) -> bool {
         let Some(memory) = self.process.as_ref().and_then(WorkerProcess::memory) else { return false };
         match self.launch.memory {
-            Some(limit) => memory.data as f64 > limit as f64 * MAX_MEMORY_SHARE,
-            None => memory.resident > MAX_MEMORY_BYTES,
+            Some(limit) => memory as f64 > limit as f64 * MAX_MEMORY_SHARE,
+            None => memory > MAX_MEMORY_BYTES,
         }
+    }
+
+    /// Whether earlier runs may have used up the memory of the current one.
+    fn may_have_leaked(&self) -> bool {
+        self.made > 0 && !self.is_retry
     }
 
     fn died(&self, run: Run, failure: Failure) -> RunResult {
@@ -139,10 +144,10 @@ impl<'a> Remote<'a> {
         }
         let failure = death::failure(Death::Ended(status), output);
         if failure.signature == death::OUT_OF_MEMORY {
-            if self.made > 0 && !self.is_retry {
+            if self.may_have_leaked() {
                 return None;
             }
-            if let Some(limit) = limits::tighter_limit_of_machine(self.launch.memory) {
+            if let Some(limit) = limits::limit_of_machine() {
                 return Some(RunResult::Broken(format!("the machine has refused memory to the run: raise `{limit}`")));
             }
         }
@@ -187,9 +192,14 @@ impl<'a> Remote<'a> {
                 }
                 Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
             },
+            Received::Reply(Reply::Overran(Overrun::Memory)) if self.may_have_leaked() => {
+                (self.process, self.is_retry) = (None, true);
+                return self.wait(run);
+            }
             Received::Reply(Reply::Overran(overrun)) => {
-                // The place at which a slow run happens to be says nothing.
-                let output = self.process.take().filter(|_| overrun != Overrun::Slow).map(WorkerProcess::kill);
+                // The place at which a slow or a large run happens to be says nothing.
+                let has_place = !matches!(overrun, Overrun::Slow | Overrun::Memory);
+                let output = self.process.take().filter(|_| has_place).map(WorkerProcess::kill);
                 self.died(
                     run,
                     death::failure(Death::Overran(overrun, self.launch.timeout), &output.unwrap_or_default()),
@@ -277,6 +287,7 @@ impl<'a> Remote<'a> {
         let process = self.process.as_mut().ok_or("the sweep has ended")?;
         process.send(request);
         let why = match process.receive(self.launch.blocked_limit(), self.stop) {
+            Received::Reply(Reply::Overran(Overrun::Memory)) => "it took more memory than --memory".to_owned(),
             Received::Reply(Reply::Overran(_)) => {
                 let limit = humantime::format_duration(self.launch.timeout.saturating_mul(RECORDED));
                 format!("it took more than {limit} of CPU time, which is {RECORDED} times --timeout")

@@ -19,7 +19,6 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use seedbed::{Report, Scenario};
 
 use super::in_process::InProcess;
-use super::limits::limit_memory;
 use super::output::MARK;
 use super::process::NAME_HANG;
 use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
@@ -66,7 +65,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     }
     let stream = Arc::new(Mutex::new(stream));
     let shared = stream.clone();
-    let watchdog = Watchdog::start(setup.timeout, move |overrun| {
+    let watchdog = Watchdog::start(setup.timeout, setup.memory, move |overrun| {
         let reply = overrun.map_or(Reply::Alive, Reply::Overran);
         // If the parent is gone, the reader of requests ends the process.
         let _ = send(&*shared.lock().unwrap_or_else(PoisonError::into_inner), &reply);
@@ -135,7 +134,6 @@ fn read_requests(stream: UnixStream) -> Receiver<Request> {
 }
 
 fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
-    setup.memory.map_or(Ok(()), limit_memory)?;
     setup.executables.clone().provide();
     builtin::provide_variables(setup.variables.clone());
     let task = |text: &TaskText| {

@@ -1,8 +1,10 @@
-//! Enforces `--timeout` from a thread in the process that makes the runs.
+//! Enforces `--timeout` and `--memory` from a thread in the process that makes the runs.
 //!
-//! The limit applies to CPU time, so neither a busy machine nor a stopped process brings a run closer to it. A run that
-//! has used up its time is ended at its next sign of progress, and has no verdict. It hangs only if it gives no such
-//! sign for as long as the whole limit. A run can therefore take up to twice its limit.
+//! The time limit applies to CPU time, so neither a busy machine nor a stopped process brings a run closer to it. A run
+//! that has used up its time is ended at its next sign of progress, and has no verdict. It hangs only if it gives no
+//! such sign for as long as the whole limit. A run can therefore take up to twice its limit.
+//!
+//! The memory limit applies to the pages in use. It is checked ten times a second, so a run can exceed it briefly.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,6 +15,8 @@ use anyhow::{Context, Result};
 use nix::time::{ClockId, clock_gettime};
 use seedbed::boundary::{self, Activity};
 use serde::{Deserialize, Serialize};
+
+use super::limits::memory_in_use;
 
 /// A shorter computation is no hang, however short the limit is.
 const SHORTEST_HANG: Duration = Duration::from_secs(3);
@@ -31,9 +35,11 @@ pub(super) fn begin_image() {
     HAS_NEW_IMAGE.store(true, Ordering::Relaxed);
 }
 
-/// What a run was doing when its time was over.
+/// Why a run was ended: its memory, or what it was doing when its time was over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Overrun {
+    /// It used more memory than its limit.
+    Memory,
     /// It was still making progress.
     Slow,
     /// It had ended, and a check was reading its history.
@@ -80,19 +86,23 @@ impl Account {
 pub(crate) struct Watchdog(Arc<Mutex<Option<Account>>>);
 
 impl Watchdog {
-    /// Starts the thread for limits of at least `timeout`. It calls `report` with `None` now and then while a long run
-    /// is not blocked, and once with the overrun. After that [`Watchdog::end`] never returns, so that no other run
-    /// begins before the process is ended.
+    /// Starts the thread for time limits of at least `timeout`, and a limit of `memory` bytes. It calls `report` with
+    /// `None` now and then while a long run is not blocked, and once with the overrun. After that [`Watchdog::end`]
+    /// never returns, so that no other run begins before the process is ended.
     ///
     /// # Errors
     ///
     /// If the machine does not tell the CPU time, or starts no thread.
-    pub(crate) fn start(timeout: Duration, report: impl Fn(Option<Overrun>) + Send + 'static) -> Result<Watchdog> {
+    pub(crate) fn start(
+        timeout: Duration,
+        memory: Option<u64>,
+        report: impl Fn(Option<Overrun>) + Send + 'static,
+    ) -> Result<Watchdog> {
         cpu_of_other_threads().context("cannot read the CPU time with clock_gettime")?;
         let watchdog = Watchdog::default();
         let own = watchdog.clone();
         let interval = (timeout / 4).clamp(MIN_INTERVAL, MAX_INTERVAL);
-        thread::Builder::new().spawn(move || own.watch(interval, &report)).context("cannot start a thread")?;
+        thread::Builder::new().spawn(move || own.watch(interval, memory, &report)).context("cannot start a thread")?;
         Ok(watchdog)
     }
 
@@ -110,7 +120,7 @@ impl Watchdog {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn watch(&self, interval: Duration, report: &dyn Fn(Option<Overrun>)) {
+    fn watch(&self, interval: Duration, memory: Option<u64>, report: &dyn Fn(Option<Overrun>)) {
         let mut cpu = Duration::ZERO;
         let mut unreported = Duration::ZERO;
         loop {
@@ -122,10 +132,16 @@ impl Watchdog {
             cpu = cpu_of_other_threads().expect("the clocks were read before").max(before);
             // A deadlock uses no CPU time. The nominal interval leaves out any time for which the process was stopped.
             let time = if activity == Activity::Locked { interval } else { cpu - before };
-            if HAS_NEW_IMAGE.swap(false, Ordering::Relaxed) || !account.is_open {
+            let overrun = if memory.is_some_and(|limit| memory_in_use(std::process::id()) > Some(limit)) {
+                Some(Overrun::Memory)
+            } else if HAS_NEW_IMAGE.swap(false, Ordering::Relaxed) || !account.is_open {
                 *account = Account { limit: account.limit, is_open: true, ..Account::default() };
-            } else if let Some(overrun) = account.charge(time, activity) {
-                report(Some(overrun));
+                None
+            } else {
+                account.charge(time, activity)
+            };
+            if overrun.is_some() {
+                report(overrun);
                 loop {
                     thread::park();
                 }
