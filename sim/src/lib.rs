@@ -142,8 +142,8 @@ pub use macros::test;
 pub use seedbed_core::api::local::NodeLocal;
 pub use seedbed_core::api::{event, fs, group, history, net, node, probe, rand, rpc, sync, task, time};
 pub use seedbed_core::base::{
-    Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
-    collections, seed,
+    Addr, Capacity, Counters, Date, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time,
+    codec, collections, seed,
 };
 pub use seedbed_core::host::job::{Job, WaitError};
 pub use seedbed_core::host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};

@@ -11,12 +11,12 @@
 //! |---|---|---|
 //! | 8 | `program` | the interface: executables, command lines and running programs |
 //! | 7 | `exec` | starts a program, and runs each of its threads as a task |
-//! | 6 | `syscalls` | the table of system calls, and their handlers |
-//! | 5 | `paths` | what a path names |
+//! | 6 | `syscalls` | the table of system calls, their handlers, and their lines in the trace |
+//! | 5 | `paths` | what a path names: the disk, mounts, `/dev`, `/etc`, `/proc` and `/sys` |
 //! | 4 | `monitor` | notices and explains the failures of programs |
 //! | 3 | `process` | processes and threads, with their memory, signals and futexes |
 //! | 2 | `fd` | open files of all kinds, and the table of descriptors |
-//! | 1 | `machine` | the files of the real machine that programs read, and the calls that were declined |
+//! | 1 | `machine`, `time` | the files of the real machine and the calls that were declined; clocks and timers |
 //! | 0 | `abi` | Linux's constants and structures |
 
 #![forbid(unsafe_code)]
@@ -38,3 +38,5 @@ mod process;
 pub mod program;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod syscalls;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod time;

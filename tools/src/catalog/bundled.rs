@@ -1,8 +1,8 @@
 //! The programs that a bundle keeps: copies of the files of the machine that its run has read.
 //!
 //! ```text
-//! programs.json                      the path of each executable, the hash of each file, and the names and lengths of
-//!                                    the files that the run has found but not read
+//! programs.json                      the path of each executable, the hash of each file, the names and lengths of the
+//!                                    files that the run has found but not read, and the times of mounted files
 //! root/usr/bin/redis-server          each file, below its path
 //! root/lib/x86_64-linux-gnu/libc.so.6
 //! ```
@@ -34,6 +34,8 @@ struct Manifest {
     files: BTreeMap<PathBuf, String>,
     #[serde(default)]
     unread: BTreeMap<PathBuf, u64>,
+    #[serde(default)]
+    modified: BTreeMap<PathBuf, i64>,
 }
 
 /// Keeps the files of a run in a bundle, if it has read any. A file that one of the `others` has is a hard link to that
@@ -63,6 +65,7 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
         executables: executables::prepare([system], &Silent)?,
         files: report.machine_files.clone(),
         unread: report.unread_files.clone(),
+        modified: report.file_times.clone(),
     };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
 }
@@ -99,7 +102,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     };
     let list = bundle.join(MANIFEST);
     let text = fs::read(&list).map_err(|error| damaged(&list, &error))?;
-    let Manifest { executables: paths, files, unread } =
+    let Manifest { executables: paths, files, unread, modified } =
         serde_json::from_slice(&text).map_err(|error| damaged(&list, &error))?;
     let current = is_current.then(|| executables::prepare([system], observer)).transpose()?;
     let mut changed = String::new();
@@ -118,7 +121,8 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     if !is_current {
         observer.say(&format!("with the programs that `{}` keeps; --current-build tests a fix\n", bundle.display()));
         // The second process of a comparison has another working directory.
-        Executables { paths, root: Some(std::path::absolute(bundle.join(ROOT))?), unread: unread.into() }.provide();
+        let root = Some(std::path::absolute(bundle.join(ROOT))?);
+        Executables { paths, root, unread: unread.into(), modified: modified.into(), ..Default::default() }.provide();
     }
     if !changed.is_empty() {
         observer.say(&format!(

@@ -73,6 +73,10 @@ pub(crate) fn ending(report: &Report) -> String {
         text += &format!("\n{} {} at {}\n", "also".yellow().bold(), also.signature, Stamp(also.at_ns));
         text += &indented(&also.explanation);
     }
+    if report.outcome != Outcome::Pass && !report.declined.is_empty() {
+        text += &format!("\n{}\n", "programs have asked in vain for".bold());
+        report.declined.iter().for_each(|what| text += &format!("  {what}\n"));
+    }
     let Report { events, virtual_ns, digest, world, .. } = report;
     text + &format!("\n{events} events in {} of virtual time\ndigest {digest}\nworld  {world}\n", Stamp(*virtual_ns))
 }
@@ -155,6 +159,9 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     });
     if !report.machine_files.is_empty() {
         object["machine_files"] = json!(report.machine_files);
+    }
+    if !report.declined.is_empty() {
+        object["declined"] = json!(report.declined);
     }
     if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
         object["crash_states"] = json!(states);

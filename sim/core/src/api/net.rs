@@ -15,6 +15,12 @@
 //! Loopback does not use a link, so no network fault affects it. A program's TCP and UDP arrive there before its call
 //! returns, as on Linux. With [`LinkConfig::loopback`] they are delayed and split as between two nodes.
 //!
+//! # Addresses
+//!
+//! The n-th node has the addresses 10.0.0.n and fd00::n, counted from 1, besides 127.0.0.0/8 and `::1`. Programs can
+//! use all of them, also on dual-stack sockets. The name of a node resolves to its IPv4 address. UDP has broadcast and
+//! multicast within the cluster.
+//!
 //! # TCP
 //!
 //! [`TcpListener`] and [`TcpStream`] use the same TCP as programs do. Its segments travel over the links, so every
@@ -47,7 +53,7 @@
 //!
 //! It differs from Linux in these ways:
 //!
-//! - There is no IPv6 and no ARP. A machine that is off is silent, as one behind a router is: the error is ETIMEDOUT,
+//! - There is no ARP. A machine that is off is silent, as one behind a router is: the error is ETIMEDOUT,
 //!   never EHOSTUNREACH.
 //! - Up to 64 kB travel as one segment, and are lost as one.
 //! - The receive buffer does not grow, so at most 126 kB are in flight unless `SO_RCVBUF` is set.

@@ -68,6 +68,12 @@ impl Instant {
         self.0.checked_sub(u64::try_from(by.as_nanos()).ok()?).map(Instant)
     }
 
+    /// The inverse of [`Instant::as_nanos`].
+    #[doc(hidden)]
+    pub fn from_nanos(nanos: u64) -> Instant {
+        Instant(nanos)
+    }
+
     /// Nanoseconds since the run began, by the node's clock.
     pub fn as_nanos(self) -> u64 {
         self.0
@@ -114,15 +120,12 @@ impl Sub for Instant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SystemTime(i64);
 
-/// The true wall-clock time at the start of a run: 2026-01-01T00:00:00Z.
-const EPOCH_NS: i64 = 1_767_225_600_000_000_000;
-
 /// What the wall clock of the running node shows, in nanoseconds since 1970.
 #[inline]
 #[doc(hidden)]
 pub fn wall_clock(world: &mut world::World) -> i64 {
     let (here, now) = (world.kernel.here(), world.kernel.now);
-    EPOCH_NS.saturating_add(now as i64).saturating_add(world.kernel.clock(here).wall_error(now))
+    world.date.nanos().saturating_add(now as i64).saturating_add(world.kernel.clock(here).wall_error(now))
 }
 
 impl SystemTime {

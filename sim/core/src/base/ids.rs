@@ -1,7 +1,7 @@
 //! Identifiers of nodes and groups, and network addresses.
 
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
@@ -39,11 +39,20 @@ impl NodeId {
         Ipv4Addr::new(10, 0, (host >> 8) as u8, host as u8)
     }
 
+    /// The node's IPv6 address: `fd00::1` for the first node, and so on.
+    pub fn ipv6(self) -> Ipv6Addr {
+        Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, self.0 + 1)
+    }
+
     /// The node that has this address, if the cluster is large enough.
     #[inline]
-    pub(crate) fn with_ip(ip: Ipv4Addr) -> Option<NodeId> {
-        let [10, 0, high, low] = ip.octets() else { return None };
-        u16::from_be_bytes([high, low]).checked_sub(1).map(NodeId)
+    #[doc(hidden)]
+    pub fn with_ip(ip: IpAddr) -> Option<NodeId> {
+        let host = match ip {
+            IpAddr::V4(ip) => ip.octets().strip_prefix(&[10, 0]).map(|_| ip.to_bits() as u16),
+            IpAddr::V6(ip) => ip.segments().strip_prefix(&[0xfd00, 0, 0, 0, 0, 0, 0]).map(|host| host[0]),
+        };
+        host?.checked_sub(1).map(NodeId)
     }
 
     /// The address of `port` on this node.

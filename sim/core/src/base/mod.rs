@@ -61,4 +61,4 @@ pub use nodes::{OPERATOR, ZONES, of_role};
 pub use phase::Phase;
 pub use problem::Problem;
 pub(crate) use secrets::Secrets;
-pub use units::{Capacity, Iops, Offset, Rate, Size, Stamp, Time};
+pub use units::{Capacity, Date, Iops, Offset, Rate, Size, Stamp, Time};

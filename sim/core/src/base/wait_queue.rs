@@ -43,6 +43,11 @@ impl WaitQueue {
         }
     }
 
+    /// Removes a waker that no longer waits.
+    pub fn forget(&self, waker: &Waker) {
+        self.sleepers.borrow_mut().retain(|(_, known)| !known.will_wake(waker));
+    }
+
     /// Registers a watcher until it is dropped.
     pub fn watch(&self, watcher: Weak<dyn Watcher>) {
         let mut watchers = self.watchers.borrow_mut();

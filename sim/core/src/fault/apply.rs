@@ -195,7 +195,7 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, to: Switch) -> Vec<Waker
             nodes.iter().for_each(|&node| world.kernel.slow_down(node, id, on.then(|| poll.nanos())))
         }
         Fault::Clock { nodes, offset, drift_ppm } => {
-            nodes.iter().for_each(|&node| world.kernel.skew(node, sign * offset.nanos(), sign * drift_ppm));
+            nodes.iter().for_each(|&node| world.skew_clock(node, sign * offset.nanos(), sign * drift_ppm));
         }
         Fault::Buggify(points) => {
             world.probes.force_buggify(world.seed, sign as i32, |name| glob_matches(points, name))

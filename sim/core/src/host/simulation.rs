@@ -127,6 +127,12 @@ impl SimulationBuilder {
         self
     }
 
+    /// The true time of day at the start of the run. The default is 2026-01-01.
+    pub fn date(mut self, date: crate::base::Date) -> SimulationBuilder {
+        self.0.date = date;
+        self
+    }
+
     /// The settings of every link while no fault is active.
     pub fn network(mut self, network: LinkConfig) -> SimulationBuilder {
         self.0.network = network;

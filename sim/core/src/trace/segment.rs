@@ -1,6 +1,6 @@
 //! Segments of TCP in the trace.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -20,9 +20,9 @@ const EXCERPT: usize = 64;
 #[non_exhaustive]
 pub struct Segment {
     /// The sender's address, which may be one of loopback.
-    pub source: Ipv4Addr,
+    pub source: IpAddr,
     /// The receiver's address.
-    pub destination: Ipv4Addr,
+    pub destination: IpAddr,
     /// FIN, SYN, RST and ACK, with the bits of RFC 9293.
     pub flags: u8,
     /// The sequence number, relative to the sender's SYN.

@@ -51,6 +51,8 @@ pub struct MachineFiles {
     pub read: BTreeMap<PathBuf, u128>,
     /// The length of each other file that was found.
     pub unread: BTreeMap<PathBuf, u64>,
+    /// The modification time of each mounted file and directory that was found, in nanoseconds since 1970.
+    pub modified: BTreeMap<PathBuf, i64>,
     /// The copies that nobody has read yet, by node and inode number.
     pub copies: BTreeMap<(NodeId, u64), Original>,
 }

@@ -75,7 +75,7 @@ pub use outputs::Outputs;
 pub use panics::guarded;
 
 use crate::base::seed::Seed;
-use crate::base::{Effects, NodeId, content};
+use crate::base::{Date, Effects, NodeId, content};
 use crate::devices::disk::DiskConfig;
 use crate::devices::net::{LinkConfig, Net};
 use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy};
@@ -106,6 +106,8 @@ pub struct Config {
     pub livelock_polls: u32,
     /// The maximum number of events in one virtual second.
     pub event_budget: u64,
+    /// The true time of day at the start of the run.
+    pub date: Date,
     /// The settings of each link while no fault is active.
     pub network: LinkConfig,
     /// The settings of each disk while no fault is active.
@@ -130,6 +132,7 @@ impl Default for Config {
             cpu: CpuModel::default(),
             livelock_polls: LIVELOCK_POLLS,
             event_budget: u64::MAX,
+            date: Date::default(),
             network: LinkConfig::default(),
             disks: DiskConfig::default(),
             lossless: false,
@@ -145,6 +148,8 @@ impl Default for Config {
 pub struct World {
     /// The seed of all draws.
     pub seed: Seed,
+    /// The true time of day at the start of the run.
+    pub date: Date,
     /// Tasks, virtual time and the schedule.
     pub kernel: Kernel,
     /// The nodes, by their ids.
@@ -208,6 +213,7 @@ impl World {
         let disks = Disks::new(&config);
         let mut world = Box::new(World {
             seed: config.seed,
+            date: config.date,
             kernel: Kernel::new(config.seed, waker::of_new_run()),
             nodes: Vec::new(),
             groups: Vec::new(),

@@ -144,7 +144,7 @@ impl World {
 pub(super) fn segment_of(message: &Message) -> (Segment, &[u8]) {
     let (Header { from, to, flags, seq, ack, window, .. }, data) =
         Header::decode(message.from.port, message.to.port, &message.payload);
-    let (source, destination, len) = (*from.ip(), *to.ip(), data.len() as u32);
+    let (source, destination, len) = (from.ip(), to.ip(), data.len() as u32);
     (Segment { source, destination, flags, seq: seq as u32, ack: ack as u32, window, len }, data)
 }
 
@@ -169,7 +169,7 @@ fn describe(message: &Message, segment: Option<Segment>, payload: &[u8]) -> Desc
         let data = Some(segment.body(payload).into());
         return Described { name: segment.name().to_owned(), content: segment.describe(port, payload), data };
     }
-    if let Packet::Unreachable | Packet::LocalUnreachable = message.packet {
+    if message.packet == Packet::Unreachable {
         let data = Some(Data::named("Unreachable", Fields::Unit).into());
         return Described { name: "Unreachable".to_owned(), content: format!("Unreachable, port {port}"), data };
     }

@@ -7,6 +7,7 @@ use super::World;
 use super::transport::NetStack;
 use crate::base::collections::Map;
 use crate::base::seed::{Key, Purpose};
+use crate::base::wait_queue::{ANY, WaitQueue};
 use crate::base::{GroupId, NodeId};
 use crate::devices::disk::Disk;
 use crate::devices::net::Sockets;
@@ -58,6 +59,10 @@ pub struct Node {
     pub locals: Vec<(usize, Rc<dyn Any>)>,
     /// Its tasks own them.
     pub programs: Vec<Weak<dyn RunningProgram>>,
+    /// The files that its programs keep in memory. They outlive a process, but not a loss of power.
+    pub tmpfs: Option<Rc<dyn Any>>,
+    /// Announces each change of its clocks by a fault.
+    pub clock_changes: Rc<WaitQueue>,
 }
 
 impl Node {
@@ -80,6 +85,12 @@ pub struct Group {
 }
 
 impl World {
+    /// Steps the wall clock of a node, adds to the drift of its clocks, and wakes those who wait for a time of day.
+    pub(crate) fn skew_clock(&mut self, node: NodeId, step: i64, drift_ppm: i64) {
+        self.kernel.skew(node, step, drift_ppm);
+        self.nodes[node.index()].clock_changes.wake(ANY, &mut |waker| self.kernel.wake_or_defer(waker));
+    }
+
     /// Adds a node that is down.
     ///
     /// # Panics
@@ -105,6 +116,8 @@ impl World {
             draws: 0,
             locals: Vec::new(),
             programs: Vec::new(),
+            tmpfs: None,
+            clock_changes: Rc::default(),
         });
         self.kernel.add_cpu();
         self.net.add_node(name);

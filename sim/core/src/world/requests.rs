@@ -5,7 +5,7 @@
 //! write of the accepting end is its reply.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 
 use super::mutation::{REPEAT_WITHIN_NS, REPEATED};
 use super::{Mutation, World};
@@ -19,7 +19,7 @@ const MAX_REQUEST: usize = 1 << 20;
 /// A request on a TCP connection.
 struct Request {
     client: NodeId,
-    server: SocketAddrV4,
+    server: SocketAddr,
     bytes: Vec<u8>,
 }
 
@@ -77,7 +77,7 @@ impl World {
             (socket.local, socket.peer(), socket.is_accepted)
         });
         let Some(peer) = peer.ok().filter(|_| !data.is_empty()) else { return write(self) };
-        let (from, to) = (node.port(local.port()), NodeId::with_ip(*peer.ip()).unwrap_or(node).port(peer.port()));
+        let (from, to) = (node.port(local.port()), NodeId::with_ip(peer.ip()).unwrap_or(node).port(peer.port()));
 
         if let Some(request) = self.mutations.requests.streams.remove(&(to, from)) {
             if self.mutates(Mutation::RepliesLost) {

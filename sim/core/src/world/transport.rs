@@ -1,12 +1,13 @@
 //! TCP and UDP in the world: a node's stack gets the time, and the kernel and the links get what it asks for.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 
 use super::World;
 use super::network::route;
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::base::slab::Id;
 use crate::base::{Addr, Errno, NodeId};
+use crate::devices::net::ip::{self, IpHeader};
 use crate::devices::net::tcp::{Context, Header, NEVER, Outbox, Outgoing, SocketId, Stack};
 use crate::devices::net::udp::Queued;
 use crate::devices::net::{Loss, Message, Packet};
@@ -91,16 +92,18 @@ impl World {
     #[cold]
     fn start_tcp(&mut self, node: NodeId) {
         let key = self.net.seed().key(Purpose::Transport, &self.nodes[node.index()].name);
-        let stack = Stack::new(node.ip(), key.draw(u64::MAX, self.kernel.incarnation(node).into()));
+        let stack = Stack::new(node, key.draw(u64::MAX, self.kernel.incarnation(node).into()));
         self.node(node).net_stack.tcp = Some(Box::new(Tcp { stack, key, alarms: Vec::new() }));
     }
 
     fn send_segments(&mut self, node: NodeId) {
         let mut segments = std::mem::take(&mut self.transport.outbox.segments);
         for Outgoing { from_port, to, bytes, delay, cause } in segments.drain(..) {
-            let to = NodeId::with_ip(*to.ip()).unwrap_or(node).port(to.port());
+            let to = NodeId::with_ip(to.ip()).unwrap_or(node).port(to.port());
             self.note_cause(cause);
-            self.send_packet(Packet::Tcp, node.port(from_port), to, bytes, delay);
+            let mut message = self.new_packet(Packet::Tcp, node.port(from_port), to, bytes);
+            self.announce_send(&mut message);
+            self.transmit(message, delay);
         }
         self.transport.outbox.segments = segments;
         // The last segment may have left no record.
@@ -143,23 +146,38 @@ impl World {
         }
     }
 
-    /// The machine forgets its connections without a word, and is silent until it boots.
+    /// The machine forgets its memory and its connections without a word, and is silent until it boots.
     pub(super) fn power_off(&mut self, node: NodeId) {
+        self.node(node).tmpfs = None;
         if let Some(tcp) = std::mem::take(&mut self.node(node).net_stack).tcp {
             tcp.alarms.iter().for_each(|&(_, timer)| self.kernel.cancel_timer(timer, 0));
         }
     }
 
-    /// Where packets from `node` to an address go: the node, and the address with 0.0.0.0 replaced.
-    pub(crate) fn route_to(&self, node: NodeId, to: SocketAddrV4) -> Result<(NodeId, SocketAddrV4), Errno> {
-        match *to.ip() {
-            Ipv4Addr::UNSPECIFIED => Ok((node, SocketAddrV4::new(Ipv4Addr::LOCALHOST, to.port()))),
-            ip if ip.is_loopback() => Ok((node, to)),
-            ip => match NodeId::with_ip(ip) {
-                Some(peer) if peer.index() < self.nodes.len() => Ok((peer, to)),
-                _ => Err(Errno(libc::ENETUNREACH)),
-            },
+    /// Checks that a unicast address has a route, and returns it. The unspecified address stands for the IPv4 address
+    /// to which the sender is `bound`, or else for loopback.
+    pub(crate) fn route_to(&self, bound: IpAddr, to: SocketAddr) -> Result<SocketAddr, Errno> {
+        if to.ip().is_unspecified() {
+            let is_own = to.is_ipv4() && bound.is_ipv4() && !bound.is_unspecified() && !ip::is_group(bound);
+            let ip = if is_own { bound } else { ip::localhost(if bound.is_ipv4() { bound } else { to.ip() }) };
+            return Ok(SocketAddr::new(ip, to.port()));
         }
+        let is_node = NodeId::with_ip(to.ip()).is_some_and(|peer| peer.index() < self.nodes.len());
+        let is_reachable = is_node || to.ip().is_loopback() && !ip::is_broadcast(to.ip());
+        if is_reachable { Ok(to) } else { Err(Errno(libc::ENETUNREACH)) }
+    }
+
+    /// The nodes that get a datagram of `node`. As a switch that snoops on IGMP does, the network passes a multicast
+    /// only to the members of its group.
+    pub(crate) fn receivers(&self, node: NodeId, header: &IpHeader) -> Vec<NodeId> {
+        let IpHeader { source, destination, ttl, .. } = *header;
+        if !ip::is_group(destination) {
+            return vec![NodeId::with_ip(destination).unwrap_or(node)];
+        }
+        let stays = source.is_loopback() || destination.is_loopback() || ttl == 0;
+        let reached = self.nodes.iter().filter(|other| other.id == node || !stays);
+        let members = reached.filter(|other| !destination.is_multicast() || other.sockets.has_joined(destination));
+        members.map(|other| other.id).collect()
     }
 
     /// The draw for the ephemeral port of a UDP socket.
@@ -170,14 +188,18 @@ impl World {
     }
 
     #[inline]
-    pub(crate) fn send_packet(&mut self, packet: Packet, from: Addr, to: Addr, payload: Vec<u8>, delay: u64) {
+    fn new_packet(&self, packet: Packet, from: Addr, to: Addr, payload: Vec<u8>) -> Message {
         let mut message = Message::new(from, self.kernel.incarnation(from.node), to, payload);
         message.packet = packet;
+        message
+    }
+
+    /// Sends the datagram of a program to one node.
+    pub(crate) fn send_udp(&mut self, from: Addr, to: Addr, header: IpHeader, payload: Vec<u8>) {
+        let mut message = self.new_packet(Packet::Udp, from, to, payload);
+        message.header = Some(Box::new(header));
         self.announce_send(&mut message);
-        if self.mutations.affect_network() && matches!(packet, Packet::Udp | Packet::LocalUdp) {
-            return self.transmit_mutated(message);
-        }
-        self.transmit(message, delay);
+        if self.mutations.affect_network() { self.transmit_mutated(message) } else { self.transmit(message, 0) }
     }
 
     /// Takes a packet that is for the machine, whether its process is up or not.
@@ -199,9 +221,9 @@ impl World {
             return self.transport.outbox.recycle(message.payload);
         }
         let (peer, local) = addresses(&message);
-        if let Some(socket) = self.nodes[to.node.index()].sockets.udp_for(peer, local).filter(|udp| udp.peer.is_some())
-        {
-            socket.refuse(&mut |waker| self.kernel.wake_or_defer(waker));
+        let sockets = &mut self.nodes[to.node.index()].sockets;
+        for id in sockets.udp_receivers(peer, local) {
+            sockets.udp(id).refuse(peer, &mut |waker| self.kernel.wake_or_defer(waker));
         }
     }
 
@@ -209,33 +231,42 @@ impl World {
     #[cold]
     pub(super) fn receive_udp(&mut self, mut message: Message, arrival: u32) {
         let (from, to) = addresses(&message);
-        let Some(socket) = self.nodes[message.to.node.index()].sockets.udp_for(from, to) else {
+        let receivers = self.nodes[message.to.node.index()].sockets.udp_receivers(from, to);
+        if receivers.is_empty() {
             return self.refuse_datagram(&message, Loss::NotBound);
-        };
-        let datagram = Queued { from, arrival, payload: message.payload };
-        if let Err(payload) = socket.receive(datagram, &mut |waker| self.kernel.wake_or_defer(waker)) {
-            message.payload = payload;
-            self.lose(&message, Loss::BufferFull);
+        }
+        let copies = std::iter::repeat_n(std::mem::take(&mut message.payload), receivers.len());
+        for (id, payload) in receivers.into_iter().zip(copies) {
+            let socket = self.nodes[message.to.node.index()].sockets.udp(id);
+            let datagram = Queued { header: header_of(&message), from_port: from.port(), arrival, payload };
+            if let Err(payload) = socket.receive(datagram, &mut |waker| self.kernel.wake_or_defer(waker)) {
+                message.payload = payload;
+                self.lose(&message, Loss::BufferFull);
+            }
         }
     }
 
     /// Drops a datagram that no socket takes. A machine that is on tells the sender, if that can use the news.
     pub(super) fn refuse_datagram(&mut self, message: &Message, loss: Loss) {
         self.lose(message, loss);
-        let answer = match message.packet {
-            Packet::Udp => Packet::Unreachable,
-            Packet::LocalUdp => Packet::LocalUnreachable,
-            _ => return,
-        };
-        if self.node(message.to.node).net_stack.is_on {
-            self.send_packet(answer, message.to, message.from, Vec::new(), 0);
+        let IpHeader { source, destination, .. } = header_of(message);
+        if message.packet == Packet::Udp && !ip::is_group(destination) && self.node(message.to.node).net_stack.is_on {
+            let mut answer = self.new_packet(Packet::Unreachable, message.to, message.from, Vec::new());
+            answer.header = Some(Box::new(IpHeader::new(destination, source)));
+            self.announce_send(&mut answer);
+            self.transmit(answer, 0);
         }
     }
 }
 
+/// The datagram of a native node travels between the IPv4 addresses of its nodes.
+fn header_of(message: &Message) -> IpHeader {
+    let of_nodes = || IpHeader::new(message.from.node.ip().into(), message.to.node.ip().into());
+    message.header.as_deref().copied().unwrap_or_else(of_nodes)
+}
+
 /// The source and the destination of a datagram.
-fn addresses(message: &Message) -> (SocketAddrV4, SocketAddrV4) {
-    let is_local = matches!(message.packet, Packet::LocalUdp | Packet::LocalUnreachable);
-    let of = |addr: Addr| SocketAddrV4::new(if is_local { Ipv4Addr::LOCALHOST } else { addr.node.ip() }, addr.port);
-    (of(message.from), of(message.to))
+fn addresses(message: &Message) -> (SocketAddr, SocketAddr) {
+    let IpHeader { source, destination, .. } = header_of(message);
+    (SocketAddr::new(source, message.from.port), SocketAddr::new(destination, message.to.port))
 }

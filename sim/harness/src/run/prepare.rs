@@ -71,6 +71,7 @@ impl<'a> Run<'a> {
         let table = &self.plan.run;
         Config {
             seed: Seed(self.seed),
+            date: table.date,
             policy: table.schedule,
             cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
             network: *self.plan.network.get_ref(),

@@ -106,9 +106,12 @@ pub struct Report {
     /// The files of the machine that programs have listed or looked up but not read, each with its length.
     #[serde(default)]
     pub unread_files: BTreeMap<PathBuf, u64>,
-    /// What programs have asked for in vain, although a real machine might have it: calls such as `socket(AF_INET6)`,
-    /// and for a program with an [overlay](seedbed_linux::program::Program::overlay) the paths outside of it. The usual
-    /// probes of std and the C library are left out.
+    /// The modification times of the mounted files and directories that programs have seen, in nanoseconds since 1970.
+    #[serde(default)]
+    pub file_times: BTreeMap<PathBuf, i64>,
+    /// What programs have asked for in vain, although a real machine might have it: calls such as `inotify_init1`, and
+    /// for a program with an [overlay](seedbed_linux::program::Program::overlay) the paths outside of it. The probes
+    /// that common runtimes make at each start are left out.
     #[serde(default)]
     pub declined: BTreeSet<String>,
     /// The run as a frozen scenario file, if it was requested.
@@ -147,6 +150,7 @@ impl Report {
             expect_sweep: BTreeMap::new(),
             machine_files: BTreeMap::new(),
             unread_files: BTreeMap::new(),
+            file_times: BTreeMap::new(),
             declined: BTreeSet::new(),
             frozen: None,
             history: None,
@@ -214,6 +218,7 @@ impl Judged<'_> {
             expect_sweep: run.plan.expect_sweep(),
             machine_files: machine_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
             unread_files: machine_files.unread,
+            file_times: machine_files.modified,
             declined: seedbed_core::world::with(|world| std::mem::take(&mut world.machine.declined)),
             frozen: None,
             history: None,

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use seedbed_core::api::fs::DiskConfig;
 use seedbed_core::api::net::LinkConfig;
 use seedbed_core::base::collections::Set;
-use seedbed_core::base::{Phase, Time, glob_matches};
+use seedbed_core::base::{Date, Phase, Time, glob_matches};
 use seedbed_core::fault::{Fault, Nemesis};
 use seedbed_core::kernel::Policy;
 use serde::de::value::{Error as ValueError, StrDeserializer};
@@ -157,6 +157,8 @@ pub struct RunTable {
     /// The liveness bound: the time after the heal within which the system must make progress and the final workloads
     /// must end.
     pub quiet: Time,
+    /// What the wall clocks show when the run begins.
+    pub date: Date,
     /// How ready tasks are ordered.
     pub schedule: Policy,
     /// The virtual time of one poll. Always zero under `fifo`.
@@ -186,6 +188,7 @@ impl Default for RunTable {
             setup: Time::from_nanos(10_000_000_000),
             main: Time::from_nanos(6_000_000_000),
             quiet: Time::from_nanos(15_000_000_000),
+            date: Date::default(),
             schedule: Policy::default(),
             cpu_poll: Time::new(cpu.poll),
             wake_jitter: Time::new(cpu.wake_jitter),

@@ -7,13 +7,30 @@ macro_rules! errors {
 }
 
 errors! {
-    EACCES EAFNOSUPPORT EAGAIN EALREADY EBADF ECHILD ECONNRESET EEXIST EFAULT EFBIG EINPROGRESS EINTR EINVAL
-    EISDIR ELOOP EMFILE ENAMETOOLONG ENODEV ENOENT ENOPROTOOPT ENOSYS ENOTDIR ENOTSOCK ENOTTY ENXIO
-    EOPNOTSUPP EPERM EPIPE EPROTONOSUPPORT ERANGE EROFS ESPIPE ESRCH ETIMEDOUT EXDEV
+    EACCES EADDRINUSE EADDRNOTAVAIL EAFNOSUPPORT EAGAIN EALREADY EBADF EBUSY ECANCELED ECHILD ECONNREFUSED ECONNRESET
+    EDEADLK EDOM EEXIST EFAULT EFBIG EINPROGRESS EINTR EINVAL EIO EISCONN EISDIR ELOOP EMFILE EMSGSIZE ENAMETOOLONG
+    ENETUNREACH ENOBUFS ENODEV ENOENT ENOMEM ENOPROTOOPT ENOSPC ENOSYS ENOTCONN ENOTDIR ENOTSOCK ENOTTY ENXIO EOPNOTSUPP
+    EOVERFLOW EPERM EPIPE EPROTONOSUPPORT EPROTOTYPE ERANGE EROFS ESOCKTNOSUPPORT ESPIPE ESRCH ETIMEDOUT EXDEV
 }
 
 /// A signal has interrupted the call, which `SA_RESTART` makes again. No program sees this number, as on Linux.
 pub(crate) const ERESTARTSYS: Errno = Errno(512);
 
-/// The call is not simulated, which fails the run: see `Thread::refuse`.
+/// As [`ERESTARTSYS`], for a call that is made again after any handler.
+pub(crate) const ERESTARTNOINTR: Errno = Errno(513);
+
+/// No error would be plausible for the call, so it fails the run: see `Thread::refuse`.
 pub(crate) const REFUSED: Errno = Errno(4096);
+
+/// Turns an interruption into `EINTR`, for the calls that Linux never restarts after a handler.
+pub(crate) fn without_restart(error: Errno) -> Errno {
+    if error == ERESTARTSYS { EINTR } else { error }
+}
+
+/// The name and the description of an error, such as `ENOENT (No such file or directory)`.
+pub(crate) fn describe(Errno(number): Errno) -> String {
+    match ::syscalls::Errno::new(number).name_and_description() {
+        Some((name, description)) => format!("{name} ({description})"),
+        None => format!("error {number}"),
+    }
+}

@@ -2,8 +2,8 @@
 
 use platform::loader::Memory;
 
-use super::errno::EINVAL;
-use super::{Result, require};
+use super::errno::{EFAULT, EINVAL};
+use super::{Ptr, Result, require};
 
 /// Linux transfers no more in one call.
 pub(crate) const MAX_TRANSFER: usize = 0x7FFF_F000;
@@ -11,23 +11,32 @@ pub(crate) const MAX_TRANSFER: usize = 0x7FFF_F000;
 /// A longer buffer is checked before it is copied, so that a wild length cannot exhaust the simulator's memory.
 const MAX_UNCHECKED: usize = 128 << 10;
 
-/// The caller's buffers, each as address and length.
+/// A `struct iovec`: an address and a length.
+pub(crate) type IoVec = [usize; 2];
+
+/// The caller's buffers.
 pub(crate) enum Buffers {
-    One([usize; 2]),
-    Many(Vec<[usize; 2]>),
+    One(IoVec),
+    Many(Vec<IoVec>),
 }
 
 impl Buffers {
+    #[inline]
+    pub(crate) fn one(buffer: Ptr<u8>, len: usize) -> Buffers {
+        Buffers::One([buffer.address, len])
+    }
+
     /// Reads an array of `struct iovec`.
-    pub(crate) fn from_iovecs(memory: Memory, address: usize, count: usize) -> Result<Buffers> {
-        // The count is an `int`, so the upper half of its register is undefined.
-        let count = count as u32 as usize;
+    pub(crate) fn from_iovecs(memory: Memory, array: Ptr<IoVec>, count: usize) -> Result<Buffers> {
         require(count <= libc::UIO_MAXIOV as usize, EINVAL)?;
-        let read = |index| Ok(memory.read(address.wrapping_add(index * size_of::<libc::iovec>()))?);
+        let read = |index| {
+            let part @ [_, len]: IoVec = memory.read(array.at(index).address)?;
+            require(isize::try_from(len).is_ok(), EINVAL).map(|()| part)
+        };
         (0..count).map(read).collect::<Result<_>>().map(Buffers::Many)
     }
 
-    fn parts(&self) -> &[[usize; 2]] {
+    fn parts(&self) -> &[IoVec] {
         match self {
             Buffers::One(part) => std::slice::from_ref(part),
             Buffers::Many(parts) => parts,
@@ -36,6 +45,12 @@ impl Buffers {
 
     pub(crate) fn len(&self) -> usize {
         self.parts().iter().fold(0, |sum: usize, [_, len]| sum.saturating_add(*len)).min(MAX_TRANSFER)
+    }
+
+    /// Checks that no buffer reaches into the addresses of the kernel, as Linux does before it transfers anything.
+    #[inline]
+    pub(crate) fn check(&self) -> Result<()> {
+        require(self.parts().iter().all(|&[address, len]| address.saturating_add(len) < 1 << 47), EFAULT)
     }
 
     /// Whether each address and each length is a multiple of the unit.
@@ -54,7 +69,7 @@ impl Buffers {
     }
 
     /// Replaces `into` by up to `limit` bytes, after the first `skip`.
-    pub(crate) fn gather(&self, memory: Memory, skip: usize, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+    fn gather(&self, memory: Memory, skip: usize, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         into.clear();
         for (address, len) in self.window(skip, limit) {
             if len > MAX_UNCHECKED {
@@ -72,5 +87,42 @@ impl Buffers {
             bytes = &bytes[len..];
         }
         Ok(())
+    }
+}
+
+/// The bytes of a write. Those of sendfile(2) and its relatives are in the simulator's memory.
+#[derive(Clone, Copy)]
+pub(crate) enum Bytes<'a> {
+    Caller(Memory, &'a Buffers),
+    Own(&'a [u8]),
+}
+
+impl<'a> Bytes<'a> {
+    pub(crate) fn len(self) -> usize {
+        match self {
+            Bytes::Caller(_, buffers) => buffers.len(),
+            Bytes::Own(bytes) => bytes.len(),
+        }
+    }
+
+    /// Whether they may be written with `O_DIRECT` on a device with this unit.
+    pub(crate) fn is_aligned(self, unit: usize) -> bool {
+        match self {
+            Bytes::Caller(_, buffers) => buffers.is_aligned(unit),
+            Bytes::Own(bytes) => bytes.len().is_multiple_of(unit),
+        }
+    }
+
+    /// Up to `limit` bytes, after the first `skip`. Those of the caller are copied to `scratch`.
+    #[inline]
+    pub(crate) fn part<'b>(self, skip: usize, limit: usize, scratch: &'b mut Vec<u8>) -> Result<&'b [u8]>
+    where
+        'a: 'b,
+    {
+        let limit = limit.min(self.len() - skip);
+        match self {
+            Bytes::Caller(memory, buffers) => buffers.gather(memory, skip, limit, scratch).map(|()| &scratch[..]),
+            Bytes::Own(bytes) => Ok(&bytes[skip..skip + limit]),
+        }
     }
 }

@@ -3,18 +3,27 @@
 //! | file | contents |
 //! |---|---|
 //! | `errno` | error numbers |
+//! | `names` | the names of flags and other constants |
+//! | `pointer` | typed pointers into the memory of a program |
 //! | `iovec` | the buffers of a read or a write |
-//! | `signal` | sets of signals, and `struct sigaction` |
-//! | `stat` | `struct stat` and `struct statx` |
-//! | `time` | `struct timespec` and `struct timeval` |
+//! | `signal` | sets of signals, `struct sigaction` and `siginfo_t` |
+//! | `socket` | socket addresses, `struct msghdr` and control messages |
+//! | `stat` | `struct stat`, `struct statx` and `struct statfs` |
+//! | `time` | `struct timespec`, `struct timeval` and the settings of timers |
+//! | `types` | the structures of locks, polls and limits |
 
 pub(crate) mod errno;
 pub(crate) mod iovec;
+pub(crate) mod names;
+mod pointer;
 pub(crate) mod signal;
+pub(crate) mod socket;
 pub(crate) mod stat;
 pub(crate) mod time;
+pub(crate) mod types;
 
 pub(crate) use ::syscalls::x86_64::Sysno;
+pub(crate) use pointer::Ptr;
 use seedbed_core::base::Errno;
 
 /// The result of a system call.
@@ -23,7 +32,46 @@ pub(crate) type Result<T = usize> = std::result::Result<T, Errno>;
 /// The user and the group of a program. Some servers refuse to run as root.
 pub(crate) const USER: u32 = 1000;
 
+/// The process that starts all programs, and sends them the signals of faults.
+pub(crate) const INIT: i32 = 1;
+
+/// The release of Linux that programs are told. Later calls are declined, unless the table has them.
+pub(crate) const RELEASE: &str = "6.1.0";
+
+/// The memory of a node in bytes, and how much of it is always free.
+pub(crate) const MEMORY: u64 = 4 << 30;
+pub(crate) const FREE_MEMORY: u64 = MEMORY / 8 * 7;
+
+/// What every process is told that it has in memory, in bytes. The truth would depend on the machine.
+pub(crate) const RESIDENT: usize = 16 << 20;
+
+/// The number of a file descriptor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Fd(pub i32);
+
+impl Fd {
+    /// `AT_FDCWD`, which stands for the working directory.
+    pub(crate) const CWD: Fd = Fd(libc::AT_FDCWD);
+}
+
 /// Fails with `error` unless the condition holds.
+#[inline]
 pub(crate) fn require(condition: bool, error: Errno) -> Result<()> {
     if condition { Ok(()) } else { Err(error) }
 }
+
+/// Text in a field of fixed length that ends with a NUL.
+pub(crate) fn text_field<const N: usize>(text: &str) -> [u8; N] {
+    std::array::from_fn(|index| text.as_bytes().get(index).copied().filter(|_| index < N - 1).unwrap_or(0))
+}
+
+/// Declares structures that are copied to and from programs. They must not have implicit padding.
+macro_rules! structures {
+    ($($(#[$meta:meta])* struct $name:ident { $($fields:tt)* })*) => {$(
+        $(#[$meta])*
+        #[derive(Clone, Copy, zerocopy_derive::FromBytes, zerocopy_derive::IntoBytes, zerocopy_derive::Immutable)]
+        #[repr(C)]
+        pub(crate) struct $name { $($fields)* }
+    )*};
+}
+pub(crate) use structures;

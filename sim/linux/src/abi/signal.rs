@@ -1,9 +1,19 @@
-//! Sets of signals, their actions and their names.
+//! Sets of signals, their actions, their information and their names.
 
 use libc::{SIG_DFL, SIGKILL, SIGSTOP};
+use platform::loader::Fault;
+use zerocopy::FromZeros;
+
+use super::{USER, names, structures};
 
 /// A set of signals. Bit `n - 1` stands for signal `n`.
 pub(crate) type SignalSet = u64;
+
+/// The numbers of all signals.
+pub(crate) const SIGNALS: std::ops::RangeInclusive<i32> = 1..=64;
+
+/// The first real-time signal. From it on, signals are queued.
+pub(crate) const SIGRTMIN: i32 = 32;
 
 /// The set that has only this signal.
 pub(crate) const fn set_of(signal: i32) -> SignalSet {
@@ -13,37 +23,94 @@ pub(crate) const fn set_of(signal: i32) -> SignalSet {
 /// The signals that can be neither blocked nor handled.
 pub(crate) const UNBLOCKABLE: SignalSet = set_of(SIGKILL) | set_of(SIGSTOP);
 
-/// The kernel's `struct sigaction`, which differs from that of the C library.
-#[derive(Clone, Copy)]
-pub(crate) struct Action {
-    /// The address of a function, `SIG_DFL` or `SIG_IGN`.
-    pub handler: usize,
-    pub flags: usize,
-    /// The code to which the handler returns. It calls `rt_sigreturn`.
-    pub restorer: usize,
-    /// The signals that are blocked while the handler runs.
-    pub mask: SignalSet,
+/// A flag of an alternate stack: it is disabled while a handler runs on it.
+pub(crate) const SS_AUTODISARM: i32 = 1 << 31;
+
+structures! {
+    /// The kernel's `struct sigaction`, which differs from that of the C library.
+    struct Action {
+        /// The address of a function, `SIG_DFL` or `SIG_IGN`.
+        pub handler: usize,
+        pub flags: u64,
+        /// The code to which the handler returns. It calls `rt_sigreturn`.
+        pub restorer: usize,
+        /// The signals that are blocked while the handler runs.
+        pub mask: SignalSet,
+    }
+
+    /// A `siginfo_t`. The meaning of the fields after the code depends on it.
+    struct SigInfo {
+        pub signal: i32,
+        pub errno: i32,
+        pub code: i32,
+        pub padding: i32,
+        /// The process and the user of the sender; the id and the overrun of a timer; the halves of an address.
+        pub source: [u32; 2],
+        /// The `sigval` of a queued signal or a timer.
+        pub value: u64,
+        pub rest: [u64; 12],
+    }
+
+    /// A `struct sigevent`: how a timer tells of its expiration.
+    struct SigEvent {
+        pub value: u64,
+        pub signal: i32,
+        /// One of the `SIGEV_` constants.
+        pub notify: i32,
+        pub thread: i32,
+        pub padding: [i32; 11],
+    }
 }
 
 impl Action {
     pub(crate) const DEFAULT: Action = Action { handler: SIG_DFL, flags: 0, restorer: 0, mask: 0 };
 
-    pub(crate) fn from_words([handler, flags, restorer, mask]: [usize; 4]) -> Action {
-        Action { handler, flags, restorer, mask: mask as SignalSet }
-    }
-
-    pub(crate) fn to_words(self) -> [usize; 4] {
-        [self.handler, self.flags, self.restorer, self.mask as usize]
-    }
-
     /// Whether it has one of the `SA_` flags.
     pub(crate) fn has(self, flag: i32) -> bool {
-        self.flags & flag as u32 as usize != 0
+        self.flags & u64::from(flag as u32) != 0
+    }
+}
+
+impl SigInfo {
+    /// A signal that a process has sent. The code is `SI_USER` or `SI_TKILL`.
+    pub(crate) fn from_process(signal: i32, code: i32, process: i32) -> SigInfo {
+        SigInfo { signal, code, source: [process as u32, USER], ..SigInfo::new_zeroed() }
+    }
+
+    pub(crate) fn from_kernel(signal: i32) -> SigInfo {
+        SigInfo { signal, code: libc::SI_KERNEL, ..SigInfo::new_zeroed() }
+    }
+
+    pub(crate) fn from_timer(event: &SigEvent, timer: i32) -> SigInfo {
+        let SigEvent { signal, value, .. } = *event;
+        SigInfo { signal, code: libc::SI_TIMER, source: [timer as u32, 0], value, ..SigInfo::new_zeroed() }
+    }
+
+    pub(crate) fn from_fault(Fault { signal, code, address, .. }: Fault) -> SigInfo {
+        SigInfo { signal, code, source: [address as u32, (address >> 32) as u32], ..SigInfo::new_zeroed() }
+    }
+
+    /// As a `struct signalfd_siginfo`.
+    pub(crate) fn for_signalfd(&self) -> [u32; 32] {
+        const SENDER: usize = 3;
+        const TIMER: usize = 6;
+        const OVERRUN: usize = 8;
+        const INTEGER: usize = 11;
+        const POINTER: usize = 12;
+        let mut words = [0; 32];
+        words[..3].copy_from_slice(&[self.signal, self.errno, self.code].map(|field| field as u32));
+        if self.code == libc::SI_TIMER {
+            [words[TIMER], words[OVERRUN]] = self.source;
+        } else {
+            [words[SENDER], words[SENDER + 1]] = self.source;
+        }
+        words[INTEGER] = self.value as u32;
+        [words[POINTER], words[POINTER + 1]] = [self.value as u32, (self.value >> 32) as u32];
+        words
     }
 }
 
 /// The name of a signal in a failure, such as `SIGSEGV`.
 pub(crate) fn signal_name(signal: i32) -> String {
-    let names = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM";
-    names.split(' ').nth(signal as usize - 1).map_or_else(|| format!("signal-{signal}"), |name| format!("SIG{name}"))
+    names::SIGNAL.name_of(signal).map_or_else(|| format!("signal-{signal}"), str::to_owned)
 }

@@ -1,10 +1,11 @@
-//! `struct stat` and `struct statx`. The process owns all files, and all files are on one device.
+//! `struct stat`, `struct statx` and `struct statfs`. The process owns all files, and all files are on one device.
 
-use platform::loader::Plain;
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::devices::disk::Attributes;
+use zerocopy::FromZeros;
 
-use super::USER;
+use super::time::Timespec;
+use super::{USER, structures};
 
 /// The size of a block of the file system in bytes.
 pub(crate) const BLOCK: u64 = 4096;
@@ -18,58 +19,132 @@ const DEVICE: u32 = 1;
 /// The times of the disk are in nanoseconds.
 pub(crate) const SECOND: i64 = 1_000_000_000;
 
+structures! {
+    struct Stat {
+        device: u64,
+        inode: u64,
+        links: u64,
+        pub mode: u32,
+        user: u32,
+        group: u32,
+        padding: u32,
+        special_device: u64,
+        pub len: u64,
+        block_size: u64,
+        sectors: u64,
+        atime: Timespec,
+        mtime: Timespec,
+        ctime: Timespec,
+        unused: [u64; 3],
+    }
+
+    struct Statx {
+        mask: u32,
+        block_size: u32,
+        attributes: u64,
+        links: u32,
+        user: u32,
+        group: u32,
+        /// It has 16 bits, and 16 of padding follow.
+        pub mode: u32,
+        inode: u64,
+        pub len: u64,
+        sectors: u64,
+        attributes_mask: u64,
+        /// A `struct statx_timestamp` has the bytes of a `struct timespec`.
+        atime: Timespec,
+        btime: Timespec,
+        ctime: Timespec,
+        mtime: Timespec,
+        /// A major and a minor number each.
+        special_device: [u32; 2],
+        device: [u32; 2],
+        mount: u64,
+        direct_memory_alignment: u32,
+        direct_offset_alignment: u32,
+        unused: [u64; 12],
+    }
+
+    #[derive(Default)]
+    struct Statfs {
+        pub magic: u64,
+        pub block_size: u64,
+        pub blocks: u64,
+        pub free_blocks: u64,
+        pub available_blocks: u64,
+        pub inodes: u64,
+        pub free_inodes: u64,
+        pub id: u64,
+        pub longest_name: u64,
+        pub fragment_size: u64,
+        pub flags: u64,
+        pub unused: [u64; 4],
+    }
+}
+
 /// The inode number that a program sees. Programs take the number 0 for no file.
 pub(crate) fn inode_number(metadata: &Metadata) -> u64 {
     metadata.inode.wrapping_add(1)
 }
 
-pub(crate) fn stat(metadata: &Metadata) -> libc::stat {
-    let Attributes { mode, atime, mtime, ctime, .. } = metadata.attributes;
-    let mut stat = libc::stat::zeroed();
-    stat.st_dev = libc::makedev(0, DEVICE);
-    stat.st_ino = inode_number(metadata);
-    stat.st_mode = mode;
-    stat.st_nlink = metadata.links as _;
-    stat.st_uid = USER;
-    stat.st_gid = USER;
-    stat.st_size = metadata.len as i64;
-    stat.st_blksize = BLOCK as _;
-    stat.st_blocks = metadata.allocated.div_ceil(SECTOR) as i64;
-    (stat.st_atime, stat.st_atime_nsec) = split(atime);
-    (stat.st_mtime, stat.st_mtime_nsec) = split(mtime);
-    (stat.st_ctime, stat.st_ctime_nsec) = split(ctime);
-    stat
-}
-
-pub(crate) fn statx(metadata: &Metadata) -> libc::statx {
-    let Attributes { mode, atime, mtime, ctime, btime } = metadata.attributes;
-    let mut stat = libc::statx::zeroed();
-    stat.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME | libc::STATX_DIOALIGN;
-    stat.stx_dev_minor = DEVICE;
-    stat.stx_ino = inode_number(metadata);
-    stat.stx_mode = mode as u16;
-    stat.stx_nlink = metadata.links;
-    stat.stx_uid = USER;
-    stat.stx_gid = USER;
-    stat.stx_size = metadata.len;
-    stat.stx_blksize = BLOCK as u32;
-    stat.stx_blocks = metadata.allocated.div_ceil(SECTOR);
-    stat.stx_dio_mem_align = SECTOR as u32;
-    stat.stx_dio_offset_align = SECTOR as u32;
-    set_timestamp(&mut stat.stx_atime, atime);
-    set_timestamp(&mut stat.stx_mtime, mtime);
-    set_timestamp(&mut stat.stx_ctime, ctime);
-    set_timestamp(&mut stat.stx_btime, btime);
-    stat
-}
-
-fn set_timestamp(field: &mut libc::statx_timestamp, time: i64) {
-    let (seconds, nanos) = split(time);
-    field.tv_sec = seconds;
-    field.tv_nsec = nanos as u32;
+/// The major and the minor number of a character device, which are the two low bytes of its inode.
+fn special_device(metadata: &Metadata) -> [u32; 2] {
+    let [minor, major, ..] = metadata.inode.to_le_bytes();
+    if metadata.attributes.mode & libc::S_IFMT == libc::S_IFCHR { [major.into(), minor.into()] } else { [0, 0] }
 }
 
 /// A time of the disk in seconds and nanoseconds.
-fn split(time: i64) -> (i64, i64) {
-    (time.div_euclid(SECOND), time.rem_euclid(SECOND))
+fn split(time: i64) -> Timespec {
+    Timespec { seconds: time.div_euclid(SECOND), nanos: time.rem_euclid(SECOND) }
 }
+
+impl From<&Metadata> for Stat {
+    fn from(metadata: &Metadata) -> Stat {
+        let Attributes { mode, atime, mtime, ctime, .. } = metadata.attributes;
+        let [major, minor] = special_device(metadata);
+        Stat {
+            device: libc::makedev(0, DEVICE),
+            inode: inode_number(metadata),
+            links: metadata.links.into(),
+            mode,
+            user: USER,
+            group: USER,
+            special_device: libc::makedev(major, minor),
+            len: metadata.len,
+            block_size: BLOCK,
+            sectors: metadata.allocated.div_ceil(SECTOR),
+            atime: split(atime),
+            mtime: split(mtime),
+            ctime: split(ctime),
+            ..Stat::new_zeroed()
+        }
+    }
+}
+
+impl From<&Metadata> for Statx {
+    fn from(metadata: &Metadata) -> Statx {
+        let Attributes { mode, atime, mtime, ctime, btime } = metadata.attributes;
+        Statx {
+            mask: libc::STATX_BASIC_STATS | libc::STATX_BTIME | libc::STATX_DIOALIGN,
+            block_size: BLOCK as u32,
+            links: metadata.links,
+            user: USER,
+            group: USER,
+            mode,
+            inode: inode_number(metadata),
+            len: metadata.len,
+            sectors: metadata.allocated.div_ceil(SECTOR),
+            atime: split(atime),
+            btime: split(btime),
+            ctime: split(ctime),
+            mtime: split(mtime),
+            special_device: special_device(metadata),
+            device: [0, DEVICE],
+            direct_memory_alignment: SECTOR as u32,
+            direct_offset_alignment: SECTOR as u32,
+            ..Statx::new_zeroed()
+        }
+    }
+}
+
+const _: () = assert!(size_of::<Stat>() == 144 && size_of::<Statx>() == 256 && size_of::<Statfs>() == 120);

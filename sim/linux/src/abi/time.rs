@@ -1,35 +1,80 @@
-//! `struct timespec` and `struct timeval`. Each is two words: the seconds, and a fraction of a second.
+//! `struct timespec` and `struct timeval`, and the settings of timers, which consist of two of them.
 
 use std::time::Duration;
 
-use platform::loader::Memory;
-
 use super::errno::EINVAL;
-use super::{Result, require};
+use super::{Result, require, structures};
 
-/// The size of either structure in bytes. `struct itimerspec` and `struct itimerval` consist of two of them.
-pub(crate) const TIME_SIZE: usize = 16;
+/// The unit of `clock_t`: `AT_CLKTCK` is 100.
+pub(crate) const TICK: Duration = Duration::from_millis(10);
 
-/// A `struct timespec`.
-pub(crate) fn timespec(span: Duration) -> [u64; 2] {
-    [span.as_secs(), span.subsec_nanos().into()]
+structures! {
+    #[derive(Default)]
+    struct Timespec {
+        pub seconds: i64,
+        pub nanos: i64,
+    }
+
+    #[derive(Default)]
+    struct Timeval {
+        pub seconds: i64,
+        pub micros: i64,
+    }
+
+    /// The setting of a POSIX timer or a timerfd.
+    struct Itimerspec {
+        pub period: Timespec,
+        /// The first expiration. Zero disarms the timer.
+        pub value: Timespec,
+    }
+
+    /// The setting of an interval timer.
+    #[derive(Default)]
+    struct Itimerval {
+        pub period: Timeval,
+        pub value: Timeval,
+    }
 }
 
-/// A `struct timeval`.
-pub(crate) fn timeval(span: Duration) -> [u64; 2] {
-    [span.as_secs(), span.subsec_micros().into()]
+/// Linux keeps times in 63 bits of nanoseconds, and takes any later one for the end of time.
+fn saturated(seconds: i64, nanos: i64) -> Duration {
+    Duration::new(seconds as u64, nanos as u32).min(Duration::from_nanos(i64::MAX as u64))
 }
 
-/// Reads a `struct timespec`.
-pub(crate) fn read_timespec(memory: Memory, address: usize) -> Result<Duration> {
-    let [seconds, nanos]: [i64; 2] = memory.read(address)?;
-    require(seconds >= 0 && (0..1_000_000_000).contains(&nanos), EINVAL)?;
-    Ok(Duration::new(seconds as u64, nanos as u32))
+impl Timespec {
+    /// Fails unless both fields are in their ranges.
+    pub(crate) fn duration(self) -> Result<Duration> {
+        require(self.seconds >= 0 && (0..1_000_000_000).contains(&self.nanos), EINVAL)?;
+        Ok(saturated(self.seconds, self.nanos))
+    }
 }
 
-/// Reads a `struct timeval`. Its microseconds may exceed a second.
-pub(crate) fn read_timeval(memory: Memory, address: usize) -> Result<Duration> {
-    let [seconds, micros]: [i64; 2] = memory.read(address)?;
-    require(seconds >= 0 && micros >= 0, EINVAL)?;
-    Ok(Duration::from_secs(seconds as u64).saturating_add(Duration::from_micros(micros as u64)))
+impl Timeval {
+    /// Fails unless both fields are in their ranges.
+    pub(crate) fn duration(self) -> Result<Duration> {
+        require(self.seconds >= 0 && (0..1_000_000).contains(&self.micros), EINVAL)?;
+        Ok(saturated(self.seconds, self.micros * 1000))
+    }
+
+    /// The same time with less than a second of microseconds, as select(2) reads it.
+    pub(crate) fn carried(self) -> Timeval {
+        Timeval { seconds: self.seconds.saturating_add(self.micros / 1_000_000), micros: self.micros % 1_000_000 }
+    }
+}
+
+impl From<Duration> for Timespec {
+    fn from(span: Duration) -> Timespec {
+        Timespec { seconds: span.as_secs() as i64, nanos: span.subsec_nanos().into() }
+    }
+}
+
+impl From<Duration> for Timeval {
+    fn from(span: Duration) -> Timeval {
+        Timeval { seconds: span.as_secs() as i64, micros: span.subsec_micros().into() }
+    }
+}
+
+/// A time as a `clock_t`.
+pub(crate) fn ticks(span: Duration) -> u64 {
+    (span.as_nanos() / TICK.as_nanos()) as u64
 }

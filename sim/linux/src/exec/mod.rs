@@ -3,8 +3,10 @@
 //! | file | contents |
 //! |---|---|
 //! | `run` | the loop that resumes a thread and handles its traps |
+//! | `polling` | tells a thread that polls from one that computes |
 //! | `slices` | the time slices of a thread, and the virtual time that they take |
 
+mod polling;
 mod run;
 mod slices;
 
@@ -18,10 +20,9 @@ use seedbed_core::devices::disk::Follow;
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world::{self, Passthrough, fatal};
 
-use crate::abi;
+use crate::abi::{self, Fd, USER};
 use crate::fd::Object;
 use crate::fd::console::{Output, StdoutUse};
-use crate::fd::directory::Directory;
 use crate::fd::pipe::PipeEnd;
 use crate::machine::files::{self, Root};
 use crate::paths;
@@ -61,13 +62,23 @@ fn open_file(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
 pub(crate) fn spawn(spawn: Spawn) -> Result<Rc<Process>, LoadError> {
     let _passthrough = Passthrough::begin();
     let Binary { executable, linker } = Binary::open(&spawn.root, &spawn.path)?;
-    let args: Vec<String> = [&spawn.name].into_iter().chain(&spawn.args).cloned().collect();
+    for (folder, _) in &spawn.mounts {
+        let missing = |error| format!("cannot mount `{}`: {error}; correct the path", folder.display());
+        files::open(&spawn.root, folder).map_err(|error| LoadError::Machine(missing(error)))?;
+    }
+    let args = paths::command_line(&spawn);
     let id = next_id();
     let mut space = new_address_space()?;
     let mut bytes = random_words(id, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
     let random = std::array::from_fn(|_| bytes.next().expect("the stream has three more words"));
-    let context =
-        space.exec(&Exec { executable: &executable, linker: linker.as_ref(), args: &args, env: &spawn.env, random })?;
+    let context = space.exec(&Exec {
+        executable: &executable,
+        linker: linker.as_ref(),
+        args: &args,
+        env: &spawn.env,
+        user: USER,
+        random,
+    })?;
     let memory = space.memory().with_unprotect(make_dirty);
 
     let process = Process::new(id, spawn, space);
@@ -91,13 +102,12 @@ fn make_dirty(address: usize, len: usize) -> bool {
     Thread::running().is_some_and(|thread| thread.process.memory.make_dirty(address, len))
 }
 
-fn enter_directory(main: &Thread, path: &str) -> abi::Result {
-    let dir = paths::walk(main, libc::AT_FDCWD, path, Follow::Always)?.complete()?.directory()?;
-    paths::enter(main, Directory::on_disk(dir))
+fn enter_directory(main: &Thread, path: &str) -> abi::Result<()> {
+    paths::enter(main, paths::resolve(main, Fd::CWD, path, Follow::Always)?.directory()?)
 }
 
-fn open_standard_streams(process: &Process) -> abi::Result {
-    let [reader, writer] = PipeEnd::pipe();
+fn open_standard_streams(process: &Process) -> abi::Result<Fd> {
+    let [reader, writer] = PipeEnd::pair();
     process.input.replace(Some(writer));
     process.install(Object::stream(reader), libc::O_RDONLY)?;
 

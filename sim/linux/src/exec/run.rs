@@ -5,22 +5,23 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
-use platform::loader::{Counters, Trap};
+use platform::loader::{Counters, Fault, Trap};
 use seedbed_core::api::task;
 use seedbed_core::kernel::{CALL_STEPS, Slice};
 use seedbed_core::trace::Kind;
 use seedbed_core::trace::digest::Tag;
-use seedbed_core::world;
+use seedbed_core::world::{self, fatal};
 
-use super::slices::Burst;
-use crate::abi::errno::REFUSED;
+use super::polling::CallEffect;
+use super::slices::Slices;
+use crate::abi::errno::{ENOSYS, REFUSED};
 use crate::abi::{Result, Sysno};
-use crate::machine::declined;
+use crate::machine::declined::decline;
 use crate::monitor::failures;
 use crate::process::Thread;
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::signals::FatalSignal;
-use crate::syscalls::dispatch;
+use crate::syscalls::{describe, dispatch};
 
 /// Starts a thread, as a task of the running node.
 pub(super) fn start(thread: &Rc<Thread>) {
@@ -43,16 +44,19 @@ async fn run_visibly(thread: Rc<Thread>) {
 async fn run(thread: &Thread) {
     let (task, memory) = (&thread.task, &thread.process.memory);
     task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
-    let mut burst = Burst::default();
-    let mut slice = burst.begin_slice(thread);
+    let mut slices = Slices::default();
+    slices.begin(thread);
     while !task.has_exited() {
-        // A call that a signal has interrupted is made again, without a return to the program.
-        let trap = if thread.signals.is_interrupted.get() { Trap::Call } else { resume(thread, &mut burst) };
+        survive(thread, thread.deliver_signals());
+        if task.has_exited() {
+            break;
+        }
+        let trap = resume(thread, &mut slices);
         world::progress::step();
 
         // The first store to a clean page of a shared mapping faults, and is repeated once the page is dirty.
         let is_page_fault =
-            matches!(trap, Trap::Signal { number: libc::SIGSEGV, address } if memory.make_dirty(address, 1));
+            matches!(trap, Trap::Signal(Fault { signal: libc::SIGSEGV, address, .. }) if memory.make_dirty(address, 1));
         // That instruction may need several pages at once, so they stay dirty until the next other trap.
         let allowed_dirty = if is_page_fault { MAX_DIRTY } else { 0 };
         if memory.dirty_pages() > allowed_dirty {
@@ -63,30 +67,36 @@ async fn run(thread: &Thread) {
         }
 
         match trap {
-            Trap::Call => answer(thread, &mut burst).await,
+            Trap::Call => answer(thread, &mut slices).await,
             Trap::Preempt => {}
             Trap::Counter => {
                 let reading = thread.time_stamp_counter();
                 thread.context().set_counter(thread.memory, reading);
-                burst.spend(thread, if thread.is_in_linker() { 0 } else { CALL_STEPS });
+                slices.spend(thread, if thread.is_in_linker() { 0 } else { CALL_STEPS });
             }
-            Trap::Signal { number, address } => failures::fail_signaled(thread, number, address),
+            Trap::Signal(fault) if Some(fault.signal) == fatal::hang_signal() => failures::exit_hanging(thread),
+            Trap::Signal(fault) => {
+                survive(thread, thread.deliver_fault(fault));
+                slices.spend(thread, CALL_STEPS);
+            }
         }
         if thread.cpu.budget.get() <= 0 && !task.has_exited() {
-            burst.end_slice(thread, slice).await;
-            slice = burst.begin_slice(thread);
+            slices.renew(thread).await;
         }
-        while thread.has_signal() && !task.has_exited() {
-            if let Err(FatalSignal(signal)) = thread.deliver_signal() {
-                failures::fail_signaled(thread, signal, 0);
-            }
-        }
+    }
+}
+
+/// Fails the node if a signal was fatal.
+#[inline(always)]
+fn survive(thread: &Thread, outcome: std::result::Result<(), Box<FatalSignal>>) {
+    if let Err(signal) = outcome {
+        failures::fail_signaled(thread, *signal);
     }
 }
 
 /// Runs the program's code until it traps.
 #[inline(always)]
-fn resume(thread: &Thread, burst: &mut Burst) -> Trap {
+fn resume(thread: &Thread, slices: &mut Slices) -> Trap {
     let process = &thread.process;
     let space = process.memory.space().expect("a process ends after its threads");
     let mut context = thread.context();
@@ -96,7 +106,7 @@ fn resume(thread: &Thread, burst: &mut Burst) -> Trap {
     process.clocks.set_last_reading(counters.clock);
     thread.call.is_in_linker.set(space.linker().contains(&context.instruction()));
     // The program can write to its counters, so their values are not trusted.
-    burst.spend(thread, budget.saturating_sub(counters.budget).clamp(0, Slice::LONGEST.steps.into()) as u32);
+    slices.spend(thread, budget.saturating_sub(counters.budget).clamp(0, Slice::LONGEST.steps.into()) as u32);
     trap
 }
 
@@ -108,24 +118,16 @@ async fn save_stores(thread: &Thread) {
 
 /// Answers the system call that the thread has made.
 #[inline(always)]
-async fn answer(thread: &Thread, burst: &mut Burst) {
+async fn answer(thread: &Thread, slices: &mut Slices) {
     let (number, args) = thread.context().call();
-    let call = Sysno::new(number);
-    // This call replaces all registers, so it has no result.
-    if call == Some(Sysno::rt_sigreturn) {
-        if let Err(FatalSignal(signal)) = thread.leave_handler() {
-            failures::fail_signaled(thread, signal, 0);
-        }
-        return;
-    }
-    thread.call.number.set(call);
-    let Some(call) = call else {
-        let why = "Linux has no call of this number, or it is newer than the simulator";
-        return failures::fail_refused(thread, number, why);
+    let Some(call) = Sysno::new(number) else {
+        thread.finish_call(Err(decline(format_args!("the system call {number}"), ENOSYS)));
+        return slices.spend(thread, CALL_STEPS);
     };
+    thread.call.number.set(Some(call));
     let result = dispatch(thread, call, args).await;
     if result == Err(REFUSED) {
-        return failures::fail_refused(thread, number, &thread.call.refusal.take());
+        return failures::fail_refused(thread, call, &thread.call.refusal.take());
     }
     if let Some(child) = thread.call.child.take() {
         start(&child);
@@ -140,23 +142,22 @@ async fn answer(thread: &Thread, burst: &mut Burst) {
         return thread.call.number.set(None);
     }
 
-    let next = record(thread, call, args, result, burst);
+    let next = record(thread, call, args, result, slices);
     thread.call.number.set(None);
-    burst.spend(thread, CALL_STEPS);
-    if call == Sysno::sched_yield {
-        burst.spend_on_yield();
+    thread.call.has_deadline.set(false);
+    if next == AfterCall::Crashed {
+        return pending().await;
     }
-    match next {
-        AfterCall::Continue => {}
-        AfterCall::Yield => {
-            task::yield_now().await;
-            burst.resume();
-        }
-        AfterCall::Crashed => pending().await,
+    // Another thread must not take the signal that has interrupted this call.
+    survive(thread, thread.deliver_signals());
+    if next == AfterCall::Yield && !thread.task.has_exited() {
+        task::yield_now().await;
+        slices.resume();
     }
 }
 
 /// How a thread goes on after a system call.
+#[derive(PartialEq, Eq)]
 enum AfterCall {
     Continue,
     /// A task with a higher priority is ready, or something that the call has sent on loopback must arrive first.
@@ -165,16 +166,17 @@ enum AfterCall {
     Crashed,
 }
 
-/// Adds a call to the digest, the trace and the declined calls.
+/// Adds a call to the digest and the trace, and charges it to the thread.
 #[inline(always)]
-fn record(thread: &Thread, call: Sysno, args: [usize; 6], result: Result, burst: &mut Burst) -> AfterCall {
-    if let Err(error) = result {
-        declined::note_error(call, args, error);
-    }
+fn record(thread: &Thread, call: Sysno, args: [usize; 6], result: Result, slices: &mut Slices) -> AfterCall {
     world::with(|world| {
-        burst.restart_after_wait(world.kernel.polls);
-        world.kernel.hash(Tag::Syscall, call.id() as u64, result.unwrap_or_else(|error| !error.0 as usize) as u64);
-        world.record(world.kernel.here(), Kind::Syscall, |_| describe(thread, call, args, result));
+        slices.spend_on_call(thread, CallEffect::of(call, result), world.kernel.polls);
+        // The register that a handler's return restores may have any value of the program, also an uninitialised one.
+        let value = if call == Sysno::rt_sigreturn { 0 } else { result.unwrap_or_else(|error| !error.0 as usize) };
+        world.kernel.hash(Tag::Syscall, call.id() as u64, value as u64);
+        world.record(world.kernel.here(), Kind::Syscall, |_| {
+            format!("thread {} {}", thread.id, describe(thread.memory, call, args, result))
+        });
         let has_sent = std::mem::take(&mut world.net.has_looped_back);
         if !world.kernel.current.alive {
             AfterCall::Crashed
@@ -184,16 +186,4 @@ fn record(thread: &Thread, call: Sysno, args: [usize; 6], result: Result, burst:
             AfterCall::Continue
         }
     })
-}
-
-/// A line of trace, such as `thread 101 read(0x3, 0x300000a01000, 0x2000) = 5`.
-#[cold]
-fn describe(thread: &Thread, call: Sysno, [a, b, c, ..]: [usize; 6], result: Result) -> String {
-    let result = match result {
-        // So large a number is an address.
-        Ok(value) if value >= 1 << 32 => format!("{value:#x}"),
-        Ok(value) => value.to_string(),
-        Err(error) => error.to_string(),
-    };
-    format!("thread {} {call}({a:#x}, {b:#x}, {c:#x}) = {result}", thread.id)
 }

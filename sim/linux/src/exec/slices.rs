@@ -3,57 +3,105 @@
 //! A thread runs in steps: a counted atomic is one, and a system call is `CALL_STEPS`. The scheduler grants it a slice
 //! of steps. At the end of the slice the thread sleeps for the time that the steps took, so other threads run meanwhile
 //! as on other processors, and a loop on a flag or on the clock ends.
+//!
+//! Such a loop must not cost as much real time as it lets pass. So time passes faster for a thread that does not wait:
+//!
+//! | the thread | effect |
+//! |---|---|
+//! | [polls](super::polling), as a probe has shown | It sleeps between two probes, for up to a millisecond. |
+//! | makes mostly calls that find nothing | Each of them takes longer than the last, up to 128 µs. |
+//! | has run for more than a second | Its steps take longer, up to 16 times. |
 
 use std::time::Duration;
 
 use seedbed_core::api::time;
 use seedbed_core::base::Time;
-use seedbed_core::kernel::Slice;
+use seedbed_core::kernel::{CALL_STEPS, Slice};
 use seedbed_core::trace::Kind;
 use seedbed_core::world;
 
+use super::polling::{CallEffect, Probe, Verdict};
 use crate::monitor::{backtraces, failures};
-use crate::process::clocks::cpu_time;
 use crate::process::{Thread, random_words};
+use crate::time::cpu_time;
 
 /// The slices of a thread that does not wait double after each this many, up to [`Slice::LONGEST`].
 const SLICES_TO_DOUBLE: u32 = 32;
 
-/// The most steps that are added to one sched_yield(2).
-const MAX_YIELD_STEPS: u32 = 4096;
+/// This many failed polls take no longer than other calls. Each further one takes a step more, up to the second number.
+const FREE_POLLS: u32 = 256;
+const MAX_POLL_STEPS: u32 = 4096;
+
+/// A call with an effect makes up for this many failed polls.
+const POLLS_PER_PROGRESS: u32 = 4;
+
+/// The steps without progress after which a thread is probed: a millisecond, and less if it is known to poll.
+const PROBE_AFTER: u64 = Slice::LONGEST.steps as u64;
+const PROBE_POLLER_AFTER: u64 = 256;
+
+/// The sleep of a polling thread is this fraction of the time for which it has polled, within these bounds in steps.
+const SLEEP_DIVISOR: u64 = 16;
+const SLEEP_STEPS: std::ops::RangeInclusive<u64> = 1024..=Slice::LONGEST.steps as u64;
+
+const MAX_SLOWDOWN: u64 = 16;
 
 /// What a thread has done since it last waited.
 #[derive(Default)]
-pub(super) struct Burst {
-    /// The number of polls of the kernel when the thread was last seen running. If that has changed, it has waited.
-    polls: u64,
+struct Burst {
     /// The steps whose time has not passed yet.
     steps: u64,
     slices: u32,
     time: Duration,
+    /// The steps since its last progress or probe.
+    idle_steps: u64,
+    /// How long it has spun since the process last made progress, and the count of that progress.
+    stuck: Duration,
+    progress: u64,
 }
 
-impl Burst {
+/// Decides how long a thread runs, and how much time that takes.
+#[derive(Default)]
+pub(super) struct Slices {
+    /// The number of polls of the kernel when the thread was last seen running. If that has changed, it has waited.
+    polls: u64,
+    /// How long it stays off the processor after the current slice, in nanoseconds.
+    stall: u64,
+    burst: Burst,
+    /// These two only fade when the thread waits, since a poller also waits for a lock or the disk now and then.
+    failed_polls: u32,
+    polled_steps: u64,
+    probe: Probe,
+}
+
+impl Slices {
     /// Charges steps to the thread and its process.
     #[inline(always)]
     pub(super) fn spend(&mut self, thread: &Thread, steps: u32) {
         thread.cpu.budget.update(|budget| budget - i64::from(steps));
-        thread.cpu.steps.update(|sum| sum + u64::from(steps));
-        thread.process.clocks.steps.update(|sum| sum + u64::from(steps));
-        self.steps += u64::from(steps);
+        charge(thread, steps.into());
+        self.burst.steps += u64::from(steps);
+        self.burst.idle_steps += u64::from(steps);
     }
 
-    /// Lets each further yield take longer. A loop of yields must not take millions of polls to let a second pass.
-    pub(super) fn spend_on_yield(&mut self) {
-        self.steps += u64::from(self.slices.min(MAX_YIELD_STEPS));
-    }
-
-    /// Begins a new burst if the thread has waited in a call. `polls` is the kernel's number of polls.
+    /// Charges a system call. `polls` is the kernel's number of polls after it.
     #[inline(always)]
-    pub(super) fn restart_after_wait(&mut self, polls: u64) {
-        if polls != self.polls {
-            *self = Burst { polls, ..Burst::default() };
+    pub(super) fn spend_on_call(&mut self, thread: &Thread, effect: CallEffect, polls: u64) {
+        let has_waited = polls != self.polls;
+        if has_waited {
+            (self.polls, self.burst) = (polls, Burst::default());
+            (self.failed_polls, self.polled_steps) = (self.failed_polls / 2, self.polled_steps / 2);
         }
+        if has_waited || effect == CallEffect::Progress {
+            thread.process.progress.update(|progress| progress + 1);
+            self.failed_polls = self.failed_polls.saturating_sub(POLLS_PER_PROGRESS);
+            self.burst.idle_steps = 0;
+            thread.cpu.is_probed.set(false);
+            thread.cpu.is_polling.set(false);
+        } else if effect == CallEffect::FailedPoll && !thread.cpu.is_probed.get() {
+            self.failed_polls = (self.failed_polls + 1).min(FREE_POLLS + MAX_POLL_STEPS);
+            self.spend(thread, self.failed_polls.saturating_sub(FREE_POLLS));
+        }
+        self.spend(thread, CALL_STEPS);
     }
 
     /// Continues the burst after other tasks have run, although the thread has not waited for anything.
@@ -62,40 +110,102 @@ impl Burst {
     }
 
     /// Gives the thread its next slice.
-    pub(super) fn begin_slice(&mut self, thread: &Thread) -> Slice {
+    pub(super) fn begin(&mut self, thread: &Thread) {
+        self.resume();
+        let patience = if self.polled_steps > 0 { PROBE_POLLER_AFTER } else { PROBE_AFTER };
+        if thread.cpu.is_polling.get() || self.burst.idle_steps >= patience {
+            self.probe.restart(random_word(thread));
+            self.stall = 0;
+            thread.cpu.is_probed.set(true);
+            return thread.cpu.budget.set(1);
+        }
         let is_alone = thread.process.thread_count() == 1;
         let slice = if is_alone { Slice::LONGEST } else { world::with(|world| world.kernel.next_slice()) };
-        let doublings = (self.slices / SLICES_TO_DOUBLE).min(31);
-        let steps = (u64::from(slice.steps) << doublings).min(Slice::LONGEST.steps.into());
+        let doublings = (self.burst.slices / SLICES_TO_DOUBLE).min(31);
+        let steps = (u64::from(slice.steps) << doublings).min(patience);
         // Doubled slices are even. They would always end a loop at one place, and starve the waiters for a lock there.
         // So the slice of a thread that spins is one step shorter half of the time.
-        let spins = !is_alone && doublings > 0 && self.time >= Duration::from_millis(1);
+        let spins = !is_alone && doublings > 0 && self.burst.time >= Duration::from_millis(1);
         let is_shortened = spins && toss_coin(thread);
         thread.cpu.budget.set(steps as i64 - i64::from(is_shortened));
-        self.resume();
-        slice
+        self.stall = slice.stall;
+    }
+
+    /// Goes on after the thread has spent its budget: with the next step of a probe, or else after a sleep.
+    pub(super) async fn renew(&mut self, thread: &Thread) {
+        if thread.cpu.is_probed.get() {
+            let Some(verdict) = self.probe.observe(thread) else { return thread.cpu.budget.set(1) };
+            self.end_probe(thread, verdict);
+        }
+        self.sleep(thread).await;
+        self.begin(thread);
+    }
+
+    fn end_probe(&mut self, thread: &Thread, verdict: Verdict) {
+        thread.cpu.is_probed.set(false);
+        thread.cpu.is_polling.set(verdict == Verdict::Polls);
+        self.burst.idle_steps = 0;
+        if verdict == Verdict::Computes {
+            self.polled_steps /= 16;
+            return;
+        }
+        let steps = (self.polled_steps / SLEEP_DIVISOR).clamp(*SLEEP_STEPS.start(), *SLEEP_STEPS.end());
+        // The jitter keeps pollers from falling into step with a timer.
+        let steps = steps - random_word(thread) % (steps / 4);
+        self.polled_steps = (self.polled_steps + steps).min(4 * SLEEP_DIVISOR * SLEEP_STEPS.end());
+        self.burst.steps += steps;
+        charge(thread, steps);
     }
 
     /// Ends a slice, and sleeps for the time that its steps took.
-    pub(super) async fn end_slice(&mut self, thread: &Thread, slice: Slice) {
-        let process = &thread.process;
-        let steps = std::mem::take(&mut self.steps);
-        self.slices += 1;
-        self.time += cpu_time(steps);
-        if self.time > process.program.livelock {
-            return failures::fail_livelock(thread, process.program.livelock);
+    async fn sleep(&mut self, thread: &Thread) {
+        let (process, is_polling) = (&thread.process, thread.cpu.is_polling.get());
+        let steps = std::mem::take(&mut self.burst.steps);
+        self.burst.slices = self.burst.slices.saturating_add(1);
+        if let Some(limit) = process.program.livelock
+            && self.is_stuck_for(thread, cpu_time(steps), limit)
+        {
+            return failures::fail_livelock(thread, limit);
         }
-        let away = world::with(|world| world.kernel.time_of_steps(steps)).saturating_add(slice.stall);
+        process.tick();
+
+        let is_slowed_down =
+            !is_polling && self.failed_polls <= FREE_POLLS && process.progress.get() == self.burst.progress;
+        let slowdown = if is_slowed_down { self.burst.time.as_secs().clamp(1, MAX_SLOWDOWN) } else { 1 };
+        self.burst.progress = process.progress.get();
+        self.burst.time += cpu_time(if is_polling { 0 } else { steps * slowdown });
+        let away = world::with(|world| world.kernel.time_of_steps(steps * slowdown)).saturating_add(self.stall);
         let steps_before = process.clocks.steps.get();
         time::sleep(Duration::from_nanos(away)).await;
         let have_others_run = process.clocks.steps.get() != steps_before;
-        if have_others_run && world::with(|world| world.kernel.shows(Kind::Preempt)) {
+        if have_others_run && !is_polling && world::with(|world| world.kernel.shows(Kind::Preempt)) {
             backtraces::record_preemption(thread, Time::from_nanos(away));
         }
     }
+
+    /// Adds the time of a slice. Returns whether the process has now gone without progress for longer than a limit.
+    fn is_stuck_for(&mut self, thread: &Thread, slice: Duration, limit: Duration) -> bool {
+        let process = &thread.process;
+        self.burst.stuck = if process.progress.get() == self.burst.progress { self.burst.stuck + slice } else { slice };
+        let waits_for_timer = |other: &Thread| other.call.number.get().is_some() && other.call.has_deadline.get();
+        self.burst.stuck > limit
+            && !process.timers.any_is_running()
+            && !process.threads().iter().any(|other| waits_for_timer(other))
+    }
 }
 
-/// A random bit from the far end of the thread's stream, so that the program's own draws stay as they are.
+/// Adds steps to the processor time of a thread and its process.
+#[inline(always)]
+fn charge(thread: &Thread, steps: u64) {
+    thread.cpu.steps.update(|sum| sum + steps);
+    thread.process.clocks.steps.update(|sum| sum + steps);
+}
+
+/// A random word from the far end of the thread's stream, so that the program's own draws stay as they are.
+fn random_word(thread: &Thread) -> u64 {
+    random_words(thread.id, !thread.cpu.steps.get()).next().expect("the stream has a last word")
+}
+
 fn toss_coin(thread: &Thread) -> bool {
-    random_words(thread.id, !thread.cpu.steps.get()).next().is_some_and(|word| word % 2 == 1)
+    random_word(thread) % 2 == 1
 }

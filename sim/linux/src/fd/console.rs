@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::net::SocketAddrV4;
 use std::rc::Rc;
 
 use seedbed_core::base::wait_queue::{Events, IN, OUT, WaitQueue};
@@ -11,8 +10,9 @@ use seedbed_core::trace::digest::{Tag, hash_bytes};
 use seedbed_core::trace::{Kind, OutputStream, Payload};
 use seedbed_core::world;
 
-use super::stream::{CallingThread, Stream, announce};
+use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce};
 use crate::abi::Result;
+use crate::machine::declined;
 
 /// The number of lines that a failure shows.
 const TAIL: usize = 12;
@@ -120,6 +120,7 @@ impl Console {
             self.unread.borrow_mut().push_back(line.to_string());
             announce(&self.changed, IN);
         }
+        declined::note_early_date(&line);
         self.add_to_tail(&line);
         self.tell_watcher(&line, stream);
     }
@@ -149,14 +150,25 @@ pub(crate) fn printable(line: &str) -> String {
 }
 
 /// Standard output or standard error: a pipe or a terminal whose reader never falls behind.
+#[derive(Clone)]
 pub(crate) struct Output {
     pub console: Rc<Console>,
     pub stream: OutputStream,
     pub is_terminal: bool,
 }
 
+impl Pollable for Output {
+    fn events(&self) -> Events {
+        OUT
+    }
+}
+
 impl Stream for Output {
-    fn write(&self, thread: &dyn CallingThread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+    fn kind(&self) -> StreamKind {
+        if self.is_terminal { StreamKind::Terminal } else { StreamKind::Pipe }
+    }
+
+    fn write(&self, thread: &dyn CallingThread, bytes: &[u8]) -> Result {
         let print = || self.console.print(self.stream, bytes);
         // No panic is reported among messages.
         if self.console.has_messages(self.stream) {
@@ -165,17 +177,5 @@ impl Stream for Output {
             thread.print(bytes, &print)
         }
         Ok(bytes.len())
-    }
-
-    fn events(&self) -> Events {
-        OUT
-    }
-
-    fn file_type(&self) -> u32 {
-        if self.is_terminal { libc::S_IFCHR } else { libc::S_IFIFO }
-    }
-
-    fn is_terminal(&self) -> bool {
-        self.is_terminal
     }
 }

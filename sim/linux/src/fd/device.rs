@@ -1,46 +1,53 @@
 //! Character devices.
 
-use std::iter::{empty, repeat_n};
-use std::net::SocketAddrV4;
-
-use seedbed_core::api::net::socket::Received;
-
-use super::stream::{CallingThread, Stream, received};
+use super::stream::{CallingThread, Pollable, Stream, StreamKind};
 use crate::abi::Result;
+use crate::abi::errno::ENOSPC;
 
 /// The most that one read of a device returns.
 const MAX_READ: usize = 32 << 20;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Device {
     Null,
     Zero,
+    Full,
     Random,
+    Urandom,
     /// The file of Antithesis' SDK.
     Assertions,
 }
 
+impl Pollable for Device {}
+
 impl Stream for Device {
-    fn read(&self, thread: &dyn CallingThread, limit: usize, _: bool, into: &mut Vec<u8>) -> Result<Received> {
+    /// The numbers are those of Linux's `devices.txt`, where 240 is for local use.
+    fn kind(&self) -> StreamKind {
         match self {
-            Device::Null | Device::Assertions => received(empty(), into),
-            Device::Zero => received(repeat_n(0, limit.min(MAX_READ)), into),
-            Device::Random => {
-                let len = limit.min(MAX_READ);
-                thread.append_random(len, into);
-                Ok(Received { from: None, len })
-            }
+            Device::Null => StreamKind::Device(1, 3),
+            Device::Zero => StreamKind::Device(1, 5),
+            Device::Full => StreamKind::Device(1, 7),
+            Device::Random => StreamKind::Device(1, 8),
+            Device::Urandom => StreamKind::Device(1, 9),
+            Device::Assertions => StreamKind::Device(240, 0),
         }
     }
 
-    fn write(&self, thread: &dyn CallingThread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
-        if let Device::Assertions = self {
-            thread.write_assertions(bytes);
+    fn read(&self, thread: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+        match self {
+            Device::Null | Device::Assertions => {}
+            Device::Zero | Device::Full => into.resize(into.len() + limit.min(MAX_READ), 0),
+            Device::Random | Device::Urandom => thread.append_random(limit.min(MAX_READ), into),
+        }
+        Ok(())
+    }
+
+    fn write(&self, thread: &dyn CallingThread, bytes: &[u8]) -> Result {
+        match self {
+            Device::Full => return Err(ENOSPC),
+            Device::Assertions => thread.write_assertions(bytes),
+            Device::Null | Device::Zero | Device::Random | Device::Urandom => {}
         }
         Ok(bytes.len())
-    }
-
-    fn file_type(&self) -> u32 {
-        libc::S_IFCHR
     }
 }

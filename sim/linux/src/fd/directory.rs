@@ -1,21 +1,19 @@
 //! Open directories. A descriptor stands for the directory itself, wherever that is moved.
 
 use std::cell::RefCell;
-use std::path::PathBuf;
 
 use seedbed_core::api::fs::{Metadata, names};
 use seedbed_core::devices::disk::{DirNo, Entry, ROOT};
 use seedbed_core::world;
 
-use super::metadata;
 use crate::abi::Result;
 use crate::abi::errno::ENOENT;
 
 #[derive(Clone)]
 pub(crate) enum Place {
     Disk(DirNo),
-    /// A directory of the machine, and the path by which the process knows it.
-    Mounted(PathBuf, String),
+    /// A directory that lies over the disk, by its path.
+    Over(String, Metadata),
 }
 
 #[derive(Clone)]
@@ -45,15 +43,15 @@ impl Directory {
         Directory { place: Place::Disk(number), entries: RefCell::default() }
     }
 
-    pub(crate) fn mounted(real: PathBuf, path: String) -> Directory {
-        Directory { place: Place::Mounted(real, path), ..Directory::default() }
+    pub(crate) fn over_disk(path: String, metadata: Metadata) -> Directory {
+        Directory { place: Place::Over(path, metadata), ..Directory::default() }
     }
 
     /// The path that it has now, without the first `/`; `ENOENT` once it is removed.
     pub(crate) fn path(&self) -> Result<String> {
         match &self.place {
             Place::Disk(number) => world::with(|world| world.disk().namespace().path_of(*number)).ok_or(ENOENT),
-            Place::Mounted(_, path) => Ok(path.clone()),
+            Place::Over(path, _) => Ok(path.clone()),
         }
     }
 
@@ -68,8 +66,10 @@ impl Directory {
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
-        let on_disk = |dir| world::with(|world| world.disk().namespace().metadata(&Entry::Dir(dir)));
-        self.number().map_or_else(metadata::of_mounted_directory, on_disk)
+        match self.place {
+            Place::Disk(dir) => world::with(|world| world.disk().namespace().metadata(&Entry::Dir(dir))),
+            Place::Over(_, metadata) => metadata,
+        }
     }
 
     pub(crate) async fn sync(&self) -> Result<()> {

@@ -4,28 +4,35 @@
 //! that hold then. A level-triggered item goes back to the end of the list.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 use std::task::Waker;
 
-use libc::{EPOLLET, EPOLLONESHOT, epoll_event};
+use libc::{EPOLLET, EPOLLEXCLUSIVE, EPOLLONESHOT};
 use platform::loader::Memory;
-use seedbed_core::base::wait_queue::{ERR, Events, HUP, IN, WaitQueue, Watcher};
+use seedbed_core::base::wait_queue::{ERR, Events, HUP, IN, OUT, WaitQueue, Watcher};
 
 use super::OpenFile;
-use super::stream::{Stream, with_aliases};
+use super::stream::{Pollable, Stream, StreamKind, with_aliases};
 use crate::abi::errno::*;
-use crate::abi::{Result, require};
+use crate::abi::types::EpollEvent;
+use crate::abi::{Fd, Ptr, Result, require};
+
+/// The longest chain of instances that watch each other: Linux's `EP_MAX_NESTS`.
+const MAX_DEPTH: usize = 4;
+
+/// An item is identified by the number of its descriptor together with its open file. The order of these keys depends
+/// on addresses of the simulator, so no result may depend on it.
+type Key = (Fd, *const OpenFile);
 
 /// The interest in one descriptor.
 struct Item {
     epoll: Weak<Epoll>,
-    number: i32,
     /// The item ends when the last descriptor of the file is closed.
     file: Weak<OpenFile>,
-    /// The events and the flags; 0 after a one-shot item was reported.
+    /// The events and the flags; 0 after a one-shot item was reported, and after its deletion.
     wanted: Cell<Events>,
-    data: Cell<u64>,
+    data: Cell<[u8; 8]>,
     is_listed: Cell<bool>,
 }
 
@@ -35,7 +42,7 @@ impl Item {
     }
 
     /// Sets the interest, and lists the item if its file has some of the events already.
-    fn set(self: Rc<Self>, epoll_event { events, u64: data }: epoll_event) {
+    fn set(self: Rc<Self>, EpollEvent { events, data }: EpollEvent) {
         self.wanted.set(events | ERR | HUP);
         self.data.set(data);
         let events = self.events();
@@ -59,12 +66,20 @@ impl Watcher for Item {
 
 #[derive(Default)]
 pub(crate) struct Epoll {
-    items: RefCell<Vec<Rc<Item>>>,
+    items: RefCell<BTreeMap<Key, Rc<Item>>>,
+    /// The number of items at which those of closed files are removed next.
+    tidy_at: Cell<usize>,
     ready: RefCell<VecDeque<Rc<Item>>>,
     pub queue: WaitQueue,
 }
 
 impl Stream for Rc<Epoll> {
+    fn kind(&self) -> StreamKind {
+        StreamKind::Anonymous("[eventpoll]")
+    }
+}
+
+impl Pollable for Rc<Epoll> {
     /// The items before the first one with events leave the list.
     fn events(&self) -> Events {
         let mut ready = self.ready.borrow_mut();
@@ -79,57 +94,63 @@ impl Stream for Rc<Epoll> {
     }
 }
 
+fn is_exclusive(events: Events) -> bool {
+    events & EPOLLEXCLUSIVE as Events != 0
+}
+
 impl Epoll {
-    /// `EPOLL_CTL_ADD`. An item is identified by the number of its descriptor together with its open file.
-    pub(crate) fn add(self: &Rc<Self>, number: i32, file: &Rc<OpenFile>, event: epoll_event) -> Result<()> {
-        require(self.position(number, file).is_err(), EEXIST)?;
-        require(file.downcast::<Rc<Epoll>>().is_none_or(|inner| !inner.reaches(self)), ELOOP)?;
+    /// `EPOLL_CTL_ADD`. `EPOLLEXCLUSIVE` wakes all instances, which its manual allows.
+    pub(crate) fn add(self: &Rc<Self>, fd: Fd, file: &Rc<OpenFile>, event: EpollEvent) -> Result<()> {
+        let inner = file.downcast::<Rc<Epoll>>();
+        let fits_exclusive = IN | OUT | ERR | HUP | (libc::EPOLLWAKEUP | EPOLLET | EPOLLEXCLUSIVE) as Events;
+        require(!is_exclusive(event.events) || inner.is_none() && event.events & !fits_exclusive == 0, EINVAL)?;
+        require(inner.is_none_or(|inner| !inner.reaches(self, MAX_DEPTH)), ELOOP)?;
+        let mut items = self.items.borrow_mut();
+        require(!items.contains_key(&(fd, Rc::as_ptr(file))), EEXIST)?;
+        if items.len() >= self.tidy_at.get() {
+            items.retain(|_, item| item.file.strong_count() > 0);
+            self.tidy_at.set(2 * items.len());
+        }
         let item = Rc::new(Item {
             epoll: Rc::downgrade(self),
-            number,
             file: Rc::downgrade(file),
             wanted: Cell::new(0),
-            data: Cell::new(0),
+            data: Cell::default(),
             is_listed: Cell::new(false),
         });
-        if let Some(queue) = file.stream().and_then(Stream::wait_queue) {
+        if let Some(queue) = file.pollable().and_then(Pollable::wait_queue) {
             queue.watch(Rc::<Item>::downgrade(&item));
         }
-        self.items.borrow_mut().retain(|item| item.file.strong_count() > 0);
-        self.items.borrow_mut().push(item.clone());
+        items.insert((fd, Rc::as_ptr(file)), item.clone());
         item.set(event);
         Ok(())
     }
 
     /// `EPOLL_CTL_MOD`.
-    pub(crate) fn modify(&self, number: i32, file: &OpenFile, event: epoll_event) -> Result<()> {
-        let item = self.items.borrow()[self.position(number, file)?].clone();
+    pub(crate) fn modify(&self, fd: Fd, file: &OpenFile, event: EpollEvent) -> Result<()> {
+        require(!is_exclusive(event.events), EINVAL)?;
+        let item = self.items.borrow().get(&(fd, file)).cloned().ok_or(ENOENT)?;
+        require(!is_exclusive(item.wanted.get()), EINVAL)?;
         item.set(event);
         Ok(())
     }
 
-    /// `EPOLL_CTL_DEL`.
-    pub(crate) fn delete(&self, number: i32, file: &OpenFile) -> Result<()> {
-        let index = self.position(number, file)?;
-        let item = self.items.borrow_mut().swap_remove(index);
-        self.ready.borrow_mut().retain(|listed| !Rc::ptr_eq(listed, &item));
+    /// `EPOLL_CTL_DEL`. The item leaves the ready list when a wait next looks at it.
+    pub(crate) fn delete(&self, fd: Fd, file: &OpenFile) -> Result<()> {
+        self.items.borrow_mut().remove(&(fd, file)).ok_or(ENOENT)?.wanted.set(0);
         Ok(())
     }
 
-    fn position(&self, number: i32, file: &OpenFile) -> Result {
-        self.items.borrow().iter().position(|item| item.number == number && item.file.as_ptr() == file).ok_or(ENOENT)
-    }
-
-    /// Whether it watches `other`, directly or through further instances.
-    fn reaches(&self, other: &Epoll) -> bool {
+    /// Whether it watches `other`, directly or through further instances, or has a chain of them longer than `depth`.
+    fn reaches(&self, other: &Epoll, depth: usize) -> bool {
         let items = self.items.borrow();
-        let mut files = items.iter().filter_map(|item| item.file.upgrade());
-        std::ptr::eq(self, other)
-            || files.any(|file| file.downcast::<Rc<Epoll>>().is_some_and(|inner| inner.reaches(other)))
+        let mut files = items.values().filter_map(|item| item.file.upgrade());
+        let continues = |inner: &Rc<Epoll>| depth == 1 || inner.reaches(other, depth - 1);
+        std::ptr::eq(self, other) || files.any(|file| file.downcast().is_some_and(continues))
     }
 
     /// Writes up to `most` events, and returns their number.
-    pub(crate) fn report(&self, memory: Memory, address: usize, most: usize) -> Result {
+    pub(crate) fn report(&self, memory: Memory, events_at: Ptr<EpollEvent>, most: usize) -> Result {
         let mut ready = self.ready.borrow_mut();
         let mut count = 0;
         // An item that goes back to the end of the list is not looked at again in this call.
@@ -137,8 +158,10 @@ impl Epoll {
             let Some(item) = ready.front().filter(|_| count < most) else { break };
             let (events, wanted) = (item.events(), item.wanted.get());
             if events != 0 {
-                let event = epoll_event { events, u64: item.data.get() };
-                memory.write(address.wrapping_add(count * size_of::<epoll_event>()), event)?;
+                match memory.write(events_at.at(count).address, EpollEvent { events, data: item.data.get() }) {
+                    Err(_) if count > 0 => break,
+                    written => written?,
+                }
                 count += 1;
                 item.wanted.set(if wanted & EPOLLONESHOT as Events == 0 { wanted } else { 0 });
             }

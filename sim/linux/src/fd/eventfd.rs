@@ -1,12 +1,10 @@
 //! eventfd(2): a counter to which writes add, and from which reads take.
 
 use std::cell::Cell;
-use std::net::SocketAddrV4;
 
-use seedbed_core::api::net::socket::Received;
 use seedbed_core::base::wait_queue::{Events, IN, OUT, WaitQueue};
 
-use super::stream::{CallingThread, Stream, announce, received};
+use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when};
 use crate::abi::errno::*;
 use crate::abi::{Result, require};
 
@@ -24,27 +22,32 @@ impl EventFd {
 }
 
 impl Stream for EventFd {
-    fn read(&self, _: &dyn CallingThread, limit: usize, _: bool, into: &mut Vec<u8>) -> Result<Received> {
+    fn kind(&self) -> StreamKind {
+        StreamKind::Anonymous("[eventfd]")
+    }
+
+    fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         require(limit >= 8, EINVAL)?;
         require(self.count.get() > 0, EAGAIN)?;
         let taken = if self.is_semaphore { 1 } else { self.count.get() };
         self.count.update(|count| count - taken);
         announce(&self.queue, OUT);
-        received(taken.to_ne_bytes(), into)
+        into.extend(taken.to_ne_bytes());
+        Ok(())
     }
 
-    fn write(&self, _: &dyn CallingThread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+    fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
         let added = u64::from_ne_bytes(bytes.try_into().map_err(|_| EINVAL)?);
         require(added < u64::MAX, EINVAL)?;
         self.count.set(self.count.get().checked_add(added).filter(|count| *count < u64::MAX).ok_or(EAGAIN)?);
         announce(&self.queue, IN);
         Ok(bytes.len())
     }
+}
 
+impl Pollable for EventFd {
     fn events(&self) -> Events {
-        let readable = if self.count.get() > 0 { IN } else { 0 };
-        let writable = if self.count.get() < u64::MAX - 1 { OUT } else { 0 };
-        readable | writable
+        when(self.count.get() > 0, IN) | when(self.count.get() < u64::MAX - 1, OUT)
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {

@@ -10,6 +10,7 @@ use std::task::Waker;
 use seedbed_core::base::wait_queue::{ANY, WaitQueue};
 
 use super::stream::announce;
+use crate::abi::types::Flock;
 
 /// The range of a lock on a whole file, however long that becomes.
 pub(crate) const WHOLE: Range<u64> = 0..u64::MAX;
@@ -38,12 +39,12 @@ pub(crate) struct Lock {
 }
 
 impl Lock {
-    /// As a `struct flock`, with zeros for its padding.
-    pub(crate) fn describe(&self) -> [u64; 4] {
+    /// What `F_GETLK` tells of it.
+    pub(crate) fn describe(&self) -> Flock {
         let Range { start, end } = self.range;
         let kind = if self.mode == Mode::Exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
         let len = if end == WHOLE.end { 0 } else { end - start };
-        [kind as u64, start, len, u64::from(self.process as u32)]
+        Flock { kind: kind as i16, start: start as i64, len: len as i64, process: self.process, ..Flock::default() }
     }
 
     fn conflicts_with(&self, other: &Lock) -> bool {

@@ -1,33 +1,53 @@
-//! The status of files that are not on the node's disk. Their times are all 1970.
+//! The status of files that are not on the node's disk.
 
-use libc::{S_IFDIR, S_IFREG};
+use std::cell::Cell;
+
+use libc::{S_IFCHR, S_IFIFO};
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::devices::disk::Attributes;
 use seedbed_core::trace::digest::hash_bytes;
 
-use super::regular::ReadOnly;
-use super::stream::Stream;
+use super::stream::StreamKind;
 
-// No inode of the disk has these numbers.
-const STREAM_INODE: u64 = u64::MAX - 1;
-const MOUNTED_DIRECTORY_INODE: u64 = u64::MAX - 2;
+// The inodes of the disk are numbered from 0. These bits set the others apart, and keep them below 2⁶³.
+const ANONYMOUS_INODES: u64 = 1 << 40;
+const DEVICE_INODES: u64 = 1 << 41;
+pub(super) const TMPFS_INODES: u64 = 1 << 42;
+const HASHED_INODES: u64 = 1 << 62;
 
-fn metadata(mode: u32, len: u64, inode: u64) -> Metadata {
-    Metadata { inode, len, allocated: len, links: 1, attributes: Attributes::new(mode, 0) }
+seedbed_core::node_local! {
+    static LAST_ANONYMOUS_INODE: Cell<u64> = Cell::new(ANONYMOUS_INODES);
 }
 
-pub(crate) fn of_read_only(file: &ReadOnly) -> Metadata {
-    let (len, inode) = match file {
-        ReadOnly::Machine { file, inode } => (file.len, *inode),
-        ReadOnly::Generated(text) => (text.len() as u64, hash_bytes(text.as_bytes())),
-    };
-    metadata(S_IFREG | 0o555, len, inode)
+/// The inode of a new pipe, socket or other file without a name.
+pub(super) fn new_anonymous_inode() -> u64 {
+    LAST_ANONYMOUS_INODE.with(|last| last.replace(last.get() + 1) + 1)
 }
 
-pub(crate) fn of_stream(stream: &dyn Stream) -> Metadata {
-    metadata(stream.file_type() | 0o600, 0, STREAM_INODE)
+/// The inode of a file that is known by a hash, such as that of its path.
+pub(crate) fn hashed_inode(hash: u64) -> u64 {
+    HASHED_INODES | hash >> 3
 }
 
-pub(crate) fn of_mounted_directory() -> Metadata {
-    metadata(S_IFDIR | 0o555, 0, MOUNTED_DIRECTORY_INODE)
+/// The status of a file whose times are all `time`, in nanoseconds since 1970.
+pub(crate) fn new(mode: u32, len: u64, inode: u64, time: i64) -> Metadata {
+    Metadata { inode, len, allocated: len, links: 1, attributes: Attributes::new(mode, time) }
+}
+
+/// As [`new`], for a file that is known by its path.
+pub(crate) fn at_path(path: &str, mode: u32, len: u64, time: i64) -> Metadata {
+    new(mode, len, hashed_inode(hash_bytes(path.as_bytes())), time)
+}
+
+/// A device has the same status wherever it is open. Any other stream has the inode of its open file.
+pub(crate) fn of_stream(kind: StreamKind, inode: u64) -> Metadata {
+    const FIRST_PSEUDOTERMINAL: StreamKind = StreamKind::Device(136, 0);
+    match kind {
+        StreamKind::Pipe => new(S_IFIFO | 0o600, 0, inode, 0),
+        StreamKind::Terminal => of_stream(FIRST_PSEUDOTERMINAL, inode),
+        StreamKind::Device(major, minor) => {
+            new(S_IFCHR | 0o666, 0, DEVICE_INODES | u64::from(u16::from_le_bytes([minor, major])), 0)
+        }
+        StreamKind::Anonymous(_) => new(0o600, 0, inode, 0),
+    }
 }

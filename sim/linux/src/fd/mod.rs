@@ -3,12 +3,13 @@
 //! | file | contents |
 //! |---|---|
 //! | `table` | the descriptors of a process |
-//! | `regular`, `directory` | files and directories, on the node's disk and on the machine |
+//! | `regular`, `directory` | files and directories, on the node's disk and over it |
+//! | `tmpfs` | files in memory |
 //! | `metadata` | the status of files that are not on the disk |
 //! | `locks` | the locks of flock(2) and fcntl(2) |
 //! | `stream` | the operations of the files below, which have no offset and can be waited for |
-//! | `socket`, `pipe` | TCP and UDP; pipes and socket pairs |
-//! | `eventfd`, `timerfd`, `epoll` | the files of these names |
+//! | `socket` | sockets of all families |
+//! | `pipe`, `eventfd`, `timerfd`, `epoll` | the files of these names |
 //! | `device`, `console` | `/dev/null` and similar devices; standard output and standard error |
 
 pub(crate) mod console;
@@ -20,22 +21,26 @@ pub(crate) mod locks;
 pub(crate) mod metadata;
 pub(crate) mod pipe;
 pub(crate) mod regular;
-mod socket;
+pub(crate) mod socket;
 pub(crate) mod stream;
 pub(crate) mod table;
 pub(crate) mod timerfd;
+pub(crate) mod tmpfs;
 
+use std::any::Any;
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 use std::time::Duration;
 
 use directory::Directory;
-use libc::{O_ACCMODE, O_CLOEXEC, O_RDONLY, O_WRONLY};
+use libc::{O_ACCMODE, O_CLOEXEC, O_PATH, O_RDONLY, O_RDWR, O_WRONLY};
 use locks::Owner;
 use regular::{ReadOnly, Regular};
-use seedbed_core::api::fs::{self, Metadata};
+use seedbed_core::api::fs::Metadata;
 use seedbed_core::base::wait_queue::{Events, IN, OUT};
-use stream::Stream;
+use socket::Socket;
+use stream::{Pollable, Stream};
+use tmpfs::MemoryFile;
 
 use crate::abi::Result;
 use crate::abi::errno::*;
@@ -43,14 +48,20 @@ use crate::abi::errno::*;
 /// What is open.
 pub(crate) enum Object {
     Regular(Regular),
+    Memory(Rc<MemoryFile>),
     ReadOnly(ReadOnly),
     Directory(Directory),
     Stream(Box<dyn Stream>),
+    Socket(Box<dyn Socket>),
 }
 
 impl Object {
     pub(crate) fn stream(stream: impl Stream) -> Object {
         Object::Stream(Box::new(stream))
+    }
+
+    pub(crate) fn socket(socket: impl Socket) -> Object {
+        Object::Socket(Box::new(socket))
     }
 }
 
@@ -72,6 +83,10 @@ pub(crate) struct OpenFile {
     pub offset_lock: tokio::sync::Mutex<()>,
     pub locks: OnceCell<Owner>,
     pub timeouts: Cell<Timeouts>,
+    /// The process of `F_SETOWN`.
+    pub owner: Cell<i32>,
+    /// The inode of a stream or a socket, once somebody has asked for it.
+    anonymous_inode: OnceCell<u64>,
 }
 
 impl OpenFile {
@@ -84,42 +99,60 @@ impl OpenFile {
             offset_lock: tokio::sync::Mutex::new(()),
             locks: OnceCell::new(),
             timeouts: Cell::default(),
+            owner: Cell::new(0),
+            anonymous_inode: OnceCell::new(),
         })
     }
 
+    #[inline]
     pub(crate) fn has(&self, flag: i32) -> bool {
         self.flags.get() & flag != 0
     }
 
     pub(crate) fn is_readable(&self) -> bool {
-        self.flags.get() & O_ACCMODE != O_WRONLY && !self.has(libc::O_PATH)
+        matches!(self.flags.get() & (O_ACCMODE | O_PATH), O_RDONLY | O_RDWR)
     }
 
     pub(crate) fn is_writable(&self) -> bool {
-        self.flags.get() & O_ACCMODE != O_RDONLY
+        matches!(self.flags.get() & O_ACCMODE, O_WRONLY | O_RDWR)
+    }
+
+    /// The stream or the socket.
+    #[inline]
+    pub(crate) fn pollable(&self) -> Option<&dyn Pollable> {
+        match &self.object {
+            Object::Stream(stream) => Some(&**stream),
+            Object::Socket(socket) => Some(&**socket),
+            Object::Regular(_) | Object::Memory(_) | Object::ReadOnly(_) | Object::Directory(_) => None,
+        }
     }
 
     pub(crate) fn stream(&self) -> Option<&dyn Stream> {
         if let Object::Stream(stream) = &self.object { Some(&**stream) } else { None }
     }
 
-    /// The stream, if it has this type.
-    pub(crate) fn downcast<T: Stream>(&self) -> Option<&T> {
-        (self.stream()? as &dyn std::any::Any).downcast_ref()
+    #[inline]
+    pub(crate) fn socket(&self) -> Result<&dyn Socket> {
+        if let Object::Socket(socket) = &self.object { Ok(&**socket) } else { Err(ENOTSOCK) }
+    }
+
+    /// The stream or the socket, if it has this type.
+    pub(crate) fn downcast<T: Pollable>(&self) -> Option<&T> {
+        (self.pollable()? as &dyn Any).downcast_ref()
     }
 
     pub(crate) fn directory(&self) -> Result<&Directory> {
         if let Object::Directory(directory) = &self.object { Ok(directory) } else { Err(ENOTDIR) }
     }
 
-    /// The file on the disk, if it is open for writing.
-    pub(crate) fn writable(&self) -> Option<&fs::File> {
-        if let Object::Regular(regular) = &self.object { self.is_writable().then_some(&regular.file) } else { None }
+    /// Whether it is a regular file, wherever that is stored.
+    pub(crate) fn is_file(&self) -> bool {
+        matches!(self.object, Object::Regular(_) | Object::Memory(_) | Object::ReadOnly(_))
     }
 
     /// The events that hold now. Files and directories are always ready.
     pub(crate) fn events(&self) -> Events {
-        self.stream().map_or(IN | OUT, Stream::events)
+        self.pollable().map_or(IN | OUT, Pollable::events)
     }
 
     /// Appends up to `limit` bytes of a file.
@@ -128,23 +161,27 @@ impl OpenFile {
             Object::Regular(regular) => {
                 regular.note_read();
                 regular.file.read_into(into, limit, offset).await?;
+                Ok(())
             }
-            Object::ReadOnly(file) => {
-                let rest = file.read()?.get(offset as usize..).unwrap_or_default();
-                into.extend(&rest[..limit.min(rest.len())]);
-            }
-            Object::Directory(_) => return Err(EISDIR),
-            Object::Stream(_) => return Err(ENODEV),
+            Object::Memory(file) => file.read_at(offset, limit, into),
+            Object::ReadOnly(file) => file.read_at(offset, limit, into),
+            Object::Directory(_) => Err(EISDIR),
+            Object::Stream(_) | Object::Socket(_) => Err(ESPIPE),
         }
-        Ok(())
+    }
+
+    pub(crate) fn anonymous_inode(&self) -> u64 {
+        *self.anonymous_inode.get_or_init(metadata::new_anonymous_inode)
     }
 
     pub(crate) async fn metadata(&self) -> Result<Metadata> {
         Ok(match &self.object {
             Object::Regular(regular) => regular.file.metadata().await?,
-            Object::ReadOnly(file) => metadata::of_read_only(file),
+            Object::Memory(file) => file.metadata(),
+            Object::ReadOnly(file) => file.metadata,
             Object::Directory(directory) => directory.metadata(),
-            Object::Stream(stream) => metadata::of_stream(&**stream),
+            Object::Stream(stream) => metadata::of_stream(stream.kind(), self.anonymous_inode()),
+            Object::Socket(_) => metadata::new(libc::S_IFSOCK | 0o777, 0, self.anonymous_inode(), 0),
         })
     }
 }

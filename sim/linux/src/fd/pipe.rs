@@ -1,178 +1,221 @@
-//! Pipes, and pairs of Unix stream sockets, which are two pipes.
+//! Pipes and FIFOs.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::net::{Shutdown, SocketAddrV4};
-use std::rc::Rc;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::{Rc, Weak};
 
-use seedbed_core::api::net::socket::Received;
-use seedbed_core::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
+use libc::{O_ACCMODE, O_RDONLY, O_WRONLY, PIPE_BUF};
+use seedbed_core::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, WaitQueue};
 
-use super::stream::{CallingThread, Stream, announce, received};
+use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when};
 use crate::abi::errno::*;
 use crate::abi::{Result, require};
 
-/// The capacity of a pipe in bytes: see pipe(7).
-const CAPACITY: usize = 64 << 10;
+/// The default capacity of a pipe in bytes, and `fs.pipe-max-size`: see pipe(7).
+const DEFAULT_CAPACITY: usize = 64 << 10;
+const MAX_CAPACITY: usize = 1 << 20;
 
-/// One direction.
-#[derive(Default)]
 struct Pipe {
     bytes: RefCell<VecDeque<u8>>,
-    /// Between sockets: what is unread of each write.
-    writes: RefCell<VecDeque<usize>>,
-    is_closed: Cell<bool>,
-    /// Whether the writing socket was closed with unread data, and the reader has not been told.
-    is_reset: Cell<bool>,
+    capacity: Cell<usize>,
+    readers: Side,
+    writers: Side,
+}
+
+/// The ends of a pipe that read, or those that write.
+#[derive(Default)]
+struct Side {
+    queues: RefCell<Vec<Rc<WaitQueue>>>,
+    /// How many there have ever been.
+    opened: Cell<u64>,
+}
+
+impl Side {
+    fn is_empty(&self) -> bool {
+        self.queues.borrow().is_empty()
+    }
+
+    fn announce(&self, events: Events) {
+        self.queues.borrow().iter().for_each(|queue| announce(queue, events));
+    }
+}
+
+seedbed_core::node_local! {
+    /// The pipes of the FIFOs that are open, by their inodes.
+    static FIFOS: RefCell<BTreeMap<u64, Weak<Pipe>>> = RefCell::default();
+}
+
+/// An open file of a pipe. That of a FIFO may both read and write.
+pub(crate) struct PipeEnd {
+    pipe: Rc<Pipe>,
+    reads: bool,
+    writes: bool,
+    queue: Rc<WaitQueue>,
+    /// The ends of the other side that had come and gone when this one was opened.
+    former_partners: u64,
 }
 
 impl Pipe {
-    /// Notes that bytes were read. Returns whether that has freed the buffer of a write.
-    fn free(&self, mut len: usize) -> bool {
-        let mut writes = self.writes.borrow_mut();
-        let before = writes.len();
-        while let Some(write) = writes.pop_front_if(|write| *write <= len) {
-            len -= write;
-        }
-        if let Some(write) = writes.front_mut() {
-            *write -= len;
-        }
-        writes.len() < before
+    fn new() -> Rc<Pipe> {
+        let (bytes, capacity) = (RefCell::default(), Cell::new(DEFAULT_CAPACITY));
+        Rc::new(Pipe { bytes, capacity, readers: Side::default(), writers: Side::default() })
     }
-}
 
-/// One end of a pipe, or one socket of a pair.
-pub(crate) struct PipeEnd {
-    incoming: Option<Rc<Pipe>>,
-    outgoing: Option<Rc<Pipe>>,
-    own: Rc<WaitQueue>,
-    peer: Rc<WaitQueue>,
+    fn open(self: &Rc<Self>, flags: i32) -> PipeEnd {
+        let (reads, writes) = (flags & O_ACCMODE != O_WRONLY, flags & O_ACCMODE != O_RDONLY);
+        let partners = if reads { &self.writers } else { &self.readers };
+        let former_partners = partners.opened.get() - partners.queues.borrow().len() as u64;
+        let end = PipeEnd { pipe: self.clone(), reads, writes, queue: Rc::default(), former_partners };
+        for (side, other) in end.sides() {
+            side.queues.borrow_mut().push(end.queue.clone());
+            side.opened.update(|opened| opened + 1);
+            other.announce(ANY);
+        }
+        end
+    }
 }
 
 impl PipeEnd {
-    /// The reading and the writing end of a pipe.
-    pub(crate) fn pipe() -> [PipeEnd; 2] {
-        PipeEnd::pair(None)
+    /// The reading and the writing end of a new pipe.
+    pub(crate) fn pair() -> [PipeEnd; 2] {
+        let pipe = Pipe::new();
+        [pipe.open(O_RDONLY), pipe.open(O_WRONLY)]
     }
 
-    /// Two connected sockets.
-    pub(crate) fn socket_pair() -> [PipeEnd; 2] {
-        PipeEnd::pair(Some(Rc::default()))
+    /// Opens the FIFO with this inode. Its bytes are lost when its last end is closed.
+    pub(crate) fn of_fifo(inode: u64, flags: i32) -> PipeEnd {
+        FIFOS.with(|fifos| {
+            let pipe = fifos.borrow().get(&inode).and_then(Weak::upgrade).unwrap_or_else(Pipe::new);
+            fifos.borrow_mut().insert(inode, Rc::downgrade(&pipe));
+            pipe.open(flags)
+        })
     }
 
-    /// The first end reads what the second writes. `back` is the pipe for the other direction, if there is one.
-    fn pair(back: Option<Rc<Pipe>>) -> [PipeEnd; 2] {
-        let forth = Some(Rc::<Pipe>::default());
-        let first =
-            PipeEnd { incoming: forth.clone(), outgoing: back.clone(), own: Rc::default(), peer: Rc::default() };
-        let second = PipeEnd { incoming: back, outgoing: forth, own: first.peer.clone(), peer: first.own.clone() };
-        [first, second]
+    /// Opens the same pipe again, as a link in `/proc/self/fd` does.
+    pub(crate) fn reopen(&self, flags: i32) -> PipeEnd {
+        self.pipe.open(flags)
     }
 
-    fn is_socket(&self) -> bool {
-        self.incoming.is_some() && self.outgoing.is_some()
+    /// Each side to which it belongs, with the other one.
+    fn sides(&self) -> impl Iterator<Item = (&Side, &Side)> {
+        let Pipe { readers, writers, .. } = &*self.pipe;
+        self.reads.then_some((readers, writers)).into_iter().chain(self.writes.then_some((writers, readers)))
+    }
+
+    /// Whether the other side has been open since this end was opened.
+    pub(crate) fn has_met_partner(&self) -> bool {
+        self.sides().all(|(_, other)| other.opened.get() > self.former_partners)
+    }
+
+    pub(crate) fn is_same_pipe(&self, other: &PipeEnd) -> bool {
+        Rc::ptr_eq(&self.pipe, &other.pipe)
+    }
+
+    pub(crate) fn capacity(&self) -> usize {
+        self.pipe.capacity.get()
+    }
+
+    /// `F_SETPIPE_SZ`. Returns the new capacity, which is a power of two.
+    pub(crate) fn set_capacity(&self, wanted: u32) -> Result {
+        require(wanted <= 1 << 31, EINVAL)?;
+        let capacity = (wanted as usize).max(PIPE_BUF).next_power_of_two();
+        require(capacity <= MAX_CAPACITY, EPERM)?;
+        require(capacity >= self.pipe.bytes.borrow().len(), EBUSY)?;
+        self.pipe.capacity.set(capacity);
+        self.pipe.writers.announce(OUT);
+        Ok(capacity)
+    }
+
+    /// The bytes that fit into the pipe now.
+    pub(crate) fn room(&self) -> usize {
+        self.capacity().saturating_sub(self.pipe.bytes.borrow().len())
     }
 
     /// Writes, however full the pipe is.
     pub(crate) fn push(&self, bytes: &[u8]) {
-        if let Some(pipe) = &self.outgoing {
-            pipe.bytes.borrow_mut().extend(bytes);
-        }
-        announce(&self.peer, IN);
+        self.pipe.bytes.borrow_mut().extend(bytes);
+        self.pipe.readers.announce(IN);
     }
 
-    /// The pending error of a socket, which is reported once.
-    pub(crate) fn take_error(&self) -> Result<()> {
-        require(!self.incoming.as_ref().is_some_and(|pipe| pipe.is_reset.take()), ECONNRESET)
+    /// Returns bytes that were taken to the front of the pipe.
+    pub(crate) fn put_back(&self, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            bytes.iter().rev().for_each(|byte| self.pipe.bytes.borrow_mut().push_front(*byte));
+            self.pipe.readers.announce(IN);
+        }
     }
 
-    pub(crate) fn shutdown(&self, how: Shutdown) {
-        if let Some(incoming) = &self.incoming
-            && how != Shutdown::Write
-        {
-            incoming.is_closed.set(true);
+    /// Appends up to `limit` bytes, and leaves them in the pipe.
+    pub(crate) fn peek(&self, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+        let bytes = self.pipe.bytes.borrow();
+        require(!bytes.is_empty() || self.pipe.writers.is_empty(), EAGAIN)?;
+        let ((front, back), len) = (bytes.as_slices(), limit.min(bytes.len()));
+        into.extend(&front[..len.min(front.len())]);
+        into.extend(&back[..len.saturating_sub(front.len())]);
+        Ok(())
+    }
+
+    /// Removes up to `len` bytes.
+    pub(crate) fn consume(&self, len: usize) {
+        let was_full = self.room() < PIPE_BUF;
+        let mut bytes = self.pipe.bytes.borrow_mut();
+        let len = len.min(bytes.len());
+        bytes.drain(..len);
+        if was_full {
+            self.pipe.writers.announce(OUT);
         }
-        if let Some(outgoing) = &self.outgoing
-            && how != Shutdown::Read
-        {
-            outgoing.is_closed.set(true);
-        }
-        announce(&self.own, ANY);
-        announce(&self.peer, ANY);
     }
 }
 
 impl Drop for PipeEnd {
     fn drop(&mut self) {
-        if let (Some(incoming), Some(outgoing)) = (&self.incoming, &self.outgoing) {
-            outgoing.is_reset.set(!incoming.bytes.take().is_empty());
+        for (side, other) in self.sides() {
+            side.queues.borrow_mut().retain(|queue| !Rc::ptr_eq(queue, &self.queue));
+            if side.is_empty() {
+                other.announce(ANY);
+            }
         }
-        self.shutdown(Shutdown::Both);
     }
 }
 
-impl Stream for PipeEnd {
-    fn read(&self, _: &dyn CallingThread, limit: usize, peek: bool, into: &mut Vec<u8>) -> Result<Received> {
-        let pipe = self.incoming.as_ref().ok_or(EBADF)?;
-        let mut bytes = pipe.bytes.borrow_mut();
-        if bytes.is_empty() {
-            self.take_error()?;
-            require(pipe.is_closed.get(), EAGAIN)?;
-        }
-        let (len, was_full) = (limit.min(bytes.len()), bytes.len() + libc::PIPE_BUF > CAPACITY);
-        if peek {
-            return received(bytes.range(..len).copied(), into);
-        }
-        // Linux 7.3 gives a socket an edge for each write that its peer has read to the end, though it never was full.
-        if pipe.free(len) || was_full {
-            announce(&self.peer, OUT);
-        }
-        let (front, back) = bytes.as_slices();
-        into.extend(&front[..len.min(front.len())]);
-        into.extend(&back[..len.saturating_sub(front.len())]);
-        bytes.drain(..len);
-        Ok(Received { from: None, len })
-    }
-
-    fn write(&self, _: &dyn CallingThread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
-        let pipe = self.outgoing.as_ref().ok_or(EBADF)?;
-        require(!pipe.is_closed.get() || bytes.is_empty() && !self.is_socket(), EPIPE)?;
-        if bytes.is_empty() {
-            return Ok(0);
-        }
-        let len = bytes.len().min(CAPACITY.saturating_sub(pipe.bytes.borrow().len()));
-        // A small write is atomic.
-        require(len == bytes.len() || len > 0 && bytes.len() > libc::PIPE_BUF, EAGAIN)?;
-        if self.is_socket() {
-            pipe.writes.borrow_mut().push_back(len);
-        }
-        self.push(&bytes[..len]);
-        Ok(len)
-    }
-
+impl Pollable for PipeEnd {
     fn events(&self) -> Events {
-        let when = |holds, events| if holds { events } else { 0 };
-        let [at_end, is_broken] =
-            [&self.incoming, &self.outgoing].map(|pipe| pipe.iter().any(|pipe| pipe.is_closed.get()));
-        let has_room = self.outgoing.iter().any(|pipe| pipe.bytes.borrow().len() + libc::PIPE_BUF <= CAPACITY);
-        let closed = match self.is_socket() {
-            true => when(at_end, IN | RDHUP) | when(at_end && is_broken, HUP),
-            false => when(at_end, HUP) | when(is_broken, ERR),
-        };
-        let incoming = |pipe: &Rc<Pipe>| when(!pipe.bytes.borrow().is_empty(), IN) | when(pipe.is_reset.get(), ERR);
-        self.incoming.as_ref().map_or(0, incoming) | when(has_room, OUT) | closed
+        let Pipe { bytes, readers, writers, .. } = &*self.pipe;
+        let reading = when(!bytes.borrow().is_empty(), IN) | when(writers.is_empty() && self.has_met_partner(), HUP);
+        let writing = when(self.room() >= PIPE_BUF, OUT) | when(readers.is_empty(), ERR);
+        when(self.reads, reading) | when(self.writes, writing)
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {
-        Some(&self.own)
+        Some(&self.queue)
     }
 
     /// Both ends of a pipe tell what it holds.
     fn readable_bytes(&self) -> Result {
-        Ok(self.incoming.as_ref().or(self.outgoing.as_ref()).map_or(0, |pipe| pipe.bytes.borrow().len()))
+        Ok(self.pipe.bytes.borrow().len())
+    }
+}
+
+impl Stream for PipeEnd {
+    fn kind(&self) -> StreamKind {
+        StreamKind::Pipe
     }
 
-    fn file_type(&self) -> u32 {
-        if self.is_socket() { libc::S_IFSOCK } else { libc::S_IFIFO }
+    fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+        self.peek(limit, into)?;
+        self.consume(limit);
+        Ok(())
+    }
+
+    fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
+        if bytes.is_empty() {
+            return Ok(0);
+        }
+        require(!self.pipe.readers.is_empty(), EPIPE)?;
+        let len = bytes.len().min(self.room());
+        // A small write is atomic.
+        require(len == bytes.len() || len > 0 && bytes.len() > PIPE_BUF, EAGAIN)?;
+        self.push(&bytes[..len]);
+        Ok(len)
     }
 }

@@ -1,14 +1,15 @@
 //! Regular files: those on the node's disk, and read-only ones that are mounted or generated.
 
-use libc::{O_APPEND, O_DIRECT, O_DSYNC};
-use seedbed_core::api::fs;
+use std::cell::RefCell;
+
+use libc::{O_APPEND, O_DIRECT, O_DSYNC, S_IFREG};
+use seedbed_core::api::fs::{self, Metadata};
 use seedbed_core::devices::disk::Entry;
-use seedbed_core::trace::digest::hash_bytes;
 use seedbed_core::world;
 
-use super::OpenFile;
+use super::{OpenFile, metadata};
 use crate::abi::errno::*;
-use crate::abi::iovec::Buffers;
+use crate::abi::iovec::{Buffers, Bytes};
 use crate::abi::stat::{BLOCK, SECTOR};
 use crate::abi::{Result, require};
 use crate::machine::files;
@@ -18,53 +19,75 @@ pub(crate) struct Regular {
     pub file: fs::File,
 }
 
-/// A file that is not on the node's disk.
+/// A file that lies over the node's disk.
 #[derive(Clone)]
-pub(crate) enum ReadOnly {
-    Machine { file: files::File, inode: u64 },
-    Generated(String),
+pub(crate) struct ReadOnly {
+    /// The path by which the process knows it, without the first `/`.
+    pub path: String,
+    pub metadata: Metadata,
+    pub contents: Contents,
+}
+
+#[derive(Clone)]
+pub(crate) enum Contents {
+    Machine(files::File),
+    /// The text of a file in `/proc` is replaced whenever its beginning is read.
+    Generated(RefCell<Vec<u8>>),
 }
 
 impl ReadOnly {
     /// A file as the dynamic linker sees it. It recognizes a library that has several paths by its inode number.
-    pub(crate) fn library(file: files::File) -> ReadOnly {
-        ReadOnly::Machine { inode: file.hash().unwrap_or_default() as u64, file }
+    pub(crate) fn library(path: &str, file: files::File) -> Result<ReadOnly> {
+        let inode = metadata::hashed_inode(file.hash()?.unwrap_or_default() as u64);
+        let metadata = metadata::new(S_IFREG | 0o555, file.len, inode, 0);
+        Ok(ReadOnly { path: path.trim_start_matches('/').to_owned(), metadata, contents: Contents::Machine(file) })
     }
 
     /// A file that a program sees at this path. Its status must not depend on contents that the program never reads.
-    pub(crate) fn mounted(file: files::File, path: &str) -> ReadOnly {
-        ReadOnly::Machine { file, inode: hash_bytes(path.as_bytes()) }
+    pub(crate) fn mounted(path: &str, file: files::File, modified: i64) -> ReadOnly {
+        let metadata = metadata::at_path(path, S_IFREG | 0o555, file.len, modified);
+        ReadOnly { path: path.to_owned(), metadata, contents: Contents::Machine(file) }
     }
 
-    pub(crate) fn read(&self) -> Result<&[u8]> {
-        Ok(match self {
-            ReadOnly::Machine { file, .. } => file.read()?.bytes(),
-            ReadOnly::Generated(text) => text.as_bytes(),
-        })
+    /// A file that the simulator has written at the start of the run.
+    pub(crate) fn generated(path: &str, text: impl Into<Vec<u8>>) -> ReadOnly {
+        let (text, start) = (text.into(), world::with(|world| world.date.nanos()));
+        let metadata = metadata::at_path(path, S_IFREG | 0o444, text.len() as u64, start);
+        ReadOnly { path: path.to_owned(), metadata, contents: Contents::Generated(RefCell::new(text)) }
     }
-}
 
-/// With `O_DIRECT`, a transfer must be of whole sectors, as on ext4 and XFS.
-fn is_aligned(buffers: &Buffers, offset: u64) -> bool {
-    offset.is_multiple_of(SECTOR) && buffers.is_aligned(SECTOR as usize)
+    /// Appends up to `limit` bytes.
+    pub(crate) fn read_at(&self, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+        let mut append = |bytes: &[u8]| {
+            let rest = bytes.get(offset as usize..).unwrap_or_default();
+            into.extend(&rest[..limit.min(rest.len())]);
+        };
+        match &self.contents {
+            Contents::Machine(file) => append(file.read()?.bytes()),
+            Contents::Generated(text) => append(&text.borrow()),
+        }
+        Ok(())
+    }
 }
 
 impl Regular {
-    /// Checks a read with `O_DIRECT`, and evicts the page cache, which such a read does not see.
+    /// Checks a read with `O_DIRECT`, and evicts the page cache, which such a read does not see. As on ext4 and XFS, a
+    /// direct transfer must be of whole sectors.
     pub(crate) async fn prepare_read(&self, open: &OpenFile, buffers: &Buffers, offset: u64) -> Result<()> {
         if open.has(O_DIRECT) && buffers.len() > 0 {
             let len = self.file.metadata().await?.len;
-            require(is_aligned(buffers, offset) || offset >= len, EINVAL)?;
+            require(offset.is_multiple_of(SECTOR) && buffers.is_aligned(SECTOR as usize) || offset >= len, EINVAL)?;
             self.file.evict().await?;
         }
         Ok(())
     }
 
     /// Checks a write with `O_DIRECT`.
-    pub(crate) async fn prepare_write(&self, open: &OpenFile, buffers: &Buffers, offset: u64) -> Result<()> {
-        if open.has(O_DIRECT) && buffers.len() > 0 {
+    pub(crate) async fn prepare_write(&self, flags: i32, bytes: Bytes<'_>, offset: u64) -> Result<()> {
+        if flags & O_DIRECT != 0 && bytes.len() > 0 {
             let len = self.file.metadata().await?.len;
-            require(is_aligned(buffers, if open.has(O_APPEND) { len } else { offset }), EINVAL)?;
+            let offset = if flags & O_APPEND == 0 { offset } else { len };
+            require(offset.is_multiple_of(SECTOR) && bytes.is_aligned(SECTOR as usize), EINVAL)?;
         }
         Ok(())
     }
@@ -82,14 +105,14 @@ impl Regular {
         }
     }
 
-    /// Writes as the flags of the open file say. Returns where it has written, and how much.
-    pub(crate) async fn write(&self, bytes: &[u8], offset: u64, open: &OpenFile) -> Result<(u64, usize)> {
-        let written = match open.has(O_APPEND) {
+    /// Writes as the flags of open(2) say. Returns where it has written, and how much.
+    pub(crate) async fn write(&self, bytes: &[u8], offset: u64, flags: i32) -> Result<(u64, usize)> {
+        let written = match flags & O_APPEND != 0 {
             true => self.file.append_part(bytes).await?,
             false => (offset, self.file.write_at(bytes, offset).await?),
         };
         // `O_SYNC` includes this bit.
-        if open.has(O_DSYNC) {
+        if flags & O_DSYNC != 0 {
             self.file.sync_range(written.0..written.0 + written.1 as u64).await?;
         }
         Ok(written)

@@ -1,10 +1,8 @@
 //! Files without an offset, whose readiness can be waited for.
 
 use std::any::Any;
-use std::net::SocketAddrV4;
 use std::task::Waker;
 
-use seedbed_core::api::net::socket::Received;
 use seedbed_core::base::wait_queue::{Events, IN, OUT, WaitQueue};
 
 use crate::abi::Result;
@@ -22,18 +20,8 @@ pub(crate) trait CallingThread {
     fn print(&self, bytes: &[u8], print: &dyn Fn());
 }
 
-/// What Linux calls the file operations. No method blocks: it gives `EAGAIN` instead.
-pub(crate) trait Stream: Any {
-    /// Appends up to `limit` bytes. With `peek` they stay in the stream.
-    fn read(&self, _: &dyn CallingThread, _limit: usize, _peek: bool, _into: &mut Vec<u8>) -> Result<Received> {
-        Err(EINVAL)
-    }
-
-    /// Takes some of the bytes, and returns their number.
-    fn write(&self, _: &dyn CallingThread, _bytes: &[u8], _to: Option<SocketAddrV4>) -> Result {
-        Err(EINVAL)
-    }
-
+/// What streams and [sockets](super::socket::Socket) have in common.
+pub(crate) trait Pollable: Any {
     /// The events that hold now.
     fn events(&self) -> Events {
         IN | OUT
@@ -48,28 +36,43 @@ pub(crate) trait Stream: Any {
     fn readable_bytes(&self) -> Result {
         Err(ENOTTY)
     }
-
-    /// The bits of `S_IFMT`.
-    fn file_type(&self) -> u32 {
-        0
-    }
-
-    /// Whether it answers the requests of ioctl_tty(2).
-    fn is_terminal(&self) -> bool {
-        false
-    }
 }
 
-/// The result of a read that has appended all that it took.
-pub(super) fn received(bytes: impl IntoIterator<Item = u8>, into: &mut Vec<u8>) -> Result<Received> {
-    let before = into.len();
-    into.extend(bytes);
-    Ok(Received { from: None, len: into.len() - before })
+/// What a stream is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamKind {
+    Pipe,
+    Terminal,
+    /// A character device, with its major and its minor number.
+    Device(u8, u8),
+    /// An anonymous inode, with the name that `/proc/self/fd` shows.
+    Anonymous(&'static str),
+}
+
+/// What Linux calls the file operations. No method blocks: it gives `EAGAIN` instead.
+pub(crate) trait Stream: Pollable {
+    fn kind(&self) -> StreamKind;
+
+    /// Appends up to `limit` bytes. At the end of the stream it appends none.
+    fn read(&self, _: &dyn CallingThread, _limit: usize, _into: &mut Vec<u8>) -> Result<()> {
+        Err(EINVAL)
+    }
+
+    /// Takes some of the bytes, and returns their number.
+    fn write(&self, _: &dyn CallingThread, _bytes: &[u8]) -> Result {
+        Err(EINVAL)
+    }
 }
 
 /// Wakes those who wait for these events. The world must be released.
 pub(crate) fn announce(queue: &WaitQueue, events: Events) {
     queue.wake(events, &mut Waker::wake);
+}
+
+/// The events if a condition holds, and otherwise none.
+#[inline]
+pub(crate) fn when(holds: bool, events: Events) -> Events {
+    if holds { events } else { 0 }
 }
 
 /// Adds `POLLRDNORM` to `POLLIN`, and `POLLWRNORM` to `POLLOUT`.

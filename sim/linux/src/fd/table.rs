@@ -1,10 +1,11 @@
 //! The table of descriptors of a process.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use super::OpenFile;
-use crate::abi::Result;
 use crate::abi::errno::{EBADF, EMFILE};
+use crate::abi::{Fd, Result};
 
 /// An entry of the table.
 #[derive(Clone)]
@@ -23,33 +24,42 @@ impl Descriptor {
 
 /// The descriptors of a process, by number.
 #[derive(Default)]
-pub(crate) struct Descriptors(Vec<Option<Descriptor>>);
+pub(crate) struct Descriptors {
+    entries: Vec<Option<Descriptor>>,
+    /// No lower number is free.
+    first_free: usize,
+}
 
 impl Descriptors {
     #[inline]
-    pub(crate) fn get(&mut self, number: i32) -> Result<&mut Descriptor> {
-        self.0.get_mut(number as usize).and_then(Option::as_mut).ok_or(EBADF)
+    pub(crate) fn get(&mut self, Fd(number): Fd) -> Result<&mut Descriptor> {
+        self.entries.get_mut(number as usize).and_then(Option::as_mut).ok_or(EBADF)
     }
 
-    /// Adds a descriptor under the lowest free number of a range, and returns that number.
-    pub(crate) fn add(&mut self, mut numbers: std::ops::Range<usize>, descriptor: Descriptor) -> Result {
-        let number = numbers.find(|&number| self.0.get(number).is_none_or(Option::is_none)).ok_or(EMFILE)?;
-        self.replace(number, descriptor);
-        Ok(number)
+    /// The lowest free number of a range.
+    pub(crate) fn lowest_free(&mut self, numbers: Range<usize>) -> Result<Fd> {
+        let is_free = |number: &usize| self.entries.get(*number).is_none_or(Option::is_none);
+        let number = (numbers.start.max(self.first_free)..numbers.end).find(is_free).ok_or(EMFILE)?;
+        if numbers.start <= self.first_free {
+            self.first_free = number;
+        }
+        Ok(Fd(number as i32))
     }
 
     /// Sets a descriptor, and returns the one that had its number.
-    pub(crate) fn replace(&mut self, number: usize, descriptor: Descriptor) -> Option<Descriptor> {
-        self.0.resize(self.0.len().max(number + 1), None);
-        self.0[number].replace(descriptor)
+    pub(crate) fn replace(&mut self, Fd(number): Fd, descriptor: Descriptor) -> Option<Descriptor> {
+        self.entries.resize(self.entries.len().max(number as usize + 1), None);
+        self.entries[number as usize].replace(descriptor)
     }
 
-    pub(crate) fn remove(&mut self, number: i32) -> Result<Descriptor> {
-        self.0.get_mut(number as usize).and_then(Option::take).ok_or(EBADF)
+    pub(crate) fn remove(&mut self, Fd(number): Fd) -> Result<Descriptor> {
+        let removed = self.entries.get_mut(number as usize).and_then(Option::take).ok_or(EBADF)?;
+        self.first_free = self.first_free.min(number as usize);
+        Ok(removed)
     }
 
-    /// The open files, each with the number of its descriptor.
-    pub(crate) fn files(&self) -> impl Iterator<Item = (i32, &OpenFile)> {
-        (0..).zip(&self.0).filter_map(|(number, entry)| Some((number, &*entry.as_ref()?.file)))
+    /// The open files, each with its descriptor.
+    pub(crate) fn files(&self) -> impl Iterator<Item = (Fd, &OpenFile)> {
+        (0..).zip(&self.entries).filter_map(|(number, entry)| Some((Fd(number), &*entry.as_ref()?.file)))
     }
 }

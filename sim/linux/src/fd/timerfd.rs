@@ -1,108 +1,82 @@
 //! timerfd_create(2): a timer whose expirations are read from a descriptor.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::task::Waker;
 use std::time::Duration;
 
-use seedbed_core::api::net::socket::Received;
-use seedbed_core::api::task::{self, AbortHandle};
-use seedbed_core::api::time::{self, Instant};
-use seedbed_core::base::wait_queue::{Events, IN, WaitQueue};
-use tokio::sync::Notify;
+use seedbed_core::base::wait_queue::{Events, IN, WaitQueue, Watcher};
+use seedbed_core::world;
 
-use super::stream::{CallingThread, Stream, announce, received};
+use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when};
 use crate::abi::errno::*;
 use crate::abi::{Result, require};
-
-#[derive(Default)]
-struct Timer {
-    /// The first expiration that has not been read, and the period; zero if there is none.
-    next: Cell<Option<Instant>>,
-    period: Cell<Duration>,
-    changed: Notify,
-    queue: WaitQueue,
-}
-
-impl Timer {
-    /// The number of unread expirations, and the next one after them.
-    fn expired(&self) -> (u64, Option<Instant>) {
-        let period = time::nanos(self.period.get());
-        match self.next.get().map(|next| (next, time::now().checked_duration_since(next))) {
-            Some((next, Some(late))) if period > 0 => {
-                let count = 1 + time::nanos(late) / period;
-                (count, Some(next + Duration::from_nanos(count.saturating_mul(period))))
-            }
-            Some((_, Some(_))) => (1, None),
-            _ => (0, self.next.get()),
-        }
-    }
-
-    /// Announces the first expiration after each read or setting.
-    async fn run(self: Rc<Self>) {
-        loop {
-            if let Some(next) = self.next.get() {
-                if time::timeout(next.duration_since(time::now()), self.changed.notified()).await.is_ok() {
-                    continue;
-                }
-                announce(&self.queue, IN);
-            }
-            self.changed.notified().await;
-        }
-    }
-}
+use crate::time::{Clock, Deadline, Timer};
 
 pub(crate) struct TimerFd {
-    timer: Rc<Timer>,
-    pub clock: i32,
-    task: AbortHandle,
+    pub timer: Timer,
+    pub clock: Clock,
+    queue: Rc<WaitQueue>,
+    /// Present with `TFD_TIMER_CANCEL_ON_SET`.
+    steps: RefCell<Option<Rc<StepWatcher>>>,
+}
+
+/// Notices that a fault has set the wall clock.
+struct StepWatcher {
+    has_stepped: Cell<bool>,
+    queue: Rc<WaitQueue>,
+}
+
+impl Watcher for StepWatcher {
+    fn notify(self: Rc<Self>, _: Events, wake: &mut dyn FnMut(Waker)) {
+        self.has_stepped.set(true);
+        self.queue.wake(IN, wake);
+    }
 }
 
 impl TimerFd {
-    /// A disarmed timer. It has a task on the running node.
-    pub(crate) fn new(clock: i32) -> TimerFd {
-        let timer = Rc::<Timer>::default();
-        TimerFd { task: task::spawn(timer.clone().run()).abort_handle(), timer, clock }
+    pub(crate) fn new(clock: Clock) -> TimerFd {
+        let queue = Rc::<WaitQueue>::default();
+        let readers = queue.clone();
+        TimerFd { timer: Timer::new(move || announce(&readers, IN)), clock, queue, steps: RefCell::default() }
     }
 
-    /// Arms the timer, or disarms it with `None`. A period of zero makes it expire once.
-    pub(crate) fn set(&self, first: Option<Instant>, period: Duration) {
-        self.timer.next.set(first);
-        self.timer.period.set(period);
-        self.timer.changed.notify_one();
+    /// As [`Timer::set`]. It ends the effect of [`TimerFd::cancel_on_step`].
+    pub(crate) fn set(&self, first: Option<Deadline>, period: Duration) {
+        self.steps.take();
+        self.timer.set(first, period);
     }
 
-    pub(crate) fn period(&self) -> Duration {
-        self.timer.period.get()
-    }
-
-    /// The time until the next expiration; zero if there is none.
-    pub(crate) fn remaining(&self) -> Duration {
-        let (_, next) = self.timer.expired();
-        next.map_or(Duration::ZERO, |next| next.duration_since(time::now()))
+    /// Lets a read fail with `ECANCELED` after each step of the wall clock.
+    pub(crate) fn cancel_on_step(&self) {
+        let watcher = Rc::new(StepWatcher { has_stepped: Cell::new(false), queue: self.queue.clone() });
+        let changes = world::with(|world| world.node(world.kernel.here()).clock_changes.clone());
+        changes.watch(Rc::<StepWatcher>::downgrade(&watcher));
+        self.steps.replace(Some(watcher));
     }
 }
 
-impl Drop for TimerFd {
-    fn drop(&mut self) {
-        self.task.abort();
+impl Pollable for TimerFd {
+    fn events(&self) -> Events {
+        let has_stepped = self.steps.borrow().as_ref().is_some_and(|steps| steps.has_stepped.get());
+        when(has_stepped || self.timer.expirations.any(), IN)
+    }
+
+    fn wait_queue(&self) -> Option<&WaitQueue> {
+        Some(&self.queue)
     }
 }
 
 impl Stream for TimerFd {
-    fn read(&self, _: &dyn CallingThread, limit: usize, _: bool, into: &mut Vec<u8>) -> Result<Received> {
+    fn kind(&self) -> StreamKind {
+        StreamKind::Anonymous("[timerfd]")
+    }
+
+    fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         require(limit >= 8, EINVAL)?;
-        let (count, next) = self.timer.expired();
-        require(count > 0, EAGAIN)?;
-        self.timer.next.set(next);
-        self.timer.changed.notify_one();
-        received(count.to_ne_bytes(), into)
-    }
-
-    fn events(&self) -> Events {
-        if self.timer.expired().0 > 0 { IN } else { 0 }
-    }
-
-    fn wait_queue(&self) -> Option<&WaitQueue> {
-        Some(&self.timer.queue)
+        require(!self.steps.borrow().as_ref().is_some_and(|steps| steps.has_stepped.take()), ECANCELED)?;
+        require(self.timer.expirations.any(), EAGAIN)?;
+        into.extend(self.timer.expirations.take().to_ne_bytes());
+        Ok(())
     }
 }

@@ -1,15 +1,19 @@
 //! The files of the real machine that programs read: executables, libraries, and the folders that are mounted.
 //!
-//! Each is opened once in a process. The report of a run lists those that it has read or only found.
+//! Each is opened once in a process, when it is first read. The report of a run lists those that it has read or only
+//! found.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{fs, io};
 
 use platform::loader::{LoadError, MappedFile};
+use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
 use seedbed_core::world::machine::Original;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
@@ -19,13 +23,34 @@ use twox_hash::XxHash3_128;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Root {
     pub folder: Option<PathBuf>,
+    pub directory: PathBuf,
     pub unread: Arc<BTreeMap<PathBuf, u64>>,
+    pub modified: Arc<BTreeMap<PathBuf, i64>>,
 }
 
 impl Root {
     fn real(&self, path: &Path) -> PathBuf {
-        self.folder.as_ref().map_or_else(|| path.to_owned(), |root| root.join(path.strip_prefix("/").unwrap_or(path)))
+        match &self.folder {
+            Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
+            None => self.directory.join(path),
+        }
     }
+
+    /// The path by which a program knows a file that was opened below this root.
+    pub(crate) fn original(&self, real: &Path) -> PathBuf {
+        let below = self.folder.as_ref().and_then(|root| real.strip_prefix(root).ok());
+        below.map_or_else(|| real.to_owned(), |below| Path::new("/").join(below))
+    }
+}
+
+/// A path of the simulation as one of the machine.
+pub(crate) fn to_path(text: &str) -> PathBuf {
+    OsString::from_vec(path_to_bytes(text)).into()
+}
+
+/// A path of the machine as one of the simulation.
+pub(crate) fn to_text(path: &Path) -> String {
+    path_from_bytes(path.as_os_str().as_bytes())
 }
 
 /// A regular file. Its contents are reached only through methods that note the access.
@@ -39,48 +64,55 @@ pub(crate) struct File {
 }
 
 struct Contents {
-    mapped: Arc<MappedFile>,
+    real: PathBuf,
+    /// A directory may have thousands of files that are only listed.
+    mapped: OnceLock<Arc<MappedFile>>,
     hash: OnceLock<u128>,
 }
 
 impl Contents {
-    fn new(mapped: MappedFile) -> Arc<Contents> {
-        Arc::new(Contents { mapped: Arc::new(mapped), hash: OnceLock::new() })
+    fn mapped(&self) -> io::Result<&Arc<MappedFile>> {
+        if let Some(mapped) = self.mapped.get() {
+            return Ok(mapped);
+        }
+        let _passthrough = Passthrough::begin();
+        let mapped = MappedFile::open(&self.real).inspect_err(|error| blame_machine(&self.real, error))?;
+        Ok(self.mapped.get_or_init(|| Arc::new(mapped)))
     }
 
     /// XXH3-128.
-    fn hash(&self) -> u128 {
-        *self.hash.get_or_init(|| {
+    fn hash(&self) -> io::Result<u128> {
+        let bytes = self.mapped()?.bytes();
+        Ok(*self.hash.get_or_init(|| {
             let _busy = Busy::in_simulator();
-            XxHash3_128::oneshot(self.mapped.bytes())
-        })
+            XxHash3_128::oneshot(bytes)
+        }))
     }
 }
 
 impl File {
-    fn of(path: Option<Arc<Path>>, contents: Arc<Contents>) -> File {
-        File { path, len: contents.mapped.bytes().len() as u64, contents: Some(contents) }
-    }
-
     /// The hash of the contents, if they are available.
-    pub(crate) fn hash(&self) -> Option<u128> {
-        self.contents.as_deref().map(Contents::hash)
+    pub(crate) fn hash(&self) -> io::Result<Option<u128>> {
+        self.contents.as_deref().map(Contents::hash).transpose()
     }
 
     /// The contents, on which the run depends from now on. Without them the run is void.
     pub(crate) fn read(&self) -> io::Result<&Arc<MappedFile>> {
         if let Some(path) = &self.path {
-            note_read(path, self.hash());
+            note_read(path, self.hash()?);
         }
-        self.contents.as_ref().map(|contents| &contents.mapped).ok_or_else(|| io::Error::from_raw_os_error(libc::EIO))
+        self.contents.as_ref().ok_or_else(|| io::Error::from_raw_os_error(libc::EIO))?.mapped()
     }
 
     /// The bytes for a copy on a disk, and what to [note](note_read) when that is read. A file that a bundle has left
     /// out takes the same room as its original.
-    pub(crate) fn copy(&self) -> (Cow<'_, [u8]>, Original) {
-        let zeros = || Cow::Owned(vec![0; self.len as usize]);
+    pub(crate) fn copy(&self) -> io::Result<(Cow<'_, [u8]>, Original)> {
+        let bytes = match &self.contents {
+            Some(contents) => contents.mapped()?.bytes().into(),
+            None => Cow::Owned(vec![0; self.len as usize]),
+        };
         let path = self.path.as_deref().expect("only the dynamic linker sees the preloaded library").to_owned();
-        (self.contents.as_ref().map_or_else(zeros, |it| it.mapped.bytes().into()), Original { path, hash: self.hash() })
+        Ok((bytes, Original { path, hash: self.hash()? }))
     }
 }
 
@@ -101,24 +133,49 @@ type Version = (u64, u64, i64, i64);
 
 static OPENED: Mutex<BTreeMap<PathBuf, (Version, Arc<Contents>)>> = Mutex::new(BTreeMap::new());
 
+/// A file or a directory of the machine.
+pub(crate) struct Found {
+    /// `None` for a directory.
+    pub file: Option<File>,
+    /// The modification time, in nanoseconds since 1970.
+    pub modified: i64,
+}
+
 /// The file at a path, or `None` for a directory.
 pub(crate) fn open(root: &Root, path: &Path) -> io::Result<Option<File>> {
-    let file = match root.unread.get(path) {
-        Some(&len) => Some(File { path: Some(path.into()), len, contents: None }),
-        None => map(&root.real(path))?.map(|contents| File::of(Some(path.into()), contents)),
+    Ok(find(root, path)?.file)
+}
+
+/// As [`open`], with the modification time, on which the run depends from now on.
+pub(crate) fn open_with_time(root: &Root, path: &Path) -> io::Result<Found> {
+    let mut found = find(root, path)?;
+    // A file that changes during a run keeps the time that the run has first seen.
+    found.modified = world::with(|world| *world.machine.files.modified.entry(path.into()).or_insert(found.modified));
+    Ok(found)
+}
+
+fn find(root: &Root, path: &Path) -> io::Result<Found> {
+    let mut found = match root.unread.get(path) {
+        Some(&len) => Found { file: Some(File { path: Some(path.into()), len, contents: None }), modified: 0 },
+        None => look_up(path, &root.real(path))?,
     };
-    world::try_with(|world| match &file {
+    if root.folder.is_some() {
+        // The copies of a bundle have the times of their own creation.
+        found.modified = root.modified.get(path).copied().unwrap_or(0);
+    }
+    world::try_with(|world| match &found.file {
         Some(file) => world.machine.files.note_found(path, file.len),
         None => world.machine.files.note_directory(path),
     });
-    Ok(file)
+    Ok(found)
 }
 
-fn map(real: &Path) -> io::Result<Option<Arc<Contents>>> {
+fn look_up(path: &Path, real: &Path) -> io::Result<Found> {
     let _passthrough = Passthrough::begin();
     let found = fs::metadata(real).inspect_err(|error| blame_machine(real, error))?;
+    let modified = found.mtime().saturating_mul(1_000_000_000).saturating_add(found.mtime_nsec());
     if found.is_dir() {
-        return Ok(None);
+        return Ok(Found { file: None, modified });
     }
     if !found.is_file() {
         return Err(io::Error::from_raw_os_error(libc::EACCES));
@@ -126,32 +183,27 @@ fn map(real: &Path) -> io::Result<Option<Arc<Contents>>> {
     let version = (found.ino(), found.len(), found.ctime(), found.ctime_nsec());
     let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
     if opened.get(real).is_none_or(|(known, _)| *known != version) {
-        let mapped = MappedFile::open(real);
-        // A file of `/proc` has no length, and can never be mapped.
-        if let Err(error) = &mapped
-            && found.len() > 0
-        {
-            blame_machine(real, error);
-        }
-        opened.insert(real.to_owned(), (version, Contents::new(mapped?)));
+        let contents = Contents { real: real.to_owned(), mapped: OnceLock::new(), hash: OnceLock::new() };
+        opened.insert(real.to_owned(), (version, Arc::new(contents)));
     }
-    Ok(Some(opened[real].1.clone()))
+    let file = File { path: Some(path.into()), len: found.len(), contents: Some(opened[real].1.clone()) };
+    Ok(Found { file: Some(file), modified })
 }
 
 /// The names in a directory, sorted.
 pub(crate) fn list(root: &Root, path: &Path) -> io::Result<Vec<String>> {
     let _passthrough = Passthrough::begin();
     let real = root.real(path);
-    let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
+    let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
     let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
     let mut names: Vec<String> = names.inspect_err(|error| blame_machine(&real, error))?;
     let left_out = root.unread.keys().filter(|file| file.parent() == Some(path)).filter_map(|file| file.file_name());
-    names.extend(left_out.map(|name| name.to_string_lossy().into_owned()));
+    names.extend(left_out.map(|name| to_text(name.as_ref())));
     names.sort_unstable();
     names.dedup();
     // The run depends on these names, so a copy of its files must have them.
     for name in &names {
-        _ = open(root, &path.join(name));
+        _ = open(root, &path.join(to_path(name)));
     }
     Ok(names)
 }
@@ -170,10 +222,21 @@ fn blame_machine(path: &Path, error: &io::Error) {
 
 /// The library that takes frequent calls past the trap.
 pub(crate) fn preloaded_library() -> Option<File> {
-    static LIBRARY: OnceLock<io::Result<Arc<Contents>>> = OnceLock::new();
+    static LIBRARY: OnceLock<io::Result<File>> = OnceLock::new();
     let _passthrough = Passthrough::begin();
-    let library = LIBRARY.get_or_init(|| MappedFile::preloaded_library().map(Contents::new));
+    let library = LIBRARY.get_or_init(|| {
+        let mapped = Arc::new(MappedFile::preloaded_library()?);
+        let len = mapped.bytes().len() as u64;
+        let contents = Contents { real: PathBuf::new(), mapped: mapped.into(), hash: OnceLock::new() };
+        Ok(File { path: None, len, contents: Some(Arc::new(contents)) })
+    });
     // Without the library a program would run, but its seeds would give other runs than on other machines.
     let library = library.as_ref().inspect_err(|error| world::fail_machine(LoadError::denied("memfd_create", error)));
-    Some(File::of(None, library.ok()?.clone()))
+    library.ok().cloned()
+}
+
+/// An empty file in the machine's memory.
+pub(crate) fn memory_file() -> io::Result<fs::File> {
+    let _passthrough = Passthrough::begin();
+    platform::loader::memory_file()
 }

@@ -1,7 +1,5 @@
 //! Where the threads of a program are, and what they are doing.
 
-use std::rc::Rc;
-
 use platform::loader::{Context, Frame};
 use seedbed_core::base::Time;
 use seedbed_core::base::failure::short;
@@ -44,15 +42,20 @@ pub(crate) fn show(frames: &[Frame]) -> String {
 }
 
 /// The frames of each thread, innermost first. There are none once the process has ended.
-fn backtraces(process: &Process, threads: &[&Thread]) -> Vec<Vec<Frame>> {
+fn backtraces(process: &Process, contexts: &[Context]) -> Vec<Vec<Frame>> {
     let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
-    let contexts: Vec<Context> = threads.iter().map(|thread| thread.context().clone()).collect();
     process.memory.space().map_or(Vec::new(), |space| space.backtraces(&contexts.iter().collect::<Vec<_>>()))
 }
 
 /// The frames of a thread, innermost first.
 pub(crate) fn frames(thread: &Thread) -> Vec<Frame> {
-    backtraces(&thread.process, &[thread]).concat()
+    let context = thread.context().clone();
+    frames_at(&thread.process, context)
+}
+
+/// The frames that a thread had when it had these registers.
+pub(super) fn frames_at(process: &Process, context: Context) -> Vec<Frame> {
+    backtraces(process, &[context]).concat()
 }
 
 /// Each thread with what it waits for, and its backtrace. Threads in the same place share one backtrace.
@@ -64,7 +67,7 @@ pub(super) fn describe_threads(process: &Process) -> String {
     }
 
     let threads = process.threads();
-    let backtraces = backtraces(process, &threads.iter().map(Rc::as_ref).collect::<Vec<_>>());
+    let backtraces = backtraces(process, &threads.iter().map(|thread| thread.context().clone()).collect::<Vec<_>>());
     // Beside the program's own code, a thread of a runtime such as libtest's is of no interest.
     let has_own = backtraces.iter().flatten().any(is_own);
     let mut places: Vec<Place> = Vec::new();
@@ -91,6 +94,7 @@ fn activity(thread: &Thread) -> String {
             format!("waits in {call} on descriptor {}", first as i32)
         }
         Some(call) => format!("waits in {call}"),
+        None if thread.cpu.is_polling.get() => "polls".to_owned(),
         None => "runs".to_owned(),
     }
 }

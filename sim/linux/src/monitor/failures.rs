@@ -8,10 +8,12 @@ use seedbed_core::base::{Failure, Time};
 use seedbed_core::trace::{Down, Kind, Payload};
 use seedbed_core::world::{self, fatal};
 
-use super::backtraces::{describe_threads, frames, is_own, show};
+use super::backtraces::{describe_threads, frames, frames_at, is_own, show};
+use crate::abi::Sysno;
 use crate::abi::signal::signal_name;
 use crate::fd::console::printable;
 use crate::process::memory::FailedStore;
+use crate::process::signals::FatalSignal;
 use crate::process::{ExitStatus, Process, Thread};
 
 /// A bad access this close to the stack pointer is an overflow of the stack.
@@ -100,15 +102,13 @@ pub(crate) fn check_for_deadlock(process: &Process) {
     }
 }
 
-/// Reports a signal that the thread does not survive. `address` is that of a bad access.
+/// Reports a signal that the thread does not survive.
 #[cold]
-pub(crate) fn fail_signaled(thread: &Thread, signal: i32, address: usize) {
-    let frames = frames(thread);
-    if Some(signal) == fatal::hang_signal() {
-        exit_hanging(thread, &frames);
-    }
+pub(crate) fn fail_signaled(thread: &Thread, FatalSignal { signal, address, context }: FatalSignal) {
+    let stack = context.stack();
+    let frames = frames_at(&thread.process, context);
     let (how, what) = match signal {
-        libc::SIGSEGV if address.abs_diff(thread.context().stack()) < NEAR_STACK => {
+        libc::SIGSEGV if address.abs_diff(stack) < NEAR_STACK => {
             ("stack-overflow".to_owned(), "overflowed its stack".to_owned())
         }
         libc::SIGSEGV => (signal_name(signal), format!("got SIGSEGV at the address {address:#x}")),
@@ -120,7 +120,9 @@ pub(crate) fn fail_signaled(thread: &Thread, signal: i32, address: usize) {
 }
 
 /// The watchdog has interrupted the thread, which has not returned to the simulator for a long time.
-fn exit_hanging(thread: &Thread, frames: &[Frame]) -> ! {
+#[cold]
+pub(crate) fn exit_hanging(thread: &Thread) -> ! {
+    let frames = frames(thread);
     let place = match frames.iter().find(|frame| is_own(frame)).or(frames.first()) {
         Some(frame) => show(std::slice::from_ref(frame)).trim().to_owned(),
         None => "at an unknown place".to_owned(),
@@ -138,8 +140,9 @@ pub(crate) fn fail_store(thread: &Thread, FailedStore { address, error }: Failed
 }
 
 fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
-    let place = thread.process.memory.mappings.place(address);
-    let place = place.map(|(file, offset)| format!(", which is byte {offset} of {}, {why}", file.path()));
+    let place = thread.process.memory.mappings.at(address).and_then(|mapping| {
+        Some(format!(", which is byte {} of {}, {why}", mapping.offset_of(address), mapping.on_disk()?.path()))
+    });
     format!("got SIGBUS at the address {address:#x}{}", place.unwrap_or_default())
 }
 
@@ -149,19 +152,18 @@ fn die(thread: &Thread, signal: i32, how: &str, what: &str, frames: &[Frame]) {
     thread.process.end(ExitStatus::Signaled(signal));
 }
 
-/// Fails the run because the call with this number is not simulated.
+/// Fails the run because a call is not simulated, and no error would be plausible.
 #[cold]
-pub(crate) fn fail_refused(thread: &Thread, number: usize, why: &str) {
-    let call = thread.call.number.get().map_or_else(|| format!("syscall-{number}"), |call| call.name().to_owned());
+pub(crate) fn fail_refused(thread: &Thread, call: Sysno, why: &str) {
     let text = format!("called {call} in {}: {why}{}", thread.title(), show(&frames(thread)));
     fail_run(&thread.process, format!("boundary:{call}:{}", thread.process.name()), &text);
 }
 
-/// Fails the run because the thread has not waited for this long.
+/// Fails the run because the process has made no progress for this long, while the thread was spinning.
 #[cold]
 pub(crate) fn fail_livelock(thread: &Thread, span: Duration) {
     let text = format!(
-        "spins: {} has run for {:#} without waiting once{}",
+        "spins: {} has run for {:#} without waiting, and no thread has made progress{}",
         thread.title(),
         Time::new(span),
         describe_threads(&thread.process)

@@ -16,9 +16,11 @@ use std::fmt::Write;
 use std::rc::Rc;
 
 use seedbed_core::base::NodeId;
-use seedbed_core::world::{self, RunningProgram};
+use seedbed_core::world::RunningProgram;
 
-use crate::abi::Sysno;
+use crate::abi::signal::SigInfo;
+use crate::abi::socket::Address;
+use crate::abi::{Fd, INIT, Sysno};
 use crate::fd::stream::CallingThread;
 use crate::process::{Process, Thread};
 
@@ -44,7 +46,7 @@ impl RunningProgram for Process {
         let is_server = self.program.is_server && !self.has_ended();
         if is_server {
             self.is_terminating.set(true);
-            self.send(libc::SIGTERM);
+            self.send(SigInfo::from_process(libc::SIGTERM, libc::SI_USER, INIT));
         }
         is_server
     }
@@ -66,14 +68,13 @@ impl RunningProgram for Process {
         }
         let mut text = format!("{} on {}:{}", self.name(), node.name(), backtraces::describe_threads(self));
         let descriptors = self.descriptors.borrow();
-        let peers =
-            descriptors.files().filter_map(|(number, file)| Some((number, file.socket().ok()?.peer_addr().ok()?)));
-        for (number, peer) in peers.take(MAX_LISTED) {
-            let name = world::with(|world| {
-                world.nodes.iter().find(|node| node.id.ip() == *peer.ip()).map(|node| node.name.clone())
-            });
-            let name = name.unwrap_or(peer.ip().to_string());
-            _ = write!(text, "\n  descriptor {number} is connected to {name}:{}", peer.port());
+        let peers = descriptors.files().filter_map(|(fd, file)| match file.socket().ok()?.peer().ok()? {
+            Address::Inet(peer) => Some((fd, peer)),
+            _ => None,
+        });
+        for (Fd(number), peer) in peers.take(MAX_LISTED) {
+            let name = NodeId::with_ip(peer.ip().to_canonical()).map(|node| format!("{}:{}", node.name(), peer.port()));
+            _ = write!(text, "\n  descriptor {number} is connected to {}", name.unwrap_or_else(|| peer.to_string()));
         }
         Some(text + &failures::last_lines(self))
     }

@@ -1,56 +1,133 @@
-//! What a path names: something on the node's disk, which resolves links and `..`, or a file that lies over the disk.
+//! What a path names: something on the node's disk, which resolves links and `..`, or something that lies over the
+//! disk.
 //!
-//! The root directory of a process is the node's disk. Devices, generated files and mounted directories of the machine
-//! lie over it. The files of an [`overlay`] are copied to the disk when they are first used.
+//! The root directory of a process is the node's disk. Paths here are relative to it, and have no leading slash.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `mounts` | the read-only files and folders that a program was given, and its executable |
+//! | `generated` | `/dev`, `/proc`, `/sys` and the files of `/etc` |
+//! | `implied` | the directories that appear on the disk when they are first used, such as `/tmp` |
+//! | `overlay` | the folders of the machine that are copied to the disk when they are first used |
+//! | `linker` | what the dynamic linker sees |
 
+pub(crate) mod generated;
+mod implied;
+mod linker;
+mod mounts;
 pub(crate) mod overlay;
 
-use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
-use libc::{AT_EMPTY_PATH, AT_FDCWD, AT_SYMLINK_NOFOLLOW};
-use overlay::copy_up;
+use libc::{AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW};
+pub(crate) use mounts::command_line;
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;
-use seedbed_core::devices::disk::{Caller, Dentry, DirNo, Entry, Follow, ROOT};
+use seedbed_core::devices::disk::{Caller, Dentry, DirNo, Entry, Follow, ROOT, path_from_bytes};
 use seedbed_core::world;
 
 use crate::abi::errno::*;
-use crate::abi::{Result, require};
+use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::device::Device;
 use crate::fd::directory::{Directory, Place};
 use crate::fd::regular::ReadOnly;
-use crate::fd::{Object, metadata};
-use crate::machine::{declined, files};
-use crate::monitor::assertions;
+use crate::fd::stream::Stream;
+use crate::fd::tmpfs::Tmpfs;
+use crate::fd::{Object, OpenFile, metadata};
 use crate::process::Thread;
 
-/// Where the dynamic linker finds the preloaded library.
-const PRELOADED: &str = "/seedbed/preload.so";
-
-pub(crate) const OWN_EXECUTABLE: &str = "/proc/self/exe";
+/// Linux follows no more symbolic links in one path.
+const MAX_SYMLINKS: usize = 40;
 
 /// What a path names.
 pub(crate) enum Resolved {
     /// A name on the node's disk, which need not exist.
     Disk(Dentry),
-    ReadOnly(ReadOnly),
-    /// A directory of the machine, and the path by which the process knows it.
-    Mounted(PathBuf, String),
+    /// A name in `/dev/shm`, which need not exist.
+    SharedMemory(String),
+    File(ReadOnly),
+    /// A directory that lies over the disk.
+    Directory(Directory),
     Device(Device),
+    /// A link in `/proc` or `/dev` that was not followed.
+    Link {
+        path: String,
+        target: String,
+    },
+    /// What a link in `/proc/self/fd` leads to, if that has no other name.
+    Open(Rc<OpenFile>),
 }
 
 impl Resolved {
-    pub(crate) fn metadata(self) -> Result<Metadata> {
+    pub(crate) async fn metadata(&self) -> Result<Metadata> {
+        match self {
+            Resolved::Open(file) => file.metadata().await,
+            _ => self.metadata_of_name(),
+        }
+    }
+
+    /// As [`Resolved::metadata`], for a path whose last link was not followed.
+    pub(crate) fn metadata_of_name(&self) -> Result<Metadata> {
         Ok(match self {
             Resolved::Disk(dentry) => {
                 world::with(|world| dentry.found().map(|at| world.disk().namespace().metadata(at)))?
             }
-            Resolved::ReadOnly(file) => metadata::of_read_only(&file),
-            Resolved::Mounted(..) => metadata::of_mounted_directory(),
-            Resolved::Device(device) => metadata::of_stream(&device),
+            Resolved::SharedMemory(name) => Tmpfs::of_node().get(name)?.metadata(),
+            Resolved::File(file) => file.metadata,
+            Resolved::Directory(directory) => directory.metadata(),
+            Resolved::Device(device) => metadata::of_stream(device.kind(), 0),
+            Resolved::Link { path, target } => metadata::at_path(path, libc::S_IFLNK | 0o777, target.len() as u64, 0),
+            Resolved::Open(_) => unreachable!("only a link that is followed leads to an open file"),
         })
+    }
+
+    pub(crate) fn directory(self) -> Result<Directory> {
+        match self {
+            Resolved::Disk(dentry) => Ok(Directory::on_disk(dentry.directory()?)),
+            Resolved::Directory(directory) => Ok(directory),
+            Resolved::SharedMemory(name) => Tmpfs::of_node().get(&name).and(Err(ENOTDIR)),
+            _ => Err(ENOTDIR),
+        }
+    }
+}
+
+/// A name that a call can create, remove or move.
+pub(crate) enum Name {
+    Disk(Dentry),
+    SharedMemory(String),
+}
+
+/// The two arguments with which a call names a file. A relative path begins at the descriptor.
+#[derive(Clone, Copy)]
+pub(crate) struct PathArg {
+    pub at: Fd,
+    pub path: Ptr<u8>,
+}
+
+impl PathArg {
+    pub(crate) fn resolve(self, thread: &Thread, follow: Follow) -> Result<Resolved> {
+        resolve(thread, self.at, &read_path(thread, self.path)?, follow)
+    }
+
+    /// As [`changeable`].
+    pub(crate) fn changeable(self, thread: &Thread, if_there: Errno) -> Result<Name> {
+        changeable(thread, self.at, &read_path(thread, self.path)?, if_there)
+    }
+
+    /// What exists at the path, by the flags of fstatat(2). With `AT_EMPTY_PATH` that may be the descriptor itself.
+    pub(crate) fn existing(self, thread: &Thread, flags: i32) -> Result<Resolved> {
+        if flags & AT_EMPTY_PATH != 0 && (self.path.is_null() || thread.read(self.path)? == 0) {
+            return of_descriptor(thread, self.at);
+        }
+        let follow = if flags & AT_SYMLINK_NOFOLLOW == 0 { Follow::Always } else { Follow::BeforeSlash };
+        let resolved = self.resolve(thread, follow)?;
+        match &resolved {
+            Resolved::Disk(dentry) => _ = dentry.found()?,
+            Resolved::SharedMemory(name) => _ = Tmpfs::of_node().get(name)?,
+            _ => {}
+        }
+        Ok(resolved)
     }
 }
 
@@ -67,33 +144,23 @@ fn normalize(path: &str) -> String {
     parts.join("/")
 }
 
-/// The descriptor in `/proc/self/fd/N`.
-pub(crate) fn descriptor_in(path: &str) -> Option<i32> {
-    path.trim_start_matches('/').strip_prefix("proc/self/fd/")?.parse().ok()
+/// What follows a directory in a path below it, or an empty text for the directory itself.
+fn below<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
+    let rest = path.strip_prefix(directory)?;
+    if rest.is_empty() || directory.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
 
-/// What the flags of a call such as fstatat(2) say about a link in the last component.
-pub(crate) fn follow(flags: i32) -> Follow {
-    if flags & AT_SYMLINK_NOFOLLOW == 0 { Follow::Always } else { Follow::BeforeSlash }
-}
-
-/// `/etc/hosts`: the name of each node.
-fn hosts() -> String {
-    let mut text = "127.0.0.1 localhost\n".to_owned();
-    world::with(|world| {
-        for node in &world.nodes {
-            _ = writeln!(text, "{} {}", node.id.ip(), node.name);
-        }
-    });
-    text
+/// The entry of a directory through which a path below it leads.
+fn next_name<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
+    below(path, directory)?.split('/').next().filter(|name| !name.is_empty())
 }
 
 /// Reads the path that is an argument of a call.
-pub(crate) fn read_path(thread: &Thread, address: usize) -> Result<String> {
-    let path = thread.memory.read_string(address, libc::PATH_MAX as usize)?;
+pub(crate) fn read_path(thread: &Thread, path: Ptr<u8>) -> Result<String> {
+    let path = thread.memory.read_string(path.address, libc::PATH_MAX as usize)?;
     require(path.len() < libc::PATH_MAX as usize, ENAMETOOLONG)?;
     require(!path.is_empty(), ENOENT)?;
-    String::from_utf8(path).map_err(|_| EINVAL)
+    Ok(path_from_bytes(&path))
 }
 
 /// A program as the disk sees it, now.
@@ -101,164 +168,150 @@ pub(crate) fn caller() -> Caller {
     Caller { now: world::with(wall_clock), is_unprivileged: true }
 }
 
-/// Walks a path on the disk, as far as that has its directories. A relative path begins at a descriptor, or at the
-/// working directory. The result has its path from the root.
-pub(crate) fn walk(thread: &Thread, at: i32, path: &str, follow: Follow) -> Result<Dentry> {
+/// Walks a path on the disk, as far as that has its directories. The result has its path from the root, which is not
+/// normalized.
+fn walk_disk(dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
+    let caller = caller();
+    world::with(|world| {
+        let names = world.disk().namespace();
+        let mut dentry = names.walk(dir, path, follow, caller)?;
+        dentry.path = names.spell(&dentry).into();
+        Ok(dentry)
+    })
+}
+
+/// The directory of the disk at which a path begins, and the path from there.
+fn start_of(thread: &Thread, at: Fd, path: &str) -> Result<(DirNo, String)> {
     let from = match at {
         _ if path.starts_with('/') => Place::Disk(ROOT),
-        AT_FDCWD => thread.process.fs.directory.borrow().place()?,
+        Fd::CWD => thread.process.fs.directory.borrow().place()?,
         _ => thread.file(at)?.directory()?.place()?,
     };
-    let caller = caller();
-    let walk_once = |dir: DirNo, path: &str| -> Result<Dentry> {
-        world::with(|world| {
-            // Native code has no `/tmp`, and `tmp` is a fine name for a file of the root.
-            if Path::new(path).starts_with("/tmp") {
-                world.disk().provide_tmp(caller.now);
-            }
-            let names = world.disk().namespace();
-            let mut dentry = names.walk(dir, path, follow, caller)?;
-            dentry.path = names.spell(&dentry).into();
-            Ok(dentry)
-        })
-    };
-    // A walk that ends at a name of an overlay is repeated once the name is on the disk.
+    Ok(match from {
+        Place::Disk(dir) => (dir, path.to_owned()),
+        Place::Over(above, _) => (ROOT, format!("/{above}/{path}")),
+    })
+}
+
+/// As [`walk_disk`], and provides the implied directories and the files of overlays on the way. The path of the result
+/// is normalized.
+fn walk(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
     let walk = |dir, path: &str| loop {
-        match walk_once(dir, path) {
-            Ok(missing) if copy_up(thread, &missing) => {}
+        match walk_disk(dir, path, follow) {
+            Ok(missing) if overlay::copy_up(thread, &missing) || implied::provide(thread, &missing, path, follow) => {}
             result => return result,
         }
     };
-    let mut dentry = match from {
-        Place::Disk(dir) => walk(dir, path)?,
-        Place::Mounted(_, above) => walk(ROOT, &format!("/{above}/{path}"))?,
-    };
-    // The disk does not have the directories of a mount, which a path may leave again.
-    if dentry.path.split_once("/..").is_some_and(|(before, _)| mounted(thread, &normalize(before)).is_some()) {
+    let (dir, path) = start_of(thread, at, path)?;
+    let mut dentry = walk(dir, &path)?;
+    // The disk does not have the directories that lie over it, which a path may leave again.
+    if let Some((before, _)) = dentry.path.split_once("/..")
+        && is_directory_over_disk(thread, &normalize(before))
+    {
         dentry = walk(ROOT, &format!("/{}", normalize(&dentry.path)))?;
     }
     dentry.path = normalize(&dentry.path).into();
     Ok(dentry)
 }
 
-/// What the path at an address names. A relative path begins at the descriptor `at`.
-pub(crate) fn resolve(thread: &Thread, at: i32, address: usize, follow: Follow) -> Result<Resolved> {
-    let path = read_path(thread, address)?;
+fn is_directory_over_disk(thread: &Thread, path: &str) -> bool {
+    implied::is_implied(thread, path) || matches!(over_disk(thread, path), Some(Ok(Resolved::Directory(_))))
+}
+
+/// As [`walk`], and follows the links of `/proc` and `/dev` too. One in the last component that leads to an open file
+/// or to the executable is left to the caller.
+fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
+    let mut dentry = walk(thread, at, path, follow)?;
+    for _ in 0..MAX_SYMLINKS {
+        match generated::expand_link(thread, &dentry.path, follows_last(path, follow)) {
+            Some(expanded) => dentry = walk(thread, Fd::CWD, &expanded, follow)?,
+            None => return Ok(dentry),
+        }
+    }
+    Err(ELOOP)
+}
+
+fn follows_last(path: &str, follow: Follow) -> bool {
+    follow == Follow::Always || follow == if path.ends_with('/') { Follow::BeforeSlash } else { Follow::UnlessSlash }
+}
+
+/// What a path names. A relative one begins at the descriptor `at`.
+pub(crate) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
     if thread.is_in_linker() {
-        return resolve_for_linker(thread, &path);
+        return linker::resolve(thread, at, path, follow);
     }
-    let dentry = walk(thread, at, &path, follow)?;
-    match descriptor_in(&dentry.path) {
-        Some(number) if matches!(follow, Follow::Always | Follow::UnlessSlash) => {
-            dentry_of(thread, number).ok().flatten().map(Resolved::Disk).ok_or(ENOENT)
+    let dentry = locate(thread, at, path, follow)?;
+    match over_disk(thread, &dentry.path).transpose()? {
+        None => Ok(Resolved::Disk(dentry.complete()?)),
+        Some(Resolved::Link { path: link, .. }) if follows_last(path, follow) => {
+            match generated::descriptor_in(&link) {
+                Some(fd) => of_descriptor(thread, fd),
+                None => mounts::executable(thread),
+            }
         }
-        _ => over_disk(thread, &dentry.path).unwrap_or_else(|| Ok(Resolved::Disk(dentry.complete()?))),
+        Some(Resolved::File(_) | Resolved::Device(_)) if path.ends_with('/') => Err(ENOTDIR),
+        Some(resolved) => Ok(resolved),
     }
-}
-
-/// Only the dynamic linker sees the machine, so no path of a library hides one of the disk.
-fn resolve_for_linker(thread: &Thread, path: &str) -> Result<Resolved> {
-    match path {
-        "/etc/ld.so.preload" => files::preloaded_library().map(|_| ReadOnly::Generated(PRELOADED.to_owned())),
-        PRELOADED => files::preloaded_library().map(ReadOnly::library),
-        // With the machine's copy, no assertion would reach the simulator.
-        assertions::LIBRARY => None,
-        _ if path.starts_with('/') => {
-            let file = files::open(thread.process.root(), path.as_ref())?;
-            let directory = || Resolved::Mounted(path.into(), String::new());
-            return Ok(file.map_or_else(directory, |file| Resolved::ReadOnly(ReadOnly::library(file))));
-        }
-        _ => None,
-    }
-    .map(Resolved::ReadOnly)
-    .ok_or(ENOENT)
-}
-
-/// The path on the machine, if a normalized path is in a mounted folder.
-fn mounted(thread: &Thread, path: &str) -> Option<PathBuf> {
-    thread.process.program.mounts.iter().rev().find_map(|(folder, at)| {
-        Some(folder.iter().chain(Path::new(path).strip_prefix(at.trim_start_matches('/')).ok()?).collect())
-    })
 }
 
 /// What lies over the disk at a normalized path.
 pub(crate) fn over_disk(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
-    let program = &thread.process.program;
-    if let Some(real) = mounted(thread, path) {
-        return Some(of_machine(thread, real, path));
-    }
-    if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
-        return Some(Ok(Resolved::ReadOnly(ReadOnly::Generated(text.clone()))));
-    }
-    Some(Ok(match path {
-        "dev/null" => Resolved::Device(Device::Null),
-        "dev/zero" => Resolved::Device(Device::Zero),
-        "dev/random" | "dev/urandom" => Resolved::Device(Device::Random),
-        _ if path == &assertions::PATH[1..] => Resolved::Device(Device::Assertions),
-        "etc/hosts" => Resolved::ReadOnly(ReadOnly::Generated(hosts())),
-        "etc/nsswitch.conf" => {
-            declined::forget_nscd();
-            Resolved::ReadOnly(ReadOnly::Generated("hosts: files\n".to_owned()))
-        }
-        _ if path == &OWN_EXECUTABLE[1..] || path.strip_prefix("bin/") == Some(&program.name) => {
-            return Some(of_machine(thread, program.path.clone(), &OWN_EXECUTABLE[1..]));
-        }
-        _ => return None,
-    }))
+    mounts::look_up(thread, path).or_else(|| generated::look_up(thread, path))
 }
 
-fn of_machine(thread: &Thread, real: PathBuf, path: &str) -> Result<Resolved> {
-    let file = files::open(thread.process.root(), &real)?;
-    Ok(file.map_or(Resolved::Mounted(real, path.to_owned()), |file| Resolved::ReadOnly(ReadOnly::mounted(file, path))))
+/// The names that lie over the disk in a directory. The root shows none, since servers keep their data there and may
+/// not expect other files beside it.
+pub(crate) fn names_over_disk(thread: &Thread, directory: &str) -> Result<Vec<String>> {
+    if directory.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut names = mounts::names(thread, directory)?;
+    names.extend(generated::names(thread, directory));
+    names.sort_unstable();
+    names.dedup();
+    Ok(names)
 }
 
-/// The name on the disk that a call is about to change. What lies over the disk gives the error `if_there`.
-pub(crate) fn changeable(thread: &Thread, at: i32, address: usize, follow: Follow, if_there: Errno) -> Result<Dentry> {
-    let dentry = walk(thread, at, &read_path(thread, address)?, follow)?;
+/// The name that a call is about to change. What lies over the disk gives the error `if_there`.
+pub(crate) fn changeable(thread: &Thread, at: Fd, path: &str, if_there: Errno) -> Result<Name> {
+    let dentry = locate(thread, at, path, Follow::Never)?;
     match over_disk(thread, &dentry.path) {
-        None => Ok(dentry.complete()?),
+        None => Ok(Name::Disk(dentry.complete()?)),
+        Some(Ok(Resolved::SharedMemory(name))) => Ok(Name::SharedMemory(name)),
         Some(Ok(_)) => Err(if_there),
-        // A new name in a mounted folder.
+        // A new name in a directory that lies over the disk.
         Some(Err(_)) => Err(EROFS),
     }
 }
 
-/// What a descriptor or `AT_FDCWD` stands for, if that is on the disk.
-fn dentry_of(thread: &Thread, number: i32) -> Result<Option<Dentry>> {
-    let of_directory = |directory: &Directory| {
-        directory.number().map(|dir| (Entry::Dir(dir), directory.path().unwrap_or_default().into()))
+/// What a descriptor or `AT_FDCWD` stands for.
+pub(crate) fn of_descriptor(thread: &Thread, fd: Fd) -> Result<Resolved> {
+    let on_disk = |(entry, path)| Resolved::Disk(Dentry::of(entry, path, caller()));
+    let of_directory = |directory: &Directory| match directory.number() {
+        Some(dir) => on_disk((Entry::Dir(dir), directory.path().unwrap_or_default().into())),
+        None => Resolved::Directory(directory.clone()),
     };
-    let found = match number {
-        AT_FDCWD => of_directory(&thread.process.fs.directory.borrow()),
-        _ => match &thread.file(number)?.object {
-            Object::Regular(regular) => Some(regular.file.entry()),
-            Object::Directory(directory) => of_directory(directory),
-            Object::ReadOnly(_) | Object::Stream(_) => None,
-        },
-    };
-    Ok(found.map(|(entry, path)| Dentry::of(entry, path, caller())))
-}
-
-/// Whether the path of a call is empty and stands for the descriptor, by `AT_EMPTY_PATH`.
-pub(crate) fn is_empty_path(thread: &Thread, address: usize, flags: i32) -> Result<bool> {
-    Ok(flags & AT_EMPTY_PATH != 0 && (address == 0 || thread.memory.read::<u8>(address)? == 0))
-}
-
-/// What exists on the disk at a descriptor, a path and the flags of fstatat(2); `None` if it is not on the disk.
-pub(crate) fn existing(thread: &Thread, at: i32, address: usize, flags: i32) -> Result<Option<Dentry>> {
-    if is_empty_path(thread, address, flags)? {
-        return dentry_of(thread, at);
+    if fd == Fd::CWD {
+        return Ok(of_directory(&thread.process.fs.directory.borrow()));
     }
-    match resolve(thread, at, address, follow(flags))? {
-        Resolved::Disk(dentry) => Ok(Some(dentry.found().map(drop).map(|()| dentry)?)),
-        Resolved::Device(_) => Ok(None),
-        Resolved::ReadOnly(_) | Resolved::Mounted(..) => Err(EROFS),
-    }
+    let file = thread.file(fd)?;
+    Ok(match &file.object {
+        Object::Regular(regular) => on_disk(regular.file.entry()),
+        Object::Directory(directory) => of_directory(directory),
+        Object::ReadOnly(read_only) => Resolved::File(read_only.clone()),
+        Object::Memory(_) | Object::Stream(_) | Object::Socket(_) => Resolved::Open(file.clone()),
+    })
 }
 
 /// Changes the working directory.
-pub(crate) fn enter(thread: &Thread, directory: Directory) -> Result {
+pub(crate) fn enter(thread: &Thread, directory: Directory) -> Result<()> {
     caller().may(libc::X_OK, directory.metadata().attributes)?;
     thread.process.fs.directory.replace(directory);
-    Ok(0)
+    Ok(())
+}
+
+/// The path of a directory of the disk, followed by a name in it.
+fn path_of_name(at: &Dentry) -> String {
+    let parent = world::with(|world| world.disk().namespace().path_of(at.parent())).unwrap_or_default();
+    normalize(&format!("{parent}/{}", at.name()))
 }

@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use libc::AT_FDCWD;
-use seedbed_core::devices::disk::{Dentry, DirNo, Entry, Follow};
+use seedbed_core::devices::disk::{Dentry, DirNo, Follow};
 use seedbed_core::world;
 
-use super::{over_disk, walk};
-use crate::machine::{declined, files};
+use super::{generated, over_disk, path_of_name, walk};
+use crate::abi::Fd;
+use crate::machine::declined;
+use crate::machine::files::{self, Found, to_path, to_text};
 use crate::process::Thread;
 
 fn overlays(thread: &Thread) -> &[PathBuf] {
@@ -19,16 +20,17 @@ pub(super) fn copy_up(thread: &Thread, at: &Dentry) -> bool {
     if overlays(thread).is_empty() || !matches!(at.entry(), Ok(None)) {
         return false;
     }
-    let path = path_of(at.parent()).join(at.name());
+    let path = Path::new("/").join(to_path(&path_of_name(at)));
     if !overlays(thread).iter().any(|folder| path.starts_with(folder) || folder.starts_with(&path)) {
-        if over_disk(thread, at.path.trim_start_matches('/')).is_none() {
+        let named = at.path.trim_start_matches('/');
+        if !generated::is_of_kernel(named) && over_disk(thread, named).is_none() {
             declined::note_hidden(&Path::new("/").join(&*at.path));
         }
         return false;
     }
     // What the program has removed does not come back.
     thread.process.fs.copied.borrow_mut().insert(path.clone())
-        && files::open(thread.process.root(), &path).is_ok_and(|file| provide(at, file.as_ref()).is_ok())
+        && files::open_with_time(thread.process.root(), &path).is_ok_and(|found| provide(at, &found).unwrap_or(false))
 }
 
 /// Copies the entries of a directory that is about to be listed, removed or moved, down to a depth.
@@ -40,10 +42,12 @@ pub(crate) fn copy_entries(thread: &Thread, dir: DirNo, depth: usize) {
     let inner = overlays(thread).iter().filter_map(|folder| folder.strip_prefix(&path).ok()?.iter().next());
     let mut entries: Vec<PathBuf> = inner.map(|name| path.join(name)).collect();
     if overlays(thread).iter().any(|folder| path.starts_with(folder)) {
-        entries.extend(files::list(thread.process.root(), &path).into_iter().flatten().map(|name| path.join(name)));
+        entries.extend(
+            files::list(thread.process.root(), &path).into_iter().flatten().map(|name| path.join(to_path(&name))),
+        );
     }
     for entry in entries {
-        let found = walk(thread, AT_FDCWD, &entry.to_string_lossy(), Follow::Never);
+        let found = walk(thread, Fd::CWD, &to_text(&entry), Follow::Never);
         if let Ok(dentry) = found
             && let Ok(below) = dentry.directory()
         {
@@ -52,17 +56,17 @@ pub(crate) fn copy_entries(thread: &Thread, dir: DirNo, depth: usize) {
     }
 }
 
-/// Puts a copy of a file, or else a directory, on the disk.
-fn provide(at: &Dentry, file: Option<&files::File>) -> std::io::Result<()> {
-    let (bytes, original) = file.map(files::File::copy).unzip();
+/// Puts a copy of a file or a directory on the disk. Returns whether it did.
+fn provide(at: &Dentry, Found { file, modified }: &Found) -> std::io::Result<bool> {
+    let Some(file) = file else { return Ok(world::with(|world| world.disk().provide_directory(at, 0o755, *modified))) };
+    let (bytes, original) = file.copy()?;
     world::with(|world| {
-        if let (Entry::File(inode), Some(original)) = (world.disk().provide(at, bytes.as_deref())?, original) {
-            world.machine.files.copies.insert((world.kernel.here(), inode.number), original);
-        }
-        Ok(())
+        let inode = world.disk().provide_file(at, &bytes, *modified)?;
+        world.machine.files.copies.insert((world.kernel.here(), inode), original);
+        Ok(true)
     })
 }
 
 fn path_of(dir: DirNo) -> PathBuf {
-    Path::new("/").join(world::with(|world| world.disk().namespace().path_of(dir)).unwrap_or_default())
+    Path::new("/").join(to_path(&world::with(|world| world.disk().namespace().path_of(dir)).unwrap_or_default()))
 }

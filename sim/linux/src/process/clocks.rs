@@ -7,26 +7,12 @@ use libc::{
     CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_MONOTONIC_COARSE, CLOCK_MONOTONIC_RAW, CLOCK_PROCESS_CPUTIME_ID,
     CLOCK_REALTIME, CLOCK_REALTIME_COARSE, CLOCK_TAI, CLOCK_THREAD_CPUTIME_ID,
 };
-use seedbed_core::api::time::{self, Instant, SystemTime};
-use seedbed_core::kernel::{CALL_NS, CALL_STEPS};
+use seedbed_core::api::time::nanos;
 
 use super::Thread;
 use crate::abi::Result;
 use crate::abi::errno::EINVAL;
-
-/// What the monotonic clock shows when a run begins, in nanoseconds. Programs subtract from it.
-const UPTIME: u64 = 86_400_000_000_000;
-
-/// What the monotonic clock shows, in nanoseconds.
-#[inline]
-fn monotonic() -> u64 {
-    UPTIME + time::now().as_nanos()
-}
-
-/// The time that steps take on a processor that no fault slows down.
-pub(crate) fn cpu_time(steps: u64) -> Duration {
-    Duration::from_nanos(steps * CALL_NS / u64::from(CALL_STEPS))
-}
+use crate::time::{Clock, Deadline, Steps, cpu_time, monotonic};
 
 /// What a process has read of the clocks, and the processor time that it has used.
 ///
@@ -37,7 +23,7 @@ pub(crate) struct Clocks {
     /// The last reading of the monotonic clock, in nanoseconds.
     last_reading: Cell<u64>,
     /// The steps of all its threads.
-    pub steps: Cell<u64>,
+    pub steps: Steps,
 }
 
 impl Clocks {
@@ -58,44 +44,66 @@ impl Clocks {
     }
 
     /// The end of a span. It begins no earlier than the last reading of a clock, so that no wait seems too short.
-    pub(crate) fn after(&self, span: Duration) -> Instant {
-        time::now() + self.lead() + span
+    #[inline]
+    pub(crate) fn after(&self, span: Duration) -> Deadline {
+        Deadline { clock: Clock::Monotonic, at: Duration::from_nanos(self.last_reading.get().max(monotonic())) + span }
+    }
+
+    /// The deadline of a call that takes a time and the flag `TIMER_ABSTIME`. A step of the wall clock does not move
+    /// the end of a span.
+    pub(crate) fn deadline(&self, clock: &Clock, flags: i32, time: Duration) -> Deadline {
+        match clock {
+            _ if flags & libc::TIMER_ABSTIME != 0 => Deadline { clock: clock.clone(), at: time },
+            Clock::Cpu(_) => Deadline { clock: clock.clone(), at: clock.now() + time },
+            Clock::Monotonic | Clock::Realtime => self.after(time),
+        }
+    }
+
+    pub(crate) fn cpu_time(&self) -> Duration {
+        cpu_time(self.steps.get())
     }
 }
 
 impl Thread {
-    /// What a clock shows.
-    pub(crate) fn clock(&self, clock: i32) -> Result<Duration> {
-        let steps = match clock {
-            CLOCK_MONOTONIC | CLOCK_MONOTONIC_RAW | CLOCK_MONOTONIC_COARSE | CLOCK_BOOTTIME => {
-                return Ok(Duration::from_nanos(monotonic()));
-            }
-            CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_TAI => {
-                return Ok(Duration::from_nanos(SystemTime::now().as_nanos().max(0) as u64));
-            }
-            CLOCK_PROCESS_CPUTIME_ID => self.process.clocks.steps.get(),
-            CLOCK_THREAD_CPUTIME_ID => self.cpu.steps.get(),
+    /// The clock with a number of clock_gettime(2).
+    #[inline]
+    pub(crate) fn clock(&self, id: i32) -> Result<Clock> {
+        Ok(match id {
+            CLOCK_MONOTONIC | CLOCK_MONOTONIC_RAW | CLOCK_MONOTONIC_COARSE | CLOCK_BOOTTIME => Clock::Monotonic,
+            CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_TAI => Clock::Realtime,
+            CLOCK_PROCESS_CPUTIME_ID => Clock::Cpu(self.process.clocks.steps.clone()),
+            CLOCK_THREAD_CPUTIME_ID => Clock::Cpu(self.cpu.steps.clone()),
+            ..0 => Clock::Cpu(self.steps_of(id)?),
             _ => return Err(EINVAL),
-        };
-        Ok(cpu_time(steps))
+        })
     }
 
-    /// As [`Thread::clock`], but later than the last reading.
-    pub(crate) fn read_clock(&self, clock: i32) -> Result<Duration> {
-        let clocks = &self.process.clocks;
-        clocks.set_last_reading(clocks.last_reading() + 1);
+    /// The numbers of clock_getcpuclockid(3) and pthread_getcpuclockid(3): see Linux's `posix-timers_types.h`.
+    fn steps_of(&self, id: i32) -> Result<Steps> {
+        const DESCRIPTOR: i32 = 3;
+        const OF_THREAD: i32 = 4;
+        match (!(id >> 3), id & OF_THREAD != 0) {
+            _ if id & DESCRIPTOR == DESCRIPTOR => Err(EINVAL),
+            (0, true) => Ok(self.cpu.steps.clone()),
+            (thread, true) => self.process.thread(thread).map(|thread| thread.cpu.steps.clone()).map_err(|_| EINVAL),
+            (process, false) if [0, self.process.id].contains(&process) => Ok(self.process.clocks.steps.clone()),
+            (_, false) => Err(EINVAL),
+        }
+    }
+
+    /// What a clock shows. That is later than the last reading, unless the thread is being probed for polling.
+    pub(crate) fn read_clock(&self, clock: &Clock) -> Duration {
         // The lead shrinks as virtual time passes, which would turn CPU time back.
-        let is_cpu_time = matches!(clock, CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID);
-        Ok(self.clock(clock)? + if is_cpu_time { Duration::ZERO } else { clocks.lead() })
+        if let Clock::Cpu(_) = clock {
+            return clock.now();
+        }
+        let clocks = &self.process.clocks;
+        clocks.set_last_reading(clocks.last_reading() + u64::from(!self.cpu.is_probed.get()));
+        clock.now() + clocks.lead()
     }
 
     /// The processor's time-stamp counter, which runs at 1 GHz.
     pub(crate) fn time_stamp_counter(&self) -> u64 {
-        if self.is_in_linker() { 0 } else { self.read_clock(CLOCK_MONOTONIC).map_or(0, time::nanos) }
-    }
-
-    /// The instant at which a clock will show a reading. A later step of the wall clock does not move it.
-    pub(crate) fn instant_of(&self, clock: i32, reading: Duration) -> Result<Instant> {
-        Ok(time::now() + reading.saturating_sub(self.clock(clock)?))
+        if self.is_in_linker() { 0 } else { nanos(self.read_clock(&Clock::Monotonic)) }
     }
 }

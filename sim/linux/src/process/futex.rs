@@ -4,7 +4,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::task::Waker;
 
+use libc::{FUTEX_OWNER_DIED, FUTEX_TID_MASK, FUTEX_WAITERS};
+
 use super::{Process, Thread};
+use crate::abi::{Ptr, Result};
+
+/// Linux follows no more entries of a robust list, which may be a circle.
+const ROBUST_LIST_LIMIT: usize = 2048;
 
 /// The signals with which another program could wake a process.
 const SENT_FROM_OUTSIDE: [i32; 5] = [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGUSR1, libc::SIGUSR2];
@@ -55,6 +61,10 @@ impl Waiters {
         self.0.borrow().iter().any(|waiter| waiter.thread == thread.id)
     }
 
+    pub(crate) fn has_waiter_for(&self, key: Key) -> bool {
+        self.0.borrow().iter().any(|waiter| waiter.key == key)
+    }
+
     pub(crate) fn remove(&self, thread: &Thread) {
         self.0.borrow_mut().retain(|waiter| waiter.thread != thread.id);
     }
@@ -94,7 +104,51 @@ impl Process {
         };
         self.futexes.0.borrow().iter().filter(is_stuck).count() == self.thread_count()
             && !SENT_FROM_OUTSIDE.iter().any(|signal| self.signals.is_handled(*signal))
+            && !self.timers.any_is_running()
             // A thread that a signal has woken stays on the list until it runs.
             && !self.threads().iter().any(|thread| thread.has_signal())
+    }
+}
+
+impl Thread {
+    /// The futex at an address, for a call without `FUTEX_PRIVATE_FLAG`.
+    pub(crate) fn shared_futex(&self, word: Ptr<u32>) -> Key {
+        match self.process.memory.mappings.shared_place(word.address) {
+            Some((inode, offset)) => Key::File { inode, offset },
+            None => Key::Address(word.address),
+        }
+    }
+
+    /// Marks the robust mutexes that the thread holds as abandoned, and wakes a waiter for each: see
+    /// get_robust_list(2). A damaged list ends the walk.
+    pub(crate) fn release_robust_futexes(&self) -> Result<()> {
+        let head = self.robust_list.take();
+        if head.is_null() {
+            return Ok(());
+        }
+        let [first, offset, pending] = self.read(head)?;
+        // The lowest bit of a link marks a mutex with priority inheritance.
+        let word_of = |entry: usize| Ptr::new((entry & !1).wrapping_add(offset));
+        let mut entry = first;
+        for _ in 0..ROBUST_LIST_LIMIT {
+            if entry & !1 == head.address {
+                break;
+            }
+            let next = self.read(Ptr::new(entry & !1));
+            if entry != pending {
+                self.abandon(word_of(entry))?;
+            }
+            entry = next?;
+        }
+        if pending == 0 { Ok(()) } else { self.abandon(word_of(pending)) }
+    }
+
+    fn abandon(&self, word: Ptr<u32>) -> Result<()> {
+        let value = self.read(word)?;
+        if value & FUTEX_TID_MASK == self.id as u32 {
+            self.write(word, value & FUTEX_WAITERS | FUTEX_OWNER_DIED)?;
+            self.process.futexes.wake(self.shared_futex(word), 1, ANY_BITS);
+        }
+        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The memory of a process: its address space, and the shared [mappings](super::mappings) of files in it.
+//! The memory of a process: its address space, and the [mappings](super::mappings) of files in it.
 
 use std::cell::{Ref, RefCell};
 use std::io;
@@ -7,14 +7,14 @@ use std::rc::Rc;
 
 use libc::PROT_WRITE;
 use platform::loader::{self, AddressSpace, LoadError, MapRequest, Memory, PAGE, Source};
-use seedbed_core::api::fs;
 use seedbed_core::base::Errno;
 use seedbed_core::world::{self, Passthrough};
 
-use super::mappings::{Mapping, Mappings, clean, pages};
+use super::mappings::{Mapping, Mappings, pages};
 use crate::abi::errno::*;
 use crate::abi::{Result, require};
-use crate::fd::OpenFile;
+use crate::fd::{Object, OpenFile};
+use crate::machine::files::memory_file;
 
 pub(crate) struct VirtualMemory {
     /// Absent once the process has ended.
@@ -64,56 +64,60 @@ impl VirtualMemory {
 
     /// Maps pages in place of those that were there, and returns their address.
     pub(crate) fn map(&self, request: MapRequest, source: Source<'_>) -> Result {
-        let map = |space: &mut AddressSpace| space.mmap(request, source);
+        let map = |space: &mut AddressSpace| {
+            // A file of the machine may have to be opened again.
+            let _passthrough = Passthrough::begin();
+            space.mmap(request, source)
+        };
         let address = match source {
-            Source::Elf(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
-            Source::Zeros | Source::Shared(..) => self.change("mmap", map)?,
+            Source::Machine(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
+            Source::Zeros | Source::Memory(..) => self.change("mmap", map)?,
         };
         self.mappings.remove(&pages(address, request.len));
         Ok(address)
     }
 
-    /// Maps a file of the disk with `MAP_SHARED`, and returns the address.
-    pub(crate) fn map_shared(&self, request: MapRequest, open: &Rc<OpenFile>, file: &fs::File, offset: u64) -> Result {
-        let mirror = file.mirror(|| {
-            let _passthrough = Passthrough::begin();
-            loader::memory_file()
-        });
-        let mirror = mirror.map_err(|error| {
-            world::fail_machine(LoadError::denied("a file from memfd_create for each mapped file", &error));
-            ENODEV
-        })?;
+    /// Maps a file of the disk or in memory, and returns the address.
+    pub(crate) fn map_file(&self, request: MapRequest, open: &Rc<OpenFile>, offset: u64) -> Result {
+        let (mirror, name) = match &open.object {
+            Object::Regular(regular) => {
+                let mirror = regular.file.mirror(memory_file).map_err(|error| {
+                    world::fail_machine(LoadError::denied("a file from memfd_create for each mapped file", &error));
+                    ENODEV
+                })?;
+                (Some(mirror), format!("/{}", regular.file.path()))
+            }
+            Object::Memory(file) => (None, file.path.clone()),
+            _ => return Err(ENODEV),
+        };
+        let contents = match (&open.object, &mirror) {
+            (Object::Memory(file), _) => &file.contents,
+            (_, mirror) => mirror.as_deref().expect("a file of the disk has a mirror"),
+        };
         let MapRequest { len, protection, .. } = request;
-        let address =
-            self.map(MapRequest { protection: clean(protection), ..request }, Source::Shared(&mirror, offset))?;
-        let range = pages(address, len);
-        self.mappings.extend([Mapping {
-            range,
-            offset,
-            protection,
-            file: file.clone(),
-            open: open.clone(),
-            _mirror: mirror,
-        }]);
+        let is_shared = request.is_shared();
+        let mapping =
+            Mapping { range: 0..0, offset, protection, is_shared, open: open.clone(), _mirror: mirror.clone() };
+        let request = MapRequest { protection: mapping.clean_protection(), ..request };
+        let address = self.map(request, Source::Memory(contents, offset, &name))?;
+        self.mappings.extend([Mapping { range: pages(address, len), ..mapping }]);
         Ok(address)
     }
 
-    /// mprotect(2), of any memory. The pages of shared mappings stay read-only until their next store.
+    /// mprotect(2), of any memory. The pages of a shared mapping of the disk stay read-only until their next store.
     pub(crate) fn mprotect(&self, address: usize, len: usize, protection: i32) -> Result<()> {
         let range = pages(address, len);
-        let mut shared = self.mappings.within(&range);
-        require(protection & PROT_WRITE == 0 || shared.iter().all(|mapping| mapping.open.is_writable()), EACCES)?;
-        let result = self.change("mprotect", |space| space.mprotect(address, len, protection));
-        // A call that fails may have changed some pages, so their protection is restored in either case.
-        for mapping in &mut shared {
-            if result.is_ok() {
-                mapping.protection = protection;
-            }
-            self.protect(&mapping.range, clean(mapping.protection));
+        let mut mappings = self.mappings.within(&range);
+        let may_write = |mapping: &Mapping| !mapping.is_shared || mapping.open.is_writable();
+        require(protection & PROT_WRITE == 0 || mappings.iter().all(may_write), EACCES)?;
+        self.change("mprotect", |space| space.mprotect(address, len, protection))?;
+        for mapping in &mut mappings {
+            mapping.protection = protection;
+            self.protect(&mapping.range, mapping.clean_protection());
         }
         self.mappings.remove(&range);
-        self.mappings.extend(shared);
-        result
+        self.mappings.extend(mappings);
+        Ok(())
     }
 
     fn protect(&self, range: &Range<usize>, protection: i32) {
@@ -125,7 +129,8 @@ impl VirtualMemory {
     pub(crate) fn make_dirty(&self, address: usize, len: usize) -> bool {
         let mappings = &self.mappings;
         let before = mappings.dirty.borrow().len();
-        for mapping in mappings.within(&pages(address, len)).iter().filter(|it| it.protection & PROT_WRITE != 0) {
+        for mapping in mappings.within(&pages(address, len)).iter().filter(|it| it.protection != it.clean_protection())
+        {
             self.protect(&mapping.range, mapping.protection);
             mappings.dirty.borrow_mut().extend(mapping.range.clone().step_by(PAGE));
         }
@@ -145,15 +150,17 @@ impl VirtualMemory {
             let mut bytes = Vec::new();
             // A page beyond the end of its file has no bytes.
             _ = memory.read_bytes(address, PAGE, &mut bytes);
-            dirty.extend(self.mappings.at(address).map(|page| (page, bytes)));
+            dirty.extend(
+                self.mappings.at(address).filter(|page| page.written_back().is_some()).map(|page| (page, bytes)),
+            );
         }
         let mut result = Ok(());
         for (page, mut bytes) in dirty {
-            let stored = page.file.store(&mut bytes, page.offset).await;
+            let stored = page.written_back().expect("only such pages are dirty").store(&mut bytes, page.offset).await;
             result = result.and(stored.map_err(|error| FailedStore { address: page.range.start, error }));
             // What has not reached the file must not stay in the mapping, such as bytes beyond its end.
             _ = memory.write_bytes(page.range.start, &bytes);
-            self.protect(&page.range, clean(page.protection));
+            self.protect(&page.range, page.clean_protection());
         }
         result
     }

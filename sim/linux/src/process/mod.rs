@@ -4,15 +4,15 @@
 //! |---|---|
 //! | `spawn` | the settings with which a program is started |
 //! | `thread` | a thread and its parts |
-//! | `memory`, `mappings` | the address space, and the shared mappings of files in it |
+//! | `memory`, `mappings` | the address space, and the mappings of files in it |
 //! | `clocks` | the node's clocks as a program reads them |
-//! | `signals` | the actions, masks and delivery of signals |
+//! | `signals` | the actions, masks and delivery of signals, and the timers that send them |
 //! | `futex` | the threads of a node that wait for futexes |
 //! | `limits` | resource limits |
 
 pub(crate) mod clocks;
 pub(crate) mod futex;
-mod limits;
+pub(crate) mod limits;
 pub(crate) mod mappings;
 pub(crate) mod memory;
 pub(crate) mod signals;
@@ -20,7 +20,7 @@ mod spawn;
 mod thread;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
@@ -30,9 +30,10 @@ use platform::loader::AddressSpace;
 use seedbed_core::base::wait_queue::{ANY, IN};
 use seedbed_core::world;
 pub(crate) use spawn::Spawn;
-pub(crate) use thread::{Thread, random_words};
+pub(crate) use thread::{Scheduling, Thread, random_words};
 
-use crate::abi::Result;
+use crate::abi::errno::ESRCH;
+use crate::abi::{Fd, Result};
 use crate::fd::console::Console;
 use crate::fd::directory::Directory;
 use crate::fd::locks::RecordLocks;
@@ -59,6 +60,11 @@ pub(crate) struct Process {
     pub limits: limits::Limits,
     pub clocks: clocks::Clocks,
     pub signals: signals::OfProcess,
+    pub timers: signals::timers::Timers,
+    /// The values that it has set with prctl(2), by the operation that sets them.
+    pub settings: RefCell<BTreeMap<i32, usize>>,
+    /// The number of its calls that have had an effect.
+    pub progress: Cell<u64>,
     /// The waiters of all processes of the node.
     pub futexes: Rc<futex::Waiters>,
     pub console: Rc<Console>,
@@ -101,6 +107,9 @@ impl Process {
             limits: limits::Limits::default(),
             clocks: clocks::Clocks::default(),
             signals: signals::OfProcess::default(),
+            timers: signals::timers::Timers::default(),
+            settings: RefCell::default(),
+            progress: Cell::new(0),
             futexes: futex::Waiters::of_node(),
             console: Rc::new(Console::new(program.stdout_use())),
             input: RefCell::new(None),
@@ -124,38 +133,51 @@ impl Process {
         self.threads.borrow().iter().filter_map(Weak::upgrade).collect()
     }
 
+    /// Its thread with this id.
+    pub(crate) fn thread(&self, id: i32) -> Result<Rc<Thread>> {
+        self.threads.borrow().iter().filter_map(Weak::upgrade).find(|thread| thread.id == id).ok_or(ESRCH)
+    }
+
     pub(crate) fn thread_count(&self) -> usize {
         self.threads.borrow().len()
     }
 
-    /// Opens an object under the lowest free descriptor, and returns its number.
-    pub(crate) fn install(&self, object: Object, flags: i32) -> Result {
+    /// The lowest free descriptor from `lowest` on. A call that would have an effect asks for it first, so that it has
+    /// none if it fails with `EMFILE`.
+    pub(crate) fn free_descriptor(&self, lowest: usize) -> Result<Fd> {
+        self.descriptors.borrow_mut().lowest_free(lowest..self.limits.max_descriptors())
+    }
+
+    /// Opens an object under the lowest free descriptor.
+    pub(crate) fn install(&self, object: Object, flags: i32) -> Result<Fd> {
         self.install_from(0, Descriptor::new(OpenFile::new(object, flags), flags))
     }
 
-    /// Adds a descriptor under the lowest free number from `lowest` on, and returns that number.
-    pub(crate) fn install_from(&self, lowest: usize, descriptor: Descriptor) -> Result {
-        self.descriptors.borrow_mut().add(lowest..self.limits.max_descriptors(), descriptor)
+    /// Adds a descriptor under the lowest free number from `lowest` on.
+    pub(crate) fn install_from(&self, lowest: usize, descriptor: Descriptor) -> Result<Fd> {
+        self.free_descriptor(lowest).inspect(|fd| self.install_at(*fd, descriptor))
     }
 
     /// Sets a descriptor, and closes the one that had its number.
-    pub(crate) fn install_at(&self, number: usize, descriptor: Descriptor) {
-        let closed = self.descriptors.borrow_mut().replace(number, descriptor);
+    pub(crate) fn install_at(&self, fd: Fd, descriptor: Descriptor) {
+        let closed = self.descriptors.borrow_mut().replace(fd, descriptor);
         if let Some(closed) = closed {
             self.finish_closing(closed);
         }
     }
 
-    pub(crate) fn close(&self, number: i32) -> Result<()> {
-        let closed = self.descriptors.borrow_mut().remove(number)?;
+    pub(crate) fn close(&self, fd: Fd) -> Result<()> {
+        let closed = self.descriptors.borrow_mut().remove(fd)?;
         self.finish_closing(closed);
         Ok(())
     }
 
     /// A process loses its record locks on a file when it closes any descriptor of that file.
     fn finish_closing(&self, closed: Descriptor) {
-        if let Object::Regular(regular) = &closed.file.object {
-            self.record_locks.release_file(regular.file.number());
+        match &closed.file.object {
+            Object::Regular(regular) => self.record_locks.release_file(regular.file.number()),
+            Object::Memory(file) => self.record_locks.release_file(file.inode),
+            _ => {}
         }
     }
 
@@ -177,6 +199,7 @@ impl Process {
         }
         self.exit_status.set(Some(status));
         self.abort_threads();
+        self.timers.delete_all();
         drop(self.descriptors.take());
         self.memory.unmap_all();
         self.memory.mappings.remove(&(0..usize::MAX));

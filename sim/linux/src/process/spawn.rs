@@ -28,8 +28,8 @@ pub(crate) struct Spawn {
     /// Ports for which a bind to loopback is a bind to all addresses.
     pub published: Vec<u16>,
     pub cpus: usize,
-    /// A thread that runs this long without waiting is a livelock.
-    pub livelock: Duration,
+    /// How long its threads may spin without any progress before that is a livelock.
+    pub livelock: Option<Duration>,
     /// Texts in its last output, each with the name that it adds to the signature of an exit.
     pub causes: Vec<(String, String)>,
     /// Whether it is the node's server.

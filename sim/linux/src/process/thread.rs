@@ -8,14 +8,14 @@ use std::task::{Poll, Waker};
 
 use platform::loader::{Context, Memory, Plain};
 use seedbed_core::api::task::AbortHandle;
-use seedbed_core::api::time::{self, Instant};
 use seedbed_core::base::Errno;
 use seedbed_core::world;
 
 use super::{ExitStatus, Process, signals};
-use crate::abi::errno::{ERESTARTSYS, REFUSED};
-use crate::abi::{Result, Sysno};
+use crate::abi::errno::{EBADF, ERESTARTSYS, REFUSED};
+use crate::abi::{Fd, Ptr, Result, Sysno};
 use crate::fd::OpenFile;
+use crate::time::{Deadline, Steps, Wakeup};
 
 thread_local!(static RUNNING: RefCell<Weak<Thread>> = const { RefCell::new(Weak::new()) });
 
@@ -32,7 +32,10 @@ pub(crate) struct Thread {
     pub signals: signals::OfThread,
     pub unfinished: UnfinishedLines,
     /// The address of the word that is cleared at its exit, for those who join it.
-    pub clear_on_exit: Cell<usize>,
+    pub clear_on_exit: Cell<Ptr<u32>>,
+    /// The `struct robust_list_head` of the robust mutexes that it holds.
+    pub robust_list: Cell<Ptr<[usize; 3]>>,
+    pub scheduling: Cell<Scheduling>,
     /// Its registers.
     context: RefCell<Context>,
     /// The number of random words that it has drawn.
@@ -71,7 +74,21 @@ pub(crate) struct Cpu {
     /// The steps that are left of its time slice.
     pub budget: Cell<i64>,
     /// All steps that it has taken.
-    pub steps: Cell<u64>,
+    pub steps: Steps,
+    /// Whether it is being probed for polling, during which the clocks stand still.
+    pub is_probed: Cell<bool>,
+    /// Whether its last probe has found that it polls.
+    pub is_polling: Cell<bool>,
+}
+
+/// What a thread has asked of Linux's scheduler. It can read that back, but the seed alone decides who runs.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Scheduling {
+    pub policy: i32,
+    pub nice: i32,
+    pub io_priority: i32,
+    /// The processors that it has given up, one bit for each.
+    pub excluded_cpus: u64,
 }
 
 impl Cpu {
@@ -88,6 +105,8 @@ pub(crate) struct Call {
     pub number: Cell<Option<Sysno>>,
     /// Whether the dynamic linker has made the call.
     pub is_in_linker: Cell<bool>,
+    /// Whether it waits with a timeout.
+    pub has_deadline: Cell<bool>,
     /// Why the call was refused.
     pub refusal: Cell<String>,
     /// The thread that the call has created. It is started before the call returns.
@@ -138,7 +157,9 @@ impl Thread {
             call: Call::default(),
             signals: signals::OfThread::default(),
             unfinished: UnfinishedLines::default(),
-            clear_on_exit: Cell::new(0),
+            clear_on_exit: Cell::default(),
+            robust_list: Cell::default(),
+            scheduling: Cell::default(),
             context: RefCell::new(context),
             draws: Cell::new(0),
         })
@@ -154,6 +175,7 @@ impl Thread {
     pub(crate) fn leave_process(&self) {
         self.task.has_exited.set(true);
         self.process.threads.borrow_mut().retain(|thread| !std::ptr::eq(thread.as_ptr(), self));
+        self.process.choose_receivers();
     }
 
     /// The thread that is being polled. A sink of records cannot ask the world, which is borrowed while it runs.
@@ -174,23 +196,30 @@ impl Thread {
 
     /// The open file of a descriptor.
     #[inline]
-    pub(crate) fn file(&self, number: i32) -> Result<Rc<OpenFile>> {
-        Ok(self.process.descriptors.borrow_mut().get(number)?.file.clone())
+    pub(crate) fn file(&self, fd: Fd) -> Result<Rc<OpenFile>> {
+        Ok(self.process.descriptors.borrow_mut().get(fd)?.file.clone())
+    }
+
+    /// As [`Thread::file`], for a call that does something with the file. `O_PATH` allows no such call.
+    #[inline]
+    pub(crate) fn open_file(&self, fd: Fd) -> Result<Rc<OpenFile>> {
+        self.file(fd).and_then(|file| if file.has(libc::O_PATH) { Err(EBADF) } else { Ok(file) })
     }
 
     /// Waits until an attempt has a result; `None` after the deadline. An attempt without one registers the waker.
     ///
     /// A signal ends the wait with [`ERESTARTSYS`].
-    pub(crate) async fn wait(
+    pub(crate) async fn wait<T>(
         &self,
-        deadline: Option<Instant>,
-        attempt: &mut dyn FnMut(&Waker) -> Option<Result>,
-    ) -> Result<Option<usize>> {
-        let mut sleep = deadline.map(time::sleep_until);
+        deadline: Option<Deadline>,
+        attempt: &mut dyn FnMut(&Waker) -> Option<Result<T>>,
+    ) -> Result<Option<T>> {
+        self.call.has_deadline.set(deadline.is_some());
+        let mut sleep = deadline.map(Wakeup::new);
         poll_fn(|cx| {
             if let Some(result) = attempt(cx.waker()) {
                 Poll::Ready(result.map(Some))
-            } else if self.has_signal() {
+            } else if self.is_interrupted() {
                 Poll::Ready(Err(ERESTARTSYS))
             } else {
                 sleep.as_mut().map_or(Poll::Pending, |sleep| Pin::new(sleep).poll(cx).map(|()| Ok(None)))
@@ -199,7 +228,7 @@ impl Thread {
         .await
     }
 
-    /// The error of a call that is not simulated. `why` also says what to do.
+    /// The error of a call for which no error of Linux is plausible. It fails the run. `why` also says what to do.
     #[cold]
     pub(crate) fn refuse(&self, why: impl Into<String>) -> Errno {
         self.call.refusal.set(why.into());
@@ -210,12 +239,47 @@ impl Thread {
         self.call.is_in_linker.get()
     }
 
-    /// Stores a result of the call, unless the caller has passed a null pointer for it. Returns 0, as most calls do.
-    pub(crate) fn write_optional<T: Plain>(&self, address: usize, value: T) -> Result {
-        if address != 0 {
-            self.memory.write(address, value)?;
-        }
-        Ok(0)
+    #[inline]
+    pub(crate) fn read<T: Plain>(&self, pointer: Ptr<T>) -> Result<T> {
+        Ok(self.memory.read(pointer.address)?)
+    }
+
+    /// Reads an argument for which the caller may pass a null pointer.
+    pub(crate) fn read_optional<T: Plain>(&self, pointer: Ptr<T>) -> Result<Option<T>> {
+        (!pointer.is_null()).then(|| self.read(pointer)).transpose()
+    }
+
+    /// Reads a short buffer. The caller has limited its length.
+    pub(crate) fn read_bytes(&self, pointer: Ptr<u8>, len: usize) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.memory.read_bytes(pointer.address, len, &mut bytes)?;
+        Ok(bytes)
+    }
+
+    #[inline]
+    pub(crate) fn write<T: Plain>(&self, pointer: Ptr<T>, value: T) -> Result<()> {
+        Ok(self.memory.write(pointer.address, value)?)
+    }
+
+    /// Stores a result, unless the caller has passed a null pointer for it.
+    pub(crate) fn write_optional<T: Plain>(&self, pointer: Ptr<T>, value: T) -> Result<()> {
+        if pointer.is_null() { Ok(()) } else { self.write(pointer, value) }
+    }
+
+    pub(crate) fn write_bytes(&self, pointer: Ptr<u8>, bytes: &[u8]) -> Result<()> {
+        Ok(self.memory.write_bytes(pointer.address, bytes)?)
+    }
+
+    /// The name that prctl(2) and `/proc` show. It has at most 15 bytes.
+    pub(crate) fn command_name(&self) -> String {
+        let own = self.name.borrow();
+        let name = if own.is_empty() { self.process.name() } else { &own };
+        name[..name.floor_char_boundary(15)].to_owned()
+    }
+
+    /// The processors that it may run on, one bit for each.
+    pub(crate) fn affinity(&self) -> u64 {
+        u64::MAX >> (64 - self.process.program.cpus) & !self.scheduling.get().excluded_cpus
     }
 
     pub(crate) fn random_bytes(&self) -> impl Iterator<Item = u8> {

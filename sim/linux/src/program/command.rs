@@ -13,6 +13,8 @@ use seedbed_core::world::{self, Crash};
 
 use super::Executables;
 use super::executable::file_name;
+use crate::abi::INIT;
+use crate::abi::signal::SigInfo;
 use crate::exec;
 use crate::machine::files::Root;
 use crate::monitor::{assertions, failures};
@@ -27,15 +29,8 @@ impl Program {
     /// The executable with this [name](super::Executable::name), or at this absolute path.
     pub fn new(executable: impl AsRef<Path>) -> Program {
         let path = executable.as_ref().to_owned();
-        Program(Spawn {
-            name: file_name(&path),
-            path,
-            cpus: 2,
-            livelock: Duration::from_secs(5),
-            is_read: true,
-            ..Spawn::default()
-        })
-        .env(assertions::VARIABLE, assertions::PATH)
+        Program(Spawn { name: file_name(&path), path, cpus: 2, is_read: true, ..Spawn::default() })
+            .env(assertions::VARIABLE, assertions::PATH)
     }
 
     /// Adds an argument.
@@ -69,8 +64,10 @@ impl Program {
     }
 
     /// Lets the program read a folder or a file of the real machine, at the absolute path `at`. A write there fails
-    /// with `EROFS`. A relative `folder` begins at the simulator's working directory, which differs between its
-    /// processes.
+    /// with `EROFS`. Files have their real modification times, and a symbolic link looks like what it leads to. If the
+    /// executable is in a mounted folder, `/proc/self/exe` names it there.
+    ///
+    /// A relative `folder` begins at the working directory of the command or the test that makes the run.
     pub fn mount(mut self, folder: impl Into<PathBuf>, at: &str) -> Program {
         self.0.mounts.push((folder.into(), at.to_owned()));
         self
@@ -79,27 +76,27 @@ impl Program {
     /// Lets the program read and change a folder of the real machine, at the same absolute path. Each file and folder
     /// in it is copied to the node's disk when the program first names it, so the machine's own never change.
     ///
-    /// A copy is durable at once. It has the mode 644 or 755 and the date 1970, and a link becomes what it leads to.
+    /// A copy is durable at once. It has the mode 644 or 755 and its real modification time, and a link becomes what it
+    /// leads to.
     pub fn overlay(mut self, folder: impl Into<PathBuf>) -> Program {
         self.0.overlays.push(folder.into());
         self
     }
 
-    /// Sets the working directory, which must be on the node's disk or in an [overlay](Program::overlay). The default
-    /// is `/`.
+    /// Sets the working directory, which must exist. The default is `/`.
     pub fn current_dir(mut self, path: &str) -> Program {
         self.0.directory = Some(path.to_owned());
         self
     }
 
-    /// Lets the program read this text at the absolute path `at`. The file is not on the disk, so no fault acts on it,
-    /// and no listing shows it. A write fails with `EROFS`.
+    /// Lets the program read this text at the absolute path `at`. The file is not on the disk, so no fault acts on it.
+    /// A write fails with `EROFS`. The directories above it exist.
     pub fn file(mut self, at: &str, text: impl ToString) -> Program {
         self.0.files.push((at.to_owned(), text.to_string()));
         self
     }
 
-    /// Lets other nodes reach a port that the program binds on loopback: it is bound on `0.0.0.0` instead.
+    /// Lets other nodes reach a port that the program binds on loopback: it is bound on `0.0.0.0` or `::` instead.
     pub fn publish(mut self, port: u16) -> Program {
         self.0.published.push(port);
         self
@@ -116,10 +113,13 @@ impl Program {
         self
     }
 
-    /// Sets the virtual time for which a thread may run without waiting, before the run fails with `livelock:NAME`. The
-    /// default is 5 seconds.
+    /// Fails the run with `livelock:NAME` once a thread has spun for this much virtual time while no thread of the
+    /// program has made progress or waited for a timer.
+    ///
+    /// By default a thread may [poll](super#polling) for ever, and only the checks of liveness judge the system. Use
+    /// this for a program that is its own workload, such as a test.
     pub fn livelock_after(mut self, span: Duration) -> Program {
-        self.0.livelock = span;
+        self.0.livelock = Some(span);
         self
     }
 
@@ -212,12 +212,13 @@ impl Program {
         if !world::with(|world| world.kernel.current.alive) {
             return Child(None);
         }
-        let (name, Executables { mut paths, root, unread }) = (self.0.name.clone(), Executables::provided());
+        let Executables { mut paths, directory, root, unread, modified } = Executables::provided();
+        let name = self.0.name.clone();
         let declared = paths.remove(&*self.0.path.to_string_lossy());
         let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
         let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
-            (self.0.path, self.0.root) = (path, Root { folder: root, unread });
+            (self.0.path, self.0.root) = (path, Root { folder: root, directory, unread, modified });
             exec::spawn(self.0)
         });
         let fail = |why| {
@@ -291,7 +292,7 @@ impl Child {
         assert!((1..=64).contains(&signal), "a signal has a number from 1 to 64, found {signal}");
         assert!(signal != libc::SIGSTOP, "a program cannot be stopped by a signal: use the fault `pause`");
         if let Some(process) = &self.0 {
-            process.send(signal);
+            process.send(SigInfo::from_process(signal, libc::SI_USER, INIT));
         }
     }
 

@@ -33,12 +33,17 @@ pub struct ExecutableError(pub(super) String);
 pub struct Executables {
     /// The absolute path of each, by name.
     pub paths: BTreeMap<String, PathBuf>,
+    /// The directory at which the relative paths of [mounts](super::Program::mount) begin: the working directory of
+    /// the process that has prepared the executables.
+    pub directory: PathBuf,
     /// A folder that stands for `/`: executables, libraries and mounted folders are all looked up below it. With copies
     /// of `Report::machine_files` there, a run repeats on another machine.
     pub root: Option<PathBuf>,
     /// The `Report::unread_files` of that run. They have no copies, but programs find
     /// them with these lengths. A run that reads one ends with an error.
     pub unread: Arc<BTreeMap<PathBuf, u64>>,
+    /// The `Report::file_times` of that run, which programs see in place of the times of the copies.
+    pub modified: Arc<BTreeMap<PathBuf, i64>>,
 }
 
 static PROVIDED: LazyLock<Mutex<Executables>> = LazyLock::new(Mutex::default);
@@ -105,7 +110,9 @@ impl Executable {
         }
         let _preparing = PREPARING.lock().unwrap_or_else(PoisonError::into_inner);
         let path = known().map_or_else(|| self.locate(), Ok)?;
-        PROVIDED.lock().unwrap_or_else(PoisonError::into_inner).paths.insert(self.name.clone(), path.clone());
+        let mut provided = PROVIDED.lock().unwrap_or_else(PoisonError::into_inner);
+        provided.paths.insert(self.name.clone(), path.clone());
+        provided.directory = std::env::current_dir().unwrap_or_default();
         Ok(path)
     }
 

@@ -25,21 +25,38 @@
 //!
 //! # System calls
 //!
-//! A call is answered, declined with an errno that Linux could give too, or refused, which fails the run. None reaches
-//! the machine. `sim/linux/src/syscalls/table.rs` lists each call.
+//! `sim/linux/SYSCALLS.md` lists each call, and what is missing of it. None reaches the machine. The trace shows calls
+//! as strace does, so `dst replay --kind syscall` tells which file a server has not found.
 //!
-//! | family | answered | declined | refused |
-//! |---|---|---|---|
-//! | files | the node's disk: see [below](#files); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders and [overlays](Program::overlay) | `sendfile`, reading extended attributes; most of `/proc`, and `/sys` | special files, setting extended attributes, io_uring, inotify |
-//! | sockets | TCP and UDP over IPv4: see [`net`](seedbed_core::api::net); pairs of stream sockets | IPv6, Unix sockets with names, netlink | urgent data, control messages, `sendmmsg`, rare options |
-//! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd | | signalfd |
-//! | threads | `clone`, futexes, `sched_yield` | `clone3`, `rseq` | `fork`, `exec`, priority inheritance |
-//! | signals | handlers, masks, `sigwait`, `EINTR` and `SA_RESTART`; `SIGPIPE`, and `SIGTERM` from the fault `terminate` | | timers that send signals |
-//! | time, chance | the node's skewed clocks, sleeps, `rdtsc`; `getrandom` | | setting a clock |
+//! A call or an option that is not simulated is *declined*: it gets the errno that a kernel or a container without it
+//! gives, and the program goes on. The report of a failing run lists what was declined. Only a call for which no error
+//! is plausible, such as `fork`, is *refused*, which fails the run.
 //!
-//! `rdrand` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that depends on the first.
-//! `pthread_cancel` does not end a thread that waits in a read, a write or a poll. A robust mutex stays locked when its
-//! owner ends.
+//! | family | simulated | declined |
+//! |---|---|---|
+//! | files | the node's [disk](#files), [mappings](#mappings), FIFOs, `memfd_create`, `sendfile`, `splice` and `copy_file_range` | extended attributes, io_uring, inotify, pseudoterminals |
+//! | sockets | TCP and UDP over IPv4 and IPv6 (see [`net`](seedbed_core::api::net)), Unix sockets of all types with `SCM_RIGHTS`, the list of interfaces | urgent data, raw sockets, rare options |
+//! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd, signalfd | `O_ASYNC` |
+//! | threads | `clone`, futexes, robust mutexes, cancellation | `clone3`, `rseq` |
+//! | signals | handlers with Linux's frames, `sigaltstack`, faults, queues, `alarm`, `setitimer`, POSIX timers | pidfd |
+//! | time, chance | the node's skewed clocks, sleeps, `rdtsc`, `getrandom` | |
+//!
+//! The wall clock begins at the [date](seedbed_core::base::Date) of the run. A wait for an absolute time of that clock
+//! follows its steps, as on Linux, so the fault `clock` makes such a wait longer or shorter.
+//!
+//! The instructions `rdrand`, `rdseed` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that
+//! depends on the first two, as C++'s `std::random_device` does.
+//!
+//! # The node
+//!
+//! A program is the user 1000 on a node with the interfaces `lo` and `eth0`. Besides its disk it sees these files:
+//!
+//! | path | contents |
+//! |---|---|
+//! | [mounts](Program::mount) and [overlays](Program::overlay) | folders of the machine, with their real modification times |
+//! | `/dev` | `null`, `zero`, `full`, `random`, `urandom`, `stdin`, `stdout`, `stderr`, `fd`, and `shm`, which is in memory |
+//! | `/etc` | `hosts` with all nodes, `hostname`, `passwd`, `group`, `nsswitch.conf`, `services` and a few more |
+//! | `/proc`, `/sys` | what runtimes read about their process, the processors, the memory and the control group |
 //!
 //! # Files
 //!
@@ -50,7 +67,7 @@
 //! |---|---|
 //! | hard and symbolic links, `renameat2`, `O_TMPFILE` with `linkat` | Each is a change of names, which a crash may lose until its directory is synced. An exchange is atomic. |
 //! | the order of a listing | It is drawn from the seed, and stays for the run, as an order of hashes does. |
-//! | modes | A program is the user 1000 and owns all files, so the owner's bits bind it. `chown` does nothing. |
+//! | modes | A program is the user 1000 and owns all files, so the owner's bits bind it. `chown` to another user gives `EPERM`. |
 //! | times | They follow the node's wall clock, to the nanosecond. Reads do not change the access time, as with `noatime`. |
 //! | modes and times in a crash | They stay as they were, although Linux may lose an unsynced `chmod`. |
 //! | `fallocate` | It reserves space, punches holes and zeroes ranges. It cannot collapse or insert them. |
@@ -61,7 +78,7 @@
 //! | `/proc/self/fd/N` | It is a link to an open file or directory, for `linkat` and for `Debug` of a `File`. |
 //! | `/tmp` | It appears, durably, when an absolute path first names it. |
 //!
-//! # Shared mappings
+//! # Mappings
 //!
 //! A file that is mapped with `MAP_SHARED` shows the page cache: reads, writes and the mappings of all programs of the
 //! node see the same bytes, and share futexes there. A store makes its page dirty, as a write does. So a kill keeps it,
@@ -71,7 +88,7 @@
 //!
 //! Of the stores that a thread makes between two system calls or preemptions, a crash sees each page only as they left
 //! it. Loads and stores take no time, and meet no errors of the device: an unreadable sector has zeros. A private
-//! mapping is a copy of the file.
+//! mapping follows its file in each page that the program has not stored to.
 //!
 //! # Threads
 //!
@@ -82,6 +99,15 @@
 //!
 //! A system call takes the virtual time of a poll, and an atomic operation a sixteenth of that. Other code takes none.
 //! That time passes when the thread is preempted. A thread that waits first is not charged.
+//!
+//! # Polling
+//!
+//! A thread may poll: on a channel, on the clock, or with a system call that finds nothing. The simulator notices that
+//! it repeats the same loop, and lets it sleep for up to a millisecond between two rounds. Other threads then run, and
+//! a virtual second costs a few milliseconds. Polling is no failure by itself. If it keeps the system from making
+//! progress, the checks of liveness report that, and list the threads.
+//!
+//! A loop with neither a system call nor a counted atomic never returns to the simulator, and ends as `process:hang`.
 //!
 //! # Failures
 //!
@@ -95,7 +121,7 @@
 //! | `program:NAME:cannot-load` | is no position-independent executable for x86-64 | what to do |
 //! | `boundary:CALL:NAME` | has made a call that is refused | the backtrace, and what to do |
 //! | `deadlock:NAME` | has only threads that wait for each other | each thread, its futex and its backtrace |
-//! | `livelock:NAME` | has a thread that ran for 5 virtual seconds without waiting | each thread and its backtrace |
+//! | `livelock:NAME` | has spun without progress for the time of [`Program::livelock_after`] | each thread and its backtrace |
 //! | `process:hang` | loops without system calls and counted atomics | the place |
 //!
 //! The first three are failures of the node, which `panics = "restart"` turns into restarts.
@@ -140,7 +166,8 @@
 //!
 //! - Programs need Linux 5.11 or later on x86-64, and no privileges.
 //! - It is no sandbox. A wild pointer can reach other nodes and the simulator, and hostile code can reach the machine.
-//! - A node runs at most four programs at once. Each has 32 GiB of addresses.
+//! - A node runs at most four programs at once. Each has 16 GiB of addresses, and larger mappings share 16 TiB.
+//! - A file ends at 16 GiB.
 //! - A digest holds for the same executables, libraries and `/etc/ld.so.cache`: see
 //!   `Report::machine_files`.
 //! - A process makes one run with programs at a time, since their addresses are fixed. Others wait.

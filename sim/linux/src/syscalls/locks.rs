@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use crate::abi::errno::*;
-use crate::abi::{Result, require};
+use crate::abi::types::Flock;
+use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::OpenFile;
 use crate::fd::locks::{Family, Lock, Mode, Owner, WHOLE};
 use crate::process::Thread;
@@ -15,10 +16,10 @@ async fn owner_of(open: &OpenFile) -> Result<&Owner> {
 }
 
 /// Takes a lock, and waits until it has no conflict.
-async fn lock(thread: &Thread, owner: &Owner, wanted: Lock) -> Result {
+async fn lock(thread: &Thread, owner: &Owner, wanted: Lock) -> Result<()> {
     let mut attempt = |waker: &_| {
         if owner.conflict(&wanted).is_none() {
-            return Some(Ok(0));
+            return Some(Ok(()));
         }
         owner.wake_on_release(waker);
         None
@@ -27,14 +28,14 @@ async fn lock(thread: &Thread, owner: &Owner, wanted: Lock) -> Result {
     try_lock(owner, wanted)
 }
 
-fn try_lock(owner: &Owner, wanted: Lock) -> Result {
+fn try_lock(owner: &Owner, wanted: Lock) -> Result<()> {
     require(owner.conflict(&wanted).is_none(), EAGAIN)?;
     owner.acquire(wanted);
-    Ok(0)
+    Ok(())
 }
 
-pub(super) async fn flock(thread: &Thread, number: i32, operation: i32) -> Result {
-    let open = thread.file(number)?;
+pub(super) async fn flock(thread: &Thread, fd: Fd, operation: i32) -> Result<()> {
+    let open = thread.open_file(fd)?;
     let mode = match operation & !libc::LOCK_NB {
         libc::LOCK_SH => Some(Mode::Shared),
         libc::LOCK_EX => Some(Mode::Exclusive),
@@ -47,45 +48,46 @@ pub(super) async fn flock(thread: &Thread, number: i32, operation: i32) -> Resul
     match mode.map(|mode| owner.request(Family::Flock, WHOLE, mode)) {
         Some(wanted) if operation & libc::LOCK_NB == 0 => lock(thread, owner, wanted).await,
         Some(wanted) => try_lock(owner, wanted),
-        None => Ok(0),
+        None => Ok(()),
     }
 }
 
-/// The locking operations of fcntl(2). `address` points to a `struct flock`.
-pub(super) async fn lock_range(thread: &Thread, open: &OpenFile, operation: i32, address: usize) -> Result {
-    let request: libc::flock = thread.memory.read(address)?;
+/// The locking operations of fcntl(2).
+pub(super) async fn lock_range(thread: &Thread, open: &OpenFile, operation: i32, at: Ptr<Flock>) -> Result<()> {
+    let request = thread.read(at)?;
     let of_file = owner_of(open).await?;
     let is_posix = matches!(operation, libc::F_GETLK | libc::F_SETLK | libc::F_SETLKW);
     let of_process = is_posix.then(|| thread.process.record_locks.owner(thread.process.id, of_file.inode));
     let owner = of_process.as_deref().unwrap_or(of_file);
 
     let range = range_of(&request, open).await?;
-    let kind = i32::from(request.l_type);
+    let kind = i32::from(request.kind);
+    require([libc::F_RDLCK, libc::F_WRLCK, libc::F_UNLCK].contains(&kind), EINVAL)?;
     let mode = if kind == libc::F_WRLCK { Mode::Exclusive } else { Mode::Shared };
     let wanted = owner.request(Family::Fcntl, range.clone(), mode);
     let is_allowed = if mode == Mode::Exclusive { open.is_writable() } else { open.is_readable() };
     match operation {
         libc::F_GETLK | libc::F_OFD_GETLK => match owner.conflict(&wanted) {
-            Some(held) => thread.memory.write(address, held.describe())?,
-            None => thread.memory.write(address, libc::F_UNLCK as i16)?,
+            Some(held) => thread.write(at, held.describe())?,
+            None => thread.write(at, Flock { kind: libc::F_UNLCK as i16, ..request })?,
         },
         _ if kind == libc::F_UNLCK => owner.release(Family::Fcntl, &range),
         _ if !is_allowed => return Err(EBADF),
         libc::F_SETLKW | libc::F_OFD_SETLKW => return lock(thread, owner, wanted).await,
         _ => return try_lock(owner, wanted),
     }
-    Ok(0)
+    Ok(())
 }
 
 /// The bytes that a request names. A length of zero reaches to any end of the file, and a negative one backwards.
-async fn range_of(request: &libc::flock, open: &OpenFile) -> Result<Range<u64>> {
-    let base = match i32::from(request.l_whence) {
+async fn range_of(request: &Flock, open: &OpenFile) -> Result<Range<u64>> {
+    let base = match i32::from(request.whence) {
         libc::SEEK_SET => 0,
         libc::SEEK_CUR => open.offset.get(),
         libc::SEEK_END => open.metadata().await?.len,
         _ => return Err(EINVAL),
     };
-    let start = base.checked_add_signed(request.l_start).ok_or(EINVAL)?;
-    let end = if request.l_len == 0 { WHOLE.end } else { start.checked_add_signed(request.l_len).ok_or(EINVAL)? };
+    let start = base.checked_add_signed(request.start).ok_or(EINVAL)?;
+    let end = if request.len == 0 { WHOLE.end } else { start.checked_add_signed(request.len).ok_or(EINVAL)? };
     Ok(start.min(end)..start.max(end))
 }

@@ -1,38 +1,44 @@
-//! The handlers of system calls.
+//! The handlers of system calls. A file has the name of the file of Linux that has the same calls.
 //!
 //! A handler is safe code, and reaches the memory of the calling thread by checked copies. It is `async` if it can
 //! block, so a crash ends it as it ends any future.
 //!
 //! | file | calls |
 //! |---|---|
-//! | `table` | each call by its number: answered, declined with Linux's errno, or refused |
-//! | `io` | read(2), write(2) and their relatives, on any descriptor |
-//! | `descriptors`, `terminal` | dup(2), fcntl(2) and ioctl(2) |
-//! | `names`, `directories` | open(2), rename(2) and the other calls on paths; listings, and the working directory |
-//! | `files`, `stat`, `locks` | syncs, lengths and offsets; status, modes and times; flock(2) and record locks |
+//! | `table` | one row for each call: its arguments, its handler, and how much of it is simulated |
+//! | `read_write`, `splice` | read(2), write(2) and their relatives; transfers between two descriptors |
+//! | `fcntl`, `ioctl`, `locks` | dup(2), fcntl(2) and ioctl(2); flock(2) and record locks |
+//! | `open`, `namei`, `readdir` | opening and resizing files; creating, removing and moving names; directories |
+//! | `stat`, `sync` | status, modes and times; durability |
 //! | `net` | sockets |
-//! | `events`, `poll` | pipes, eventfd and timerfd; epoll(7), poll(2) and select(2) |
-//! | `memory` | mmap(2) and its relatives |
-//! | `threads`, `futex`, `signals` | the start and the end of threads, their waits, and signals |
-//! | `time`, `system` | clocks and sleeps; the description of the machine, and limits |
+//! | `events`, `select`, `eventpoll` | pipes and event counters; poll(2) and select(2); epoll(7) |
+//! | `mmap` | the address space |
+//! | `fork`, `futex`, `sched`, `signal` | the start and the end of threads, their waits, their scheduling, and signals |
+//! | `time`, `timers` | clocks and sleeps; timers of all kinds |
+//! | `sys` | the identity and the limits of a process, and the description of the machine |
 
-mod descriptors;
-mod directories;
+mod eventpoll;
 mod events;
-mod files;
+mod fcntl;
+mod fork;
 mod futex;
-mod io;
+mod ioctl;
 mod locks;
-mod memory;
-mod names;
+mod mmap;
+mod namei;
 mod net;
-mod poll;
-mod signals;
+mod open;
+mod read_write;
+mod readdir;
+mod sched;
+mod select;
+mod signal;
+mod splice;
 mod stat;
-mod system;
+mod sync;
+mod sys;
 mod table;
-mod terminal;
-mod threads;
 mod time;
+mod timers;
 
-pub(crate) use table::dispatch;
+pub(crate) use table::{describe, dispatch};

@@ -1,94 +1,161 @@
 //! The status of files and of the file system, and the calls that change it. The process owns all files.
 
-use libc::{AT_FDCWD, S_IFMT, UTIME_NOW, UTIME_OMIT};
+use libc::{AT_EMPTY_PATH, AT_NO_AUTOMOUNT, AT_SYMLINK_NOFOLLOW, S_IFMT, UTIME_NOW, UTIME_OMIT};
 use seedbed_core::api::fs::{Metadata, names};
 use seedbed_core::devices::disk::{Attributes, FileSystem};
 use seedbed_core::world;
 
 use crate::abi::errno::*;
-use crate::abi::stat::{self, BLOCK, SECOND};
-use crate::abi::{Result, require};
-use crate::paths::{caller, existing, follow, is_empty_path, resolve};
+use crate::abi::stat::{BLOCK, SECOND, Stat, Statfs, Statx};
+use crate::abi::time::{Timespec, Timeval};
+use crate::abi::{Fd, MEMORY, Ptr, Result, USER, require};
+use crate::fd::Object;
+use crate::fd::tmpfs::{MemoryFile, Tmpfs};
+use crate::paths::{PathArg, Resolved, caller, of_descriptor};
 use crate::process::Thread;
 
-/// The status of the file at a descriptor, a path and the flags of fstatat(2).
-pub(super) async fn stat_at(thread: &Thread, at: i32, address: usize, flags: i32) -> Result<Metadata> {
-    if !is_empty_path(thread, address, flags)? {
-        resolve(thread, at, address, follow(flags))?.metadata()
-    } else if at == AT_FDCWD {
-        Ok(thread.process.fs.directory.borrow().metadata())
-    } else {
-        thread.file(at)?.metadata().await
+/// The flags that say which file a path names.
+const LOOKUP_FLAGS: i32 = AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH;
+
+/// The status of a file, by the flags of fstatat(2).
+async fn status(thread: &Thread, name: PathArg, flags: i32) -> Result<Metadata> {
+    require(flags & !(LOOKUP_FLAGS | AT_NO_AUTOMOUNT | libc::AT_STATX_SYNC_TYPE) == 0, EINVAL)?;
+    // The status of an open file comes from the device, which may have failed.
+    if name.at != Fd::CWD && flags & AT_EMPTY_PATH != 0 && (name.path.is_null() || thread.read(name.path)? == 0) {
+        return thread.file(name.at)?.metadata().await;
     }
+    name.existing(thread, flags)?.metadata().await
 }
 
-pub(super) async fn fstatat(thread: &Thread, at: i32, address: usize, into: usize, flags: i32) -> Result {
-    thread.memory.write(into, stat::stat(&stat_at(thread, at, address, flags).await?))?;
-    Ok(0)
+pub(super) async fn fstatat(thread: &Thread, name: PathArg, into: Ptr<Stat>, flags: i32) -> Result<()> {
+    thread.write(into, Stat::from(&status(thread, name, flags).await?))
 }
 
-pub(super) async fn statx(thread: &Thread, at: i32, address: usize, flags: i32, into: usize) -> Result {
-    thread.memory.write(into, stat::statx(&stat_at(thread, at, address, flags).await?))?;
-    Ok(0)
+pub(super) async fn statx(thread: &Thread, name: PathArg, flags: i32, into: Ptr<Statx>) -> Result<()> {
+    thread.write(into, Statx::from(&status(thread, name, flags).await?))
 }
 
-pub(super) async fn fstat(thread: &Thread, number: i32, into: usize) -> Result {
-    thread.memory.write(into, stat::stat(&thread.file(number)?.metadata().await?))?;
-    Ok(0)
+pub(super) async fn fstat(thread: &Thread, fd: Fd, into: Ptr<Stat>) -> Result<()> {
+    thread.write(into, Stat::from(&thread.file(fd)?.metadata().await?))
 }
 
-pub(super) async fn faccessat(thread: &Thread, at: i32, address: usize, wanted: i32, flags: i32) -> Result {
-    require(wanted & !0o7 == 0, EINVAL)?;
-    caller().may(wanted, stat_at(thread, at, address, flags).await?.attributes)?;
-    Ok(0)
+pub(super) async fn faccessat(thread: &Thread, name: PathArg, wanted: i32, flags: i32) -> Result<()> {
+    require(wanted & !0o7 == 0 && flags & !(LOOKUP_FLAGS | libc::AT_EACCESS) == 0, EINVAL)?;
+    Ok(caller().may(wanted, status(thread, name, flags & LOOKUP_FLAGS).await?.attributes)?)
 }
 
-pub(super) async fn fchmodat(thread: &Thread, at: i32, address: usize, mode: u32, flags: i32) -> Result {
-    let Some(dentry) = existing(thread, at, address, flags)? else { return Ok(0) };
-    require(dentry.read_link().is_err(), EOPNOTSUPP)?;
-    names::set_attributes("chmod", &dentry, &|old| Attributes { mode: old.mode & S_IFMT | mode & 0o7777, ..old })
-        .await?;
-    Ok(0)
+/// What a call with a descriptor in place of a path means, such as fchmod(2).
+pub(super) fn open_file(thread: &Thread, fd: Fd) -> Result<Resolved> {
+    thread.open_file(fd).and_then(|_| of_descriptor(thread, fd))
 }
 
-/// Without a path it is futimens(3).
-pub(super) async fn utimensat(thread: &Thread, at: i32, address: usize, times: usize, flags: i32) -> Result {
-    let times: [[i64; 2]; 2] = if times == 0 { [[0, UTIME_NOW]; 2] } else { thread.memory.read(times)? };
-    if times.iter().all(|[_, nanos]| *nanos == UTIME_OMIT) {
-        return Ok(0);
+/// What a call with a path and the flags of fchownat(2) means.
+pub(super) fn named_file(thread: &Thread, name: PathArg, flags: i32) -> Result<Resolved> {
+    require(flags & !LOOKUP_FLAGS == 0, EINVAL).and_then(|()| name.existing(thread, flags))
+}
+
+/// Changes the mode or the times of a file. Those of pipes and sockets are not kept.
+async fn change(file: Resolved, op: &'static str, new: &dyn Fn(Attributes) -> Attributes) -> Result<()> {
+    let in_memory =
+        |file: &MemoryFile| file.attributes.set(Attributes { ctime: caller().now, ..new(file.attributes.get()) });
+    match file {
+        Resolved::Disk(dentry) => names::set_attributes(op, &dentry, new).await?,
+        Resolved::SharedMemory(name) => in_memory(&*Tmpfs::of_node().get(&name)?),
+        Resolved::Open(open) => {
+            if let Object::Memory(file) = &open.object {
+                in_memory(file);
+            }
+        }
+        Resolved::Device(_) => return Err(EPERM),
+        Resolved::File(_) | Resolved::Directory(_) | Resolved::Link { .. } => return Err(EROFS),
     }
-    require(address != 0 || at != AT_FDCWD, EFAULT)?;
-    let flags = if address == 0 { libc::AT_EMPTY_PATH } else { flags };
-    let Some(dentry) = existing(thread, at, address, flags)? else { return Ok(0) };
-    let [atime, mtime] = times.map(|[seconds, nanos]| match nanos {
+    Ok(())
+}
+
+pub(super) async fn chmod(file: Resolved, mode: u32) -> Result<()> {
+    require(!file.metadata().await?.is_symlink(), EOPNOTSUPP)?;
+    change(file, "chmod", &|old| Attributes { mode: old.mode & S_IFMT | mode & 0o7777, ..old }).await
+}
+
+/// A process without privileges cannot give a file away. -1 leaves an id as it is.
+pub(super) fn chown(_: Resolved, user: i32, group: i32) -> Result<()> {
+    require([user, group].iter().all(|id| [USER as i32, -1].contains(id)), EPERM)
+}
+
+/// Without a path it is futimens(3). Without times it sets both to the present.
+pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Timespec; 2]>, flags: i32) -> Result<()> {
+    let times = times.unwrap_or([Timespec { seconds: 0, nanos: UTIME_NOW }; 2]);
+    if times.iter().all(|time| time.nanos == UTIME_OMIT) {
+        return Ok(());
+    }
+    let file = match name.path.is_null() && name.at != Fd::CWD {
+        true => require(flags == 0, EINVAL).and_then(|()| open_file(thread, name.at))?,
+        false => named_file(thread, name, flags)?,
+    };
+    let [atime, mtime] = times.map(|Timespec { seconds, nanos }| match nanos {
         UTIME_OMIT => Ok(None),
-        UTIME_NOW => Ok(Some(dentry.caller.now)),
+        UTIME_NOW => Ok(Some(caller().now)),
         0..SECOND => Ok(Some(seconds.saturating_mul(SECOND).saturating_add(nanos))),
         _ => Err(EINVAL),
     });
     let (atime, mtime) = (atime?, mtime?);
     let set =
         |old: Attributes| Attributes { atime: atime.unwrap_or(old.atime), mtime: mtime.unwrap_or(old.mtime), ..old };
-    names::set_attributes("set_times", &dentry, &set).await?;
-    Ok(0)
+    change(file, "set_times", &set).await
 }
 
-/// Writes the `struct statfs` of the node's disk.
-pub(super) fn statfs(thread: &Thread, address: usize) -> Result {
+pub(super) async fn futimesat(thread: &Thread, name: PathArg, times: Ptr<[Timeval; 2]>) -> Result<()> {
+    let times = thread.read_optional(times)?;
+    require(times.iter().flatten().all(|time| (0..1_000_000).contains(&time.micros)), EINVAL)?;
+    let times = times.map(|times| times.map(|time| Timespec { seconds: time.seconds, nanos: time.micros * 1000 }));
+    utimensat(thread, name, times, 0).await
+}
+
+pub(super) async fn utime(thread: &Thread, name: PathArg, times: Ptr<[i64; 2]>) -> Result<()> {
+    let times = thread.read_optional(times)?.map(|times| times.map(|seconds| Timespec { seconds, nanos: 0 }));
+    utimensat(thread, name, times, 0).await
+}
+
+/// The file system of a file. What lies over the disk is counted as a part of it, except for the kernel's own.
+pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Result<()> {
     /// `ST_VALID` and `ST_NOATIME`.
     const FLAGS: u64 = 0x20 | 0x400;
     const INODES: u64 = 1 << 26;
-    let (model, (size, free)) = world::with(|world| (world.disk().file_system(), world.disk().usage()));
-    let magic = match model {
+    let path = match &file {
+        Resolved::SharedMemory(_) => "dev/shm".to_owned(),
+        Resolved::Open(open) if open.is_file() => "dev/shm".to_owned(),
+        Resolved::File(file) => file.path.clone(),
+        Resolved::Directory(directory) => directory.path()?,
+        _ => String::new(),
+    };
+    let (magic, (size, free)) = match &path {
+        path if path.starts_with("dev/shm") => (libc::TMPFS_MAGIC, (MEMORY / 2, MEMORY / 2)),
+        path if path.starts_with("sys/fs/cgroup") => (libc::CGROUP2_SUPER_MAGIC, (0, 0)),
+        path if path.split('/').next() == Some("proc") => (libc::PROC_SUPER_MAGIC, (0, 0)),
+        _ => world::with(|world| (magic_of(world.disk().file_system()), world.disk().usage())),
+    };
+    let status = Statfs {
+        magic: magic as u64,
+        block_size: BLOCK,
+        blocks: size / BLOCK,
+        free_blocks: free / BLOCK,
+        available_blocks: free / BLOCK,
+        inodes: INODES,
+        free_inodes: INODES,
+        longest_name: 255,
+        fragment_size: BLOCK,
+        flags: FLAGS,
+        ..Statfs::default()
+    };
+    thread.write(into, status)
+}
+
+fn magic_of(model: FileSystem) -> i64 {
+    match model {
         // No real file system has it, so a program cannot rely on what one of them promises.
         FileSystem::Posix => 0x05EE_DBED,
-        FileSystem::Ext4 => libc::EXT4_SUPER_MAGIC as u64,
-        FileSystem::Xfs => libc::XFS_SUPER_MAGIC as u64,
-        FileSystem::Btrfs => libc::BTRFS_SUPER_MAGIC as u64,
-    };
-    let (size, free) = (size / BLOCK, free / BLOCK);
-    // The type and the block size; all, free and available blocks; all and free inodes; the id; the longest name; the
-    // fragment size; the flags; and padding.
-    let fields = [magic, BLOCK, size, free, free, INODES, INODES, 0, 255, BLOCK, FLAGS, 0, 0, 0, 0];
-    Ok(thread.memory.write(address, fields).map(|()| 0)?)
+        FileSystem::Ext4 => libc::EXT4_SUPER_MAGIC,
+        FileSystem::Xfs => libc::XFS_SUPER_MAGIC,
+        FileSystem::Btrfs => libc::BTRFS_SUPER_MAGIC,
+    }
 }

@@ -1,54 +1,83 @@
 //! The calls that read clocks, and sleeps.
 
-use libc::{CLOCK_PROCESS_CPUTIME_ID, CLOCK_REALTIME};
-use seedbed_core::api::time;
+use std::time::Duration;
 
-use crate::abi::Result;
-use crate::abi::errno::EINTR;
-use crate::abi::time::{TIME_SIZE, read_timespec, read_timeval, timespec, timeval};
+use crate::abi::errno::*;
+use crate::abi::time::{Timespec, Timeval, ticks};
+use crate::abi::{Ptr, RESIDENT, Result, require, structures};
 use crate::process::Thread;
+use crate::time::Clock;
 
-pub(super) fn clock_gettime(thread: &Thread, clock: i32, address: usize) -> Result {
-    Ok(thread.memory.write(address, timespec(thread.read_clock(clock)?)).map(|()| 0)?)
+structures! {
+    /// `struct rusage`.
+    #[derive(Default)]
+    struct Usage {
+        user: Timeval,
+        system: Timeval,
+        /// In KiB.
+        max_resident: usize,
+        counters: [u64; 13],
+    }
 }
 
-pub(super) fn gettimeofday(thread: &Thread, address: usize, zone: usize) -> Result {
-    thread
-        .write_optional(address, timeval(thread.read_clock(CLOCK_REALTIME)?))
-        .and(thread.write_optional(zone, [0i32; 2]))
+pub(super) fn clock_gettime(thread: &Thread, clock: i32, into: Ptr<Timespec>) -> Result<()> {
+    thread.write(into, thread.read_clock(&thread.clock(clock)?).into())
 }
 
-pub(super) fn time(thread: &Thread, address: usize) -> Result {
-    let seconds = thread.read_clock(CLOCK_REALTIME)?.as_secs() as usize;
-    thread.write_optional(address, seconds).map(|_| seconds)
+pub(super) fn clock_getres(thread: &Thread, clock: i32, into: Ptr<Timespec>) -> Result<()> {
+    thread.clock(clock).and_then(|_| thread.write_optional(into, Duration::from_nanos(1).into()))
+}
+
+/// Only the wall clock can be set, and only with privileges.
+pub(super) fn clock_settime(thread: &Thread, clock: i32, time: Ptr<Timespec>) -> Result<()> {
+    require(clock == libc::CLOCK_REALTIME, EINVAL)?;
+    thread.read(time)?.duration().and(Err(EPERM))
+}
+
+pub(super) fn gettimeofday(thread: &Thread, into: Ptr<Timeval>, zone: Ptr<[i32; 2]>) -> Result<()> {
+    thread.write_optional(into, thread.read_clock(&Clock::Realtime).into()).and(thread.write_optional(zone, [0; 2]))
+}
+
+pub(super) fn time(thread: &Thread, into: Ptr<u64>) -> Result<u64> {
+    let seconds = thread.read_clock(&Clock::Realtime).as_secs();
+    thread.write_optional(into, seconds).map(|()| seconds)
 }
 
 /// clock_nanosleep(2). If a signal interrupts a relative sleep, the remaining time is stored at `left`.
-pub(super) async fn nanosleep(thread: &Thread, clock: i32, flags: i32, request: usize, left: usize) -> Result {
-    let request = read_timespec(thread.memory, request)?;
-    thread.clock(clock)?;
-    let is_absolute = flags & libc::TIMER_ABSTIME != 0;
-    let deadline = if is_absolute { thread.instant_of(clock, request)? } else { thread.process.clocks.after(request) };
-    if thread.wait(Some(deadline), &mut |_| None).await.is_ok() {
-        return Ok(0);
+pub(super) async fn nanosleep(
+    thread: &Thread,
+    clock: i32,
+    flags: i32,
+    time: Ptr<Timespec>,
+    left: Ptr<Timespec>,
+) -> Result<()> {
+    require(clock != libc::CLOCK_THREAD_CPUTIME_ID, EOPNOTSUPP)?;
+    let (clock, time) = (thread.clock(clock)?, thread.read(time)?.duration()?);
+    let deadline = thread.process.clocks.deadline(&clock, flags, time);
+    if thread.wait::<()>(Some(deadline.clone()), &mut |_| None).await.is_ok() {
+        return Ok(());
     }
-    if !is_absolute {
-        thread.write_optional(left, timespec(deadline.duration_since(time::now())))?;
+    if flags & libc::TIMER_ABSTIME == 0 {
+        thread.write_optional(left, deadline.remaining().min(time).into())?;
     }
     Err(EINTR)
 }
 
-/// A timer can only be switched off.
-pub(super) fn setitimer(thread: &Thread, new: usize, old: usize) -> Result {
-    if new != 0 && !read_timeval(thread.memory, new.wrapping_add(TIME_SIZE))?.is_zero() {
-        return Err(thread.refuse("timers that send signals are not simulated: switch off the watchdog or profiler"));
-    }
-    thread.write_optional(old, [0u64; 4])
+/// All processor time is user time, and a process has no children.
+pub(super) fn getrusage(thread: &Thread, who: i32, into: Ptr<Usage>) -> Result<()> {
+    let clock = match who {
+        libc::RUSAGE_SELF => libc::CLOCK_PROCESS_CPUTIME_ID,
+        libc::RUSAGE_THREAD => libc::CLOCK_THREAD_CPUTIME_ID,
+        libc::RUSAGE_CHILDREN => return thread.write(into, Usage::default()),
+        _ => return Err(EINVAL),
+    };
+    thread.write(
+        into,
+        Usage { user: thread.clock(clock)?.now().into(), max_resident: RESIDENT >> 10, ..Usage::default() },
+    )
 }
 
-/// Only the user time is counted.
-pub(super) fn getrusage(thread: &Thread, address: usize) -> Result {
-    let mut usage = [0; size_of::<libc::rusage>() / 8];
-    usage[..2].copy_from_slice(&timeval(thread.clock(CLOCK_PROCESS_CPUTIME_ID)?));
-    Ok(thread.memory.write(address, usage).map(|()| 0)?)
+pub(super) fn times(thread: &Thread, into: Ptr<[u64; 4]>) -> Result<u64> {
+    thread.write_optional(into, [ticks(thread.process.clocks.cpu_time()), 0, 0, 0])?;
+    Ok(ticks(Clock::Monotonic.now()))
 }

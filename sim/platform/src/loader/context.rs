@@ -6,16 +6,20 @@ use crate::loader::{AddressSpace, BadAddress, Memory, SYS_ATTACH, SYS_PREEMPT, a
 pub(crate) const R8: usize = 0;
 pub(crate) const R9: usize = 1;
 pub(crate) const R10: usize = 2;
+const R12: usize = 4;
 pub(crate) const RDI: usize = 8;
 pub(crate) const RSI: usize = 9;
+const RBP: usize = 10;
+const RBX: usize = 11;
 pub(crate) const RDX: usize = 12;
 pub(crate) const RAX: usize = 13;
 pub(crate) const RCX: usize = 14;
 pub(crate) const RSP: usize = 15;
 pub(crate) const RIP: usize = 16;
 
-/// The bytes below the stack pointer that a function may use.
-const RED_ZONE: usize = 128;
+/// The control words of SSE and x87 with which a program and a handler begin.
+const MXCSR: u32 = 0x1F80;
+const FCW: u32 = 0x37F;
 
 /// What is saved at each switch.
 #[derive(Clone)]
@@ -63,13 +67,23 @@ pub enum Trap {
     Preempt,
     /// It reads the processor's time-stamp counter: see [`Context::set_counter`].
     Counter,
-    /// It cannot go on after a fault, or the signal that interrupts it has come.
-    Signal {
-        /// The signal.
-        number: i32,
-        /// The address of a bad access.
-        address: usize,
-    },
+    /// An instruction has faulted, or the signal that interrupts it has come.
+    Signal(Fault),
+}
+
+/// A signal that the machine has sent to a running thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// The signal.
+    pub signal: i32,
+    /// The `si_code`, such as `SEGV_ACCERR`.
+    pub code: i32,
+    /// The address of a bad access, or of the instruction.
+    pub address: usize,
+    /// The processor's number of the exception.
+    pub trap_number: usize,
+    /// The error code of the exception.
+    pub error_code: usize,
 }
 
 const RDTSC: [u8; 2] = [0x0F, 0x31];
@@ -92,9 +106,14 @@ pub(crate) fn complete_counter_read(general: &mut [usize], len: usize, value: u6
 
 impl Context {
     pub(crate) fn new(instruction: usize, stack: usize, fs: usize) -> Context {
-        let mut registers = Registers { general: [0; 18], fs, mxcsr: 0x1F80, fcw: 0x37F };
+        let mut registers = Registers { general: [0; 18], fs, mxcsr: MXCSR, fcw: FCW };
         (registers.general[RIP], registers.general[RSP]) = (instruction, stack);
         Context { registers, vectors: Box::new(Vectors([0; _])), is_trapped: false }
+    }
+
+    /// Gives the vector registers their initial values.
+    pub(crate) fn reset_vectors(&mut self) {
+        (self.registers.mxcsr, self.registers.fcw, self.is_trapped) = (MXCSR, FCW, false);
     }
 
     /// Runs the thread until it traps.
@@ -102,27 +121,31 @@ impl Context {
     pub fn resume(&mut self, space: &AddressSpace, counters: &mut Counters) -> Trap {
         loop {
             // SAFETY: an address space proves that this thread is prepared, and that no other thread runs programs.
-            return match unsafe { arch::switch(self, space.memory(), counters) } {
+            return match unsafe { arch::switch(self, counters) } {
                 None if self.registers.general[RAX] == SYS_PREEMPT => Trap::Preempt,
                 None if self.registers.general[RAX] == SYS_ATTACH => {
                     self.set_result(0);
                     continue;
                 }
                 None => Trap::Call,
-                Some((libc::SIGSEGV, 0)) if counter_read(space.memory(), self.instruction()).is_some() => Trap::Counter,
-                Some((number, address)) => Trap::Signal { number, address },
+                Some(Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. })
+                    if counter_read(space.memory(), self.instruction()).is_some() =>
+                {
+                    Trap::Counter
+                }
+                Some(fault) => Trap::Signal(fault),
             };
         }
     }
 
     /// Raises `SIGTRAP` with the registers and the stack of the thread, so that a debugger shows its frames. The thread
     /// and its memory stay as they are, with or without a debugger.
-    pub fn stop_debugger(&self, space: &AddressSpace) {
+    pub fn stop_debugger(&self, _: &AddressSpace) {
         let mut copy = self.clone();
         (copy.registers.general[RCX], copy.registers.general[RIP]) =
             (self.instruction(), arch::breakpoint as *const () as usize);
         // SAFETY: as in `resume`.
-        unsafe { arch::switch(&mut copy, space.memory(), &mut Counters { budget: 0, clock: 0 }) };
+        unsafe { arch::switch(&mut copy, &mut Counters { budget: 0, clock: 0 }) };
     }
 
     /// The number and the arguments of the system call, until its result is set.
@@ -136,6 +159,23 @@ impl Context {
     #[inline]
     pub fn set_result(&mut self, result: isize) {
         self.registers.general[RAX] = result as usize;
+    }
+
+    /// Lets the thread make its system call again, in place of a result.
+    pub fn restart_call(&mut self) {
+        /// The length of `syscall`. The preloaded library has that instruction before the return address of the gate.
+        const SYSCALL: usize = 2;
+        self.registers.general[RIP] = self.instruction().wrapping_sub(SYSCALL);
+    }
+
+    /// The registers that a function preserves, with the stack pointer and the instruction pointer.
+    pub fn preserved_registers(&self) -> [usize; 8] {
+        [RBX, RBP, R12, R12 + 1, R12 + 2, R12 + 3, RSP, RIP].map(|place| self.registers.general[place])
+    }
+
+    /// The base of the segment FS.
+    pub fn thread_pointer(&self) -> usize {
+        self.registers.fs
     }
 
     /// Sets what the thread reads from the time-stamp counter.
@@ -158,7 +198,7 @@ impl Context {
 
     /// Sets the base of the segment FS, which must lie in the thread's address space.
     pub fn set_thread_pointer(&mut self, memory: Memory, address: usize) -> Result<(), BadAddress> {
-        if !(memory.start..memory.end).contains(&address) {
+        if !memory.has(address, 1) {
             return Err(BadAddress);
         }
         self.registers.fs = address;
@@ -170,43 +210,5 @@ impl Context {
         let mut child = self.clone();
         (child.registers.general[RAX], child.registers.general[RSP]) = (0, stack);
         child
-    }
-
-    /// The thread as it enters the handler of a signal, which returns to `restorer`. The handler gets a `siginfo_t` and
-    /// a `ucontext_t` with the general registers. The caller keeps `self` for the return.
-    ///
-    /// `information` is the first words of the `siginfo_t`: the signal, its code, and its sender.
-    pub fn in_handler(
-        &self,
-        memory: Memory,
-        information: [usize; 3],
-        handler: usize,
-        restorer: usize,
-    ) -> Result<Context, BadAddress> {
-        // The frame follows Linux's `struct rt_sigframe`: the return address, the `ucontext_t` and the `siginfo_t`.
-        // These offsets and sizes count words.
-        const UCONTEXT: usize = 1;
-        const UCONTEXT_LEN: usize = 122;
-        /// The registers follow `uc_flags`, `uc_link` and the three words of `uc_stack`.
-        const REGISTERS: usize = UCONTEXT + 5;
-        const SIGINFO: usize = UCONTEXT + UCONTEXT_LEN;
-        const SIGINFO_LEN: usize = 16;
-
-        let mut frame = [0; SIGINFO + SIGINFO_LEN];
-        frame[0] = restorer;
-        frame[REGISTERS..][..self.registers.general.len()].copy_from_slice(&self.registers.general);
-        frame[SIGINFO..][..information.len()].copy_from_slice(&information);
-
-        // At the entry of a function, the stack pointer is one word below a multiple of 16.
-        let below_frame = self.stack().wrapping_sub(RED_ZONE + size_of_val(&frame));
-        let stack = (below_frame & !15).wrapping_sub(size_of::<usize>());
-        memory.write(stack, frame)?;
-
-        let mut context = Context::new(handler, stack, self.registers.fs);
-        let arguments = &mut context.registers.general;
-        arguments[RDI] = information[0];
-        arguments[RSI] = stack + size_of::<usize>() * SIGINFO;
-        arguments[RDX] = stack + size_of::<usize>() * UCONTEXT;
-        Ok(context)
     }
 }

@@ -9,13 +9,18 @@ use object::elf::{PF_R, PF_W, PF_X};
 use object::read::elf::{FileHeader, ProgramHeader};
 
 use crate::loader::file::Elf;
-use crate::loader::{AddressSpace, Context, LoadError, MapRequest, MappedFile, PAGE, Source};
+use crate::loader::{
+    AddressSpace, Backing, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, PAGE, Source,
+};
 
 /// The size of the main thread's stack in bytes.
 pub const STACK: usize = 8 << 20;
 
 /// How far the program break can move. The C library maps further memory.
 const HEAP: usize = 1 << 30;
+
+/// The text of `AT_PLATFORM`.
+const PLATFORM: &[u8] = b"x86_64\0";
 
 /// What a process starts with.
 pub struct Exec<'a> {
@@ -27,6 +32,8 @@ pub struct Exec<'a> {
     pub args: &'a [String],
     /// The variables, as `NAME=VALUE`.
     pub env: &'a [String],
+    /// The number of the user, and of the group.
+    pub user: u32,
     /// The bytes of `AT_RANDOM`, from which the C library makes its stack canary.
     pub random: [u8; 16],
 }
@@ -41,6 +48,7 @@ impl AddressSpace {
         // A gap below the stack catches frames that skip a guard page.
         let top = self.reserve(STACK + (1 << 20)).map_err(failed)?.end;
         self.mmap(MapRequest::fixed(top - STACK..top, PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
+        self.update(&(top - STACK..top), |area| area.backing = Backing::Stack);
         let elf = exec.executable.elf()?;
         let base = self.load(exec.executable, &elf).map_err(|errno| exec.executable.cannot_map(errno))?.start;
         let heap = self.reserve(HEAP).map_err(failed)?;
@@ -62,6 +70,11 @@ impl AddressSpace {
             (libc::AT_PAGESZ, PAGE),
             (libc::AT_CLKTCK, 100),
             (libc::AT_SECURE, 0),
+            (libc::AT_UID, exec.user as usize),
+            (libc::AT_EUID, exec.user as usize),
+            (libc::AT_GID, exec.user as usize),
+            (libc::AT_EGID, exec.user as usize),
+            (libc::AT_MINSIGSTKSZ, MIN_SIGNAL_STACK),
         ];
         let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < STACK / 4);
         let stack = stack.ok_or_else(|| failed(libc::E2BIG))?;
@@ -82,7 +95,7 @@ impl AddressSpace {
             let (page, next) = (start - start % PAGE, filled.next_multiple_of(PAGE));
             if filled > page {
                 let offset = load.p_offset(Le) - (start - page) as u64;
-                self.mmap(MapRequest::fixed(page..filled, protection), Source::Elf(file, offset))?;
+                self.mmap(MapRequest::fixed(page..filled, protection), Source::Machine(file, offset))?;
             }
             if end > filled {
                 self.memory().write_bytes(filled, &[0; PAGE][..next - filled]).map_err(|_| libc::ENOEXEC)?;
@@ -99,8 +112,8 @@ impl AddressSpace {
 /// what they point to. `None` if they do not fit.
 fn initial_stack(exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Option<Vec<u8>> {
     let len: usize = exec.args.iter().chain(exec.env).map(|text| text.len() + 1).sum();
-    let len = (exec.random.len() + len).next_multiple_of(16);
-    let (start, mut data) = (top.checked_sub(len)?, exec.random.to_vec());
+    let len = (exec.random.len() + PLATFORM.len() + len).next_multiple_of(16);
+    let (start, mut data) = (top.checked_sub(len)?, [&exec.random, PLATFORM].concat());
     let mut words = vec![exec.args.len()];
     for texts in [exec.args, exec.env] {
         for text in texts {
@@ -109,7 +122,9 @@ fn initial_stack(exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Option<
         }
         words.push(0);
     }
-    let pointers = [(libc::AT_RANDOM, start), (libc::AT_EXECFN, words[1]), (libc::AT_NULL, 0)];
+    let platform = start + exec.random.len();
+    let pointers =
+        [(libc::AT_RANDOM, start), (libc::AT_PLATFORM, platform), (libc::AT_EXECFN, words[1]), (libc::AT_NULL, 0)];
     words.extend(auxiliary.iter().chain(&pointers).flat_map(|&(key, value)| [key as usize, value]));
     words.resize(words.len().next_multiple_of(2), 0);
     data.resize(len, 0);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -20,6 +21,8 @@ pub struct MappedFile {
     path: PathBuf,
     /// Only ELF files stay open: a process may have few descriptors, and a mounted folder many files.
     pub(crate) file: Option<File>,
+    /// The numbers of its device and its inode.
+    identity: (u64, u64),
     address: usize,
     len: usize,
     /// The functions at each address that a backtrace has had.
@@ -70,23 +73,36 @@ impl MappedFile {
     }
 
     fn of(path: &Path, file: File) -> io::Result<MappedFile> {
-        let len = file.metadata()?.len() as usize;
+        let metadata = file.metadata()?;
+        let (len, identity) = (metadata.len() as usize, (metadata.dev(), metadata.ino()));
         // SAFETY: the kernel chooses free addresses. A mapping cannot be empty.
         let address =
             unsafe { libc::mmap(0 as _, len.max(1), libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0) };
         if address == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        let mut mapped =
-            MappedFile { path: path.to_owned(), file: None, address: address as usize, len, frames: Mutex::default() };
+        let mut mapped = MappedFile {
+            path: path.to_owned(),
+            file: None,
+            identity,
+            address: address as usize,
+            len,
+            frames: Mutex::default(),
+        };
         mapped.file = mapped.is_elf().then_some(file);
         Ok(mapped)
     }
 
-    /// Whether it is an executable or a library, which [`AddressSpace::mmap`](crate::loader::AddressSpace::mmap) can
-    /// map.
-    pub fn is_elf(&self) -> bool {
+    fn is_elf(&self) -> bool {
         self.bytes().starts_with(b"\x7fELF")
+    }
+
+    /// Opens the file again. Fails with `ESTALE` if its name has another file by now.
+    pub(crate) fn reopen(&self) -> io::Result<File> {
+        let file = File::open(&self.path)?;
+        let metadata = file.metadata()?;
+        let is_same = (metadata.dev(), metadata.ino()) == self.identity;
+        if is_same { Ok(file) } else { Err(io::Error::from_raw_os_error(libc::ESTALE)) }
     }
 
     /// The path by which it was opened; empty for the preloaded library.
@@ -114,6 +130,9 @@ impl MappedFile {
     /// Explains an error of [`AddressSpace::mmap`](crate::loader::AddressSpace::mmap) with this file.
     pub fn cannot_map(&self, errno: i32) -> LoadError {
         let error = io::Error::from_raw_os_error(errno);
+        if matches!(errno, libc::ESTALE | libc::EMFILE) {
+            return LoadError::denied(&format!("to open {} again", self.path.display()), &error);
+        }
         if !crate::loader::is_denial(errno) {
             return self.error(&format!("cannot be mapped: {error}"));
         }

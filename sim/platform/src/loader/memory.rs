@@ -1,40 +1,19 @@
 //! Access to memory through the pointers of a system call.
 
-use std::ffi::c_char;
+use zerocopy::{FromBytes, Immutable, IntoBytes};
 
-use crate::loader::{PAGE, arch};
+use crate::loader::{PAGE, POOL, arch};
 
 /// A pointer leads to memory that the caller does not have, or must not write: `EFAULT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadAddress;
 
-/// A type for which any bytes are a value.
-///
-/// # Safety
-///
-/// Every bit pattern must be valid.
-pub unsafe trait Plain: Copy {
-    /// The value whose bytes are all zero.
-    fn zeroed() -> Self {
-        // SAFETY: guaranteed by the implementor.
-        unsafe { std::mem::zeroed() }
-    }
-}
+/// A type for which any bytes are a value. It has no padding, which would show a program bytes of the simulator.
+pub trait Plain: FromBytes + IntoBytes + Immutable + Copy {}
 
-macro_rules! plain {
-    ($($type:ty),*) => {$(
-        // SAFETY: the type consists of integers.
-        unsafe impl Plain for $type {}
-    )*};
-}
+impl<T: FromBytes + IntoBytes + Immutable + Copy> Plain for T {}
 
-plain!(u8, u16, u32, u64, usize, i8, i16, i32, i64);
-plain!(libc::stat, libc::statx, libc::flock, libc::epoll_event, libc::pollfd, libc::sockaddr_in);
-
-// SAFETY: an array has no bytes besides those of its elements.
-unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
-
-/// The memory that the system calls of a process may touch.
+/// The memory that the system calls of a process may touch: its slot, and the pool of large mappings.
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
     pub(crate) start: usize,
@@ -58,6 +37,13 @@ impl Memory {
         Memory { unprotect, ..self }
     }
 
+    /// Whether these bytes lie where the process may have mappings.
+    #[inline]
+    pub fn has(self, address: usize, len: usize) -> bool {
+        let lies_in = |start, limit| address >= start && address.checked_add(len).is_some_and(|end| end <= limit);
+        lies_in(self.start, self.end) || lies_in(POOL.start, POOL.end)
+    }
+
     /// Copies `len` bytes between the caller's `address` and a buffer.
     ///
     /// # Safety
@@ -65,23 +51,22 @@ impl Memory {
     /// One of the pointers is `address`, and the other is valid for the copy.
     #[inline]
     unsafe fn copy(self, address: usize, to: *mut u8, from: *const u8, len: usize) -> Result<(), BadAddress> {
-        let is_own = address >= self.start && address.checked_add(len).is_some_and(|end| end <= self.end);
         // SAFETY: an address space holds no Rust value, and a fault in it only ends the copy.
         let copy = || unsafe { arch::copy(to, from, len) } == 0;
         let again = || to.addr() == address && (self.unprotect)(address, len) && copy();
-        if len == 0 || is_own && (copy() || again()) { Ok(()) } else { Err(BadAddress) }
+        if len == 0 || self.has(address, len) && (copy() || again()) { Ok(()) } else { Err(BadAddress) }
     }
 
     /// Reads a value, which need not be aligned.
     #[inline]
     pub fn read<T: Plain>(self, address: usize) -> Result<T, BadAddress> {
-        let mut value = T::zeroed();
+        let mut value = T::new_zeroed();
         // SAFETY: the value has this size, and takes any bytes.
         unsafe { self.copy(address, (&raw mut value).cast(), address as *const u8, size_of::<T>()) }?;
         Ok(value)
     }
 
-    /// Writes a value, with its padding if it has any.
+    /// Writes a value, which need not be aligned.
     #[inline]
     pub fn write<T: Plain>(self, address: usize, value: T) -> Result<(), BadAddress> {
         // SAFETY: the value has this size.
@@ -111,9 +96,12 @@ impl Memory {
     pub fn read_string(self, address: usize, limit: usize) -> Result<Vec<u8>, BadAddress> {
         let mut bytes = Vec::new();
         while bytes.len() < limit {
-            match self.read::<c_char>(address.checked_add(bytes.len()).ok_or(BadAddress)?)? {
-                0 => break,
-                byte => bytes.push(byte as u8),
+            // A part never crosses into the next page, which may be unmapped.
+            let (before, at) = (bytes.len(), address.checked_add(bytes.len()).ok_or(BadAddress)?);
+            self.read_bytes(at, (limit - before).min(128 - at % 128), &mut bytes)?;
+            if let Some(end) = bytes[before..].iter().position(|byte| *byte == 0) {
+                bytes.truncate(before + end);
+                break;
             }
         }
         Ok(bytes)

@@ -9,6 +9,7 @@
 //! | `exec` | what execve(2) does to a new address space |
 //! | `memory` | reads and writes through a program's pointers, which may be bad |
 //! | `context` | a [`Context`]: the registers of a thread, which run until a [`Trap`] |
+//! | `sigframe` | the frame of a signal, with which a thread enters and leaves a handler |
 //! | `arch` | the switch between simulator and program, and the handlers of signals |
 //! | `backtrace` | the stack of a suspended thread |
 //! | `../../guest` | code inside of programs: the preloaded library, and the counted atomics |
@@ -33,16 +34,18 @@ mod context;
 mod exec;
 mod file;
 mod memory;
+mod sigframe;
 
 use std::ops::Range;
 
-pub use address_space::{AddressSpace, MapRequest, SLOTS, Source};
+pub use address_space::{AddressSpace, Area, Backing, MapRequest, SLOTS, Source};
 pub use arch::{check_platform, trap_system_calls};
 pub use backtrace::Frame;
-pub use context::{Context, Counters, Trap};
+pub use context::{Context, Counters, Fault, Trap};
 pub use exec::{Exec, STACK};
 pub use file::{MappedFile, memory_file};
 pub use memory::{BadAddress, Memory, Plain};
+pub use sigframe::{Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState};
 
 include!("../../guest/abi.rs");
 
@@ -51,6 +54,9 @@ pub const PAGE: usize = 4096;
 
 /// The addresses of all address spaces. Linux puts nothing there, under any layout.
 const ADDRESSES: Range<usize> = PAGE_OF_SIMULATOR..0x5000_0000_0000;
+
+/// The upper half of these addresses, for mappings that are too large for a slot.
+const POOL: Range<usize> = 0x4000_0000_0000..ADDRESSES.end;
 
 /// An object file with the functions that counted atomics call. Programs are linked with it.
 pub const ATOMICS_OBJECT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/atomics.o"));
@@ -80,5 +86,8 @@ impl LoadError {
 
 /// Whether an error of an [`AddressSpace`] is due to the machine. No argument of a program causes one of these.
 pub fn is_denial(errno: i32) -> bool {
-    matches!(errno, libc::EPERM | libc::EACCES | libc::ENOSYS | libc::EAGAIN | libc::ENFILE)
+    matches!(
+        errno,
+        libc::EPERM | libc::EACCES | libc::ENOSYS | libc::EAGAIN | libc::ENFILE | libc::EMFILE | libc::ESTALE
+    )
 }

@@ -10,8 +10,10 @@
 //! | The order of epoll's events after a TCP `shutdown` | The real loopback wakes the peer before the caller. |
 //! | `listen` after a failed `connect`; `connect` after listening | Linux 7.3 gives `EINVAL`, which no manual says. |
 //! | `bind` after a connection or listening has ended | Linux frees a port that it chose; the model keeps it. |
-//! | `SO_REUSEADDR` for UDP; the IP address of a local sender | A datagram of the model goes from port to port. |
-//! | Options, addresses and `listen` for a socket pair | A pair is simulated as two pipes. |
+//! | A socket that is connected over IPv6 and sends over IPv4 | Linux sends from an address that the socket does not have. |
+//! | `connect` of a UDP socket that has bound `::`, or to a plain IPv4 address | Linux keeps an IPv4 address of its own for it. |
+//! | Which of two connected sockets with one address gets a datagram | It depends on the order of Linux's hash chains. |
+//! | A datagram to a missing path after `shutdown` | Linux gives `EPIPE`; the model looks the path up first. |
 //! | `RDNORM` and `WRNORM` for eventfd and epoll; `PRI` | The model takes them for `IN` and `OUT`; nothing is urgent. |
 //! | `FIONREAD` on epoll; how deep epoll nests | The errno depends on the version; the model has no limit. |
 //! | In a removed directory each path is `ENOENT`, even `.` | The disk frees a directory although it is open. |
@@ -86,6 +88,37 @@ const FILES: &Coverage = &[
     ("getdents(", &["../ ./ a", "ENOENT"]),
     ("flock(", &["EAGAIN"]),
     ("fcntl(", &["EAGAIN", "EBADF", "held"]),
+];
+
+const UNIX: &Coverage = &[
+    ("bind(", &["0", "EADDRINUSE", "EINVAL"]),
+    ("connect(", &["0", "ENOENT", "ECONNREFUSED", "EAGAIN", "EPROTOTYPE", "EISCONN", "EPERM"]),
+    ("accept(", &["EAGAIN", "EINVAL", "EOPNOTSUPP"]),
+    ("sendmsg(", &["EPIPE", "ENOTCONN", "ECONNREFUSED", "EISCONN"]),
+    ("recvmsg(", &["EAGAIN", "ECONNRESET", "ENOTCONN"]),
+    ("poll(", &["OUT|HUP", "IN|OUT|ERR|HUP|RDHUP"]),
+];
+
+const UDP: &Coverage = &[
+    ("bind(", &["0", "EADDRINUSE", "EINVAL"]),
+    ("sendmsg(", &["EDESTADDRREQ", "ECONNREFUSED", "EPIPE"]),
+    ("getsockname(", &["127.0.0.2:port", "0.0.0.0:ephemeral", "127.0.0.1:ephemeral"]),
+    ("shutdown(", &["0", "ENOTCONN"]),
+];
+
+const SIGNALS: &Coverage = &[
+    ("ppoll(", &["0", "EINTR"]),
+    ("sigtimedwait(", &["EAGAIN", "10 code 0 value 0 own true"]),
+    ("sigaltstack(", &["ENOMEM", "EINVAL", "0 1048576"]),
+    ("read(", &["EAGAIN", "EINVAL", "[(40, -6, 0)]"]),
+    ("handler(", &["10 code 0 value 0 own true blocking [10] after [] on stack 2"]),
+];
+
+const MAPPINGS: &Coverage = &[
+    ("load(", &["EFAULT", "4 aa\\x00\\x00", "4 AAAA"]),
+    ("store(", &["2", "EFAULT"]),
+    ("munmap(", &["0 ENOMEM ENOMEM"]),
+    ("mremap(", &["true", "EINVAL"]),
 ];
 
 /// Scripts, without some of their steps.
@@ -164,11 +197,18 @@ fn agree(family: &'static str, count: u64, coverage: &Coverage) {
         let firsts = (0..count).step_by(BATCH as usize).skip(thread).step_by(THREADS);
         firsts.map(|first| Scripts { family, numbers: first..first + BATCH, skipped: Vec::new() }.compare()).collect()
     };
-    let lines: Result<String, _> = std::thread::scope(|scope| {
+    let shares = std::thread::scope(|scope| {
         let threads: [_; THREADS] = std::array::from_fn(|thread| scope.spawn(move || share(thread)));
-        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+        threads.map(|thread| thread.join().unwrap())
     });
-    let lines = lines.unwrap_or_else(|(script, sides)| panic!("{}", script.shrink(sides)));
+    let (mut lines, mut differences) = (String::new(), String::new());
+    for share in shares {
+        match share {
+            Ok(agreed) => lines += &agreed,
+            Err((script, sides)) => differences += &script.shrink(sides),
+        }
+    }
+    assert!(differences.is_empty(), "{differences}");
     for (call, results) in coverage {
         let calls = lines.lines().filter(|line| line[3..].starts_with(call));
         let found: Vec<&str> = calls.filter_map(|line| Some(line.split_once(" = ")?.1)).collect();
@@ -184,6 +224,39 @@ fn sockets_pipes_and_epoll_agree_with_linux() {
 #[test]
 fn files_and_directories_agree_with_linux() {
     agree("files", 200, FILES);
+}
+
+#[test]
+fn unix_sockets_agree_with_linux() {
+    agree("unix", 200, UNIX);
+}
+
+/// The family of scripts on UDP that this machine can run.
+fn udp() -> &'static str {
+    if std::net::UdpSocket::bind("[::1]:0").is_ok() { "udp" } else { "udp4" }
+}
+
+#[test]
+fn udp_agrees_with_linux() {
+    agree(udp(), 200, UDP);
+}
+
+#[test]
+fn signals_agree_with_linux() {
+    agree("signals", 200, SIGNALS);
+}
+
+#[test]
+fn mappings_agree_with_linux() {
+    agree("mappings", 200, MAPPINGS);
+}
+
+#[test]
+#[ignore = "takes minutes: .ci/run differential"]
+fn five_thousand_scripts_of_each_other_family_agree_with_linux() {
+    for (family, coverage) in [("unix", UNIX), (udp(), UDP), ("signals", SIGNALS), ("mappings", MAPPINGS)] {
+        agree(family, 5_000, coverage);
+    }
 }
 
 #[test]

@@ -33,15 +33,12 @@ fn each_failure_has_its_signature_and_its_place() {
         (
             "spin",
             "livelock:subject",
-            "has run for 5s without waiting once\n  the main thread runs\n    at programs/src/bin/subject/failures.rs:",
+            "has run for 5s without waiting, and no thread has made progress\n  the main thread polls\n    at programs/src/bin/subject/failures.rs:",
         ),
         ("fork", "boundary:clone:subject", "a program has no child processes"),
-        ("io_uring", "boundary:io_uring_setup:subject", "choose the program's back end for epoll or threads"),
-        ("setxattr", "boundary:setxattr:subject", " in subject::failures::fail"),
-        ("unknown", "boundary:syscall-9999:subject", "Linux has no call of this number"),
     ];
     for (how, signature, text) in rows {
-        let failure = failure_of(subject(how));
+        let failure = failure_of(subject(how).livelock_after(5 * SECOND));
         assert!(
             failure.signature == signature && failure.explanation.contains(text),
             "{how}: {}: {}",

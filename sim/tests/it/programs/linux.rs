@@ -67,7 +67,8 @@ fn arguments_and_variables_come_from_the_caller_alone() {
 
 #[test]
 fn the_machine_is_the_node() {
-    let expected = ["a", "5 100", r#""/bin/subject" "/""#, "Some([10.0.0.1:1])", "Some([127.0.0.1:1])", "None"];
+    let expected =
+        ["a", "5 100", r#""/bin/subject" "/""#, "Some([10.0.0.1:1])", "Some([[::1]:1, 127.0.0.1:1])", "None"];
     assert_eq!(run(&subject("machine").cpus(5), 1, Policy::Random).value.0, expected);
 }
 

@@ -4,10 +4,12 @@ mod assertions;
 mod differential;
 mod failures;
 mod images;
+mod kernel;
 mod linux;
 mod mappings;
 mod nodes;
 mod panics;
+mod probes;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

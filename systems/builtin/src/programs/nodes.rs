@@ -44,6 +44,7 @@ pub(super) fn program(params: &Params, role: &str) -> Program {
     let program = Program::new(executable.name()).args(args.iter().map(|arg| arg.fill(params)));
     let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill(params)));
     let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill(params)));
+    let program = role.mounts.iter().fold(program, |program, mount| program.mount(&mount.host, &mount.at));
     let program = role.exit_causes.iter().fold(program, |program, (cause, text)| program.exit_cause(cause, text));
     let program = if role.allow_panics { program.allow_panics() } else { program };
     let program = if role.restart_on_exit { program.restart_on_exit() } else { program };

@@ -36,6 +36,10 @@ pub(super) struct Role {
     /// Read-only files: the text of each, by its absolute path.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, Template>,
+    /// Directories or files of the host that the program can read: `"PATH"`, or `"PATH:AT"` to show one at another
+    /// absolute path.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mounts: Vec<Mount>,
     /// Ports that other nodes can reach although the program binds them on loopback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub publish: Vec<u16>,
@@ -66,6 +70,33 @@ pub(super) struct Role {
 
 fn one() -> usize {
     1
+}
+
+/// A directory or a file of the host, and the absolute path at which a program sees it.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "String", into = "String")]
+pub(super) struct Mount {
+    pub host: String,
+    pub at: String,
+}
+
+impl TryFrom<String> for Mount {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Mount, String> {
+        match text.rsplit_once(':').unwrap_or((&text, &text)) {
+            (host, at) if !host.is_empty() && at.starts_with('/') && at != "/" => {
+                Ok(Mount { host: host.to_owned(), at: at.to_owned() })
+            }
+            _ => Err(format!("expected an absolute path below `/`, or \"PATH:AT\" as in \"app:/app\", found {text:?}")),
+        }
+    }
+}
+
+impl From<Mount> for String {
+    fn from(Mount { host, at }: Mount) -> String {
+        if host == at { host } else { format!("{host}:{at}") }
+    }
 }
 
 /// What shows that a server is ready.
@@ -183,6 +214,7 @@ impl Role {
             ("args", !self.args.is_empty()),
             ("env", !self.env.is_empty()),
             ("files", !self.files.is_empty()),
+            ("mounts", !self.mounts.is_empty()),
             ("publish", !self.publish.is_empty()),
             ("allow_panics", self.allow_panics),
             ("terminal", self.terminal.is_some()),

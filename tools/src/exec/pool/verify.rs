@@ -17,6 +17,10 @@ use crate::exec::worker::{Run, RunResult, Runner, death};
 /// The lines of context before the first difference of two traces.
 const CONTEXT_LINES: usize = 3;
 
+/// The cause of a difference that the simulator cannot prevent.
+const UNTRAPPED: &str = "a program may use the instructions `rdrand` or `rdseed`, as C++'s \
+                         std::random_device does; they cannot be trapped";
+
 /// The number of runs in a batch, which the second process makes in reverse.
 const BATCH: usize = 8;
 
@@ -120,7 +124,9 @@ pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one
     if death::is_death(one) || death::is_death(other) {
         return how;
     }
-    format!("{how}\n{}", first_event(first, second, run).unwrap_or_else(|why| why))
+    let event = first_event(first, second, run).unwrap_or_else(|why| why);
+    let has_programs = !one.machine_files.is_empty();
+    if has_programs { format!("{how}\n{event}\n{UNTRAPPED}") } else { format!("{how}\n{event}") }
 }
 
 /// The report of a crashed worker has no digest, so such reports are compared by signature.

@@ -36,6 +36,7 @@ impl Runner for InProcess<'_> {
         if let RunResult::Ended(report) = &mut ran {
             // Only a bundle needs these. A log that grows in a listed folder must not make two reports differ.
             report.unread_files.clear();
+            report.file_times.clear();
         }
         Some((ran, began.elapsed()))
     }

@@ -1,6 +1,6 @@
 //! The network as a capture: pcapng (draft-ietf-opsawg-pcapng), which Wireshark and tshark read.
 //!
-//! Each node is an interface. A message is an IPv4 packet with a UDP datagram or a TCP segment on the interface of its
+//! Each node is an interface. A message is an IP packet with a UDP datagram or a TCP segment on the interface of its
 //! sender, and one more on that of its receiver for each copy that arrives. The comment of a packet says what the
 //! message says, and why it was lost.
 //!
@@ -8,6 +8,7 @@
 //! of one node: `tshark -r run.pcapng -Y 'frame.interface_name == "server-0"' -w server-0.pcapng`.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use seedbed::trace::{Kind, Message, Segment};
 
@@ -35,9 +36,8 @@ const UDP: u8 = 17;
 /// Windows count units of 2³ bytes, which is enough for the largest buffer.
 const WINDOW_SCALE: u8 = 3;
 
-const IP_HEADER: usize = 20;
-/// The size limit of an IPv4 packet. Longer messages are truncated.
-const LARGEST: usize = 65_535;
+/// The size limit of what follows the header of an IPv4 packet. Longer messages are truncated.
+const LARGEST: usize = 65_535 - 20;
 
 /// The capture of a run that was recorded with payloads.
 pub(crate) fn capture(run: &Recording) -> Vec<u8> {
@@ -98,36 +98,57 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
     out
 }
 
-/// The message as an IPv4 packet (RFC 791), and its length before truncation.
+/// The message as an IP packet, and its length before truncation. A datagram always shows the IPv4 addresses of its
+/// nodes.
 fn packet(message: &Message, payload: &[u8]) -> (Vec<u8>, usize) {
     let (protocol, source, destination) = match &message.segment {
         Some(segment) => (TCP, segment.source, segment.destination),
-        None => (UDP, message.from.node.ip(), message.to.node.ip()),
+        None => (UDP, message.from.node.ip().into(), message.to.node.ip().into()),
     };
-    let addresses = [source.octets(), destination.octets()].concat();
+    let octets = |address| match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    };
+    let addresses = [octets(source), octets(destination)].concat();
     let mut inner = [message.from.port.to_be_bytes(), message.to.port.to_be_bytes()].concat();
     inner.extend(message.segment.as_ref().map_or(vec![0; 4], tcp_header));
     inner.extend(payload);
-    let original = IP_HEADER + inner.len();
-    inner.truncate(LARGEST - IP_HEADER);
-    let length = (inner.len() as u16).to_be_bytes();
+    let cut = inner.len().saturating_sub(LARGEST);
+    inner.truncate(LARGEST);
+    let length = inner.len() as u16;
     if protocol == TCP {
-        let sum = checksum(&[&addresses[..], &[0, TCP], &length, &inner].concat());
+        // The pseudo-headers of both versions have the same sum, apart from their addresses.
+        let sum = checksum(&[&addresses[..], &[0, TCP], &length.to_be_bytes(), &inner].concat());
         inner[16..18].copy_from_slice(&sum);
     } else {
         // UDP (RFC 768) has its length here. Over IPv4 it may leave out its checksum.
-        inner[4..6].copy_from_slice(&length);
+        inner[4..6].copy_from_slice(&length.to_be_bytes());
     }
-    let mut packet = vec![0x45, 0];
-    packet.extend(((IP_HEADER + inner.len()) as u16).to_be_bytes());
-    packet.extend((message.number as u16).to_be_bytes());
-    // Not to be fragmented, 64 hops, and room for the checksum.
-    packet.extend([0x40, 0, 64, protocol, 0, 0]);
-    packet.extend(addresses);
-    let sum = checksum(&packet);
-    packet[10..12].copy_from_slice(&sum);
+    let mut packet = match source {
+        IpAddr::V4(_) => ipv4_header(message.number as u16, protocol, &addresses, length),
+        IpAddr::V6(_) => ipv6_header(protocol, &addresses, length),
+    };
     packet.extend(inner);
+    let original = packet.len() + cut;
     (packet, original)
+}
+
+/// The header of IPv4 (RFC 791) for a payload of `length` bytes.
+fn ipv4_header(id: u16, protocol: u8, addresses: &[u8], length: u16) -> Vec<u8> {
+    let mut header = vec![0x45, 0];
+    header.extend((20 + length).to_be_bytes());
+    header.extend(id.to_be_bytes());
+    // Not to be fragmented, 64 hops, and room for the checksum.
+    header.extend([0x40, 0, 64, protocol, 0, 0]);
+    header.extend(addresses);
+    let sum = checksum(&header);
+    header[10..12].copy_from_slice(&sum);
+    header
+}
+
+/// The header of IPv6 (RFC 8200) for a payload of `length` bytes, with 64 hops.
+fn ipv6_header(protocol: u8, addresses: &[u8], length: u16) -> Vec<u8> {
+    [&[0x60, 0, 0, 0][..], &length.to_be_bytes(), &[protocol, 64], addresses].concat()
 }
 
 /// The header of TCP (RFC 9293) after its ports, with room for the checksum.

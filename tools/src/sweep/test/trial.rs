@@ -215,7 +215,7 @@ impl Trial<'_> {
         if !death::is_death(&report) || failure.identity == death::HANG {
             let run = Run { scenario: 0, seed: report.seed };
             let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
-            let help = "it may use `rdrand`, or a file that has changed";
+            let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
             if failure.identity == death::HANG && again.violations().all(|again| again.identity != death::HANG) {
                 return Ok(TestStatus::Unknown(format!(
                     "seed {}: {}",

@@ -342,3 +342,34 @@ fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
     assert_has(&failure(&panicking), &[":panic:src/bin/subject/panics.rs: "]);
     assert_has(&failure(&panicking.replace("publish", "allow_panics = true\npublish")), &[":exit-0: "]);
 }
+
+#[test]
+fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
+    let scenario = format!("{}{REDIS}", CACHE.replace("\"cache\"", "\"declined\""));
+    let ended = on(&scenario, "replay FILE 1").expect(Exit::BugFound);
+    let list = "programs have asked in vain for\n  a later date than 2026-01-01 (a certificate is not yet valid: set";
+    assert_has(&ended.out, &[list, "\n  inotify_init1\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999"]);
+    assert!(!ended.out.contains("io_uring"), "libuv tries that for each loop: {}", ended.out);
+    assert_has(&on(&scenario, "explain FILE 1 --text").out, &["asked in vain for a later date"]);
+    assert_eq!(on(&scenario, "replay FILE 1 --json").last()["declined"][1], "inotify_init1");
+}
+
+#[test]
+fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let (app, path, bugs) = (folder.path().join("app"), folder.path().join("s.toml"), folder.path().join("bugs"));
+    fs::create_dir(&app).unwrap();
+    let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1234);
+    fs::File::create(app.join("settings")).and_then(|file| file.set_modified(modified)).unwrap();
+    let server = format!("{}mounts = ['{}:/app']\n", CACHE.replace("\"cache\"", "\"furniture\""), app.display());
+    fs::write(&path, format!("{}{server}{REDIS}", HEADER.replace("[run]", "[run]\ndate = '2030-01-01'"))).unwrap();
+
+    let sweep = format!("sweep {} --seeds 1 --json --no-shrink --bundles {}", path.display(), bugs.display());
+    let bundle = dst(&sweep).expect(Exit::BugFound).last()["failures"][0]["bundle"].take();
+    fs::remove_dir_all(app).unwrap();
+    let replayed = dst(&format!("replay {}/frozen.toml", bundle.as_str().unwrap())).expect(Exit::BugFound);
+    assert_has(&replayed.out, &["    1893456000\n", "    Ok(1234)\n"]);
+
+    let relative = on(&format!("{CACHE}mounts = ['app']\n{REDIS}"), "check FILE").expect(Exit::BadInput);
+    assert_has(&format!("{}{}", relative.out, relative.err), &["expected an absolute path", "\"app:/app\""]);
+}

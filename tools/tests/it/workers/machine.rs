@@ -57,6 +57,18 @@ fn blames_machine(ended: Ended, cause: &str) {
 }
 
 #[test]
+fn a_difference_between_two_runs_of_a_program_names_the_instructions_that_cannot_be_trapped() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("s.toml"), SCENARIO.replace("[run]", "history.model = 'none'\n[run]")).unwrap();
+    let source =
+        r#"int printf(const char *, ...); int main() { long n; asm("rdrand %0" : "=r"(n)); printf("%lx\n", n); }"#;
+    fs::write(folder.path().join("client.c"), source).unwrap();
+    shell(&folder, "cc -fPIE -pie client.c -o client");
+    let summary = dst(&folder, "sweep s.toml --seeds 1 --verify --json").end().expect(3).summary();
+    assert!(summary["harness"][0]["what"].as_str().unwrap().contains("`rdrand` or `rdseed`"), "{summary}");
+}
+
+#[test]
 fn a_denied_call_is_named() {
     let folder = project();
     dst(&folder, "sweep s.toml --seeds 2").end().expect(0);

@@ -70,7 +70,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     for part in [
         "bad::aborts ... FAILED, 2 of 2 seeds",
         "did not panic as expected",
-        "for another reason\n\nnote: it has asked for what is not simulated: socket(AF_INET6)\n",
+        "for another reason\n\nnote: it has asked for what is not simulated: inotify_init\n",
         "thread 101 (bad::never_ends) waits",
         "exited with code 0 before its end",
         "0 passed; 5 failed; 0 ignored; 2 skipped",
@@ -155,7 +155,7 @@ fn no_process_of_a_run_on_the_machine_survives() {
     };
     assert_has(
         &dst(&line("--env LINGER=0"), 2),
-        &["skipped, needs /proc/self/status; it was run once on the real machine"],
+        &["skipped, needs /proc/self/sched; it was run once on the real machine"],
     );
     assert!(!is_alive(take_daemon()));
     assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 1), &["UNKNOWN", "did not end within 5s"]);
@@ -183,7 +183,7 @@ fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
 
 #[test]
 fn what_is_not_simulated_is_skipped_and_nothing_is_no_pass() {
-    let skipped = ["skipped, needs clone", "skipped, needs socket(AF_UNIX)", "skipped, needs /proc/self/status"];
+    let skipped = ["skipped, needs clone", "skipped, needs inotify_init", "skipped, needs /proc/self/sched"];
     assert_has(&dst("test unsupported --seeds 2", 2), &skipped);
     assert_has(&dst("test good -- --exact", 2), &["expected a test to run, found none"]);
 }

@@ -122,6 +122,10 @@ mod flaky {
     }
 }
 
+unsafe extern "C" {
+    safe fn inotify_init() -> i32;
+}
+
 mod bad {
     use super::*;
 
@@ -131,7 +135,7 @@ mod bad {
 
     #[test]
     fn fails_after_a_declined_call() {
-        _ = TcpListener::bind("[::1]:0");
+        _ = inotify_init();
         panic!("for another reason");
     }
 
@@ -170,7 +174,7 @@ mod careless {
     #[test]
     #[ignore]
     fn leaves_a_daemon() {
-        fs::read("/proc/self/status").unwrap();
+        fs::read("/proc/self/sched").unwrap();
         let script = r#"setsid sh -c 'sleep 1000 & echo $! > "$DAEMON.new"; mv "$DAEMON.new" "$DAEMON"'"#;
         assert!(std::process::Command::new("sh").args(["-c", script]).status().unwrap().success());
         thread::sleep(Duration::from_secs(env::var("LINGER").unwrap().parse().unwrap()));
@@ -199,16 +203,14 @@ mod slow {
 }
 
 mod unsupported {
-    use std::os::unix::net::UnixDatagram;
-
     #[test]
     fn starts_a_process() {
         assert!(std::process::Command::new("true").status().unwrap().success());
     }
 
     #[test]
-    fn has_a_unix_socket() {
-        assert!(UnixDatagram::unbound().is_ok());
+    fn watches_files() {
+        assert!(super::inotify_init() >= 0);
     }
 
     #[test]

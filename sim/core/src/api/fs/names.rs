@@ -49,6 +49,13 @@ pub async fn mkdir(at: &Dentry, mode: u32) -> io::Result<()> {
     change("create_dir", &at.path, "", |disk| disk.create_dir(at, mode)).await
 }
 
+/// mknod(2). Returns the number of the new inode.
+pub async fn mknod(at: &Dentry, mode: u32) -> io::Result<u64> {
+    let mut number = 0;
+    change("create", &at.path, "", |disk| disk.create_node(at, mode).map(|created| number = created)).await?;
+    Ok(number)
+}
+
 pub async fn rmdir(at: &Dentry) -> io::Result<()> {
     change("remove_dir", &at.path, "", |disk| disk.remove_dir(at)).await
 }

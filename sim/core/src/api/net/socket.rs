@@ -1,19 +1,24 @@
 //! Sockets as system calls see them: no call blocks, and errors are Linux's.
 
+mod datagrams;
 #[cfg(test)]
 mod tests;
 
-use std::net::{Ipv4Addr, Shutdown, SocketAddrV4};
+use std::net::{Shutdown, SocketAddr};
 use std::rc::Rc;
+
+pub use datagrams::SendOptions;
 
 use crate::base::slab::Id;
 use crate::base::wait_queue::{Events, WaitQueue};
 use crate::base::{Errno, NodeId};
-use crate::devices::net::Packet;
 use crate::devices::net::ip::UNBOUND;
-use crate::devices::net::options::{SO_ACCEPTCONN, SO_DOMAIN, SO_ERROR, SO_PROTOCOL, SO_TYPE, Setting};
+pub use crate::devices::net::ip::{CLUSTER_BROADCAST, IpHeader};
+pub use crate::devices::net::options::{Family, Options, Setting};
+pub use crate::devices::net::tcp::TcpInfo;
 use crate::devices::net::tcp::{self, Context, Stack};
-use crate::devices::net::udp::{DEFAULT_BUFFER, MAX_DATAGRAM, Udp};
+use crate::devices::net::udp::Udp;
+pub use crate::devices::net::udp::{DEFAULT_BUFFER, Membership};
 use crate::world::{self, World};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,10 +30,17 @@ pub enum Protocol {
 /// The result of [`Socket::recv`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Received {
-    /// The sender of a datagram.
-    pub from: Option<SocketAddrV4>,
+    /// The IP header of a datagram, and the port of its sender.
+    pub origin: Option<(IpHeader, u16)>,
     /// The bytes that were taken from a stream, where 0 is its end; the full length of a datagram.
     pub len: usize,
+}
+
+impl Received {
+    /// The sender of a datagram.
+    pub fn from(&self) -> Option<SocketAddr> {
+        self.origin.map(|(header, port)| SocketAddr::new(header.source, port))
+    }
 }
 
 /// A socket of the incarnation that created it. Dropping it is close(2).
@@ -36,6 +48,7 @@ pub struct Received {
 /// After a crash no call has an effect: each fails with EAGAIN for the rest of the crashed poll, and with EBADF in the
 /// code of another incarnation.
 pub struct Socket {
+    family: Family,
     protocol: Protocol,
     node: NodeId,
     incarnation: u32,
@@ -45,17 +58,25 @@ pub struct Socket {
 
 impl Socket {
     /// A socket of the running node.
-    pub fn new(protocol: Protocol) -> Socket {
-        let waiters = Rc::<WaitQueue>::default();
+    pub fn new(family: Family, protocol: Protocol) -> Socket {
+        let (waiters, options) = (Rc::<WaitQueue>::default(), Options::new(family));
         world::with(|world| {
             let (node, current) = (world.kernel.here(), world.kernel.current);
             let id = match protocol {
                 _ if !current.alive => Id::NONE,
-                Protocol::Tcp => world.tcp(node, |stack, _| stack.create(waiters.clone())).cast(),
-                Protocol::Udp => world.node(node).sockets.udp.insert(Udp::new(waiters.clone())).cast(),
+                Protocol::Tcp => world.tcp(node, |stack, _| stack.create(waiters.clone(), options)).cast(),
+                Protocol::Udp => world.node(node).sockets.udp.insert(Udp::new(waiters.clone(), options)).cast(),
             };
-            Socket { protocol, node, incarnation: current.incarnation, id, waiters }
+            Socket { family, protocol, node, incarnation: current.incarnation, id, waiters }
         })
+    }
+
+    pub fn family(&self) -> Family {
+        self.family
+    }
+
+    pub fn protocol(&self) -> Protocol {
+        self.protocol
     }
 
     pub(super) fn node(&self) -> NodeId {
@@ -96,43 +117,18 @@ impl Socket {
         }
     }
 
-    fn udp<'a>(&self, world: &'a mut World) -> &'a mut Udp {
-        world.node(self.node).sockets.udp(self.id.cast())
-    }
-
-    pub fn bind(&self, address: SocketAddrV4) -> Result<(), Errno> {
+    pub fn bind(&self, address: SocketAddr) -> Result<(), Errno> {
         match self.protocol {
             Protocol::Tcp => self.on_stack(|stack, cx| stack.bind(self.id.cast(), address, cx)),
             Protocol::Udp => self.call(|world| self.bind_udp(world, address)),
         }
     }
 
-    fn bind_udp(&self, world: &mut World, address: SocketAddrV4) -> Result<(), Errno> {
-        let draw = world.draw_port(self.node, self.id);
-        world.node(self.node).sockets.bind_udp(self.id.cast(), self.node.ip(), address, draw)
-    }
-
-    /// Gives a UDP socket a port if it has none.
-    fn ensure_port(&self, world: &mut World) -> Result<(), Errno> {
-        if self.udp(world).local.port() == 0 { self.bind_udp(world, UNBOUND) } else { Ok(()) }
-    }
-
-    /// Returns the peer's node, the source address and the destination.
-    fn route_udp(&self, world: &mut World, to: SocketAddrV4) -> Result<(NodeId, Ipv4Addr, SocketAddrV4), Errno> {
-        let (peer, mut to) = world.route_to(self.node, to)?;
-        let source = self.udp(world).source(self.node.ip(), *to.ip())?;
-        // A datagram carries no address, so all of 127.0.0.0/8 is one.
-        if to.ip().is_loopback() {
-            to.set_ip(Ipv4Addr::LOCALHOST);
-        }
-        Ok((peer, source, to))
-    }
-
     pub fn listen(&self, backlog: u32) -> Result<(), Errno> {
         self.on_stack(|stack, cx| stack.listen(self.id.cast(), backlog, cx))
     }
 
-    pub fn accept(&self) -> Result<(Socket, SocketAddrV4), Errno> {
+    pub fn accept(&self) -> Result<(Socket, SocketAddr), Errno> {
         let (id, waiters, peer) = self.on_stack(|stack, _| stack.accept(self.id.cast()))?;
         let port = self.local_addr().port();
         world::with(|world| *world.node(self.node).accepted.entry(port).or_default() += 1);
@@ -140,52 +136,44 @@ impl Socket {
     }
 
     /// For TCP: EINPROGRESS, EALREADY during the handshake, then its outcome, then EISCONN.
-    pub fn connect(&self, address: SocketAddrV4) -> Result<(), Errno> {
-        self.call(|world| {
-            if self.protocol == Protocol::Tcp {
-                let to = world.route_to(self.node, address).map(|(_, to)| to);
-                return world.tcp(self.node, |stack, cx| stack.connect(self.id.cast(), to, cx));
+    pub fn connect(&self, address: SocketAddr) -> Result<(), Errno> {
+        let bound = self.local_addr().ip();
+        self.call(|world| match self.protocol {
+            Protocol::Tcp => {
+                let to = world.route_to(bound, address);
+                world.tcp(self.node, |stack, cx| stack.connect(self.id.cast(), to, cx))
             }
-            self.ensure_port(world)?;
-            let (_, source, to) = self.route_udp(world, address)?;
-            let udp = self.udp(world);
-            udp.local.set_ip(source);
-            udp.peer = Some(to);
+            Protocol::Udp => self.connect_udp(world, address),
+        })
+    }
+
+    /// Dissolves the association with a peer, as connect(2) does with `AF_UNSPEC`. It resets a TCP connection.
+    pub fn disconnect(&self) -> Result<(), Errno> {
+        self.call(|world| {
+            match self.protocol {
+                Protocol::Tcp => world.tcp(self.node, |stack, cx| stack.reset(self.id.cast(), cx)),
+                Protocol::Udp => self.udp(world).disconnect(),
+            }
             Ok(())
         })
     }
 
     /// Returns the number of bytes that were taken. TCP ignores `to`.
     #[inline]
-    pub fn send(&self, data: &[u8], to: Option<SocketAddrV4>) -> Result<usize, Errno> {
+    pub fn send(&self, data: &[u8], to: Option<SocketAddr>) -> Result<usize, Errno> {
+        self.send_with(data, &SendOptions { to, ..SendOptions::default() })
+    }
+
+    /// As [`Socket::send`]. TCP ignores the options.
+    #[inline]
+    pub fn send_with(&self, data: &[u8], options: &SendOptions) -> Result<usize, Errno> {
         match self.protocol {
             Protocol::Tcp => self.call(|world| match world.mutations.affect_network() {
                 true => world.write_mutated(self.node, self.id.cast(), data),
                 false => world.tcp(self.node, |stack, cx| stack.with(self.id.cast(), cx, |tcp, cx| tcp.send(data, cx))),
             }),
-            Protocol::Udp => self.call(|world| self.send_datagram(world, data, to)),
+            Protocol::Udp => self.call(|world| self.send_datagram(world, data, options)),
         }
-    }
-
-    fn send_datagram(&self, world: &mut World, data: &[u8], to: Option<SocketAddrV4>) -> Result<usize, Errno> {
-        // Even a send that fails binds the socket.
-        self.ensure_port(world)?;
-        let to = to.or(self.udp(world).peer).ok_or(Errno(libc::EDESTADDRREQ))?;
-        if to.port() == 0 {
-            return Err(Errno(libc::EINVAL));
-        }
-        let (peer, _, to) = self.route_udp(world, to)?;
-        let udp = self.udp(world);
-        if data.len() > MAX_DATAGRAM {
-            return Err(Errno(libc::EMSGSIZE));
-        }
-        if let Some(error) = udp.error.take().or(udp.is_write_shut.then_some(Errno(libc::EPIPE))) {
-            return Err(error);
-        }
-        let packet = if to.ip().is_loopback() { Packet::LocalUdp } else { Packet::Udp };
-        let from = self.node.port(udp.local.port());
-        world.send_packet(packet, from, peer.port(to.port()), data.to_vec(), 0);
-        Ok(data.len())
     }
 
     /// Appends at most `limit` bytes to `into`. The rest of a longer datagram is lost, unless this is a peek.
@@ -200,10 +188,10 @@ impl Socket {
             let (received, arrival) = match self.protocol {
                 Protocol::Tcp => world.tcp(self.node, |stack, cx| {
                     stack.with(self.id.cast(), cx, |tcp, cx| {
-                        Ok::<_, Errno>((Received { from: None, len: tcp.recv(limit, peek, take, cx)? }, tcp.arrival))
+                        Ok::<_, Errno>((Received { origin: None, len: tcp.recv(limit, peek, take, cx)? }, tcp.arrival))
                     })
                 })?,
-                Protocol::Udp => recv_datagram(self.udp(world), limit, peek, take)?,
+                Protocol::Udp => datagrams::receive(self.udp(world), limit, peek, take)?,
             };
             super::note_taken(world, arrival);
             Ok(received)
@@ -220,11 +208,11 @@ impl Socket {
         }
     }
 
-    pub fn local_addr(&self) -> SocketAddrV4 {
+    pub fn local_addr(&self) -> SocketAddr {
         self.look(|tcp| tcp.local, |udp| udp.local).unwrap_or(UNBOUND)
     }
 
-    pub fn peer_addr(&self) -> Result<SocketAddrV4, Errno> {
+    pub fn peer_addr(&self) -> Result<SocketAddr, Errno> {
         self.look(|tcp| tcp.peer(), |udp| udp.peer.ok_or(Errno(libc::ENOTCONN)))?
     }
 
@@ -237,70 +225,52 @@ impl Socket {
         self.look(tcp::Socket::events, |udp| udp.events()).unwrap_or(0)
     }
 
-    /// The value of an option, by Linux's numbers. `None` if the option is not simulated.
-    pub fn option(&self, level: i32, name: i32) -> Option<Result<i32, Errno>> {
-        let number = |error: Option<Errno>| error.map_or(0, |Errno(number)| number);
-        Some(match (level, name) {
-            SO_DOMAIN => Ok(libc::AF_INET),
-            SO_TYPE => self.look(|_| libc::SOCK_STREAM, |_| libc::SOCK_DGRAM),
-            SO_PROTOCOL => self.look(|_| libc::IPPROTO_TCP, |_| libc::IPPROTO_UDP),
-            SO_ACCEPTCONN => self.look(|tcp| tcp.is_listening().into(), |_| 0),
-            SO_ERROR => self.look(|tcp| number(tcp.error.take()), |udp| number(udp.error.take())),
-            name => self.setting(Setting::named(name)?),
-        })
+    /// `SO_ERROR`: the pending error, which is reported once.
+    pub fn take_error(&self) -> Option<Errno> {
+        self.look(|tcp| tcp.error.take(), |udp| udp.error.take()).ok().flatten()
     }
 
-    fn setting(&self, setting: Setting) -> Result<i32, Errno> {
-        let of_tcp = |tcp: &mut tcp::Socket| match setting {
-            Setting::SendBuffer => Ok(tcp.send_buffer() as i32),
-            Setting::ReceiveBuffer => Ok(tcp.receive_buffer() as i32),
-            _ => Ok(tcp.options[setting]),
-        };
-        let of_udp = |udp: &mut Udp| match setting {
-            _ if setting.is_of_tcp() => Err(Errno(libc::EOPNOTSUPP)),
-            Setting::SendBuffer | Setting::ReceiveBuffer if !udp.options.is_on(setting) => Ok(DEFAULT_BUFFER as i32),
-            _ => Ok(udp.options[setting]),
-        };
-        self.look(of_tcp, of_udp)?
+    pub fn is_listening(&self) -> bool {
+        self.look(|tcp| tcp.is_listening(), |_| false).unwrap_or(false)
     }
 
-    /// Sets an option, by Linux's numbers. The value of `SO_LINGER` is the seconds, or -1 for off. `None` if the option
-    /// is not simulated.
-    pub fn set_option(&self, level: i32, name: i32, value: i32) -> Option<Result<(), Errno>> {
-        match (level, name) {
-            SO_DOMAIN | SO_TYPE | SO_PROTOCOL | SO_ACCEPTCONN | SO_ERROR => Some(Err(Errno(libc::ENOPROTOOPT))),
-            name => Some(self.set(Setting::named(name)?, value)),
+    /// The state of a TCP socket.
+    pub fn tcp_info(&self) -> Result<TcpInfo, Errno> {
+        self.on_stack(|stack, _| Ok(stack.socket(self.id.cast()).info()))
+    }
+
+    /// Whether a socket of this family and protocol has a setting.
+    fn has(&self, setting: Setting) -> bool {
+        (!setting.is_of_tcp() || self.protocol == Protocol::Tcp)
+            && (!setting.is_of_ipv6() || self.family == Family::Ipv6)
+    }
+
+    /// The value of an option. That of `SO_LINGER` is the seconds, or -1 for off.
+    pub fn get(&self, setting: Setting) -> Result<i32, Errno> {
+        if !self.has(setting) {
+            return Err(Errno(if self.family == Family::Ipv4 { libc::EOPNOTSUPP } else { libc::ENOPROTOOPT }));
         }
+        let of_udp = |udp: &mut Udp| match setting {
+            Setting::SendBuffer | Setting::ReceiveBuffer if !udp.options.is_on(setting) => DEFAULT_BUFFER as i32,
+            _ => udp.options[setting],
+        };
+        self.look(|tcp| tcp.option(setting), of_udp)
     }
 
-    pub(super) fn set(&self, setting: Setting, value: i32) -> Result<(), Errno> {
+    pub fn set(&self, setting: Setting, value: i32) -> Result<(), Errno> {
+        if !self.has(setting) {
+            return Err(Errno(libc::ENOPROTOOPT));
+        }
+        if setting == Setting::Ipv6Only && self.local_addr().port() != 0 {
+            return Err(Errno(libc::EINVAL));
+        }
         match self.protocol {
             Protocol::Tcp => {
                 self.on_stack(|stack, cx| stack.with(self.id.cast(), cx, |tcp, cx| tcp.set_option(setting, value, cx)))
             }
-            Protocol::Udp if setting.is_of_tcp() => Err(Errno(libc::ENOPROTOOPT)),
             Protocol::Udp => self.call(|world| self.udp(world).options.set(setting, value)),
         }
     }
-}
-
-/// Returns the number of the record of the arrival, too.
-fn recv_datagram(
-    udp: &mut Udp,
-    limit: usize,
-    peek: bool,
-    take: &mut dyn FnMut(&[u8]),
-) -> Result<(Received, u32), Errno> {
-    if let Some(error) = udp.error.take() {
-        return Err(error);
-    }
-    let next = udp.front().ok_or(Errno(libc::EAGAIN))?;
-    take(&next.payload[..limit.min(next.payload.len())]);
-    let received = (Received { from: Some(next.from), len: next.payload.len() }, next.arrival);
-    if !peek {
-        udp.pop();
-    }
-    Ok(received)
 }
 
 impl Drop for Socket {

@@ -1,7 +1,7 @@
 //! TCP for native nodes, in the shape of tokio's.
 
 use std::future::poll_fn;
-use std::net::{Ipv4Addr, Shutdown, SocketAddrV4};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::socket::{Protocol, Socket};
+use super::socket::{Family, Protocol, Socket};
 use crate::base::wait_queue::{Events, IN, OUT};
 use crate::base::{Addr, Errno, NodeId};
 use crate::devices::net::options::Setting;
@@ -28,8 +28,8 @@ fn or_wait<T>(socket: &Socket, events: Events, cx: &Context<'_>, result: Result<
 }
 
 /// A program on the same node may use a loopback address.
-fn addr_of(socket: &Socket, address: SocketAddrV4) -> Addr {
-    NodeId::with_ip(*address.ip()).unwrap_or(socket.node()).port(address.port())
+fn addr_of(socket: &Socket, address: SocketAddr) -> Addr {
+    NodeId::with_ip(address.ip()).unwrap_or(socket.node()).port(address.port())
 }
 
 /// A port that accepts TCP connections. Dropping it resets those that were not accepted yet.
@@ -65,9 +65,9 @@ impl TcpListener {
     /// # Errors
     /// `AddrInUse`.
     pub fn bind(port: u16) -> io::Result<TcpListener> {
-        let socket = Socket::new(Protocol::Tcp);
+        let socket = Socket::new(Family::Ipv4, Protocol::Tcp);
         socket.set(Setting::ReuseAddress, 1)?;
-        socket.bind(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port))?;
+        socket.bind(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), port))?;
         socket.listen(BACKLOG)?;
         Ok(TcpListener(socket))
     }
@@ -111,7 +111,7 @@ impl TcpStream {
     /// `ConnectionRefused` if the machine is on and nothing listens; `TimedOut` after 131 s of silence;
     /// `NetworkUnreachable` if `to` is no node.
     pub async fn connect(to: Addr) -> io::Result<TcpStream> {
-        let (socket, to) = (Socket::new(Protocol::Tcp), SocketAddrV4::new(to.node.ip(), to.port));
+        let (socket, to) = (Socket::new(Family::Ipv4, Protocol::Tcp), SocketAddr::new(to.node.ip().into(), to.port));
         poll_fn(|cx| or_wait(&socket, OUT, cx, socket.connect(to))).await?;
         Ok(TcpStream(socket))
     }

@@ -1,6 +1,7 @@
 //! Durations as text: `"200us"`, `"1m 30s"`, `"-50ms"`.
 
 mod data;
+mod date;
 
 use std::fmt;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use super::Diagnostic;
 
 pub(super) use data::SIZES;
 pub use data::{Capacity, Iops, Rate, Size};
+pub use date::Date;
 
 /// A duration in virtual time. A scenario writes it as a string with a unit, such as `"50ms"`.
 ///

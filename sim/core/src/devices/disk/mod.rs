@@ -48,6 +48,7 @@ pub use metadata::Attributes;
 pub use metadata::Metadata;
 pub use model::FileSystem;
 pub(crate) use pages::Pages;
+pub use path::{path_from_bytes, path_to_bytes};
 pub(crate) use shadow::WriteStamp;
 pub use states::CrashState;
 

@@ -9,6 +9,48 @@ use super::error;
 const MAX_PATH_LEN: usize = 4095;
 const MAX_NAME_LEN: usize = 255;
 
+/// The first of 256 characters for private use, each of which stands for one byte in a name.
+const ESCAPES: u32 = 0xF_FF00;
+
+/// The byte that a character stands for, if it is an escape.
+fn escaped(character: char) -> Option<u8> {
+    u32::from(character).checked_sub(ESCAPES).and_then(|byte| u8::try_from(byte).ok())
+}
+
+/// A path of any bytes as text. A byte that is not valid UTF-8 becomes a character for private use, as in Cygwin. So do
+/// the bytes of such a character, so different paths stay different.
+pub fn path_from_bytes(bytes: &[u8]) -> String {
+    let escape = |byte: u8| char::from_u32(ESCAPES + u32::from(byte)).expect("the range has no surrogate");
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            match escaped(character) {
+                Some(_) => text.extend(character.encode_utf8(&mut [0; 4]).bytes().map(escape)),
+                None => text.push(character),
+            }
+        }
+        text.extend(chunk.invalid().iter().copied().map(escape));
+    }
+    text
+}
+
+/// The inverse of [`path_from_bytes`].
+pub fn path_to_bytes(path: &str) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(path.len());
+    for character in path.chars() {
+        match escaped(character) {
+            Some(byte) => bytes.push(byte),
+            None => bytes.extend(character.encode_utf8(&mut [0; 4]).bytes()),
+        }
+    }
+    bytes
+}
+
+/// Whether a path has more bytes than a limit. An escape counts as one.
+fn exceeds(path: &str, limit: usize) -> bool {
+    path.len() > limit && path_to_bytes(path).len() > limit
+}
+
 /// The path as text.
 pub(crate) fn text<P: AsRef<Path>>(path: &P) -> io::Result<&str> {
     path.as_ref().to_str().ok_or_else(error::invalid)
@@ -16,7 +58,7 @@ pub(crate) fn text<P: AsRef<Path>>(path: &P) -> io::Result<&str> {
 
 /// Checks a whole path, or the target of a symbolic link.
 pub(super) fn check(path: &str) -> io::Result<()> {
-    if path.len() > MAX_PATH_LEN {
+    if exceeds(path, MAX_PATH_LEN) {
         return Err(error::name_too_long());
     }
     if path.contains('\0') { Err(error::invalid()) } else { Ok(()) }
@@ -37,7 +79,7 @@ pub(super) fn parts(mut path: &str) -> impl Iterator<Item = &str> {
 }
 
 pub(crate) fn check_name(name: &str) -> io::Result<()> {
-    if name.len() > MAX_NAME_LEN { Err(error::name_too_long()) } else { Ok(()) }
+    if exceeds(name, MAX_NAME_LEN) { Err(error::name_too_long()) } else { Ok(()) }
 }
 
 /// The normalized path, as in a crash image.
@@ -49,4 +91,20 @@ pub(crate) fn normal(path: &str) -> String {
 pub(crate) fn parent(path: &str) -> Option<&str> {
     let path = path.trim_end_matches('/');
     if path.is_empty() { None } else { Some(path.rfind('/').map_or("", |at| &path[..at])) }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn any_bytes_come_back(parts: Vec<(Vec<u8>, bool)>) {
+            let escape = |is_added| if is_added { "\u{FFFE9}".as_bytes() } else { &[] };
+            let bytes: Vec<u8> = parts.iter().flat_map(|(part, is_added)| [part, escape(*is_added)].concat()).collect();
+            prop_assert_eq!(path_to_bytes(&path_from_bytes(&bytes)), bytes);
+        }
+    }
 }

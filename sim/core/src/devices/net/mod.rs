@@ -9,6 +9,7 @@ pub(crate) mod tcp;
 mod tests;
 pub(crate) mod udp;
 
+use ip::IpHeader;
 use link::Link;
 pub use link::{LinkConfig, LinkPatch, Order};
 pub use sockets::BindError;
@@ -30,12 +31,10 @@ pub(crate) type MessageId = Id<Message>;
 pub(crate) enum Packet {
     /// A datagram of a native node.
     Datagram,
-    /// A datagram of a program, whose sender learns if nobody takes it; the same to 127.0.0.1.
+    /// A datagram of a program, whose sender learns if nobody takes it.
     Udp,
-    LocalUdp,
-    /// ICMP's "port unreachable", in answer to these two.
+    /// ICMP's "port unreachable", in answer to that.
     Unreachable,
-    LocalUnreachable,
     /// A segment.
     Tcp,
 }
@@ -44,7 +43,7 @@ impl Packet {
     /// Whether the receiver is the operating system, which outlives its process.
     #[inline]
     fn is_for_machine(self) -> bool {
-        matches!(self, Packet::Unreachable | Packet::LocalUnreachable | Packet::Tcp)
+        matches!(self, Packet::Unreachable | Packet::Tcp)
     }
 }
 
@@ -54,6 +53,8 @@ pub(crate) struct Message {
     pub from: Addr,
     pub to: Addr,
     pub payload: Vec<u8>,
+    /// The addresses of a datagram of a program, and of the answer to one. A segment has its own in the payload.
+    pub header: Option<Box<IpHeader>>,
     /// The hash of the payload as it was sent.
     pub checksum: u64,
     /// The message's number in the trace; 0 without a recorder.
@@ -77,6 +78,7 @@ impl Message {
             to,
             checksum: hash_bytes(&payload),
             payload,
+            header: None,
             number: 0,
             is_altered: false,
             was_held: false,

@@ -66,9 +66,12 @@ impl Sockets {
         Ok(())
     }
 
-    pub(super) fn is_bound(&self, port: u16) -> bool {
+    fn is_bound(&self, port: u16) -> bool {
+        self.has_mailbox(port) || self.udp.iter().any(|(_, udp)| udp.local.port() == port)
+    }
+
+    pub(super) fn has_mailbox(&self, port: u16) -> bool {
         self.bound.iter().any(|mailbox| mailbox.port == port)
-            || self.udp.iter().any(|(_, udp)| udp.local.port() == port)
     }
 
     /// The receiver at the reply port. Its type is the same for the whole run.

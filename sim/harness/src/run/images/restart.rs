@@ -86,6 +86,7 @@ impl Run<'_> {
         let (mut opened, mut shown, mut known, mut digests) = (0, None, Vec::<Failure>::new(), XxHash3_128::new());
         // A replay makes all executions again, so it needs the files of each.
         let (mut read, mut unread) = (report.machine_files.clone(), report.unread_files.clone());
+        let mut times = report.file_times.clone();
         while let Some(loss) = losses.get(opened).filter(|_| !has_failed(&report)) {
             on_image.inspect(|on_image| on_image());
             let restart = Some(Restart { loss, faults: &faults });
@@ -93,6 +94,7 @@ impl Run<'_> {
             opened += 1;
             read.append(&mut again.machine_files);
             unread.append(&mut again.unread_files);
+            times.append(&mut again.file_times);
             digests.write(again.digest.as_bytes());
             if has_failed(&again) {
                 (report, shown) = (again, restart);
@@ -113,6 +115,7 @@ impl Run<'_> {
             digest: format!("{:032x}", digests.finish_128()),
             machine_files: read,
             unread_files: unread,
+            file_times: times,
             ..report
         })
     }

@@ -1,6 +1,16 @@
 //! Other architectures run no programs.
 
-use crate::loader::{Context, Counters, LoadError, Memory};
+use crate::loader::{Context, Counters, Fault, LoadError};
+
+pub(crate) const COMPONENTS: u64 = 0;
+
+pub(crate) fn enabled_components() -> u64 {
+    0
+}
+
+pub(crate) fn extended_components() -> &'static [(u64, std::ops::Range<usize>)] {
+    &[]
+}
 
 /// Raw system calls cannot be trapped here.
 pub fn trap_system_calls() -> bool {
@@ -17,7 +27,7 @@ pub fn check_platform() -> Result<(), LoadError> {
     Err(LoadError::Machine(format!("programs run only on x86-64, and this machine is {found}: use an x86-64 machine")))
 }
 
-pub(crate) unsafe fn switch(_: &mut Context, _: Memory, _: &mut Counters) -> Option<(i32, usize)> {
+pub(crate) unsafe fn switch(_: &mut Context, _: &mut Counters) -> Option<Fault> {
     unreachable!("there is no address space")
 }
 

@@ -66,6 +66,10 @@ impl Story {
         if lines.len() > MAX_EXPLANATION_LINES {
             explanation.push(format!("... {} more lines: see `dst replay`", lines.len() - MAX_EXPLANATION_LINES));
         }
+        if !report.declined.is_empty() {
+            let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
+            explanation.push(format!("programs have asked in vain for {}", declined.join(", ")));
+        }
         let mut narrator = Narrator::new(run, at);
         narrator.tell();
         let led = narrator.in_cone.iter().filter(|led| **led).count();

@@ -59,6 +59,13 @@ impl Disk {
         Ok(inode)
     }
 
+    /// Creates an empty file of the type that `mode` has, such as a socket or a FIFO. Returns the number of its inode.
+    pub(crate) fn create_node(&mut self, at: &Dentry, mode: u32) -> io::Result<u64> {
+        let (seq, inode) = (self.begin_creation(at, S_IFREG)?, self.new_inode(mode, at.caller, None));
+        self.namespace.add(at, &Entry::File(inode.clone()), seq);
+        Ok(inode.number)
+    }
+
     /// Creates a file without a name, as `O_TMPFILE` does.
     pub(crate) fn create_unnamed(&mut self, within: &Dentry, mode: u32, is_linkable: bool) -> io::Result<Rc<Inode>> {
         let dir = Entry::Dir(within.directory()?);
@@ -116,41 +123,30 @@ impl Disk {
         }
     }
 
-    /// Makes `/tmp` as if it had always been there: durable, also on a full disk, and without saving other changes.
-    pub fn provide_tmp(&mut self, now: i64) {
-        let root = &self.namespace.dirs[&ROOT];
-        if !root.cached.contains_key("tmp") && !root.pending.contains_key("tmp") {
-            let (number, dirs) = (self.number(), &mut self.namespace.dirs);
-            dirs.insert(number, Directory::new(Attributes::new(S_IFDIR | 0o1777, now)));
-            for entries in dirs.get_mut(&ROOT).into_iter().flat_map(|root| [&mut root.cached, &mut root.durable]) {
-                entries.insert("tmp".into(), Entry::Dir(number));
-            }
+    /// Makes a directory as if it had always been there: durable, also on a full disk, and without saving other
+    /// changes. Returns false if an unsynced change has removed that name.
+    pub fn provide_directory(&mut self, at: &Dentry, mode: u32, time: i64) -> bool {
+        if self.namespace.dirs[&at.dir].pending.contains_key(&at.name) {
+            return false;
         }
+        let (number, attributes) = (self.number(), Attributes::new(S_IFDIR | mode, time));
+        self.namespace.dirs.insert(number, Directory { parent: at.dir, ..Directory::new(attributes) });
+        self.namespace.provide(at, &Entry::Dir(number));
+        true
     }
 
-    /// Makes a file with these bytes, or else a directory, as if it had always been there.
-    pub fn provide(&mut self, at: &Dentry, bytes: Option<&[u8]>) -> io::Result<Entry> {
-        let entry = if let Some(bytes) = bytes {
-            let (inode, stamp) = (self.new_inode(S_IFREG | 0o644, Caller::default(), None), self.stamp());
-            inode.links.set(1);
-            let mut content = inode.content.borrow_mut();
-            if content.write(bytes, 0, stamp)? < bytes.len() {
-                return Err(error::no_space());
-            }
-            content.begin_sync(self.stamp().seq, None);
-            content.finish_sync();
-            Entry::File(inode.clone())
-        } else {
-            let (number, attributes) = (self.number(), Attributes::new(S_IFDIR | DIRECTORY_MODE, 0));
-            self.namespace.dirs.insert(number, Directory { parent: at.dir, ..Directory::new(attributes) });
-            Entry::Dir(number)
-        };
-        for entries in
-            self.namespace.dirs.get_mut(&at.dir).into_iter().flat_map(|dir| [&mut dir.cached, &mut dir.durable])
-        {
-            entries.insert(at.name.clone(), entry.clone());
+    /// Makes a file with these bytes as if it had always been there, and returns the number of its inode.
+    pub fn provide_file(&mut self, at: &Dentry, bytes: &[u8], time: i64) -> io::Result<u64> {
+        let (inode, stamp) = (self.new_inode(S_IFREG | 0o644, Caller { now: time, ..at.caller }, None), self.stamp());
+        inode.links.set(1);
+        let mut content = inode.content.borrow_mut();
+        if content.write(bytes, 0, stamp)? < bytes.len() {
+            return Err(error::no_space());
         }
-        Ok(entry)
+        content.begin_sync(self.stamp().seq, None);
+        content.finish_sync();
+        self.namespace.provide(at, &Entry::File(inode.clone()));
+        Ok(inode.number)
     }
 
     pub(crate) fn remove_file(&mut self, at: &Dentry) -> io::Result<()> {
@@ -224,6 +220,13 @@ impl Disk {
 }
 
 impl Namespace {
+    /// Adds a name that is durable at once.
+    fn provide(&mut self, at: &Dentry, entry: &Entry) {
+        let parent = self.dirs.get_mut(&at.dir).expect("a lookup has just ended there");
+        parent.cached.insert(at.name.clone(), entry.clone());
+        parent.durable.insert(at.name.clone(), entry.clone());
+    }
+
     fn may_change(&self, at: &Dentry) -> io::Result<()> {
         self.permit(at.caller, W_OK | X_OK, &Entry::Dir(at.dir))
     }

@@ -1,59 +1,72 @@
 //! The system calls that concern more than one socket. None blocks.
 
-use std::net::{Shutdown, SocketAddrV4};
+use std::net::{Shutdown, SocketAddr};
 use std::rc::Rc;
 
 use super::socket::{Owner, Phase, Socket, State};
 use super::{Context, SocketId, Stack, pair};
 use crate::base::Errno;
 use crate::base::wait_queue::{ANY, ERR, WaitQueue};
-use crate::devices::net::ip::{self, UNBOUND};
-use crate::devices::net::options::{Options, Setting};
+use crate::devices::net::ip;
+use crate::devices::net::options::{Family, Options, Setting};
 
 /// `net.core.somaxconn`.
 const MAX_BACKLOG: u32 = 4096;
 
 impl Stack {
-    pub(crate) fn create(&mut self, waiters: Rc<WaitQueue>) -> SocketId {
-        self.sockets.insert(Socket::new(Owner::Handle(waiters), Options::default()))
+    pub(crate) fn create(&mut self, waiters: Rc<WaitQueue>, options: Options) -> SocketId {
+        self.sockets.insert(Socket::new(Owner::Handle(waiters), options))
     }
 
-    pub(crate) fn bind(&mut self, id: SocketId, address: SocketAddrV4, cx: &mut Context<'_>) -> Result<(), Errno> {
-        ip::check_local(self.ip, *address.ip())?;
-        if self.socket(id).state != State::Closed || self.bound.contains(&id) {
+    pub(crate) fn bind(&mut self, id: SocketId, address: SocketAddr, cx: &mut Context<'_>) -> Result<(), Errno> {
+        let Socket { state, options, .. } = *self.socket(id);
+        ip::check_bindable(self.node, address.ip(), &options)?;
+        if state != State::Closed || self.bound.contains(&id) {
             return Err(Errno(libc::EINVAL));
         }
+        if address.port() == 0 && options.is_on(Setting::BindWithoutPort) {
+            let socket = self.socket(id);
+            (socket.local, socket.bound_to) = (address, address);
+            return Ok(());
+        }
+        self.take_port(id, address, cx)
+    }
+
+    /// Binds a socket to an address whose port is given, or else drawn.
+    fn take_port(&mut self, id: SocketId, address: SocketAddr, cx: &mut Context<'_>) -> Result<(), Errno> {
         self.serial += 1;
-        let options = if address.port() == 0 { Options::default() } else { self.socket(id).options };
-        let is_free = |port| self.is_free(id, SocketAddrV4::new(*address.ip(), port), &options);
-        let local =
-            SocketAddrV4::new(*address.ip(), ip::port_to_bind(address.port(), cx.key.draw(0, self.serial), is_free)?);
-        let socket = self.socket(id);
+        let mut options = self.socket(id).options;
+        if address.port() == 0 {
+            // A port that is drawn is never one that another socket has.
+            options.set(Setting::ReuseAddress, 0).and(options.set(Setting::ReusePort, 0))?;
+        }
+        let is_free = |port| self.is_free(id, SocketAddr::new(address.ip(), port), &options);
+        let port = ip::port_to_bind(address.port(), cx.key.draw(0, self.serial), is_free)?;
+        let (socket, local) = (self.socket(id), SocketAddr::new(address.ip(), port));
         (socket.local, socket.bound_to) = (local, local);
         self.bound.push(id);
         Ok(())
     }
 
     /// Whether no other socket keeps a socket with these options from an address: `inet_csk_bind_conflict`.
-    fn is_free(&self, id: SocketId, address: SocketAddrV4, options: &Options) -> bool {
+    fn is_free(&self, id: SocketId, address: SocketAddr, options: &Options) -> bool {
         !self.sockets.iter().any(|(other_id, other)| {
-            let (a, b) = (address.ip(), other.local.ip());
             let both = |setting| options.is_on(setting) && other.options.is_on(setting);
             other_id != id
                 && other.local.port() == address.port()
-                && (other.state != State::Closed || other.bound_to != UNBOUND)
-                && (a == b || a.is_unspecified() || b.is_unspecified())
+                && (other.state != State::Closed || other.bound_to.port() != 0)
+                && ip::overlap((address.ip(), options), (other.local.ip(), &other.options))
                 && !(both(Setting::ReusePort) || both(Setting::ReuseAddress) && other.state != State::Listen)
         })
     }
 
     pub(crate) fn listen(&mut self, id: SocketId, backlog: u32, cx: &mut Context<'_>) -> Result<(), Errno> {
-        let Socket { state, phase, local, options, .. } = *self.socket(id);
+        let Socket { state, phase, local, bound_to, options, .. } = *self.socket(id);
         if phase != Phase::Unconnected || !matches!(state, State::Closed | State::Listen) {
             return Err(Errno(libc::EINVAL));
         }
         if !self.bound.contains(&id) {
-            self.bind(id, UNBOUND, cx)?;
+            self.take_port(id, bound_to, cx)?;
         } else if state == State::Closed && !self.is_free(id, local, &options) {
             return Err(Errno(libc::EADDRINUSE));
         }
@@ -63,7 +76,7 @@ impl Stack {
     }
 
     /// Returns the oldest connection of the accept queue, even if it was reset, and the address of its peer.
-    pub(crate) fn accept(&mut self, id: SocketId) -> Result<(SocketId, Rc<WaitQueue>, SocketAddrV4), Errno> {
+    pub(crate) fn accept(&mut self, id: SocketId) -> Result<(SocketId, Rc<WaitQueue>, SocketAddr), Errno> {
         let listener = self.socket(id);
         if listener.state != State::Listen {
             return Err(Errno(libc::EINVAL));
@@ -79,7 +92,7 @@ impl Stack {
     pub(crate) fn connect(
         &mut self,
         id: SocketId,
-        to: Result<SocketAddrV4, Errno>,
+        to: Result<SocketAddr, Errno>,
         cx: &mut Context<'_>,
     ) -> Result<(), Errno> {
         let socket = self.socket(id);
@@ -105,8 +118,9 @@ impl Stack {
 
     /// Opens a connection after `delay` nanoseconds, sends these bytes and ends it. No process owns the socket, so
     /// nobody reads the answer or learns of an error.
-    pub(crate) fn send_alone(&mut self, to: SocketAddrV4, bytes: &[u8], delay: u64, cx: &mut Context<'_>) {
-        let id = self.sockets.insert(Socket::new(Owner::Nobody, Options::default()));
+    pub(crate) fn send_alone(&mut self, to: SocketAddr, bytes: &[u8], delay: u64, cx: &mut Context<'_>) {
+        let family = if to.is_ipv4() { Family::Ipv4 } else { Family::Ipv6 };
+        let id = self.sockets.insert(Socket::new(Owner::Nobody, Options::new(family)));
         if self.begin_handshake(id, to, cx).is_err() {
             return self.settle(id, cx);
         }
@@ -116,15 +130,15 @@ impl Stack {
         socket.is_write_shut = true;
     }
 
-    fn begin_handshake(&mut self, id: SocketId, to: SocketAddrV4, cx: &mut Context<'_>) -> Result<(), Errno> {
-        let bound_to = self.socket(id).bound_to;
-        let ip = ip::source(self.ip, *bound_to.ip(), *to.ip())?;
-        let is_new = |port| !self.connections.contains_key(&pair(SocketAddrV4::new(ip, port), to));
+    fn begin_handshake(&mut self, id: SocketId, to: SocketAddr, cx: &mut Context<'_>) -> Result<(), Errno> {
+        let Socket { bound_to, options, .. } = *self.socket(id);
+        let ip = ip::source(self.node, bound_to.ip(), &options, to.ip())?;
+        let is_new = |port| !self.connections.contains_key(&pair(SocketAddr::new(ip, port), to));
         let port = match bound_to.port() {
             0 => ip::ephemeral_ports(self.next_port).find(|&port| is_new(port) && !self.is_bound(port)),
             port => is_new(port).then_some(port),
         };
-        let local = SocketAddrV4::new(ip, port.ok_or(Errno(libc::EADDRNOTAVAIL))?);
+        let local = SocketAddr::new(ip, port.ok_or(Errno(libc::EADDRNOTAVAIL))?);
         let initial = self.initial_sequence();
         self.next_port += 2 * cx.key.draw(0, self.serial).between(1, 8);
         self.connections.insert(pair(local, to), id);
@@ -139,14 +153,25 @@ impl Stack {
         self.bound.iter().filter_map(|&id| self.sockets.get(id)).any(|socket| socket.bound_to.port() == port)
     }
 
+    /// Ends what the socket is doing, with a reset if it has a connection.
+    pub(crate) fn reset(&mut self, id: SocketId, cx: &mut Context<'_>) {
+        let socket = self.socket(id);
+        let was_open = !socket.is_closed() && !socket.is_listening();
+        if was_open && socket.state != State::SynSent {
+            self.with(id, cx, Socket::abort);
+        }
+        self.disconnect(id, cx);
+        self.socket(id).error = was_open.then_some(Errno(libc::ECONNRESET));
+    }
+
     /// Makes a socket as good as new, apart from its options and its address: `tcp_disconnect`.
     fn disconnect(&mut self, id: SocketId, cx: &mut Context<'_>) {
         self.stop_listening(id, cx);
         self.with(id, cx, |socket, _| socket.state = State::Closed);
         let old = self.socket(id);
         let mut new = Socket::new(std::mem::replace(&mut old.owner, Owner::Nobody), old.options);
-        let ip = *old.bound_to.ip();
-        (new.local, new.bound_to) = (SocketAddrV4::new(ip, old.local.port()), old.bound_to);
+        let ip = old.bound_to.ip();
+        (new.local, new.bound_to) = (SocketAddr::new(ip, old.local.port()), old.bound_to);
         *old = new;
         old.wake(ERR, cx);
     }

@@ -21,26 +21,28 @@ mod socket;
 mod timers;
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::SocketAddr;
 use std::task::Waker;
 
 pub(crate) use segment::Header;
-use segment::{ACK, HEADER, RST, SYN};
+use segment::{ACK, FIN, HEADER, RST, SYN};
 pub(crate) use socket::Socket;
+pub use socket::TcpInfo;
 use socket::{Owner, State};
 pub(crate) use timers::NEVER;
 
-use crate::base::Effects;
 use crate::base::seed::{Draw, Key};
 use crate::base::slab::{Id, Slab};
 use crate::base::wait_queue::IN;
+use crate::base::{Effects, NodeId};
+use crate::devices::net::ip;
 
 pub(crate) type SocketId = Id<Socket>;
 
 /// A segment for the network.
 pub(crate) struct Outgoing {
     pub from_port: u16,
-    pub to: SocketAddrV4,
+    pub to: SocketAddr,
     pub bytes: Vec<u8>,
     /// Nanoseconds to add to its latency.
     pub delay: u64,
@@ -107,7 +109,7 @@ impl Context<'_> {
 
 /// The sockets of one machine. They outlive a process, and are lost with the power.
 pub(crate) struct Stack {
-    ip: Ipv4Addr,
+    node: NodeId,
     sockets: Slab<Socket>,
     /// The sockets that take segments from one peer, by [`pair`].
     connections: BTreeMap<u128, SocketId>,
@@ -121,16 +123,16 @@ pub(crate) struct Stack {
 
 /// The addresses of a connection as one number.
 #[inline]
-fn pair(local: SocketAddrV4, remote: SocketAddrV4) -> u128 {
-    let bits = |address: SocketAddrV4| u64::from(address.ip().to_bits()) << 16 | u64::from(address.port());
-    u128::from(bits(local)) << 64 | u128::from(bits(remote))
+fn pair(local: SocketAddr, remote: SocketAddr) -> u128 {
+    let bits = |address: SocketAddr| u64::from(ip::pack(address.ip())) << 16 | u64::from(address.port());
+    u128::from(local.is_ipv6()) << 127 | u128::from(bits(local)) << 64 | u128::from(bits(remote))
 }
 
 impl Stack {
     /// The draw sets this boot's ports and sequence numbers apart from those of other boots.
-    pub(crate) fn new(ip: Ipv4Addr, draw: Draw) -> Stack {
+    pub(crate) fn new(node: NodeId, draw: Draw) -> Stack {
         let (next_port, serial) = (draw.below(1 << 30) * 2, draw.again().below(1 << 30));
-        Stack { ip, sockets: Slab::default(), connections: BTreeMap::new(), bound: Vec::new(), next_port, serial }
+        Stack { node, sockets: Slab::default(), connections: BTreeMap::new(), bound: Vec::new(), next_port, serial }
     }
 
     #[inline]
@@ -224,6 +226,9 @@ impl Stack {
             return;
         }
         let socket = self.socket(id);
+        if header.flags & (ACK | RST | FIN) == ACK && data.is_empty() && socket.defers_accept(cx.now) {
+            return;
+        }
         socket.receive(header, data, cx);
         if !matches!(socket.state, State::SynReceived | State::Closed) {
             socket.owner = Owner::AcceptQueue;
@@ -234,15 +239,19 @@ impl Stack {
         }
     }
 
-    /// A listener on the very address comes before one on all addresses. With `SO_REUSEPORT` several share the peers.
+    /// A listener on the very address comes before one on all addresses, and that before a dual-stack one. With
+    /// `SO_REUSEPORT` several share the peers.
     fn listener_for(&self, header: &Header) -> Option<SocketId> {
-        [*header.to.ip(), Ipv4Addr::UNSPECIFIED].into_iter().find_map(|ip| {
-            let address = SocketAddrV4::new(ip, header.to.port());
-            let listens = |socket: &Socket| socket.state == State::Listen && socket.local == address;
-            let mut listeners = self.bound.iter().copied().filter(|&id| self.sockets.get(id).is_some_and(listens));
-            let count = listeners.clone().count() as u64;
-            listeners.nth(Draw(header.from.port().into()).again().below(count) as usize)
-        })
+        let listeners = self.bound.iter().filter_map(|&id| {
+            let Socket { state, local, options, .. } = self.sockets.get(id)?;
+            let listens = *state == State::Listen && local.port() == header.to.port();
+            let score = (!local.ip().is_unspecified(), local.is_ipv4());
+            (listens && ip::covers(local.ip(), options, header.to.ip())).then_some((score, id))
+        });
+        let (best, _) = listeners.clone().max_by_key(|(score, _)| *score)?;
+        let mut sharing = listeners.filter(|(score, _)| *score == best).map(|(_, id)| id);
+        let count = sharing.clone().count() as u64;
+        sharing.nth(Draw(header.from.port().into()).again().below(count) as usize)
     }
 
     fn initial_sequence(&mut self) -> u64 {

@@ -21,6 +21,9 @@ const MAX_BUNDLE: u64 = 45 * MSS;
 const FIRST_BUFFER: u64 = 46_080;
 const FULL_BUFFER: u64 = 371_000;
 
+/// On loopback the buffer has this size from the start, because it follows the size of a segment.
+const LOOPBACK_BUFFER: u64 = 2_626_560;
+
 /// The seed splits one segment in this many, and shortens as many of the long writes.
 const SPLIT_ONE_IN: u64 = 16;
 
@@ -49,8 +52,8 @@ pub(super) struct Sender {
     /// The congestion window, and the threshold of slow start. Without them a slow link would never drain its queue.
     congestion: u64,
     threshold: u64,
-    /// What the buffer has grown by.
-    growth: u64,
+    /// The size of the buffer, unless `SO_SNDBUF` is set; 0 without a connection.
+    capacity: u64,
     /// Whether a writer has found no room: `SOCK_NOSPACE`.
     pub awaits_room: bool,
     /// Whether the seed has cut a write short. As under memory pressure, there is no room until data is acknowledged.
@@ -68,7 +71,7 @@ impl Sender {
             mss,
             congestion: 10 * mss,
             threshold: u64::MAX,
-            growth: if is_loopback { FULL_BUFFER } else { 0 },
+            capacity: if is_loopback { LOOPBACK_BUFFER } else { FIRST_BUFFER },
             ..Sender::default()
         }
     }
@@ -96,7 +99,7 @@ impl Sender {
         (self.start, self.unacknowledged, self.next) = (self.start + bytes, header.ack, self.next.max(header.ack));
         let gain = if self.congestion < self.threshold { bytes } else { bytes * self.mss / self.congestion };
         self.congestion = (self.congestion + gain).min(FULL_BUFFER);
-        self.growth += 3 * bytes;
+        self.capacity = self.capacity.max((self.capacity + 3 * bytes).min(FULL_BUFFER));
         self.is_squeezed = false;
         true
     }
@@ -121,7 +124,7 @@ impl Socket {
     /// The capacity of the send buffer, in bytes.
     #[inline]
     pub(crate) fn send_buffer(&self) -> u64 {
-        self.options.given(Setting::SendBuffer).unwrap_or((FIRST_BUFFER + self.outgoing.growth).min(FULL_BUFFER))
+        self.options.given(Setting::SendBuffer).unwrap_or(self.outgoing.capacity.max(FIRST_BUFFER))
     }
 
     /// `sk_stream_is_writeable`: a third of the buffer is free.

@@ -1,7 +1,8 @@
 //! Segments, and their bytes on a link: a header, then the data.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr};
 
+use crate::devices::net::ip;
 pub(super) use crate::trace::segment::{ACK, FIN, RST, SYN};
 
 /// The length of a header, which is that of IP's and TCP's without options.
@@ -10,8 +11,8 @@ pub(super) const HEADER: usize = 40;
 /// Sequence numbers have 64 bits and never wrap. An initial one is a multiple of 2³², so the lower half is relative.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
-    pub from: SocketAddrV4,
-    pub to: SocketAddrV4,
+    pub from: SocketAddr,
+    pub to: SocketAddr,
     pub seq: u64,
     pub ack: u64,
     pub flags: u8,
@@ -36,13 +37,14 @@ impl Header {
         let mut bytes = [0; HEADER];
         bytes[0..8].copy_from_slice(&self.seq.to_le_bytes());
         bytes[8..16].copy_from_slice(&self.ack.to_le_bytes());
-        bytes[16..20].copy_from_slice(&self.from.ip().octets());
-        bytes[20..24].copy_from_slice(&self.to.ip().octets());
+        bytes[16..20].copy_from_slice(&ip::pack(self.from.ip()).to_be_bytes());
+        bytes[20..24].copy_from_slice(&ip::pack(self.to.ip()).to_be_bytes());
         bytes[24..28].copy_from_slice(&self.window.to_le_bytes());
         bytes[28..32].copy_from_slice(&self.stamp.to_le_bytes());
         bytes[32..36].copy_from_slice(&self.echo.to_le_bytes());
         bytes[36] = self.flags;
         bytes[37] = self.has_gap.into();
+        bytes[38] = self.to.is_ipv6().into();
         bytes
     }
 
@@ -53,11 +55,15 @@ impl Header {
             *bytes[at..].first_chunk().expect("the field lies in the header")
         }
         let (bytes, data) = segment.split_first_chunk().expect("a segment has a header");
+        let ip_at = |at| match u32::from_be_bytes(field(bytes, at)) {
+            bits if bytes[38] == 0 => Ipv4Addr::from_bits(bits).into(),
+            bits => ip::unpack_ipv6(bits),
+        };
         let header = Header {
             seq: u64::from_le_bytes(field(bytes, 0)),
             ack: u64::from_le_bytes(field(bytes, 8)),
-            from: SocketAddrV4::new(Ipv4Addr::from(field::<4>(bytes, 16)), from),
-            to: SocketAddrV4::new(Ipv4Addr::from(field::<4>(bytes, 20)), to),
+            from: SocketAddr::new(ip_at(16), from),
+            to: SocketAddr::new(ip_at(20), to),
             window: u32::from_le_bytes(field(bytes, 24)),
             stamp: u32::from_le_bytes(field(bytes, 28)),
             echo: u32::from_le_bytes(field(bytes, 32)),

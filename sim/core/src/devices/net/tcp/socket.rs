@@ -1,33 +1,48 @@
 //! One socket: its state, its events, and the calls that concern no other socket.
 
 use std::collections::VecDeque;
-use std::net::{Shutdown, SocketAddrV4};
+use std::net::{Shutdown, SocketAddr};
 use std::rc::Rc;
 
 use super::input::Receiver;
 use super::output::Sender;
 use super::segment::{ACK, Header, RST};
-use super::timers::Timers;
+use super::timers::{NEVER, Timers};
 use super::{Context, SocketId};
 use crate::base::Errno;
 use crate::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
-use crate::devices::net::ip::UNBOUND;
 use crate::devices::net::options::{Options, Setting};
 
-/// The states of RFC 9293.
+/// The states of RFC 9293, with Linux's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    Closed,
-    Listen,
+    Established = 1,
     SynSent,
     SynReceived,
-    Established,
     FinWait1,
     FinWait2,
-    Closing,
     TimeWait,
+    Closed,
     CloseWait,
     LastAck,
+    Listen,
+    Closing,
+}
+
+/// The maximum segment size before a peer is known (RFC 9293, section 3.7.1).
+const DEFAULT_MSS: u64 = 536;
+
+/// What `TCP_INFO` and `SIOCOUTQ` tell of a socket.
+#[derive(Clone, Copy, Debug)]
+pub struct TcpInfo {
+    /// The state, by Linux's numbers.
+    pub state: u8,
+    /// The smoothed round-trip time in nanoseconds.
+    pub round_trip: u64,
+    /// The maximum segment size in bytes.
+    pub mss: u64,
+    /// The bytes that were written and are not acknowledged.
+    pub unacknowledged: usize,
 }
 
 /// What `connect` has told its caller so far: Linux's `socket_state`.
@@ -51,7 +66,7 @@ pub(super) enum Owner {
 }
 
 pub(crate) struct Socket {
-    pub local: SocketAddrV4,
+    pub local: SocketAddr,
     pub options: Options,
     /// Whether `accept` has returned it.
     pub is_accepted: bool,
@@ -60,8 +75,8 @@ pub(crate) struct Socket {
     /// The records that a read and a segment follow from: of the last arrival of data, and of the last write.
     pub arrival: u32,
     pub(super) written: u32,
-    pub(super) remote: SocketAddrV4,
-    pub(super) bound_to: SocketAddrV4,
+    pub(super) remote: SocketAddr,
+    pub(super) bound_to: SocketAddr,
     pub(super) state: State,
     pub(super) phase: Phase,
     pub(super) owner: Owner,
@@ -77,14 +92,14 @@ pub(crate) struct Socket {
 impl Socket {
     pub(super) fn new(owner: Owner, options: Options) -> Socket {
         Socket {
-            local: UNBOUND,
+            local: options.unbound(),
             options,
             is_accepted: false,
             error: None,
             arrival: 0,
             written: 0,
-            remote: UNBOUND,
-            bound_to: UNBOUND,
+            remote: options.unbound(),
+            bound_to: options.unbound(),
             state: State::Closed,
             phase: Phase::Unconnected,
             owner,
@@ -101,14 +116,17 @@ impl Socket {
     /// Begins a handshake: as the answer to a `syn`, or else with one.
     pub(super) fn open(
         &mut self,
-        local: SocketAddrV4,
-        remote: SocketAddrV4,
+        local: SocketAddr,
+        remote: SocketAddr,
         initial: u64,
         syn: Option<&Header>,
         cx: &mut Context<'_>,
     ) {
         (self.local, self.remote) = (local, remote);
         self.outgoing = Sender::new(initial, self.is_loopback());
+        if let Some(limit) = self.options.given(Setting::MaxSegment) {
+            self.outgoing.mss = self.outgoing.mss.min(limit);
+        }
         self.incoming = Receiver::new(self.receive_capacity());
         self.state = if syn.is_some() { State::SynReceived } else { State::SynSent };
         if let Some(syn) = syn {
@@ -146,7 +164,7 @@ impl Socket {
         self.accept_queue.len() > self.backlog as usize
     }
 
-    pub(crate) fn peer(&self) -> Result<SocketAddrV4, Errno> {
+    pub(crate) fn peer(&self) -> Result<SocketAddr, Errno> {
         let has_peer = !self.is_closed() && !matches!(self.state, State::Listen | State::SynSent);
         has_peer.then_some(self.remote).ok_or(Errno(libc::ENOTCONN))
     }
@@ -174,7 +192,8 @@ impl Socket {
         if !self.is_opening() {
             let is_writable = self.is_write_shut || self.is_writable();
             self.outgoing.awaits_room |= !is_writable;
-            events |= when(!self.incoming.buffer.is_empty(), IN) | when(is_writable, OUT);
+            let is_readable = self.incoming.buffer.len() >= self.options[Setting::ReceiveLowWater] as usize;
+            events |= when(is_readable, IN) | when(is_writable, OUT);
         }
         events
     }
@@ -226,7 +245,33 @@ impl Socket {
         }
     }
 
+    pub(crate) fn info(&self) -> TcpInfo {
+        let state = if self.is_closed() { State::Closed } else { self.state };
+        TcpInfo {
+            state: state as u8,
+            round_trip: self.timers.round_trip,
+            mss: self.option(Setting::MaxSegment) as u64,
+            unacknowledged: self.outgoing.buffer.len(),
+        }
+    }
+
+    /// The value of an option. Some follow the state of the connection.
+    pub(crate) fn option(&self, setting: Setting) -> i32 {
+        match setting {
+            Setting::SendBuffer => self.send_buffer() as i32,
+            Setting::ReceiveBuffer => self.receive_buffer() as i32,
+            Setting::MaxSegment if self.outgoing.mss != 0 => self.outgoing.mss as i32,
+            Setting::MaxSegment => self.options.given(setting).unwrap_or(DEFAULT_MSS) as i32,
+            Setting::QuickAck => (!self.incoming.is_interactive).into(),
+            _ => self.options[setting],
+        }
+    }
+
     pub(crate) fn set_option(&mut self, setting: Setting, value: i32, cx: &mut Context<'_>) -> Result<(), Errno> {
+        const MIN_MSS: i32 = 88;
+        if setting == Setting::MaxSegment && (1..MIN_MSS).contains(&value) {
+            return Err(Errno(libc::EINVAL));
+        }
         let before = self.options[setting];
         self.options.set(setting, value)?;
         match setting {
@@ -234,6 +279,12 @@ impl Socket {
                 self.restart_keep_alive(cx.now)
             }
             Setting::NoDelay => self.push(cx),
+            Setting::QuickAck => {
+                self.incoming.is_interactive = value == 0;
+                if value != 0 && self.timers.acknowledge_at != NEVER {
+                    self.send_ack(cx);
+                }
+            }
             Setting::SendBuffer => self.announce_room(cx),
             _ => {}
         }

@@ -56,7 +56,7 @@ pub(super) struct Timers {
     probes: u32,
     heard_at: u64,
     /// The smoothed round-trip time and its variation (RFC 6298); 0 before the first sample.
-    round_trip: u64,
+    pub round_trip: u64,
     variation: u64,
 }
 
@@ -102,6 +102,11 @@ impl Timers {
 }
 
 impl Socket {
+    /// Whether `TCP_DEFER_ACCEPT` keeps a handshake from ending without data.
+    pub(super) fn defers_accept(&self, now: u64) -> bool {
+        self.options.given(Setting::DeferAccept).is_some_and(|span| now < self.timers.stalled_since + span * SECOND)
+    }
+
     /// The new time of the alarm, if it must move. A needless alarm is left alone only if it is near.
     #[inline]
     pub(super) fn move_alarm(&mut self, now: u64) -> Option<u64> {

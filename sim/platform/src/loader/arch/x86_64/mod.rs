@@ -8,12 +8,13 @@ mod signals;
 
 use std::arch::{asm, naked_asm};
 use std::mem::offset_of;
+use std::ops::Range;
 use std::sync::OnceLock;
 
 pub use signals::trap_system_calls;
 
 use crate::loader::context::Registers;
-use crate::loader::{BUDGET, CLOCK, Context, Counters, GATE, LoadError, Memory, PAGE, PAGE_OF_SIMULATOR};
+use crate::loader::{BUDGET, CLOCK, Context, Counters, Fault, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR};
 
 /// The suspended simulator. Only the thread that has address spaces uses it.
 #[repr(C)]
@@ -25,9 +26,31 @@ struct Host {
     registers: usize,
     target: usize,
     mxcsr: u32,
+    has_avx512: bool,
 }
 
-static mut HOST: Host = Host { stack: 0, fs: 0, continuation: 0, registers: 0, target: 0, mxcsr: 0x1F80 };
+static mut HOST: Host = Host { stack: 0, fs: 0, continuation: 0, registers: 0, target: 0, mxcsr: 0x1F80, has_avx512: false };
+
+/// The components of `xsave` that a thread keeps: x87, SSE, AVX, AVX-512 and APX.
+pub(crate) const COMPONENTS: u64 = 0x800E7;
+
+/// Those of the [`COMPONENTS`] that this machine has.
+pub(crate) fn enabled_components() -> u64 {
+    let low: u32;
+    // SAFETY: the instruction only reads a register, which each processor with FSGSBASE has.
+    unsafe { asm!("xgetbv", in("ecx") 0, out("eax") low, out("edx") _, options(nomem, nostack)) };
+    u64::from(low) & COMPONENTS
+}
+
+/// The bit of each enabled component after those of x87 and SSE, and its bytes in the area of `xsave`.
+pub(crate) fn extended_components() -> &'static [(u64, Range<usize>)] {
+    static LAYOUT: OnceLock<Vec<(u64, Range<usize>)>> = OnceLock::new();
+    let describe = |index: u32| {
+        let leaf = std::arch::x86_64::__cpuid_count(0xD, index);
+        (1 << index, leaf.ebx as usize..(leaf.ebx + leaf.eax) as usize)
+    };
+    LAYOUT.get_or_init(|| (2..u64::BITS).filter(|index| enabled_components() >> index & 1 == 1).map(describe).collect())
+}
 
 /// Checks that this machine can run programs. The calling thread must not be one that traps its calls.
 pub fn check_platform() -> Result<(), LoadError> {
@@ -74,11 +97,12 @@ pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadEr
     unsafe {
         (GATE as *mut usize).write(gate as *const () as usize);
         asm!("rdfsbase {}", out(reg) HOST.fs);
+        HOST.has_avx512 = is_x86_feature_detected!("avx512vl");
     }
     signals::catch(interrupt)
 }
 
-/// Runs a thread up to a call, which gives `None`, or up to another signal, which gives its number and address.
+/// Runs a thread up to a call, which gives `None`, or up to another signal.
 ///
 /// It jumps and is inlined, so that the processor's predictions of returns stay right on both sides.
 ///
@@ -86,7 +110,7 @@ pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadEr
 ///
 /// The calling thread was the last to call [`prepare_thread`].
 #[inline(always)]
-pub(crate) unsafe fn switch(thread: &mut Context, memory: Memory, counters: &mut Counters) -> Option<(i32, usize)> {
+pub(crate) unsafe fn switch(thread: &mut Context, counters: &mut Counters) -> Option<Fault> {
     let vectors = if thread.is_trapped { &raw const *thread.vectors } else { std::ptr::null() };
     let (signal, information, context): (i32, *const libc::siginfo_t, *const libc::ucontext_t);
     // SAFETY: `leave` comes back with this stack and these thread-locals. All other registers are saved or declared.
@@ -116,7 +140,7 @@ pub(crate) unsafe fn switch(thread: &mut Context, memory: Memory, counters: &mut
     }
     thread.is_trapped = signal != 0;
     // SAFETY: the kernel has just written both structs, and no other signal has come since.
-    if thread.is_trapped { unsafe { signals::save(thread, memory, information, context) } } else { None }
+    if thread.is_trapped { unsafe { signals::save(thread, information, context) } } else { None }
 }
 
 /// Loads the [`Registers`] at `rdi`. With vector registers at `rsi` it loads those and the flags, and otherwise clears
@@ -125,13 +149,16 @@ pub(crate) unsafe fn switch(thread: &mut Context, memory: Memory, counters: &mut
 unsafe extern "C" fn enter() {
     naked_asm!(
         "test rsi, rsi; jz 2f",
-        // x87, SSE, AVX, AVX-512 and APX.
-        "mov eax, 0x800E7; xor edx, edx; xrstor64 [rsi]",
+        "mov eax, {components}; xor edx, edx; xrstor64 [rsi]",
         // The flags that a program sets: those of arithmetic, and the direction.
         "mov rax, [rdi + 8 * 17]; and eax, 0xCD5; push rax; popfq",
         "jmp 3f",
         "2: ldmxcsr [rdi + {mxcsr}]; fldcw [rdi + {fcw}]",
         ".irp n, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15; pxor xmm\\n, xmm\\n; .endr",
+        // The simulator's `memcpy` uses these, and the frame of a signal would show what it has copied.
+        "cmp byte ptr [rip + {host} + {has_avx512}], 0; je 3f",
+        ".irp n, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31; vpxord xmm\\n, xmm\\n, xmm\\n; .endr",
+        ".irp n, 0, 1, 2, 3, 4, 5, 6, 7; kxorw k\\n, k\\n, k\\n; .endr",
         "3: mov rax, [rdi + {fs}]; wrfsbase rax",
         "mov rax, [rdi + 8 * 16]; mov [rip + {host} + {target}], rax",
         ".irp n, 8, 9, 10, 11, 12, 13, 14, 15; mov r\\n, [rdi + 8 * (\\n - 8)]; .endr",
@@ -139,6 +166,8 @@ unsafe extern "C" fn enter() {
         "mov rax, [rdi + 8 * 13]; mov rcx, [rdi + 8 * 14]; mov rsp, [rdi + 8 * 15]; mov rdi, [rdi + 8 * 8]",
         "jmp [rip + {host} + {target}]",
         host = sym HOST,
+        components = const COMPONENTS,
+        has_avx512 = const offset_of!(Host, has_avx512),
         target = const offset_of!(Host, target),
         fs = const offset_of!(Registers, fs),
         mxcsr = const offset_of!(Registers, mxcsr),

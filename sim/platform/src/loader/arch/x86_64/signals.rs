@@ -1,7 +1,8 @@
 //! The signals by which a program returns to the simulator: system calls, faults, and reads of the counter.
 //!
 //! One handler stands in front of those that the process had. If a program was running, the handler never returns: it
-//! switches to the simulator, which copies the registers out of the signal's frame.
+//! switches to the simulator, which copies the registers out of the signal's frame. That frame is on an alternate
+//! stack, so a system call uses none of the program's own.
 
 use std::arch::naked_asm;
 use std::cell::RefCell;
@@ -13,7 +14,7 @@ use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_
 
 use super::{COPYING, copy, leave};
 use crate::loader::context::{RIP, complete_counter_read, counter_read};
-use crate::loader::{ADDRESSES, Context, LoadError, Memory};
+use crate::loader::{ADDRESSES, Context, Fault, LoadError, Memory};
 
 // From `linux/prctl.h`.
 pub(super) const PR_SET_SYSCALL_USER_DISPATCH: c_int = 59;
@@ -41,6 +42,8 @@ pub fn trap_system_calls() -> bool {
         static __executable_start: u8;
         static _end: u8;
     }
+    // A machine that denies this is reported once a program needs it.
+    set_alternate_stack();
     let trapped = [(&raw const __executable_start).addr()..(&raw const _end).addr(), ADDRESSES];
     // SAFETY: the call only reads a value of the process.
     let libraries = unsafe { libc::getauxval(libc::AT_BASE) } as usize;
@@ -52,17 +55,22 @@ pub fn trap_system_calls() -> bool {
         && unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, end - start, 0usize) } == 0
 }
 
+/// Gives this thread its alternate stack. Each thread that traps needs one, since any other may install the handler.
+fn set_alternate_stack() -> bool {
+    let ss_sp = SIGNAL_STACK.with_borrow_mut(|stack| stack.as_mut_ptr().cast());
+    let stack = libc::stack_t { ss_sp, ss_flags: 0, ss_size: SIGNAL_STACK_SIZE };
+    // SAFETY: the stack is a thread-local, so it lives as long as the thread runs code.
+    unsafe { libc::sigaltstack(&raw const stack, std::ptr::null_mut()) == 0 }
+}
+
 /// Installs the handler, and makes this thread's `rdtsc` a fault. All other signals go to other threads from now on:
 /// their handlers would run with the thread-locals of a program.
 pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
     let check =
         |call, result| if result == 0 { Ok(()) } else { Err(LoadError::denied(call, &io::Error::last_os_error())) };
-    // SAFETY: all fields of these structs may be zero, and the handler has the type that `SA_SIGINFO` asks for. The
-    // alternate stack is a thread-local, so it lives as long as the thread runs code.
+    // SAFETY: all fields of these structs may be zero, and the handler has the type that `SA_SIGINFO` asks for.
     unsafe {
-        let ss_sp = SIGNAL_STACK.with_borrow_mut(|stack| stack.as_mut_ptr().cast());
-        let stack = libc::stack_t { ss_sp, ss_flags: 0, ss_size: SIGNAL_STACK_SIZE };
-        check("sigaltstack", libc::sigaltstack(&raw const stack, std::ptr::null_mut()))?;
+        check("sigaltstack", if set_alternate_stack() { 0 } else { -1 })?;
         let mut blocked: libc::sigset_t = std::mem::zeroed();
         libc::sigfillset(&raw mut blocked);
         for signal in SYNCHRONOUS.into_iter().chain(interrupt) {
@@ -71,14 +79,9 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
             PREVIOUS[signal as usize].get_or_init(|| {
                 let (mut action, mut previous): (sigaction, sigaction) = std::mem::zeroed();
                 action.sa_sigaction = on_signal as *const () as usize;
-                action.sa_flags = libc::SA_SIGINFO
-                    | match signal {
-                        // The previous handler may make calls that trap again.
-                        SIGSYS => libc::SA_NODEFER,
-                        // Only the return of a handler would unblock the signal.
-                        _ if SYNCHRONOUS.contains(&signal) => libc::SA_NODEFER | libc::SA_ONSTACK,
-                        _ => libc::SA_RESTART | libc::SA_ONSTACK,
-                    };
+                // Only the return of a handler would unblock the signal, and a handler may make calls that trap again.
+                let flag = if SYNCHRONOUS.contains(&signal) { libc::SA_NODEFER } else { libc::SA_RESTART };
+                action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | flag;
                 libc::sigaction(signal, std::ptr::null(), &raw mut previous);
                 installed = check("sigaction", libc::sigaction(signal, &raw const action, std::ptr::null_mut()));
                 previous
@@ -139,7 +142,7 @@ unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, co
     }
 }
 
-/// Moves the registers from a signal's frame to the thread. Returns the signal and its address unless it is a call.
+/// Moves the registers from a signal's frame to the thread. Returns the signal unless it is a call.
 ///
 /// # Safety
 ///
@@ -147,25 +150,26 @@ unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, co
 #[inline(never)]
 pub(super) unsafe fn save(
     thread: &mut Context,
-    memory: Memory,
     information: *const siginfo_t,
     context: *const ucontext_t,
-) -> Option<(c_int, usize)> {
+) -> Option<Fault> {
     /// The offset of `_fpx_sw_bytes.extended_size` in the saved vector registers.
     const EXTENDED_SIZE: usize = 468;
     // SAFETY: guaranteed by the caller. The frame ends with the vector registers, and states their size.
     unsafe {
-        let (signal, address) = ((*information).si_signo, (*information).si_addr().addr());
         let vectors = (*context).uc_mcontext.fpregs;
         let len = vectors.byte_add(EXTENDED_SIZE).cast::<u32>().read() as usize;
         thread.registers.general = (&raw const (*context).uc_mcontext.gregs).cast::<[usize; 18]>().read();
         (thread.registers.mxcsr, thread.registers.fcw) = ((*vectors).mxcsr, (*vectors).cwd.into());
         thread.vectors.0.as_mut_ptr().copy_from_nonoverlapping(vectors.cast(), len.min(thread.vectors.0.len()));
-        // The frame has addresses of the simulator, which a program could write out as uninitialised bytes.
-        let frame = context.addr() - size_of::<usize>()..vectors.addr() + len;
-        if memory.start <= frame.start && frame.end <= memory.end {
-            (frame.start as *mut u8).write_bytes(0, frame.len());
-        }
-        (signal != SIGSYS).then_some((signal, address))
+        let register = |name: c_int| (*context).uc_mcontext.gregs[name as usize] as usize;
+        ((*information).si_signo != SIGSYS).then(|| Fault {
+            signal: (*information).si_signo,
+            code: (*information).si_code,
+            address: (*information).si_addr().addr(),
+            trap_number: register(libc::REG_TRAPNO),
+            // The lowest bit says whether the page was present, which depends on the machine.
+            error_code: register(libc::REG_ERR) & !1,
+        })
     }
 }

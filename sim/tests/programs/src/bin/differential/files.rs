@@ -51,11 +51,7 @@ pub fn run(s: &mut Script) {
         sys!(syscall(libc::SYS_capset; &raw const header, &raw const none)).unwrap();
     }
     _ = sys!(umask(0o022));
-    let above = std::env::current_dir().unwrap();
-    let folder = above.join(format!("{}-{}", std::process::id(), s.number));
-    std::fs::create_dir(&folder).and_then(|()| std::env::set_current_dir(&folder)).unwrap();
-    s.run(&[mkdir, create, create, open_directory, symlink], STEPS);
-    std::env::set_current_dir(above).and_then(|()| std::fs::remove_dir_all(folder)).unwrap();
+    script::in_new_directory(s, |s| s.run(&[mkdir, create, create, open_directory, symlink], STEPS));
 }
 
 /// Reads a directory from its start. The order of the entries is the file system's own.

@@ -1,6 +1,6 @@
 //! Runs random scripts of system calls, and prints each call with its result.
 //!
-//! `differential linux|simulated streams|files FIRST END [STEP]...` runs the scripts from `FIRST` to before `END`,
+//! `differential linux|simulated FAMILY FIRST END [STEP]...` runs the scripts from `FIRST` to before `END`,
 //! without the given steps. A script follows from its number and from the results so far. Nothing is printed that may
 //! differ between two correct kernels.
 
@@ -17,9 +17,12 @@ macro_rules! named {
     ($($name:ident),*) => { [$((libc::$name as i32, stringify!($name))),*] };
 }
 
+mod addressed;
 mod files;
+mod mappings;
 mod paths;
 mod script;
+mod signals;
 mod sockets;
 mod streams;
 
@@ -33,10 +36,14 @@ fn main() {
     (3..256).for_each(|descriptor| _ = sys!(close(descriptor)));
     for number in numbers[0]..numbers[1] {
         let mut script = Script::new(number, kernel == "linux", &numbers[2..]);
-        if family == "files" {
-            files::run(&mut script)
-        } else {
-            streams::run(&mut script)
+        match &**family {
+            "files" => files::run(&mut script),
+            "streams" => streams::run(&mut script),
+            "unix" => addressed::run_unix(&mut script),
+            "udp" | "udp4" => addressed::run_udp(&mut script, family == "udp"),
+            "signals" => signals::run(&mut script),
+            "mappings" => mappings::run(&mut script),
+            other => panic!("there is no family {other}"),
         }
         println!("{}end", script.finish());
     }

@@ -4,6 +4,9 @@ use std::ffi::{CStr, c_char};
 use std::fmt::{self, Display, Write};
 use std::net::SocketAddrV4;
 
+use crate::addressed::Name;
+use crate::mappings::Arena;
+
 /// The result of a call, or its errno.
 pub type Outcome<T = usize> = Result<T, i32>;
 
@@ -49,6 +52,12 @@ pub enum Kind {
     /// A TCP socket that has listened.
     Listener,
     Udp,
+    Udp6,
+    /// The three types of Unix sockets.
+    Stream,
+    Datagram,
+    Packet,
+    Signals,
     Pair,
     Pipe,
     Event,
@@ -64,6 +73,7 @@ pub struct Fd {
     /// The open file, which `dup` shares.
     pub file: usize,
     pub has_connected: bool,
+    pub is_shut: bool,
 }
 
 impl Display for Fd {
@@ -79,6 +89,9 @@ pub struct Script<'a> {
     slots: [Option<Fd>; SLOTS],
     /// The addresses that sockets bind and connect to.
     pub addresses: Vec<SocketAddrV4>,
+    /// The same for scripts on Unix sockets and on UDP.
+    pub names: Vec<Name>,
+    pub arena: Arena,
     /// Whether the order of epoll's events is still certain.
     pub is_ordered: bool,
     skipped: &'a [u64],
@@ -94,6 +107,8 @@ impl Script<'_> {
             is_on_linux,
             slots: Default::default(),
             addresses: Default::default(),
+            names: Vec::new(),
+            arena: Arena::default(),
             is_ordered: true,
             skipped,
             step: 0,
@@ -171,7 +186,8 @@ impl Script<'_> {
 
     /// Keeps a new descriptor, or closes it if there are too many.
     pub fn keep(&mut self, number: usize, kind: Kind) -> Option<Fd> {
-        self.keep_as(Fd { number: number as i32, kind, file: self.transcript.len() + number, has_connected: false })
+        let file = self.transcript.len() + number;
+        self.keep_as(Fd { number: number as i32, kind, file, has_connected: false, is_shut: false })
     }
 
     fn keep_as(&mut self, fd: Fd) -> Option<Fd> {
@@ -198,11 +214,20 @@ impl Script<'_> {
     pub fn note<T: Display>(&mut self, call: String, outcome: Outcome<T>) -> Option<T> {
         writeln!(self.transcript, "{:2} {call} = {}", self.step, show(outcome.as_ref().map_err(|errno| *errno)))
             .unwrap();
-        if !self.addresses.is_empty() {
+        if !self.addresses.is_empty() || !self.names.is_empty() {
             crate::sockets::settle(self);
         }
         outcome.ok()
     }
+}
+
+/// Runs a script in a directory of its own.
+pub fn in_new_directory(s: &mut Script, run: impl FnOnce(&mut Script)) {
+    let above = std::env::current_dir().unwrap();
+    let directory = above.join(format!("{}-{}", std::process::id(), s.number));
+    std::fs::create_dir(&directory).and_then(|()| std::env::set_current_dir(&directory)).unwrap();
+    run(s);
+    std::env::set_current_dir(above).and_then(|()| std::fs::remove_dir_all(directory)).unwrap();
 }
 
 pub fn close(s: &mut Script) -> Option<()> {

@@ -43,9 +43,6 @@ pub fn fail(how: &str) {
         }
         "spin" => while !black_box(&AtomicBool::new(false)).load(Ordering::Relaxed) {},
         "fork" => drop(std::process::Command::new("/bin/true").status()),
-        "io_uring" => unsafe { _ = libc::syscall(libc::SYS_io_uring_setup, 1, &mut [0u8; 120]) },
-        "setxattr" => unsafe { _ = libc::setxattr(c"/tmp".as_ptr(), c"user.a".as_ptr(), c"b".as_ptr().cast(), 1, 0) },
-        "unknown" => unsafe { _ = libc::syscall(9999) },
         _ => unreachable!(),
     }
 }

@@ -5,9 +5,11 @@ mod assertions;
 mod calls;
 mod failures;
 mod files;
+mod fuzz;
 mod library;
 mod maelstrom;
 mod mappings;
+mod node;
 mod panics;
 mod servers;
 mod signals;
@@ -63,6 +65,13 @@ fn main() {
             assertions::assertions(false);
             cache();
         }
+        "deadlines" => node::deadlines(),
+        "expired" => node::expired(),
+        "poll" => node::poll(&args[1]),
+        "socket-file" => node::socket_file(),
+        "furniture" => node::furniture(),
+        "declined" => node::declined(),
+        "fuzz" => fuzz::fuzz(args[1].parse().unwrap(), args[2].parse().unwrap()),
         "panics" => panics::panics(&args[1]),
         "signals" => signals::signals(),
         "graceful" => signals::graceful(args[1].parse().unwrap()),

@@ -7,15 +7,15 @@ use libc::{EADDRINUSE, EALREADY, ECONNREFUSED, ECONNRESET, EISCONN, ENETUNREACH,
 use super::*;
 use crate::base::wait_queue::{ERR, OUT};
 
-fn localhost(port: u16) -> SocketAddrV4 {
-    SocketAddrV4::new(Ipv4Addr::LOCALHOST, port)
+fn localhost(port: u16) -> SocketAddr {
+    SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port)
 }
 
 #[test]
 fn connect_is_in_progress_first_and_has_its_outcome_when_it_is_called_again() {
     rig(|rig| {
         let listener = rig.tcp(A);
-        listener.bind(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 80)).and_then(|()| listener.listen(9)).unwrap();
+        listener.bind(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 80)).and_then(|()| listener.listen(9)).unwrap();
         let cases = [
             // On loopback Linux has the outcome at once.
             (localhost(80), [EINPROGRESS, 0, EISCONN, EISCONN]),
@@ -23,7 +23,7 @@ fn connect_is_in_progress_first_and_has_its_outcome_when_it_is_called_again() {
             (localhost(81), [EINPROGRESS, ECONNREFUSED, EINPROGRESS, ECONNREFUSED]),
             (at(B, 80), [EINPROGRESS, EALREADY, ECONNREFUSED, EINPROGRESS]),
             (at(NodeId::new(2), 80), [ENETUNREACH; 4]),
-            (SocketAddrV4::new(Ipv4Addr::new(192, 0, 2, 1), 80), [ENETUNREACH; 4]),
+            (SocketAddr::new(Ipv4Addr::new(192, 0, 2, 1).into(), 80), [ENETUNREACH; 4]),
         ];
         for (to, results) in cases {
             let socket = rig.tcp(A);
@@ -50,7 +50,7 @@ fn a_restarted_client_that_reuses_its_port_connects_and_resets_its_old_connectio
         assert_eq!(new.bind(address).and_then(|()| new.connect(at(B, 80))), Err(Errno(EINPROGRESS)));
         rig.time_to(&new, OUT, 2.0).unwrap();
         rig.settle();
-        assert_eq!((new.take_error(), accepted.read(), listener.accept().unwrap().1), (0, -ECONNRESET, address));
+        assert_eq!((new.error(), accepted.read(), listener.accept().unwrap().1), (0, -ECONNRESET, address));
     });
 }
 
@@ -62,7 +62,7 @@ fn a_full_accept_queue_drops_a_syn_and_takes_a_repeated_one() {
         assert_eq!(clients.each_ref().map(Socket::events), [OUT, OUT, OUT, 0]);
         let _first = listener.accept().unwrap();
         assert_near(&[rig.time_to(&clients[3], OUT, 5.0).unwrap()], &[1.0]);
-        assert_eq!((clients[3].take_error(), rig.sim.effect("tcp.listen_overflows")), (0, 1));
+        assert_eq!((clients[3].error(), rig.sim.effect("tcp.listen_overflows")), (0, 1));
     });
 }
 
@@ -88,7 +88,7 @@ fn a_connection_lives_before_it_is_accepted() {
         drop(reset);
         rig.settle();
         let (accepted, _) = listener.accept().unwrap();
-        assert_eq!([Setting::NoDelay, Setting::KeepIdle].map(|setting| accepted.setting(setting)), [Ok(1), Ok(77)]);
+        assert_eq!([Setting::NoDelay, Setting::KeepIdle].map(|setting| accepted.get(setting)), [Ok(1), Ok(77)]);
         assert_eq!(
             (accepted.peer_addr(), [(); 3].map(|()| accepted.read())),
             (Err(Errno(ENOTCONN)), [1, -ECONNRESET, 0])

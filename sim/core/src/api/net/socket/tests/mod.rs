@@ -6,7 +6,7 @@ mod timers;
 mod udp;
 
 use std::cell::Cell;
-use std::net::{Shutdown, SocketAddrV4};
+use std::net::{Shutdown, SocketAddr};
 use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
@@ -18,7 +18,7 @@ use super::{Protocol, Socket};
 use crate::base::wait_queue::{Events, Watcher};
 use crate::base::{Errno, Latency, NodeId, Time};
 use crate::devices::net::LinkConfig;
-use crate::devices::net::options::{SO_ERROR, Setting};
+use crate::devices::net::options::{Family, Setting};
 use crate::fault::Fault;
 use crate::host::Injected;
 use crate::host::Sim;
@@ -32,8 +32,8 @@ const B: NodeId = NodeId::new(1);
 
 const ENOUGH: usize = 1 << 20;
 
-fn at(node: NodeId, port: u16) -> SocketAddrV4 {
-    SocketAddrV4::new(node.ip(), port)
+fn at(node: NodeId, port: u16) -> SocketAddr {
+    SocketAddr::new(node.ip().into(), port)
 }
 
 /// Two idle nodes. The test makes the calls of both.
@@ -57,7 +57,9 @@ fn rig(test: impl FnOnce(&Rig<'_>) + Send) {
 
 impl Rig<'_> {
     fn socket(&self, node: NodeId, protocol: Protocol) -> Socket {
-        self.sim.wait(self.sim.spawn(node, async move { Socket::new(protocol) }), Duration::from_secs(1)).unwrap()
+        self.sim
+            .wait(self.sim.spawn(node, async move { Socket::new(Family::Ipv4, protocol) }), Duration::from_secs(1))
+            .unwrap()
     }
 
     fn tcp(&self, node: NodeId) -> Socket {
@@ -152,13 +154,13 @@ impl Socket {
         self.send(b"x", None).map_or_else(|Errno(number)| -number, |len| len as i32)
     }
 
-    fn take_error(&self) -> i32 {
-        self.option(SO_ERROR.0, SO_ERROR.1).unwrap().unwrap()
+    fn error(&self) -> i32 {
+        self.take_error().map_or(0, |Errno(number)| number)
     }
 
     fn with(self, settings: &[(Setting, i32)]) -> Socket {
         for &(setting, value) in settings {
-            assert_eq!(self.set_option(setting.name().0, setting.name().1, value), Some(Ok(())));
+            self.set(setting, value).unwrap();
         }
         self
     }

@@ -96,17 +96,14 @@ fn each_state_has_the_events_and_the_results_of_linux() {
 
 #[test]
 fn an_error_is_reported_once_to_the_first_call_that_asks() {
-    let askers: [fn(&Socket) -> i32; 3] = [Socket::read, Socket::write, |socket| -socket.take_error()];
+    let askers: [fn(&Socket) -> i32; 3] = [Socket::read, Socket::write, |socket| -socket.error()];
     for (setup, error, unread) in [(REFUSED, ECONNREFUSED, 0), (RESET, ECONNRESET, 1), (TIMED_OUT, ETIMEDOUT, 1)] {
         for (asker, ask) in askers.into_iter().enumerate() {
             rig(|rig| {
                 let (socket, _kept) = setup(rig);
                 let unread = if asker == 0 && unread > 0 { unread - socket.read() } else { unread };
                 assert_eq!((ask(&socket), socket.events()), (-error, DEAD & !ERR));
-                assert_eq!(
-                    (rig.drain(&socket), socket.write(), socket.take_error()),
-                    ((unread as usize, 0), -EPIPE, 0)
-                );
+                assert_eq!((rig.drain(&socket), socket.write(), socket.error()), ((unread as usize, 0), -EPIPE, 0));
                 assert_eq!(socket.shutdown(Shutdown::Both), Err(Errno(ENOTCONN)));
             });
         }
@@ -114,7 +111,7 @@ fn an_error_is_reported_once_to_the_first_call_that_asks() {
     // A read does not take the error that follows the peer's FIN.
     rig(|rig| {
         let (socket, _kept) = WROTE_TO_CLOSED(rig);
-        assert_eq!((rig.drain(&socket), socket.events(), socket.take_error()), ((1, 0), DEAD, EPIPE));
+        assert_eq!((rig.drain(&socket), socket.events(), socket.error()), ((1, 0), DEAD, EPIPE));
     });
 }
 
@@ -155,16 +152,10 @@ fn a_peek_leaves_the_data() {
 fn options_are_checked_and_kept() {
     rig(|rig| {
         let (tcp, udp) = (rig.listener(1), rig.socket(A, Protocol::Udp));
-        let set = |socket: &Socket, setting: Setting, value| {
-            let (level, name) = setting.name();
-            socket.set_option(level, name, value).unwrap().and(socket.option(level, name).unwrap())
-        };
+        let set = |socket: &Socket, setting: Setting, value| socket.set(setting, value).and(socket.get(setting));
         assert_eq!(set(&tcp, Setting::KeepAlive, 7), Ok(1));
         assert_eq!(set(&tcp, Setting::KeepCount, 0), Err(Errno(libc::EINVAL)));
         assert_eq!([1, 10_000].map(|size| set(&tcp, Setting::SendBuffer, size)), [Ok(4608), Ok(20_000)]);
         assert_eq!(set(&udp, Setting::NoDelay, 1), Err(Errno(libc::ENOPROTOOPT)));
-        // SO_TYPE, SO_ACCEPTCONN, and TCP_CORK, which would have an effect.
-        assert_eq!([tcp.option(1, 3), udp.option(1, 3), tcp.option(1, 30)], [1, 2, 1].map(|value| Some(Ok(value))));
-        assert_eq!((tcp.option(6, 3), tcp.set_option(6, 3, 1)), (None, None));
     });
 }

@@ -69,7 +69,7 @@ fn keep_alive_and_the_user_timeout_end_a_connection_when_linux_does() {
             let (socket, _cut, began) = (socket.with(&settings), rig.cut(), rig.now());
             assert!(!writes || socket.write() == 1);
             assert_near(rig.time_to(&socket, ERR, 2000.0).as_slice(), end.as_slice());
-            assert_eq!((rig.sent("ACK", began).len(), socket.take_error()), (probes, end.map_or(0, |_| ETIMEDOUT)));
+            assert_eq!((rig.sent("ACK", began).len(), socket.error()), (probes, end.map_or(0, |_| ETIMEDOUT)));
         });
     }
     // A peer that answers keeps the connection alive.

@@ -6,10 +6,9 @@ use libc::{EADDRINUSE, ECONNREFUSED, EDESTADDRREQ, EMSGSIZE};
 
 use super::*;
 use crate::api::net::UdpSocket;
-use crate::api::net::socket::Received;
 use crate::base::wait_queue::{ERR, IN, OUT};
 
-fn bound(rig: &Rig<'_>, node: NodeId, address: SocketAddrV4) -> Socket {
+fn bound(rig: &Rig<'_>, node: NodeId, address: SocketAddr) -> Socket {
     let socket = rig.socket(node, Protocol::Udp);
     socket.bind(address).unwrap();
     socket
@@ -30,8 +29,8 @@ fn a_native_socket_talks_to_that_of_a_program_and_they_share_the_ports() {
         rig.settle();
         assert_eq!((socket.events(), socket.readable_bytes()), (IN | OUT, 5));
         // What does not fit is lost, unless it is a peek.
-        let received = Ok(Received { from: Some(at(B, 7)), len: 5 });
-        assert_eq!([true, false].map(|peek| socket.recv(2, peek, &mut bytes)), [received; 2]);
+        let received = [true, false].map(|peek| socket.recv(2, peek, &mut bytes).map(|it| (it.from(), it.len)));
+        assert_eq!(received, [Ok((Some(at(B, 7)), 5)); 2]);
         assert_eq!((&bytes[..], socket.read()), (&b"hehe"[..], -EAGAIN));
         assert_eq!(rig.socket(B, Protocol::Udp).bind(at(B, 7)), Err(Errno(EADDRINUSE)));
         let port = socket.local_addr().port();
@@ -65,7 +64,7 @@ fn only_a_connected_socket_learns_that_a_port_is_closed_and_only_from_a_machine_
 #[test]
 fn a_socket_takes_only_what_is_for_its_address_and_from_its_peer() {
     rig(|rig| {
-        let localhost = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 7);
+        let localhost = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 7);
         let (local, connected) = (bound(rig, B, localhost), bound(rig, B, at(B, 8)));
         let (near, far) = (rig.socket(B, Protocol::Udp), bound(rig, A, at(A, 1)));
         connected.connect(at(A, 1)).unwrap();
@@ -73,9 +72,10 @@ fn a_socket_takes_only_what_is_for_its_address_and_from_its_peer() {
             from.send(b"x", Some(to)).unwrap();
         }
         rig.settle();
-        let senders =
-            |socket: &Socket| Vec::from_iter(std::iter::from_fn(|| socket.recv(1, false, &mut Vec::new()).ok()?.from));
-        assert_eq!(senders(&local), [SocketAddrV4::new(Ipv4Addr::LOCALHOST, near.local_addr().port())]);
+        let senders = |socket: &Socket| {
+            Vec::from_iter(std::iter::from_fn(|| socket.recv(1, false, &mut Vec::new()).ok()?.from()))
+        };
+        assert_eq!(senders(&local), [SocketAddr::new(Ipv4Addr::LOCALHOST.into(), near.local_addr().port())]);
         assert_eq!(senders(&connected), [at(A, 1)]);
     });
 }

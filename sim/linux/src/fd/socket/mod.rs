@@ -1,0 +1,135 @@
+//! Sockets of all families.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `inet` | TCP and UDP over IPv4 and IPv6, whose protocols are those of [`net`](seedbed_core::api::net) |
+//! | `unix` | Unix domain sockets |
+//! | `netlink` | the routing socket, which lists the interfaces |
+//! | `interfaces` | the network interfaces of a node |
+
+pub(crate) mod inet;
+pub(crate) mod interfaces;
+pub(crate) mod netlink;
+pub(crate) mod unix;
+
+use std::net::Shutdown;
+use std::rc::Rc;
+
+use seedbed_core::api::net::socket::Setting;
+use seedbed_core::base::Errno;
+
+use super::OpenFile;
+use super::stream::Pollable;
+use crate::abi::Result;
+use crate::abi::errno::EOPNOTSUPP;
+use crate::abi::socket::{Address, Control};
+
+/// The arguments of socket(2).
+#[derive(Clone, Copy)]
+pub(crate) struct SocketKind {
+    pub family: i32,
+    /// `SOCK_STREAM` or another type.
+    pub style: i32,
+    pub protocol: i32,
+}
+
+impl SocketKind {
+    pub(crate) fn is_stream(self) -> bool {
+        self.style == libc::SOCK_STREAM
+    }
+}
+
+/// An address that a caller has given, with the inode of the file if it is the path of a Unix socket.
+pub(crate) struct Target {
+    pub address: Address,
+    pub inode: Option<u64>,
+}
+
+/// What accompanies the bytes of a send.
+#[derive(Default)]
+pub(crate) struct Envelope {
+    pub to: Option<Target>,
+    /// The `MSG_` flags.
+    pub flags: i32,
+    /// The process that sends.
+    pub process: i32,
+    /// The files of `SCM_RIGHTS`. A socket takes them with the first bytes.
+    pub rights: Vec<Rc<OpenFile>>,
+    /// The other control messages.
+    pub control: Vec<Control>,
+}
+
+/// What accompanies the bytes that were received.
+#[derive(Default)]
+pub(crate) struct Received {
+    /// The bytes that were taken from a stream, where 0 is its end; the full length of a datagram.
+    pub len: usize,
+    pub from: Option<Address>,
+    pub rights: Vec<Rc<OpenFile>>,
+    pub control: Vec<Control>,
+}
+
+/// The level and the name of an option.
+pub(crate) type OptionName = (i32, i32);
+
+/// What Linux calls the protocol operations. No method blocks: it gives `EAGAIN` instead.
+pub(crate) trait Socket: Pollable {
+    fn kind(&self) -> SocketKind;
+
+    fn bind(&self, to: Target) -> Result<()>;
+
+    /// `process` is the caller, whom `SO_PEERCRED` names.
+    fn listen(&self, _backlog: u32, _process: i32) -> Result<()> {
+        Err(EOPNOTSUPP)
+    }
+
+    /// The next connection, and the address of its peer.
+    fn accept(&self) -> Result<(Box<dyn Socket>, Address)> {
+        Err(EOPNOTSUPP)
+    }
+
+    fn connect(&self, to: &Target, process: i32) -> Result<()>;
+
+    fn shutdown(&self, _how: Shutdown) -> Result<()> {
+        Err(EOPNOTSUPP)
+    }
+
+    fn name(&self) -> Address;
+
+    fn peer(&self) -> Result<Address>;
+
+    /// Takes some of the bytes of a stream, or a whole datagram, and returns their number.
+    fn send(&self, bytes: &[u8], envelope: &mut Envelope) -> Result;
+
+    /// Appends up to `limit` bytes. Of the flags it follows `MSG_PEEK` and `MSG_ERRQUEUE`.
+    fn receive(&self, limit: usize, flags: i32, into: &mut Vec<u8>) -> Result<Received>;
+
+    /// The pending error, which is reported once.
+    fn take_error(&self) -> Option<Errno> {
+        None
+    }
+
+    fn is_listening(&self) -> bool {
+        false
+    }
+
+    /// The answer to `SIOCOUTQ`.
+    fn unsent_bytes(&self) -> usize {
+        0
+    }
+
+    /// The value of an option that is one integer.
+    fn get(&self, setting: Setting) -> Result<i32>;
+
+    fn set(&self, setting: Setting, value: i32) -> Result<()>;
+
+    /// The value of an option that only this family has; `None` if it is not one of them.
+    fn get_other(&self, _option: OptionName) -> Option<Result<Vec<u8>>> {
+        None
+    }
+
+    /// Sets an option that only this family has; `None` if it is not one of them.
+    fn set_other(&self, _option: OptionName, _value: &[u8]) -> Option<Result<()>> {
+        None
+    }
+}

@@ -1,0 +1,208 @@
+//! The routing socket of rtnetlink(7), as far as getifaddrs(3), getaddrinfo(3) and Go's `net.Interfaces` need it.
+//!
+//! It answers the requests to dump all links and all addresses. Nothing ever changes, so it has no notifications.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::net::IpAddr;
+
+use libc::{AF_INET, AF_INET6, AF_UNSPEC, NLM_F_DUMP, NLM_F_MULTI, RTM_GETADDR, RTM_GETLINK};
+use seedbed_core::api::net::socket::{DEFAULT_BUFFER, Family, Options, Setting};
+use seedbed_core::base::wait_queue::{Events, IN, OUT, WaitQueue};
+use zerocopy::{FromBytes, IntoBytes};
+
+use super::interfaces::{self, Interface, LOOPBACK_INDEX};
+use super::{Envelope, Received, Socket, SocketKind, Target};
+use crate::abi::errno::*;
+use crate::abi::socket::Address;
+use crate::abi::{Result, require, structures};
+use crate::fd::stream::{Pollable, announce, when};
+use crate::machine::declined::decline;
+
+/// The number of datagrams that may be unread.
+const MAX_UNREAD: usize = 64;
+
+structures! {
+    /// `struct nlmsghdr`. The length includes it.
+    struct Header {
+        len: u32,
+        kind: u16,
+        flags: u16,
+        sequence: u32,
+        port: u32,
+    }
+}
+
+pub(crate) struct NetlinkSocket {
+    style: i32,
+    port: Cell<u32>,
+    /// The port that it gets unless it binds another: the id of its process.
+    default_port: u32,
+    options: Cell<Options>,
+    unread: RefCell<VecDeque<Vec<u8>>>,
+    queue: WaitQueue,
+}
+
+/// Appends a `struct rtattr` with its value.
+fn add_attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
+    body.extend([4 + value.len() as u16, kind].as_bytes());
+    body.extend(value);
+    body.resize(body.len().next_multiple_of(4), 0);
+}
+
+/// A `struct ifinfomsg` with its attributes.
+fn link(interface: &Interface) -> Vec<u8> {
+    const IF_OPER_UP: u8 = 6;
+    let mut body = [0, interface.hardware_type].as_bytes().to_vec();
+    body.extend([interface.index, interface.flags | libc::IFF_LOWER_UP, 0].as_bytes());
+    add_attribute(&mut body, libc::IFLA_IFNAME, format!("{}\0", interface.name).as_bytes());
+    add_attribute(&mut body, libc::IFLA_MTU, interface.mtu.as_bytes());
+    add_attribute(&mut body, libc::IFLA_OPERSTATE, &[IF_OPER_UP]);
+    add_attribute(&mut body, libc::IFLA_ADDRESS, &interface.hardware_address);
+    add_attribute(&mut body, libc::IFLA_BROADCAST, &[if interface.broadcast.is_some() { 0xFF } else { 0 }; 6]);
+    body
+}
+
+/// A `struct ifaddrmsg` with its attributes.
+fn address(interface: &Interface, family: i32) -> Vec<u8> {
+    let (ip, prefix): (IpAddr, _) = match family {
+        AF_INET => (interface.ipv4.0.into(), interface.ipv4.1),
+        _ => (interface.ipv6.0.into(), interface.ipv6.1),
+    };
+    let scope = if interface.index == LOOPBACK_INDEX { libc::RT_SCOPE_HOST } else { libc::RT_SCOPE_UNIVERSE };
+    let mut body = vec![family as u8, prefix, libc::IFA_F_PERMANENT as u8, scope];
+    body.extend(interface.index.as_bytes());
+    match ip {
+        IpAddr::V6(ip) => add_attribute(&mut body, libc::IFA_ADDRESS, &ip.octets()),
+        IpAddr::V4(ip) => {
+            add_attribute(&mut body, libc::IFA_ADDRESS, &ip.octets());
+            add_attribute(&mut body, libc::IFA_LOCAL, &ip.octets());
+            if let Some(broadcast) = interface.broadcast {
+                add_attribute(&mut body, libc::IFA_BROADCAST, &broadcast.octets());
+            }
+            add_attribute(&mut body, libc::IFA_LABEL, format!("{}\0", interface.name).as_bytes());
+        }
+    }
+    body
+}
+
+impl NetlinkSocket {
+    pub(crate) fn new(style: i32, process: i32) -> NetlinkSocket {
+        NetlinkSocket {
+            style,
+            port: Cell::new(0),
+            default_port: process as u32,
+            options: Cell::new(Options::new(Family::Ipv4)),
+            unread: RefCell::default(),
+            queue: WaitQueue::default(),
+        }
+    }
+
+    fn ensure_port(&self, wanted: u32) {
+        if self.port.get() == 0 {
+            self.port.set(if wanted == 0 { self.default_port } else { wanted });
+        }
+    }
+
+    /// The datagrams that answer a request. `family` is the first byte of its body.
+    fn answer(&self, request: Header, family: i32) -> Vec<Vec<u8>> {
+        let message = |kind: u16, flags: i32, body: &[u8]| {
+            let len = (size_of::<Header>() + body.len()) as u32;
+            [
+                Header { len, kind, flags: flags as u16, sequence: request.sequence, port: self.port.get() }.as_bytes(),
+                body,
+            ]
+            .concat()
+        };
+        let (interfaces, is_dump) = (interfaces::all(), i32::from(request.flags) & NLM_F_DUMP != 0);
+        let parts: Vec<Vec<u8>> = match request.kind {
+            RTM_GETLINK if is_dump => {
+                interfaces.iter().map(|interface| message(libc::RTM_NEWLINK, NLM_F_MULTI, &link(interface))).collect()
+            }
+            RTM_GETADDR if is_dump => {
+                let families = [AF_INET, AF_INET6].into_iter().filter(|own| [*own, AF_UNSPEC].contains(&family));
+                let addresses = families.flat_map(|family| interfaces.iter().map(move |it| address(it, family)));
+                addresses.map(|body| message(libc::RTM_NEWADDR, NLM_F_MULTI, &body)).collect()
+            }
+            kind => {
+                let error = -decline(format_args!("the netlink request {kind}"), EOPNOTSUPP).0;
+                return vec![message(libc::NLMSG_ERROR as u16, 0, &[error.as_bytes(), request.as_bytes()].concat())];
+            }
+        };
+        let done = message(libc::NLMSG_DONE as u16, NLM_F_MULTI, &[0; 4]);
+        [parts.concat(), done].into_iter().filter(|datagram| !datagram.is_empty()).collect()
+    }
+}
+
+impl Pollable for NetlinkSocket {
+    fn events(&self) -> Events {
+        OUT | when(!self.unread.borrow().is_empty(), IN)
+    }
+
+    fn wait_queue(&self) -> Option<&WaitQueue> {
+        Some(&self.queue)
+    }
+}
+
+impl Socket for NetlinkSocket {
+    fn kind(&self) -> SocketKind {
+        SocketKind { family: libc::AF_NETLINK, style: self.style, protocol: libc::NETLINK_ROUTE }
+    }
+
+    fn bind(&self, to: Target) -> Result<()> {
+        let Address::Netlink(port) = to.address else { return Err(EINVAL) };
+        self.ensure_port(port);
+        Ok(())
+    }
+
+    fn connect(&self, to: &Target, _: i32) -> Result<()> {
+        require(matches!(to.address, Address::Netlink(0) | Address::Unspecified), EINVAL)?;
+        self.ensure_port(0);
+        Ok(())
+    }
+
+    fn name(&self) -> Address {
+        Address::Netlink(self.port.get())
+    }
+
+    fn peer(&self) -> Result<Address> {
+        Ok(Address::Netlink(0))
+    }
+
+    fn send(&self, bytes: &[u8], envelope: &mut Envelope) -> Result {
+        require(envelope.to.as_ref().is_none_or(|to| to.address == Address::Netlink(0)), EPERM)?;
+        self.ensure_port(0);
+        if let Ok((request, body)) = Header::read_from_prefix(bytes) {
+            require(self.unread.borrow().len() < MAX_UNREAD, ENOBUFS)?;
+            let answer = self.answer(request, body.first().copied().unwrap_or(0).into());
+            self.unread.borrow_mut().extend(answer);
+            announce(&self.queue, IN);
+        }
+        Ok(bytes.len())
+    }
+
+    fn receive(&self, limit: usize, flags: i32, into: &mut Vec<u8>) -> Result<Received> {
+        let mut unread = self.unread.borrow_mut();
+        let datagram = unread.front().ok_or(EAGAIN)?;
+        into.extend(&datagram[..limit.min(datagram.len())]);
+        let received = Received { len: datagram.len(), from: Some(Address::Netlink(0)), ..Received::default() };
+        if flags & libc::MSG_PEEK == 0 {
+            unread.pop_front();
+        }
+        Ok(received)
+    }
+
+    fn get(&self, setting: Setting) -> Result<i32> {
+        require(setting.name().0 == libc::SOL_SOCKET, ENOPROTOOPT)?;
+        Ok(match (setting, self.options.get()[setting]) {
+            (Setting::SendBuffer | Setting::ReceiveBuffer, 0) => DEFAULT_BUFFER as i32,
+            (_, value) => value,
+        })
+    }
+
+    fn set(&self, setting: Setting, value: i32) -> Result<()> {
+        require(setting.name().0 == libc::SOL_SOCKET, ENOPROTOOPT)?;
+        let mut options = self.options.get();
+        options.set(setting, value).map(|()| self.options.set(options))
+    }
+}

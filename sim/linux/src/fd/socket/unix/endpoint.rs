@@ -1,0 +1,200 @@
+//! The state of one Unix socket, which its peers can reach, and the messages in its queue.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::{Rc, Weak};
+
+use libc::SOCK_DGRAM;
+use seedbed_core::api::net::socket::{DEFAULT_BUFFER, Family, Options, Setting};
+use seedbed_core::base::Errno;
+use seedbed_core::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
+
+use super::UnixSocket;
+use crate::abi::socket::{Credentials, UnixName};
+use crate::fd::OpenFile;
+use crate::fd::stream::{announce, when};
+
+/// `net.unix.max_dgram_qlen`, as systemd sets it.
+const MAX_DATAGRAMS: usize = 512;
+
+pub(super) enum State {
+    Unconnected,
+    Listening {
+        backlog: usize,
+        pending: VecDeque<UnixSocket>,
+    },
+    /// The peer may have been closed since.
+    Connected(Rc<Endpoint>),
+}
+
+pub(super) struct Endpoint {
+    /// `SOCK_STREAM`, `SOCK_DGRAM` or `SOCK_SEQPACKET`.
+    pub style: i32,
+    pub name: RefCell<UnixName>,
+    pub state: RefCell<State>,
+    pub queue: RefCell<VecDeque<Message>>,
+    pub is_read_shut: Cell<bool>,
+    pub is_write_shut: Cell<bool>,
+    pub is_closed: Cell<bool>,
+    pub error: Cell<Option<Errno>>,
+    pub options: Cell<Options>,
+    /// `SO_PASSCRED`.
+    pub passes_credentials: Cell<bool>,
+    /// `SO_PEERCRED`. A listener has its own, and hands them to those who connect.
+    pub peer_credentials: Cell<Credentials>,
+    /// What the unread messages that it has sent take of its send buffer.
+    pub charged: Cell<usize>,
+    pub waiters: WaitQueue,
+    /// The sockets that have found no room in its queue or its backlog.
+    blocked: RefCell<Vec<Weak<Endpoint>>>,
+}
+
+/// One write, or a part of a long one. It is charged to its sender until it is dropped.
+pub(super) struct Message {
+    pub bytes: Vec<u8>,
+    /// How many of the bytes have been read from a stream.
+    pub consumed: usize,
+    pub rights: Vec<Rc<OpenFile>>,
+    pub process: i32,
+    pub sender: Rc<Endpoint>,
+}
+
+impl Message {
+    pub(super) fn new(sender: &Rc<Endpoint>, bytes: &[u8], rights: Vec<Rc<OpenFile>>, process: i32) -> Message {
+        let message = Message { bytes: bytes.to_vec(), consumed: 0, rights, process, sender: sender.clone() };
+        sender.charged.update(|charged| charged + message.charge());
+        message
+    }
+
+    /// The memory of a socket buffer. With it the default buffer takes 278 short writes, as on Linux 7.3.
+    fn charge(&self) -> usize {
+        (self.bytes.len() + 576).max(768)
+    }
+
+    pub(super) fn unread(&self) -> &[u8] {
+        &self.bytes[self.consumed..]
+    }
+}
+
+/// Linux 7.3 gives the sender an edge for each message that was read, although its buffer never was full.
+impl Drop for Message {
+    fn drop(&mut self) {
+        self.sender.charged.update(|charged| charged - self.charge());
+        if self.sender.is_writable() {
+            announce(&self.sender.waiters, OUT);
+        }
+    }
+}
+
+impl Endpoint {
+    pub(super) fn new(style: i32) -> Rc<Endpoint> {
+        Rc::new(Endpoint {
+            style,
+            name: RefCell::new(UnixName::Unnamed),
+            state: RefCell::new(State::Unconnected),
+            queue: RefCell::default(),
+            is_read_shut: Cell::new(false),
+            is_write_shut: Cell::new(false),
+            is_closed: Cell::new(false),
+            error: Cell::new(None),
+            options: Cell::new(Options::new(Family::Ipv4)),
+            passes_credentials: Cell::new(false),
+            peer_credentials: Cell::new(Credentials::NONE),
+            charged: Cell::new(0),
+            waiters: WaitQueue::default(),
+            blocked: RefCell::default(),
+        })
+    }
+
+    pub(super) fn has_connections(&self) -> bool {
+        self.style != SOCK_DGRAM
+    }
+
+    pub(super) fn peer(&self) -> Option<Rc<Endpoint>> {
+        if let State::Connected(peer) = &*self.state.borrow() { Some(peer.clone()) } else { None }
+    }
+
+    pub(super) fn is_connected_to(&self, other: &Endpoint) -> bool {
+        matches!(&*self.state.borrow(), State::Connected(peer) if std::ptr::eq(&**peer, other))
+    }
+
+    pub(super) fn is_listening(&self) -> bool {
+        matches!(*self.state.borrow(), State::Listening { .. })
+    }
+
+    /// The value of `SO_SNDBUF` or `SO_RCVBUF`.
+    pub(super) fn buffer(&self, which: Setting) -> usize {
+        self.options.get().given(which).unwrap_or(DEFAULT_BUFFER) as usize
+    }
+
+    /// Linux's `unix_writable`: three quarters of the buffer are free.
+    fn is_writable(&self) -> bool {
+        self.charged.get() * 4 < self.buffer(Setting::SendBuffer)
+    }
+
+    /// Whether a datagram of a sender has to wait. That of the socket's own peer never does.
+    pub(super) fn is_full_for(&self, sender: &Endpoint) -> bool {
+        !self.is_connected_to(sender) && self.queue.borrow().len() > MAX_DATAGRAMS
+    }
+
+    /// Gives another socket an edge once there is room in the queue or the backlog.
+    pub(super) fn wake_on_room(&self, other: &Rc<Endpoint>) {
+        let mut blocked = self.blocked.borrow_mut();
+        if blocked.iter().all(|known| known.as_ptr() != Rc::as_ptr(other)) {
+            blocked.push(Rc::downgrade(other));
+        }
+    }
+
+    pub(super) fn announce_room(&self) {
+        for other in self.blocked.take().iter().filter_map(Weak::upgrade) {
+            announce(&other.waiters, OUT);
+        }
+    }
+
+    /// Linux's `unix_poll` and `unix_dgram_poll`.
+    pub(super) fn events(self: &Rc<Self>) -> Events {
+        let of_state = match &*self.state.borrow() {
+            State::Listening { pending, .. } => when(!pending.is_empty(), IN),
+            State::Unconnected => when(self.has_connections(), HUP) | when(self.is_writable(), OUT),
+            State::Connected(peer) if peer.is_full_for(self) => {
+                peer.wake_on_room(self);
+                0
+            }
+            State::Connected(_) => when(self.is_writable(), OUT),
+        };
+        of_state
+            | when(!self.queue.borrow().is_empty(), IN)
+            | when(self.error.get().is_some(), ERR)
+            | when(self.is_read_shut.get(), IN | RDHUP)
+            | when(self.is_read_shut.get() && self.is_write_shut.get(), HUP)
+    }
+
+    pub(super) fn shut_down(&self, reading: bool, writing: bool) {
+        self.is_read_shut.update(|is_shut| is_shut || reading);
+        self.is_write_shut.update(|is_shut| is_shut || writing);
+        announce(&self.waiters, ANY);
+    }
+
+    /// Linux's `unix_release_sock`. The peer of a socket with unread data gets `ECONNRESET`.
+    pub(super) fn close(&self) {
+        self.is_closed.set(true);
+        self.is_read_shut.set(true);
+        let (state, unread) = (self.state.replace(State::Unconnected), self.queue.take());
+        match &state {
+            State::Connected(peer) if self.has_connections() => {
+                // Linux 7.3 overlooks one empty message.
+                if unread.len() > 1 || unread.iter().any(|message| !message.unread().is_empty()) {
+                    peer.error.set(Some(Errno(libc::ECONNRESET)));
+                }
+                peer.shut_down(true, true);
+            }
+            State::Listening { pending, .. } => {
+                for peer in pending.iter().filter_map(|socket| socket.0.peer()) {
+                    peer.error.set(Some(Errno(libc::ECONNRESET)));
+                }
+            }
+            State::Connected(_) | State::Unconnected => {}
+        }
+        self.announce_room();
+    }
+}

@@ -1,0 +1,147 @@
+//! Files in memory: those of memfd_create(2) and of `/dev/shm`. No fault of the disk acts on them.
+//!
+//! Each is a file in the machine's memory, which programs map directly.
+
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::rc::Rc;
+
+use libc::{F_SEAL_FUTURE_WRITE, F_SEAL_GROW, F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_WRITE, S_IFREG};
+use platform::loader::LoadError;
+use seedbed_core::api::fs::Metadata;
+use seedbed_core::api::time::wall_clock;
+use seedbed_core::base::Errno;
+use seedbed_core::devices::disk::Attributes;
+use seedbed_core::world;
+
+use super::metadata::TMPFS_INODES;
+use crate::abi::errno::*;
+use crate::abi::{Result, require};
+use crate::machine::files::memory_file;
+
+/// The largest file. A larger one could not be mapped.
+const MAX_LEN: u64 = 1 << 44;
+
+/// The files of a node in `/dev/shm`, which has no subdirectories. They outlive a kill, but not a loss of power.
+#[derive(Default)]
+pub(crate) struct Tmpfs {
+    names: RefCell<BTreeMap<String, Rc<MemoryFile>>>,
+    /// The number of files that have ever been created.
+    created: Cell<u64>,
+}
+
+pub(crate) struct MemoryFile {
+    pub contents: File,
+    /// What `/proc/self/fd` and `/proc/self/maps` show.
+    pub path: String,
+    pub inode: u64,
+    pub attributes: Cell<Attributes>,
+    /// The `F_SEAL_` flags.
+    pub seals: Cell<i32>,
+    len: Cell<u64>,
+    links: Cell<u32>,
+}
+
+/// Voids the run, since a program must not learn that the machine lacks memory or descriptors.
+fn blame_machine(error: io::Error) -> Errno {
+    world::fail_machine(LoadError::denied("a file from memfd_create for each file in memory", &error));
+    EIO
+}
+
+impl Tmpfs {
+    pub(crate) fn of_node() -> Rc<Tmpfs> {
+        let create = || Rc::<Tmpfs>::default() as Rc<dyn Any>;
+        let tmpfs = world::with(|world| world.node(world.kernel.here()).tmpfs.get_or_insert_with(create).clone());
+        tmpfs.downcast().expect("only this module sets the field")
+    }
+
+    /// An empty file without a name.
+    pub(crate) fn create(&self, path: String, mode: u32, seals: i32) -> Result<Rc<MemoryFile>> {
+        Ok(Rc::new(MemoryFile {
+            contents: memory_file().map_err(blame_machine)?,
+            path,
+            inode: TMPFS_INODES + self.created.replace(self.created.get() + 1),
+            attributes: Cell::new(Attributes::new(S_IFREG | mode, world::with(wall_clock))),
+            seals: Cell::new(seals),
+            len: Cell::new(0),
+            links: Cell::new(0),
+        }))
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Result<Rc<MemoryFile>> {
+        self.names.borrow().get(name).cloned().ok_or(ENOENT)
+    }
+
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.names.borrow().keys().cloned().collect()
+    }
+
+    /// Gives a file a name that is not in use.
+    pub(crate) fn link(&self, name: &str, file: Rc<MemoryFile>) -> Result<()> {
+        require(self.get(name).is_err(), EEXIST)?;
+        file.links.update(|links| links + 1);
+        self.names.borrow_mut().insert(name.to_owned(), file);
+        Ok(())
+    }
+
+    /// Removes a name, and returns its file.
+    pub(crate) fn unlink(&self, name: &str) -> Result<Rc<MemoryFile>> {
+        let file = self.names.borrow_mut().remove(name).ok_or(ENOENT)?;
+        file.links.update(|links| links - 1);
+        Ok(file)
+    }
+}
+
+impl MemoryFile {
+    pub(crate) fn metadata(&self) -> Metadata {
+        let len = self.len.get();
+        Metadata { inode: self.inode, len, allocated: len, links: self.links.get(), attributes: self.attributes.get() }
+    }
+
+    /// Whether a seal forbids new writes and new writable mappings.
+    pub(crate) fn is_sealed_for_writing(&self) -> bool {
+        self.seals.get() & (F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) != 0
+    }
+
+    /// `F_ADD_SEALS`.
+    pub(crate) fn add_seals(&self, seals: i32) -> Result<()> {
+        require(
+            seals & !(F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) == 0,
+            EINVAL,
+        )?;
+        require(self.seals.get() & F_SEAL_SEAL == 0, EPERM)?;
+        self.seals.update(|known| known | seals);
+        Ok(())
+    }
+
+    /// Appends up to `limit` bytes.
+    pub(crate) fn read_at(&self, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+        let (start, len) = (into.len(), limit.min(self.len.get().saturating_sub(offset) as usize));
+        into.resize(start + len, 0);
+        self.contents.read_exact_at(&mut into[start..], offset).map_err(blame_machine)
+    }
+
+    pub(crate) fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
+        require(!self.is_sealed_for_writing(), EPERM)?;
+        if !bytes.is_empty() {
+            self.set_len(self.len.get().max(offset.saturating_add(bytes.len() as u64)))?;
+        }
+        self.contents.write_all_at(bytes, offset).map_err(blame_machine)
+    }
+
+    pub(crate) fn set_len(&self, len: u64) -> Result<()> {
+        require(len <= MAX_LEN, EFBIG)?;
+        if len != self.len.get() {
+            require(self.seals.get() & if len < self.len.get() { F_SEAL_SHRINK } else { F_SEAL_GROW } == 0, EPERM)?;
+            self.contents.set_len(len).map_err(blame_machine)?;
+            self.len.set(len);
+        }
+        let now = world::with(wall_clock);
+        self.attributes.update(|old| Attributes { mtime: now, ctime: now, ..old });
+        Ok(())
+    }
+}

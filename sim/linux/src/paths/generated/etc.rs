@@ -1,0 +1,41 @@
+//! The files of `/etc`. A program can be given others in their place, and can create further ones.
+
+use std::fmt::Write;
+
+use seedbed_core::api::node;
+use seedbed_core::world;
+
+use super::Generated;
+use crate::abi::USER;
+
+pub(super) const FILES: &[Generated] = &[
+    ("etc/group", |_| format!("root:x:0:\nuser:x:{USER}:\nnogroup:x:65534:\n")),
+    ("etc/host.conf", |_| "multi on\n".into()),
+    ("etc/hostname", |_| format!("{}\n", node::this().name())),
+    ("etc/hosts", |_| hosts()),
+    ("etc/machine-id", |_| format!("{:032x}\n", node::this().ipv6().to_bits())),
+    ("etc/nsswitch.conf", |_| {
+        ["passwd", "group", "hosts", "protocols", "services"].map(|database| format!("{database}: files\n")).concat()
+    }),
+    ("etc/passwd", |_| {
+        let user = format!("user:x:{USER}:{USER}::/home/user:/bin/sh");
+        format!("root:x:0:0:root:/root:/bin/sh\n{user}\nnobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n")
+    }),
+    ("etc/protocols", |_| "ip 0 IP\nicmp 1 ICMP\ntcp 6 TCP\nudp 17 UDP\nipv6 41 IPv6\n".into()),
+    ("etc/services", |_| {
+        let services =
+            [("echo", 7), ("daytime", 13), ("ftp", 21), ("ssh", 22), ("domain", 53), ("http", 80), ("https", 443)];
+        services.map(|(name, port)| format!("{name} {port}/tcp\n{name} {port}/udp\n")).concat()
+    }),
+];
+
+/// The name of a node stands for its IPv4 address only, so that a client reaches a server that has bound `0.0.0.0`.
+fn hosts() -> String {
+    let mut text = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n".to_owned();
+    world::with(|world| {
+        for node in &world.nodes {
+            _ = writeln!(text, "{} {}", node.id.ip(), node.name);
+        }
+    });
+    text
+}

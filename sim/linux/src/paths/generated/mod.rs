@@ -1,0 +1,148 @@
+//! The files that the simulator makes up. They describe the node, and are the same on every real machine.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `etc` | the users, the hosts and the other databases of the C library |
+//! | `machine` | what `/proc` and `/sys` say about the node |
+//! | `process` | `/proc/self` |
+
+mod etc;
+mod machine;
+mod process;
+
+use super::{Resolved, below, next_name};
+use crate::abi::errno::ENOENT;
+use crate::abi::{Fd, Result};
+use crate::fd::device::Device;
+use crate::fd::directory::Directory;
+use crate::fd::metadata;
+use crate::fd::regular::{Contents, ReadOnly};
+use crate::fd::tmpfs::Tmpfs;
+use crate::machine::declined::decline;
+use crate::monitor::assertions;
+use crate::process::Thread;
+
+pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
+
+const SHARED_MEMORY: &str = "dev/shm";
+
+/// A file with the function that writes its text.
+type Generated = (&'static str, fn(&Thread) -> String);
+
+const DEVICES: [(&str, Device); 6] = [
+    ("dev/null", Device::Null),
+    ("dev/zero", Device::Zero),
+    ("dev/full", Device::Full),
+    ("dev/random", Device::Random),
+    ("dev/urandom", Device::Urandom),
+    (assertions::PATH.split_at(1).1, Device::Assertions),
+];
+
+/// The links with their targets.
+const LINKS: [Generated; 7] = [
+    ("dev/fd", |_| "/proc/self/fd".into()),
+    ("dev/stdin", |_| "/proc/self/fd/0".into()),
+    ("dev/stdout", |_| "/proc/self/fd/1".into()),
+    ("dev/stderr", |_| "/proc/self/fd/2".into()),
+    ("proc/mounts", |_| "self/mounts".into()),
+    ("proc/self", |thread| thread.process.id.to_string()),
+    ("proc/thread-self", |thread| format!("{}/task/{}", thread.process.id, thread.id)),
+];
+
+/// What glibc and Rust's std look for at each start, and do without.
+const PROBED: [&str; 2] = ["sys/fs/cgroup", "dev/log"];
+
+/// Whether the kernel owns a path, so that nothing else exists there.
+pub(super) fn is_of_kernel(path: &str) -> bool {
+    ["dev", "proc", "sys"].iter().any(|top| below(path, top).is_some())
+}
+
+/// The paths that are the same for each process.
+fn fixed_paths() -> impl Iterator<Item = &'static str> {
+    let files = etc::FILES.iter().chain(machine::FILES).chain(&LINKS).map(|(path, _)| *path);
+    files.chain(DEVICES.iter().map(|(path, _)| *path)).chain([SHARED_MEMORY])
+}
+
+fn link_at(thread: &Thread, path: &str) -> Option<String> {
+    let fixed = LINKS.iter().find(|(link, _)| *link == path).map(|(_, target)| target(thread));
+    fixed.or_else(|| process::link_at(thread, path))
+}
+
+fn text_at(thread: &Thread, path: &str) -> Option<String> {
+    let fixed = etc::FILES.iter().chain(machine::FILES).find(|(file, _)| *file == path).map(|(_, text)| text(thread));
+    fixed.or_else(|| process::text_at(thread, path))
+}
+
+pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
+    if !is_of_kernel(path) && !path.starts_with("etc/") {
+        return None;
+    }
+    let directory = |mode| Directory::over_disk(path.to_owned(), metadata::at_path(path, libc::S_IFDIR | mode, 0, 0));
+    Some(Ok(if let Some(text) = text_at(thread, path) {
+        Resolved::File(ReadOnly::generated(path, text))
+    } else if !is_of_kernel(path) {
+        return None;
+    } else if let Some((_, device)) = DEVICES.iter().find(|(device, _)| *device == path) {
+        Resolved::Device(*device)
+    } else if let Some(target) = link_at(thread, path) {
+        Resolved::Link { path: path.to_owned(), target }
+    } else if let Some(name) = below(path, SHARED_MEMORY).filter(|name| !name.contains('/')) {
+        if name.is_empty() { Resolved::Directory(directory(0o1777)) } else { Resolved::SharedMemory(name.to_owned()) }
+    } else if !names(thread, path).is_empty() {
+        Resolved::Directory(directory(0o555))
+    } else {
+        return Some(Err(missing(thread, path)));
+    }))
+}
+
+/// The error for a path of the kernel that the simulator lacks.
+fn missing(thread: &Thread, path: &str) -> seedbed_core::base::Errno {
+    let own = below(path, &format!("proc/{}", thread.process.id));
+    let is_expected = PROBED.iter().chain([&SHARED_MEMORY]).any(|probed| below(path, probed).is_some());
+    match own {
+        _ if is_expected || descriptor_in(path).is_some() => ENOENT,
+        Some(rest) => decline(format_args!("/proc/self/{rest}"), ENOENT),
+        None => decline(format_args!("/{path}"), ENOENT),
+    }
+}
+
+pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
+    if directory == SHARED_MEMORY {
+        return Tmpfs::of_node().names();
+    }
+    let fixed = fixed_paths().filter_map(|path| next_name(path, directory)).map(str::to_owned);
+    fixed.chain(process::names(thread, directory)).collect()
+}
+
+/// The absolute path that results from following the first link in a path, if it has one. A link in the last
+/// component that leads to an open file or to the executable is never expanded, since those may have no path.
+pub(super) fn expand_link(thread: &Thread, path: &str, follows_last: bool) -> Option<String> {
+    if !is_of_kernel(path) {
+        return None;
+    }
+    let is_magic = descriptor_in(path).is_some() || path.ends_with("/exe");
+    let mut ends = path.match_indices('/').map(|(end, _)| end).chain((follows_last && !is_magic).then_some(path.len()));
+    ends.find_map(|end| {
+        let (link, rest) = path.split_at(end);
+        let target = link_at(thread, link)?;
+        let parent = if target.starts_with('/') { "" } else { link.rsplit_once('/')?.0 };
+        Some(format!("/{parent}/{target}{rest}"))
+    })
+}
+
+/// The descriptor in `proc/PID/fd/N`.
+pub(super) fn descriptor_in(path: &str) -> Option<Fd> {
+    let (directory, number) = path.strip_prefix("proc/")?.rsplit_once('/')?;
+    directory.ends_with("/fd").then(|| number.parse().ok().filter(|number| *number >= 0).map(Fd))?
+}
+
+/// Writes the text of an open file of `/proc` again, since its reader has gone back to the beginning.
+pub(crate) fn refresh(thread: &Thread, file: &ReadOnly) {
+    if let Contents::Generated(bytes) = &file.contents
+        && file.path.starts_with("proc/")
+        && let Some(Ok(Resolved::File(ReadOnly { contents: Contents::Generated(new), .. }))) =
+            super::over_disk(thread, &file.path)
+    {
+        bytes.swap(&new);
+    }
+}

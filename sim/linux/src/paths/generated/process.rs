@@ -1,0 +1,200 @@
+//! `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). A process sees only its own.
+
+use std::fmt::Write;
+use std::path::Path;
+use std::rc::Rc;
+
+use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
+use platform::loader::{Area, Backing, PAGE};
+use seedbed_core::devices::disk::FileSystem;
+use seedbed_core::world;
+
+use super::{Generated, machine};
+use crate::abi::signal::{SIGNALS, set_of};
+use crate::abi::time::ticks;
+use crate::abi::{Fd, INIT, RESIDENT, USER};
+use crate::fd::Object;
+use crate::fd::device::Device;
+use crate::fd::stream::StreamKind;
+use crate::machine::files::to_text;
+use crate::paths::linker::PRELOADED;
+use crate::paths::{below, mounts};
+use crate::process::Thread;
+use crate::time::{UPTIME, cpu_time};
+
+const FILES: &[Generated] = &[
+    ("cgroup", |_| "0::/\n".into()),
+    ("cmdline", |thread| mounts::command_line(&thread.process.program).join("\0") + "\0"),
+    ("comm", |thread| format!("{}\n", thread.command_name())),
+    ("environ", |thread| thread.process.program.env.iter().map(|variable| format!("{variable}\0")).collect()),
+    ("limits", limits),
+    ("maps", maps),
+    ("mountinfo", |_| {
+        let line = |(id, (path, kind))| format!("{id} 1 0:{id} / {path} rw,noatime - {kind} {kind} rw\n");
+        (1..).zip(file_systems()).map(line).collect()
+    }),
+    ("mounts", |_| file_systems().map(|(path, kind)| format!("{kind} {path} {kind} rw,noatime 0 0\n")).concat()),
+    ("stat", stat),
+    ("statm", |thread| format!("{} {} 0 0 0 0 0\n", size(thread) / PAGE, RESIDENT / PAGE)),
+    ("status", status),
+];
+
+const OTHER_NAMES: [&str; 5] = ["cwd", "exe", "fd", "root", "task"];
+
+/// The thread whose directory has a path, and the rest of the path. The process's own directory is that of its first
+/// thread.
+fn split<'a>(thread: &Thread, path: &'a str) -> Option<(Rc<Thread>, &'a str)> {
+    let rest = below(path, &format!("proc/{}", thread.process.id))?;
+    match rest.strip_prefix("task/").map(|rest| rest.split_once('/').unwrap_or((rest, ""))) {
+        Some((id, rest)) => Some((thread.process.thread(id.parse().ok()?).ok()?, rest)),
+        None => Some((thread.process.threads().into_iter().next()?, rest)),
+    }
+}
+
+pub(super) fn text_at(thread: &Thread, path: &str) -> Option<String> {
+    let (subject, rest) = split(thread, path)?;
+    FILES.iter().find(|(name, _)| *name == rest).map(|(_, text)| text(&subject))
+}
+
+pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {
+    match split(thread, path)?.1 {
+        "cwd" => Some(format!("/{}", thread.process.fs.directory.borrow().path().ok()?)),
+        "exe" => Some(format!("/{}", mounts::executable_path(&thread.process.program))),
+        "root" => Some("/".to_owned()),
+        rest => describe_descriptor(thread, Fd(rest.strip_prefix("fd/")?.parse().ok()?)),
+    }
+}
+
+pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
+    let process = &thread.process;
+    match split(thread, directory).map(|(_, rest)| rest) {
+        None if directory == "proc" => vec![process.id.to_string()],
+        Some("") => FILES.iter().map(|(name, _)| name).chain(&OTHER_NAMES).map(|name| (*name).to_owned()).collect(),
+        Some("fd") => process.descriptors.borrow().files().map(|(Fd(number), _)| number.to_string()).collect(),
+        Some("task") => process.threads().iter().map(|thread| thread.id.to_string()).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The target of a link in `/proc/self/fd`.
+fn describe_descriptor(thread: &Thread, fd: Fd) -> Option<String> {
+    let file = thread.file(fd).ok()?;
+    Some(match &file.object {
+        Object::Regular(regular) => format!("/{}", regular.file.current_path()),
+        Object::Memory(memory) => memory.path.clone(),
+        Object::ReadOnly(read_only) => format!("/{}", read_only.path),
+        Object::Directory(directory) => format!("/{}", directory.path().ok()?),
+        Object::Socket(_) => format!("socket:[{}]", file.anonymous_inode() + 1),
+        Object::Stream(stream) => match stream.kind() {
+            StreamKind::Pipe => format!("pipe:[{}]", file.anonymous_inode() + 1),
+            StreamKind::Terminal => "/dev/pts/0".to_owned(),
+            StreamKind::Anonymous(name) => format!("anon_inode:{name}"),
+            StreamKind::Device(..) => {
+                format!("/{}", super::DEVICES.iter().find(|(_, it)| Some(it) == file.downcast::<Device>())?.0)
+            }
+        },
+    })
+}
+
+/// Each mount point with the type of its file system.
+fn file_systems() -> [(&'static str, &'static str); 5] {
+    let root = match world::with(|world| world.disk().file_system()) {
+        FileSystem::Posix => "seedbed",
+        FileSystem::Ext4 => "ext4",
+        FileSystem::Xfs => "xfs",
+        FileSystem::Btrfs => "btrfs",
+    };
+    [("/", root), ("/proc", "proc"), ("/sys", "sysfs"), ("/sys/fs/cgroup", "cgroup2"), ("/dev/shm", "tmpfs")]
+}
+
+/// The bytes of all mappings.
+fn size(thread: &Thread) -> usize {
+    thread.process.memory.space().map_or(0, |space| space.areas().map(|(range, _)| range.len()).sum())
+}
+
+fn maps(thread: &Thread) -> String {
+    let (program, mut text) = (&thread.process.program, String::new());
+    let Some(space) = thread.process.memory.space() else { return text };
+    for (range, Area { protection, is_shared, backing }) in space.areas() {
+        // The clean pages of a shared mapping are read-only only on the machine.
+        let protection = thread.process.memory.mappings.at(range.start).map_or(*protection, |it| it.protection);
+        let rights = [(PROT_READ, 'r'), (PROT_WRITE, 'w'), (PROT_EXEC, 'x')];
+        let rights =
+            String::from_iter(rights.map(|(right, letter)| if protection & right == 0 { '-' } else { letter }));
+        let (offset, name) = match backing {
+            Backing::Stack => (0, "[stack]".to_owned()),
+            Backing::Anonymous if range.start == space.heap().start => (0, "[heap]".to_owned()),
+            Backing::Anonymous | Backing::Reserved => (0, String::new()),
+            Backing::File { name, origin } => {
+                let name = match program.root.original(Path::new(&**name)) {
+                    path if path == program.path => format!("/{}", mounts::executable_path(program)),
+                    _ if name.is_empty() => PRELOADED.to_owned(),
+                    _ if thread.process.memory.mappings.at(range.start).is_some() => name.to_string(),
+                    path => mounts::path_of_mapped(program, &path),
+                };
+                (range.start.wrapping_sub(*origin), name)
+            }
+        };
+        let sharing = if *is_shared { 's' } else { 'p' };
+        _ = writeln!(text, "{:x}-{:x} {rights}{sharing} {offset:08x} 00:00 0 {name}", range.start, range.end);
+    }
+    text
+}
+
+fn limits(thread: &Thread) -> String {
+    let names = "cpu time,file size,data size,stack size,core file size,resident set,processes,open files,\
+                 locked memory,address space,file locks,pending signals,msgqueue size,nice priority,\
+                 realtime priority,realtime timeout";
+    let show = |limit: u64| if limit == libc::RLIM_INFINITY { "unlimited".to_owned() } else { limit.to_string() };
+    let mut text = format!("{:<26}{:<21}{:<21}Units\n", "Limit", "Soft Limit", "Hard Limit");
+    for (name, limit) in names.split(',').zip((0..).map_while(|resource| thread.process.limits.get(resource).ok())) {
+        _ = writeln!(text, "Max {name:<22}{:<21}{:<21}", show(limit.soft), show(limit.hard));
+    }
+    text
+}
+
+/// The numbers are those of the fields in proc_pid_stat(5).
+fn stat(thread: &Thread) -> String {
+    let (process, mut fields) = (&thread.process, [0; 53]);
+    let steps = if thread.id == process.id { &process.clocks.steps } else { &thread.cpu.steps };
+    let nice = i64::from(thread.scheduling.get().nice);
+    [fields[4], fields[5], fields[6], fields[8]] = [INIT, process.id, process.id, -1].map(i64::from);
+    fields[14] = ticks(cpu_time(steps.get())) as i64;
+    [fields[18], fields[19], fields[20]] = [20 + nice, nice, process.thread_count() as i64];
+    fields[22] = ticks(std::time::Duration::from_nanos(UPTIME)) as i64;
+    [fields[23], fields[24]] = [size(thread) as i64, (RESIDENT / PAGE) as i64];
+    let stack =
+        process.memory.space().and_then(|space| Some(space.areas().find(|it| it.1.backing == Backing::Stack)?.0.end));
+    fields[28] = stack.map_or(0, |top| top - PAGE) as i64;
+    let fields: String = fields[4..].iter().map(|field| format!(" {field}")).collect();
+    format!("{} ({}) R{fields}\n", thread.id, thread.command_name())
+}
+
+fn status(thread: &Thread) -> String {
+    let process = &thread.process;
+    let signals = |is_member: &dyn Fn(i32) -> bool| SIGNALS.filter(|it| is_member(*it)).map(set_of).sum::<u64>();
+    let (ids, size) = (format!("{USER}\t").repeat(4), format!("{:>8} kB", size(thread) >> 10));
+    let resident = format!("{:>8} kB", RESIDENT >> 10);
+    let fields = [
+        ("Name", thread.command_name()),
+        ("Umask", format!("{:04o}", process.fs.umask.get())),
+        ("State", "R (running)".to_owned()),
+        ("Tgid", process.id.to_string()),
+        ("Pid", thread.id.to_string()),
+        ("PPid", INIT.to_string()),
+        ("TracerPid", "0".to_owned()),
+        ("Uid", ids.clone()),
+        ("Gid", ids),
+        ("VmPeak", size.clone()),
+        ("VmSize", size),
+        ("VmHWM", resident.clone()),
+        ("VmRSS", resident),
+        ("Threads", process.thread_count().to_string()),
+        ("SigBlk", format!("{:016x}", thread.blocked())),
+        ("SigIgn", format!("{:016x}", signals(&|signal| process.signals.action(signal).handler == libc::SIG_IGN))),
+        ("SigCgt", format!("{:016x}", signals(&|signal| process.signals.is_handled(signal)))),
+        ("CapEff", format!("{:016x}", 0)),
+        ("Cpus_allowed_list", machine::cpu_list(thread)),
+    ];
+    fields.map(|(name, value)| format!("{name}:\t{}\n", value.trim_end())).concat()
+}

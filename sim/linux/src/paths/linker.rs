@@ -1,0 +1,57 @@
+//! What the dynamic linker sees. It loads a library from the node if the node has one, and otherwise from the machine.
+//!
+//! Nothing else sees the machine, so no path of a library hides one of the disk.
+
+use seedbed_core::devices::disk::{Entry, Follow};
+
+use super::generated::OWN_EXECUTABLE;
+use super::{Resolved, mounts, normalize, start_of, walk_disk};
+use crate::abi::errno::ENOENT;
+use crate::abi::{Fd, Result};
+use crate::fd::directory::Directory;
+use crate::fd::metadata;
+use crate::fd::regular::ReadOnly;
+use crate::machine::files::{self, to_path, to_text};
+use crate::monitor::assertions;
+use crate::process::Thread;
+
+/// Where the dynamic linker finds the preloaded library.
+pub(super) const PRELOADED: &str = "/seedbed/preload.so";
+
+const PRELOAD_LIST: &str = "/etc/ld.so.preload";
+
+pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
+    let preloaded = || files::preloaded_library().ok_or(ENOENT);
+    match path {
+        PRELOAD_LIST => return preloaded().map(|_| Resolved::File(ReadOnly::generated(&path[1..], PRELOADED))),
+        PRELOADED => return Ok(Resolved::File(ReadOnly::library(path, preloaded()?)?)),
+        // With the machine's copy, no assertion would reach the simulator.
+        assertions::LIBRARY => return Err(ENOENT),
+        // It looks for libraries beside the executable.
+        OWN_EXECUTABLE if follow != Follow::Always => {
+            return Ok(Resolved::Link { path: path.to_owned(), target: to_text(&thread.process.program.path) });
+        }
+        _ => {}
+    }
+    let (dir, from_dir) = start_of(thread, at, path)?;
+    let mut mounted = None;
+    if let Ok(dentry) = walk_disk(dir, &from_dir, follow) {
+        if let Ok(Entry::File(_)) = dentry.found() {
+            return Ok(Resolved::Disk(dentry));
+        }
+        mounted = mounts::real_path(thread, &normalize(&dentry.path));
+    }
+    let real = mounted.or_else(|| path.starts_with('/').then(|| to_path(path)));
+    match real.map(|real| files::open(thread.process.root(), &real)) {
+        Some(Ok(Some(file))) => Ok(Resolved::File(ReadOnly::library(path, file)?)),
+        Some(Ok(None)) => Ok(directory(path)),
+        // The linker skips a directory of its search path that it has once missed.
+        _ if walk_disk(dir, &from_dir, follow).is_ok_and(|dentry| dentry.directory().is_ok()) => Ok(directory(path)),
+        Some(Err(error)) => Err(error.into()),
+        None => Err(ENOENT),
+    }
+}
+
+fn directory(path: &str) -> Resolved {
+    Resolved::Directory(Directory::over_disk(normalize(path), metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0)))
+}

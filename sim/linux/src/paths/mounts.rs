@@ -1,0 +1,97 @@
+//! The read-only files and folders that a program was given, and its own executable.
+
+use std::path::{Path, PathBuf};
+
+use super::{Resolved, below, next_name, normalize};
+use crate::abi::Result;
+use crate::fd::directory::Directory;
+use crate::fd::metadata;
+use crate::fd::regular::ReadOnly;
+use crate::machine::files::{self, Found, to_path, to_text};
+use crate::process::{Spawn, Thread};
+
+/// The path on the machine, if a normalized path is in a mounted folder. A later mount hides an earlier one.
+pub(super) fn real_path(thread: &Thread, path: &str) -> Option<PathBuf> {
+    thread.process.program.mounts.iter().rev().find_map(|(folder, at)| {
+        let rest = to_path(below(path, &normalize(at))?);
+        Some(folder.iter().chain(&rest).collect())
+    })
+}
+
+/// Where the executable is if no mounted folder has it.
+fn default_path(program: &Spawn) -> String {
+    format!("bin/{}", program.name)
+}
+
+/// The normalized path of a file of the machine, if a mounted folder or an overlay has it.
+fn mounted_path(program: &Spawn, real: &Path) -> Option<String> {
+    let in_mount = |(folder, at): &(PathBuf, String)| Some(Path::new(at).join(real.strip_prefix(folder).ok()?));
+    let in_overlay = || program.overlays.iter().any(|it| real.starts_with(it)).then(|| real.to_owned());
+    program.mounts.iter().rev().find_map(in_mount).or_else(in_overlay).map(|path| normalize(&to_text(&path)))
+}
+
+/// The path at which a program sees its executable. Interpreters find their libraries from it.
+pub(super) fn executable_path(program: &Spawn) -> String {
+    mounted_path(program, &program.path).unwrap_or_else(|| default_path(program))
+}
+
+/// The path that a program sees for a file of the machine that it has mapped. A library outside of the mounts seems to
+/// be in `/lib`, so that a run does not depend on where it is.
+pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
+    let relative = real.strip_prefix(&program.root.directory).ok().filter(|_| program.root.folder.is_none());
+    let below_root = real.strip_prefix("/").ok().filter(|_| program.root.folder.is_some());
+    let mounted = [Some(real), relative, below_root].into_iter().flatten().find_map(|real| mounted_path(program, real));
+    let in_lib = || format!("lib/{}", to_text(real.file_name().unwrap_or_default().as_ref()));
+    format!("/{}", mounted.unwrap_or_else(in_lib))
+}
+
+/// The arguments of a program. The first is the path of a mounted executable, and the name of any other.
+pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
+    let first = mounted_path(program, &program.path).map_or_else(|| program.name.clone(), |path| format!("/{path}"));
+    [first].into_iter().chain(program.args.iter().cloned()).collect()
+}
+
+/// The executable. Unless it is mounted it has no date, which would change with each build.
+pub(super) fn executable(thread: &Thread) -> Result<Resolved> {
+    let (program, path) = (&thread.process.program, executable_path(&thread.process.program));
+    if let Some(real) = real_path(thread, &path) {
+        return of_machine(thread, &real, &path);
+    }
+    let file = files::open(thread.process.root(), &program.path)?.expect("the executable was loaded");
+    Ok(Resolved::File(ReadOnly::mounted(&path, file, 0)))
+}
+
+fn of_machine(thread: &Thread, real: &Path, path: &str) -> Result<Resolved> {
+    let Found { file, modified } = files::open_with_time(thread.process.root(), real)?;
+    let directory =
+        || Directory::over_disk(path.to_owned(), metadata::at_path(path, libc::S_IFDIR | 0o555, 0, modified));
+    Ok(file.map_or_else(
+        || Resolved::Directory(directory()),
+        |file| Resolved::File(ReadOnly::mounted(path, file, modified)),
+    ))
+}
+
+pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
+    let program = &thread.process.program;
+    if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
+        return Some(Ok(Resolved::File(ReadOnly::generated(path, text.clone()))));
+    }
+    if let Some(real) = real_path(thread, path) {
+        return Some(of_machine(thread, &real, path));
+    }
+    (path.strip_prefix("bin/") == Some(&program.name)).then(|| executable(thread))
+}
+
+/// The normalized paths of everything that the program was given.
+pub(super) fn paths(program: &Spawn) -> impl Iterator<Item = String> {
+    let given = program.mounts.iter().map(|(_, at)| at).chain(program.files.iter().map(|(at, _)| at));
+    given.map(|at| normalize(at)).chain([default_path(program)])
+}
+
+/// The entries of a mounted directory, and those of any directory that lead to something that the program was given.
+pub(super) fn names(thread: &Thread, directory: &str) -> Result<Vec<String>> {
+    let listed = real_path(thread, directory).map(|real| files::list(thread.process.root(), &real));
+    let mut names = listed.transpose()?.unwrap_or_default();
+    names.extend(paths(&thread.process.program).filter_map(|path| next_name(&path, directory).map(str::to_owned)));
+    Ok(names)
+}

@@ -1,0 +1,197 @@
+//! Signals: their actions, the masks of threads, and who gets a signal.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `pending` | the queue of a thread or a process |
+//! | `delivery` | the entry into a handler and the return from it; interrupted calls |
+//! | `signalfd` | signalfd(2) |
+//! | `timers` | the timers that send signals |
+
+mod delivery;
+mod pending;
+pub(crate) mod signalfd;
+pub(crate) mod timers;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+pub(crate) use delivery::FatalSignal;
+use delivery::{HandledFault, Restart};
+use libc::{SIG_DFL, SIG_IGN};
+use pending::Pending;
+use platform::loader::SignalStack;
+use seedbed_core::base::wait_queue::{IN, WaitQueue};
+
+use super::{Process, Thread};
+use crate::abi::signal::{Action, SIGNALS, SigInfo, SignalSet, UNBLOCKABLE, set_of};
+use crate::fd::stream::announce;
+
+/// The signals that are ignored by default. A daemon has no terminal, so those of job control are among them.
+const HARMLESS: [i32; 7] =
+    [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
+
+#[derive(Default)]
+pub(crate) struct OfProcess {
+    /// The signals whose action was set.
+    actions: RefCell<BTreeMap<i32, Action>>,
+    pending: Pending,
+    /// Announces each signal for the process or one of its threads, also if it is blocked.
+    pub arrivals: Rc<WaitQueue>,
+}
+
+#[derive(Default)]
+pub(crate) struct OfThread {
+    blocked: Cell<SignalSet>,
+    pending: Pending,
+    /// Whether it is meant to take the signals of the process. This is Linux's `TIF_SIGPENDING`.
+    is_chosen: Cell<bool>,
+    /// The mask to restore after a call that has one of its own.
+    saved: Cell<Option<SignalSet>>,
+    /// Set if a signal has interrupted the last call, which has no result yet.
+    restart: Cell<Option<Restart>>,
+    /// Its size is 0 while there is none.
+    alternate_stack: Cell<SignalStack>,
+    /// The last fault that a handler was given.
+    fault: RefCell<Option<HandledFault>>,
+}
+
+impl OfProcess {
+    pub(crate) fn action(&self, signal: i32) -> Action {
+        self.actions.borrow().get(&signal).copied().unwrap_or(Action::DEFAULT)
+    }
+
+    pub(crate) fn is_handled(&self, signal: i32) -> bool {
+        ![SIG_DFL, SIG_IGN].contains(&self.action(signal).handler)
+    }
+
+    pub(crate) fn is_ignored(&self, signal: i32) -> bool {
+        let handler = self.action(signal).handler;
+        handler == SIG_IGN || handler == SIG_DFL && HARMLESS.contains(&signal)
+    }
+}
+
+impl Process {
+    /// Sets the action of a signal. One that is ignored from now on is no longer pending.
+    pub(crate) fn set_action(&self, signal: i32, action: Action) {
+        if self.signals.is_ignored(signal) {
+            self.timers.resume(signal);
+        }
+        self.signals.actions.borrow_mut().insert(signal, Action { mask: action.mask & !UNBLOCKABLE, ..action });
+        if self.signals.is_ignored(signal) {
+            self.signals.pending.discard(signal);
+            self.threads().iter().for_each(|thread| thread.signals.pending.discard(signal));
+        }
+    }
+
+    /// Sends a signal to the process.
+    pub(crate) fn send(&self, info: SigInfo) {
+        let is_blocked = self.threads().first().is_some_and(|first| first.blocks(info.signal));
+        if is_blocked || !self.signals.is_ignored(info.signal) {
+            self.signals.pending.add(info);
+            self.choose_receivers();
+            announce(&self.signals.arrivals, IN);
+        }
+    }
+
+    /// Wakes threads for the pending signals of the process. As on Linux, each goes to the oldest thread that does not
+    /// block it.
+    pub(super) fn choose_receivers(&self) {
+        let mut left = self.signals.pending.set();
+        if left == 0 {
+            return;
+        }
+        for thread in self.threads() {
+            if left & !thread.blocked() != 0 {
+                left &= thread.blocked();
+                thread.signals.is_chosen.set(true);
+                thread.task.wake();
+            }
+        }
+    }
+
+    /// The number of signals that are queued for it and its threads.
+    pub(crate) fn queued_signals(&self) -> usize {
+        self.signals.pending.len() + self.threads().iter().map(|thread| thread.signals.pending.len()).sum::<usize>()
+    }
+}
+
+impl Thread {
+    /// Sends a signal to this thread.
+    pub(crate) fn send(&self, info: SigInfo) {
+        if self.blocks(info.signal) || !self.process.signals.is_ignored(info.signal) {
+            self.signals.pending.add(info);
+            if !self.blocks(info.signal) {
+                self.task.wake();
+            }
+            announce(&self.process.signals.arrivals, IN);
+        }
+    }
+
+    /// Sends a signal that the thread's own call has caused, such as `SIGPIPE`.
+    pub(crate) fn raise(&self, signal: i32) {
+        self.send(SigInfo::from_process(signal, libc::SI_USER, self.process.id));
+    }
+
+    #[inline]
+    pub(crate) fn blocked(&self) -> SignalSet {
+        self.signals.blocked.get()
+    }
+
+    fn blocks(&self, signal: i32) -> bool {
+        self.blocked() & set_of(signal) != 0
+    }
+
+    /// Replaces the mask. The thread takes what that unblocks, and others take what it no longer can.
+    pub(crate) fn set_blocked(&self, mask: SignalSet) {
+        let before = self.signals.blocked.replace(mask & !UNBLOCKABLE);
+        let shared = self.process.signals.pending.set();
+        self.signals.is_chosen.set(shared & !self.blocked() != 0);
+        if shared & self.blocked() & !before != 0 {
+            self.process.choose_receivers();
+        }
+    }
+
+    /// Replaces the mask until the call has returned, and the handler that interrupts it has been entered.
+    pub(crate) fn block_during_call(&self, mask: SignalSet) {
+        self.signals.saved.set(Some(self.blocked()));
+        self.set_blocked(mask);
+        self.is_interrupted();
+    }
+
+    /// Whether a signal ends the wait of this thread. Ignored ones that were queued while they were blocked do not,
+    /// and are dropped if there is no other.
+    #[inline]
+    pub(crate) fn is_interrupted(&self) -> bool {
+        let mut deliverable = SIGNALS.filter(|signal| self.deliverable() & set_of(*signal) != 0);
+        if self.has_signal() && deliverable.all(|signal| self.process.signals.is_ignored(signal)) {
+            while self.take_signal(self.deliverable()).is_some() {}
+        }
+        self.has_signal()
+    }
+
+    /// The signals that are pending for the thread or for its process.
+    pub(crate) fn pending_signals(&self) -> SignalSet {
+        self.signals.pending.set() | self.process.signals.pending.set()
+    }
+
+    #[inline]
+    fn deliverable(&self) -> SignalSet {
+        let shared = if self.signals.is_chosen.get() { self.process.signals.pending.set() } else { 0 };
+        (self.signals.pending.set() | shared) & !self.blocked()
+    }
+
+    /// Whether a signal waits for its delivery to this thread.
+    #[inline]
+    pub(crate) fn has_signal(&self) -> bool {
+        self.deliverable() != 0
+    }
+
+    /// Takes a pending signal of a set. Those of the thread come before those of the process.
+    pub(crate) fn take_signal(&self, among: SignalSet) -> Option<SigInfo> {
+        let mut info = self.signals.pending.take(among).or_else(|| self.process.signals.pending.take(among));
+        self.signals.is_chosen.update(|is_chosen| is_chosen && self.process.signals.pending.set() != 0);
+        info.iter_mut().for_each(|info| self.process.timers.note_taken(info));
+        info
+    }
+}

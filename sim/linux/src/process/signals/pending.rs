@@ -1,0 +1,58 @@
+//! The signals that are pending for a thread or for a process.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+
+use libc::SI_TIMER;
+
+use crate::abi::signal::{SIGRTMIN, SigInfo, SignalSet, set_of};
+
+#[derive(Default)]
+pub(super) struct Pending {
+    /// The signals of the queue.
+    set: Cell<SignalSet>,
+    /// Oldest first.
+    queue: RefCell<VecDeque<SigInfo>>,
+}
+
+impl Pending {
+    #[inline]
+    pub(super) fn set(&self) -> SignalSet {
+        self.set.get()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.queue.borrow().len()
+    }
+
+    /// Queues a signal. A standard signal is pending only once, and so is that of each timer.
+    pub(super) fn add(&self, info: SigInfo) {
+        let mut queue = self.queue.borrow_mut();
+        let is_same_timer = |queued: &SigInfo| queued.code == SI_TIMER && queued.source[0] == info.source[0];
+        let is_pending = match info.code {
+            SI_TIMER => queue.iter().any(is_same_timer),
+            _ => info.signal < SIGRTMIN && self.set() & set_of(info.signal) != 0,
+        };
+        if !is_pending {
+            queue.push_back(info);
+            self.set.update(|set| set | set_of(info.signal));
+        }
+    }
+
+    /// Takes the oldest instance of the lowest signal of a set.
+    pub(super) fn take(&self, among: SignalSet) -> Option<SigInfo> {
+        let signal = 1 + std::num::NonZero::new(self.set() & among)?.trailing_zeros() as i32;
+        let mut queue = self.queue.borrow_mut();
+        let index = queue.iter().position(|queued| queued.signal == signal).expect("the set follows the queue");
+        let info = queue.remove(index);
+        if queue.iter().all(|queued| queued.signal != signal) {
+            self.set.update(|set| set & !set_of(signal));
+        }
+        info
+    }
+
+    pub(super) fn discard(&self, signal: i32) {
+        self.queue.borrow_mut().retain(|queued| queued.signal != signal);
+        self.set.update(|set| set & !set_of(signal));
+    }
+}

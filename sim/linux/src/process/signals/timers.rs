@@ -1,0 +1,133 @@
+//! The timers that send signals: those of setitimer(2) and of timer_create(2).
+//!
+//! As on Linux, a periodic timer is armed again only when its signal is taken. So one whose signal is blocked or
+//! ignored costs nothing.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use libc::{ITIMER_PROF, ITIMER_REAL, ITIMER_VIRTUAL};
+
+use crate::abi::errno::{EAGAIN, EINVAL};
+use crate::abi::signal::{SigEvent, SigInfo};
+use crate::abi::{Result, require};
+use crate::process::Process;
+use crate::time::{Clock, Timer};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TimerId {
+    /// One of the `ITIMER_` constants.
+    Interval(i32),
+    Posix(i32),
+}
+
+pub(crate) struct SignalTimer {
+    pub timer: Timer,
+    pub clock: Clock,
+    signal: i32,
+    /// The expirations that came while its last signal was pending.
+    pub overrun: Cell<u32>,
+}
+
+/// The timers of a process.
+#[derive(Default)]
+pub(crate) struct Timers {
+    all: RefCell<BTreeMap<TimerId, Rc<SignalTimer>>>,
+    created: Cell<i32>,
+}
+
+impl Timers {
+    fn add(&self, id: TimerId, clock: Clock, signal: i32, timer: Timer) -> Rc<SignalTimer> {
+        let timer = Rc::new(SignalTimer { timer, clock, signal, overrun: Cell::new(0) });
+        self.all.borrow_mut().insert(id, timer.clone());
+        timer
+    }
+
+    pub(crate) fn posix(&self, id: i32) -> Result<Rc<SignalTimer>> {
+        self.all.borrow().get(&TimerId::Posix(id)).cloned().ok_or(EINVAL)
+    }
+
+    pub(crate) fn delete(&self, id: i32) -> Result<()> {
+        self.all.borrow_mut().remove(&TimerId::Posix(id)).map(drop).ok_or(EINVAL)
+    }
+
+    pub(crate) fn delete_all(&self) {
+        self.all.take();
+    }
+
+    /// Whether one of them will expire even if no thread runs.
+    pub(crate) fn any_is_running(&self) -> bool {
+        self.all.borrow().values().any(|timer| timer.timer.is_running())
+    }
+
+    /// Arms the timer of a signal that has been taken, and completes the signal with the timer's overrun.
+    pub(super) fn note_taken(&self, info: &mut SigInfo) {
+        let id = match (info.code, info.signal) {
+            (libc::SI_TIMER, _) => TimerId::Posix(info.source[0] as i32),
+            (_, libc::SIGALRM) => TimerId::Interval(ITIMER_REAL),
+            (_, libc::SIGVTALRM) => TimerId::Interval(ITIMER_VIRTUAL),
+            (_, libc::SIGPROF) => TimerId::Interval(ITIMER_PROF),
+            _ => return,
+        };
+        let all = self.all.borrow();
+        let Some(timer) = all.get(&id).filter(|timer| timer.timer.has_fired()) else { return };
+        timer.overrun.set(timer.timer.expirations.take().saturating_sub(1).min(i32::MAX as u64) as u32);
+        if info.code == libc::SI_TIMER {
+            info.source[1] = timer.overrun.get();
+        }
+    }
+
+    /// Arms the timers of a signal that has been ignored until now.
+    pub(super) fn resume(&self, signal: i32) {
+        for timer in self.all.borrow().values().filter(|timer| timer.signal == signal && timer.timer.has_fired()) {
+            timer.timer.expirations.take();
+        }
+    }
+}
+
+impl Process {
+    /// The timer of setitimer(2) with this number. Processes use no system time, so two of them have the same clock.
+    pub(crate) fn interval_timer(self: &Rc<Self>, which: i32) -> Result<Rc<SignalTimer>> {
+        if let Some(known) = self.timers.all.borrow().get(&TimerId::Interval(which)) {
+            return Ok(known.clone());
+        }
+        let (clock, signal) = match which {
+            ITIMER_REAL => (Clock::Monotonic, libc::SIGALRM),
+            ITIMER_VIRTUAL => (Clock::Cpu(self.clocks.steps.clone()), libc::SIGVTALRM),
+            ITIMER_PROF => (Clock::Cpu(self.clocks.steps.clone()), libc::SIGPROF),
+            _ => return Err(EINVAL),
+        };
+        let process = Rc::downgrade(self);
+        let timer = Timer::new(move || {
+            process.upgrade().inspect(|process| process.send(SigInfo::from_kernel(signal)));
+        });
+        Ok(self.timers.add(TimerId::Interval(which), clock, signal, timer))
+    }
+
+    /// timer_create(2). Without an event the timer sends `SIGALRM` with its id. Returns that id.
+    pub(crate) fn create_timer(self: &Rc<Self>, clock: Clock, event: Option<SigEvent>) -> Result<i32> {
+        require((self.timers.all.borrow().len() as u64) < self.limits.soft(libc::RLIMIT_SIGPENDING), EAGAIN)?;
+        let (id, process) = (self.timers.created.replace(self.timers.created.get() + 1), Rc::downgrade(self));
+        let (signal, notify) = (libc::SIGALRM, libc::SIGEV_SIGNAL);
+        let event = event.unwrap_or(SigEvent { value: id as u64, signal, notify, thread: 0, padding: [0; _] });
+        let timer = Timer::new(move || {
+            let Some(process) = process.upgrade().filter(|_| event.notify != libc::SIGEV_NONE) else { return };
+            let info = SigInfo::from_timer(&event, id);
+            match event.notify {
+                libc::SIGEV_THREAD_ID => _ = process.thread(event.thread).map(|thread| thread.send(info)),
+                _ => process.send(info),
+            }
+        });
+        self.timers.add(TimerId::Posix(id), clock, event.signal, timer);
+        Ok(id)
+    }
+
+    /// Sends the signals that the processor time of the process has made due: those of timers, and of `RLIMIT_CPU`.
+    pub(crate) fn tick(&self) {
+        self.timers.all.borrow().values().for_each(|timer| timer.timer.tick());
+        if let Some(signal) = self.limits.charge_cpu(self.clocks.cpu_time()) {
+            self.send(SigInfo::from_kernel(signal));
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The calls that duplicate and close descriptors, and fcntl(2).
+
+use libc::{FD_CLOEXEC, O_APPEND, O_CLOEXEC, O_NONBLOCK};
+
+use super::locks::lock_range;
+use crate::abi::errno::*;
+use crate::abi::{Fd, Ptr, Result, names, require};
+use crate::fd::pipe::PipeEnd;
+use crate::fd::table::Descriptor;
+use crate::fd::{Object, OpenFile};
+use crate::machine::declined::decline;
+use crate::process::Thread;
+
+pub(super) fn dup(thread: &Thread, old: Fd) -> Result<Fd> {
+    thread.process.install_from(0, Descriptor::new(thread.file(old)?, 0))
+}
+
+pub(super) fn dup2(thread: &Thread, old: Fd, new: Fd) -> Result<Fd> {
+    if old == new { thread.file(old).map(|_| new) } else { dup3(thread, old, new, 0) }
+}
+
+pub(super) fn dup3(thread: &Thread, old: Fd, new: Fd, flags: i32) -> Result<Fd> {
+    require(old != new && flags & !O_CLOEXEC == 0, EINVAL)?;
+    let file = thread.file(old)?;
+    require((new.0 as usize) < thread.process.limits.max_descriptors(), EBADF)?;
+    thread.process.install_at(new, Descriptor::new(file, flags));
+    Ok(new)
+}
+
+pub(super) fn close_range(thread: &Thread, first: u32, last: u32, flags: u32) -> Result<()> {
+    require(first <= last && flags & !(libc::CLOSE_RANGE_CLOEXEC | libc::CLOSE_RANGE_UNSHARE) == 0, EINVAL)?;
+    if flags & libc::CLOSE_RANGE_UNSHARE != 0 && thread.process.thread_count() > 1 {
+        return Err(decline("CLOSE_RANGE_UNSHARE", EINVAL));
+    }
+    let open: Vec<Fd> = thread.process.descriptors.borrow().files().map(|(fd, _)| fd).collect();
+    open.into_iter().filter(|fd| (first..=last).contains(&(fd.0 as u32))).try_for_each(|fd| {
+        match flags & libc::CLOSE_RANGE_CLOEXEC {
+            0 => thread.process.close(fd),
+            _ => set_descriptor_flags(thread, fd, FD_CLOEXEC),
+        }
+    })
+}
+
+/// Changes `FD_CLOEXEC` to the bit that `flags` has.
+pub(super) fn set_descriptor_flags(thread: &Thread, fd: Fd, flags: i32) -> Result<()> {
+    thread.process.descriptors.borrow_mut().get(fd)?.closes_on_exec = flags & FD_CLOEXEC != 0;
+    Ok(())
+}
+
+/// `F_SETFL`. Linux ignores the flags that cannot be changed.
+pub(super) fn set_status_flags(file: &OpenFile, flags: i32) -> Result<()> {
+    if flags & libc::O_ASYNC != 0 && file.pollable().is_some() {
+        return Err(decline("O_ASYNC", EINVAL));
+    }
+    require(flags & libc::O_DIRECT == 0 || file.is_file(), EINVAL)?;
+    let changes = O_APPEND | O_NONBLOCK | libc::O_DIRECT | libc::O_NOATIME;
+    file.flags.update(|old| old & !changes | flags & changes);
+    Ok(())
+}
+
+pub(super) async fn fcntl(thread: &Thread, fd: Fd, operation: i32, argument: usize) -> Result {
+    let (file, number) = (thread.file(fd)?, argument as i32);
+    match operation {
+        libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => {
+            require((number as u32 as usize) < thread.process.limits.max_descriptors(), EINVAL)?;
+            let flags = if operation == libc::F_DUPFD { 0 } else { O_CLOEXEC };
+            Ok(thread.process.install_from(number as usize, Descriptor::new(file, flags))?.0 as usize)
+        }
+        libc::F_GETFD => Ok(thread.process.descriptors.borrow_mut().get(fd)?.closes_on_exec.into()),
+        libc::F_SETFD => set_descriptor_flags(thread, fd, number).map(|()| 0),
+        libc::F_GETFL => Ok(file.flags.get() as usize),
+        _ if file.has(libc::O_PATH) => Err(EBADF),
+        libc::F_SETFL => set_status_flags(&file, number).map(|()| 0),
+        libc::F_GETLK | libc::F_SETLK | libc::F_SETLKW | libc::F_OFD_GETLK..=libc::F_OFD_SETLKW => {
+            lock_range(thread, &file, operation, Ptr::new(argument)).await.map(|()| 0)
+        }
+        // The owner gets no signal, since there is neither `O_ASYNC` nor urgent data.
+        libc::F_SETOWN => require([0, thread.process.id].contains(&number.saturating_abs()), ESRCH).map(|()| {
+            file.owner.set(number);
+            0
+        }),
+        libc::F_GETOWN => Ok(file.owner.get() as usize),
+        libc::F_GETPIPE_SZ => Ok(file.downcast::<PipeEnd>().ok_or(EBADF)?.capacity()),
+        libc::F_SETPIPE_SZ => file.downcast::<PipeEnd>().ok_or(EBADF)?.set_capacity(number as u32),
+        libc::F_GET_SEALS | libc::F_ADD_SEALS => {
+            seals(thread, &file, (operation == libc::F_ADD_SEALS).then_some(number))
+        }
+        _ => Err(decline(format_args!("fcntl({})", names::FCNTL.show(operation)), EINVAL)),
+    }
+}
+
+/// Adds seals to a file in memory, or else returns those that it has.
+fn seals(thread: &Thread, file: &OpenFile, added: Option<i32>) -> Result {
+    require(added.is_none() || file.is_writable(), EPERM)?;
+    let Object::Memory(memory) = &file.object else { return Err(EINVAL) };
+    let Some(added) = added else { return Ok(memory.seals.get() as usize) };
+    let is_mapped = thread.process.memory.mappings.within(&(0..usize::MAX)).iter().any(|mapping| {
+        let is_same = matches!(&mapping.open.object, Object::Memory(mapped) if mapped.inode == memory.inode);
+        is_same && mapping.is_shared && mapping.protection & libc::PROT_WRITE != 0
+    });
+    require(added & libc::F_SEAL_WRITE == 0 || !is_mapped, EBUSY)?;
+    memory.add_seals(added).map(|()| 0)
+}

@@ -1,0 +1,127 @@
+//! ioctl(2): the requests for any file, for terminals, and for the network interfaces.
+
+use std::net::Ipv4Addr;
+
+use libc::{FD_CLOEXEC, Ioctl, O_ASYNC, O_NONBLOCK};
+use zerocopy::IntoBytes;
+
+use super::fcntl::{set_descriptor_flags, set_status_flags};
+use crate::abi::errno::*;
+use crate::abi::socket::Address;
+use crate::abi::{Fd, Ptr, Result, names, structures, text_field};
+use crate::fd::socket::interfaces::{self, Interface};
+use crate::fd::stream::StreamKind;
+use crate::machine::declined::decline;
+use crate::process::Thread;
+
+structures! {
+    /// `struct ifreq`.
+    struct InterfaceRequest {
+        name: [u8; 16],
+        value: [u8; 24],
+    }
+
+    /// `struct ifconf`.
+    struct InterfaceList {
+        len: i32,
+        padding: i32,
+        requests: usize,
+    }
+}
+
+pub(super) async fn ioctl(thread: &Thread, fd: Fd, request: u32, argument: Ptr<i32>) -> Result<()> {
+    let (file, request) = (thread.open_file(fd)?, Ioctl::from(request));
+    let driver = |request: Ioctl| request >> 8 & 0xFF;
+    let switch = |flag: i32| {
+        let set = if thread.read(argument)? == 0 { 0 } else { flag };
+        set_status_flags(&file, file.flags.get() & !flag | set)
+    };
+    match (request, file.socket()) {
+        (libc::FIONBIO, _) => switch(O_NONBLOCK),
+        (libc::FIOASYNC, _) => switch(O_ASYNC),
+        (libc::FIOCLEX, _) => set_descriptor_flags(thread, fd, FD_CLOEXEC),
+        (libc::FIONCLEX, _) => set_descriptor_flags(thread, fd, 0),
+        (libc::FIONREAD, _) if file.is_file() => {
+            thread.write(argument, file.metadata().await?.len.wrapping_sub(file.offset.get()) as i32)
+        }
+        (libc::FIONREAD, _) => thread.write(argument, file.pollable().ok_or(ENOTTY)?.readable_bytes()? as i32),
+        // As on ext4, where files cannot share extents. Callers copy the bytes instead.
+        (libc::FICLONE | libc::FICLONERANGE, _) if file.is_file() => Err(EOPNOTSUPP),
+        _ if file.stream().is_some_and(|stream| stream.kind() == StreamKind::Terminal) => {
+            of_terminal(thread, request, argument.cast())
+        }
+        // Sockets know it as `SIOCOUTQ`.
+        (libc::TIOCOUTQ, Ok(socket)) => thread.write(argument, socket.unsent_bytes() as i32),
+        _ if driver(request) == driver(libc::TCGETS) => Err(ENOTTY),
+        (libc::SIOCGIFCONF, Ok(_)) => list_interfaces(thread, argument.cast()),
+        (_, Ok(_)) => of_interface(thread, request, argument.cast()),
+        (_, Err(_)) => Err(unknown(request)),
+    }
+}
+
+fn unknown(request: Ioctl) -> seedbed_core::base::Errno {
+    decline(format_args!("ioctl({})", names::IOCTL.show(request as i32)), ENOTTY)
+}
+
+/// The only terminal is the standard output of a program, so that its runtime does not buffer lines. It passes bytes on
+/// unchanged and has no input, like a pseudoterminal after `cfmakeraw(3)`. Its settings cannot be changed.
+fn of_terminal(thread: &Thread, request: Ioctl, argument: Ptr<u8>) -> Result<()> {
+    /// `c_cflag`: 38,400 baud, eight bits, and the receiver is on. All other flags and characters are zero.
+    const CONTROL_FLAGS: u32 = libc::B38400 | libc::CS8 | libc::CREAD;
+    const BAUD: u32 = 38_400;
+    // The kernel's `struct termios` has four words of flags, and 20 bytes for the line discipline and the control
+    // characters. `struct termios2` adds the input and the output speed.
+    let termios2: [u32; 11] = [0, 0, CONTROL_FLAGS, 0, 0, 0, 0, 0, 0, BAUD, BAUD];
+    let words: &[u32] = match request {
+        libc::TCGETS => &termios2[..9],
+        libc::TCGETS2 => &termios2,
+        // A `struct winsize` of zeros says that the size is unknown, as on a new pseudoterminal.
+        libc::TIOCGWINSZ => &[0, 0],
+        _ => return Err(unknown(request)),
+    };
+    thread.write_bytes(argument, words.as_bytes())
+}
+
+impl InterfaceRequest {
+    fn answer(interface: &Interface, value: &[u8]) -> InterfaceRequest {
+        let value = std::array::from_fn(|index| value.get(index).copied().unwrap_or(0));
+        InterfaceRequest { name: text_field(interface.name), value }
+    }
+}
+
+fn sockaddr(ip: Ipv4Addr) -> Vec<u8> {
+    Address::Inet((ip, 0).into()).to_bytes()
+}
+
+/// `SIOCGIFCONF`. Without a buffer it tells the length that it needs.
+fn list_interfaces(thread: &Thread, at: Ptr<InterfaceList>) -> Result<()> {
+    let list = thread.read(at)?;
+    let requests = interfaces::all().map(|interface| InterfaceRequest::answer(&interface, &sockaddr(interface.ipv4.0)));
+    let mut count = requests.len();
+    if list.requests != 0 {
+        count = count.min(list.len.max(0) as usize / size_of::<InterfaceRequest>());
+        thread.write_bytes(Ptr::new(list.requests), requests[..count].as_bytes())?;
+    }
+    thread.write(at, InterfaceList { len: (count * size_of::<InterfaceRequest>()) as i32, ..list })
+}
+
+/// The requests of netdevice(7) that read a property.
+fn of_interface(thread: &Thread, request: Ioctl, at: Ptr<InterfaceRequest>) -> Result<()> {
+    let property: fn(&Interface) -> Vec<u8> = match request {
+        libc::SIOCGIFNAME | libc::SIOCGIFINDEX => |it| it.index.as_bytes().to_vec(),
+        libc::SIOCGIFFLAGS => |it| (it.flags as u16).as_bytes().to_vec(),
+        libc::SIOCGIFMTU => |it| it.mtu.as_bytes().to_vec(),
+        libc::SIOCGIFADDR => |it| sockaddr(it.ipv4.0),
+        libc::SIOCGIFBRDADDR => |it| sockaddr(it.broadcast.unwrap_or(Ipv4Addr::UNSPECIFIED)),
+        libc::SIOCGIFNETMASK => |it| sockaddr(Ipv4Addr::from_bits(u32::MAX << (32 - it.ipv4.1))),
+        libc::SIOCGIFHWADDR => |it| [it.hardware_type.as_bytes(), &it.hardware_address].concat(),
+        _ => return Err(unknown(request)),
+    };
+    let asked = thread.read(at)?;
+    let is_meant = |interface: &Interface| match request {
+        libc::SIOCGIFNAME => asked.value.starts_with(interface.index.as_bytes()),
+        _ => asked.name.split(|byte| *byte == 0).next() == Some(interface.name.as_bytes()),
+    };
+    let interface = interfaces::all().into_iter().find(is_meant).ok_or(ENODEV)?;
+    thread.write(at, InterfaceRequest::answer(&interface, &property(&interface)))
+}

@@ -1,0 +1,102 @@
+//! getsockopt(2) and setsockopt(2).
+
+use std::time::Duration;
+
+use libc::{
+    SO_ACCEPTCONN, SO_DOMAIN, SO_ERROR, SO_LINGER, SO_PROTOCOL, SO_RCVTIMEO, SO_SNDLOWAT, SO_SNDTIMEO, SO_TYPE,
+    SOL_SOCKET,
+};
+use seedbed_core::api::net::socket::Setting;
+use seedbed_core::base::Errno;
+use zerocopy::{FromBytes, IntoBytes};
+
+use super::OutBuffer;
+use crate::abi::errno::*;
+use crate::abi::socket::bytes_at;
+use crate::abi::time::Timeval;
+use crate::abi::{Fd, Ptr, Result, names, require};
+use crate::fd::OpenFile;
+use crate::fd::socket::{OptionName, Socket};
+use crate::machine::declined::decline;
+use crate::process::Thread;
+
+/// No option that is simulated has a longer value.
+const MAX_VALUE: usize = 256;
+
+fn unknown(call: &str, (level, name): OptionName) -> Errno {
+    decline(format_args!("{call}({}, {})", names::LEVEL.show(level), names::socket_option(level, name)), ENOPROTOOPT)
+}
+
+pub(in crate::syscalls) fn getsockopt(thread: &Thread, fd: Fd, option: OptionName, into: OutBuffer) -> Result<()> {
+    let file = thread.open_file(fd)?;
+    let value = value_of(&file, file.socket()?, option)?;
+    into.store_part(thread, &value).and_then(|len| thread.write(into.1, len as i32))
+}
+
+fn value_of(file: &OpenFile, socket: &dyn Socket, option: OptionName) -> Result<Vec<u8>> {
+    let timeout = |span: Option<Duration>| Ok(Timeval::from(span.unwrap_or_default()).as_bytes().to_vec());
+    let integer = match option {
+        (SOL_SOCKET, SO_DOMAIN) => socket.kind().family,
+        (SOL_SOCKET, SO_TYPE) => socket.kind().style,
+        (SOL_SOCKET, SO_PROTOCOL) => socket.kind().protocol,
+        (SOL_SOCKET, SO_ACCEPTCONN) => socket.is_listening().into(),
+        (SOL_SOCKET, SO_ERROR) => socket.take_error().map_or(0, |Errno(number)| number),
+        (SOL_SOCKET, SO_SNDLOWAT) => 1,
+        (SOL_SOCKET, libc::SO_DEBUG | libc::SO_MARK) => 0,
+        (SOL_SOCKET, SO_RCVTIMEO) => return timeout(file.timeouts.get().receive),
+        (SOL_SOCKET, SO_SNDTIMEO) => return timeout(file.timeouts.get().send),
+        (SOL_SOCKET, SO_LINGER) => {
+            let seconds = socket.get(Setting::Linger)?;
+            return Ok([(seconds >= 0).into(), seconds.max(0)].as_bytes().to_vec());
+        }
+        _ => match Setting::named(option) {
+            Some(setting) => socket.get(setting)?,
+            None => return socket.get_other(option).unwrap_or_else(|| Err(unknown("getsockopt", option))),
+        },
+    };
+    Ok(integer.as_bytes().to_vec())
+}
+
+pub(in crate::syscalls) fn setsockopt(
+    thread: &Thread,
+    fd: Fd,
+    option: OptionName,
+    at: Ptr<u8>,
+    len: i32,
+) -> Result<()> {
+    let file = thread.open_file(fd)?;
+    let socket = file.socket()?;
+    let value = thread.read_bytes(at, usize::try_from(len).map_err(|_| EINVAL)?.min(MAX_VALUE))?;
+    if let Some(result) = socket.set_other(option, &value) {
+        return result;
+    }
+    let integer_at = |offset| bytes_at(&value, offset).map(i32::from_ne_bytes);
+    match (option, Setting::named(option)) {
+        ((SOL_SOCKET, SO_RCVTIMEO | SO_SNDTIMEO), _) => set_timeout(&file, option.1, &value),
+        ((SOL_SOCKET, SO_DOMAIN | SO_TYPE | SO_PROTOCOL | SO_ACCEPTCONN | SO_ERROR | SO_SNDLOWAT), _) => {
+            Err(ENOPROTOOPT)
+        }
+        ((SOL_SOCKET, libc::SO_DEBUG), _) => require(integer_at(0)? == 0, EACCES),
+        ((SOL_SOCKET, libc::SO_SNDBUFFORCE | libc::SO_RCVBUFFORCE | libc::SO_MARK), _) => Err(EPERM),
+        (_, Some(Setting::Linger)) => {
+            // Linux takes a negative time for a very long one.
+            let seconds = (integer_at(4)? as u32).min(i32::MAX as u32) as i32;
+            socket.set(Setting::Linger, if integer_at(0)? == 0 { -1 } else { seconds })
+        }
+        // An option of IPv4 may be given as one byte.
+        ((libc::SOL_IP, _), Some(setting)) if (1..4).contains(&value.len()) => socket.set(setting, value[0].into()),
+        (_, Some(setting)) => socket.set(setting, integer_at(0)?),
+        (_, None) => Err(unknown("setsockopt", option)),
+    }
+}
+
+/// Zero stands for no timeout, and a negative time for an immediate one.
+fn set_timeout(file: &OpenFile, name: i32, value: &[u8]) -> Result<()> {
+    let (time, _) = Timeval::read_from_prefix(value).map_err(|_| EINVAL)?;
+    require((0..1_000_000).contains(&time.micros), EDOM)?;
+    let timeout = time.duration().map_or(Some(Duration::ZERO), |span| Some(span).filter(|span| !span.is_zero()));
+    let mut timeouts = file.timeouts.get();
+    *(if name == SO_SNDTIMEO { &mut timeouts.send } else { &mut timeouts.receive }) = timeout;
+    file.timeouts.set(timeouts);
+    Ok(())
+}

@@ -1,0 +1,254 @@
+//! The calls that open files and change their lengths.
+
+use libc::{
+    FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, O_ACCMODE, O_CLOEXEC, O_CREAT, O_DIRECTORY,
+    O_EXCL, O_NOFOLLOW, O_NONBLOCK, O_PATH, O_RDONLY, O_RDWR, O_TMPFILE, O_TRUNC, O_WRONLY, R_OK, S_IFIFO, S_IFMT,
+    S_IFSOCK, W_OK,
+};
+use seedbed_core::api::fs::OpenOptions;
+use seedbed_core::base::wait_queue::ANY;
+use seedbed_core::devices::disk::{Dentry, path_from_bytes};
+
+use super::read_write::check_file_size;
+use crate::abi::errno::*;
+use crate::abi::{Fd, Ptr, Result, require};
+use crate::fd::console::Output;
+use crate::fd::device::Device;
+use crate::fd::directory::Directory;
+use crate::fd::pipe::PipeEnd;
+use crate::fd::regular::Regular;
+use crate::fd::stream::Pollable;
+use crate::fd::tmpfs::{MemoryFile, Tmpfs};
+use crate::fd::{Object, OpenFile};
+use crate::machine::declined::decline;
+use crate::paths::{self, PathArg, Resolved, caller};
+use crate::process::Thread;
+
+/// The kernel's value, which it adds to the flags of each file. In the C library it is 0.
+const O_LARGEFILE: i32 = 0o100_000;
+
+/// The flags of open(2) that Linux knows. It ignores all others.
+const KNOWN_FLAGS: i32 = 0o37_777_703;
+
+/// The arguments of one open(2).
+#[derive(Clone, Copy)]
+struct Request {
+    flags: i32,
+    /// The permissions of a new file.
+    mode: u32,
+}
+
+impl Request {
+    fn has(self, flags: i32) -> bool {
+        self.flags & flags == flags
+    }
+
+    fn reads(self) -> bool {
+        self.flags & O_ACCMODE != O_WRONLY && !self.has(O_PATH)
+    }
+
+    fn writes(self) -> bool {
+        self.flags & O_ACCMODE != O_RDONLY || self.has(O_TRUNC)
+    }
+
+    /// The permissions that it needs.
+    fn access(self) -> i32 {
+        (if self.reads() { R_OK } else { 0 }) | if self.writes() { W_OK } else { 0 }
+    }
+
+    fn options(self) -> OpenOptions {
+        let options = OpenOptions::new().read(self.reads()).write(self.flags & O_ACCMODE != O_RDONLY);
+        options.truncate(self.has(O_TRUNC)).create(self.has(O_CREAT)).create_new(self.has(O_CREAT | O_EXCL))
+    }
+}
+
+pub(super) async fn openat(thread: &Thread, name: PathArg, flags: i32, mode: u32) -> Result<Fd> {
+    // With `O_PATH`, Linux ignores most other flags.
+    let flags = match flags & O_PATH {
+        0 => flags & KNOWN_FLAGS | O_LARGEFILE,
+        _ => flags & (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC),
+    };
+    let request = Request { flags, mode: mode & 0o7777 & !thread.process.fs.umask.get() };
+    require(!request.has(O_CREAT | O_DIRECTORY) && (!request.has(O_TMPFILE) || request.writes()), EINVAL)?;
+    let path = paths::read_path(thread, name.path)?;
+    thread.process.free_descriptor(0)?;
+    let object = match paths::resolve(thread, name.at, &path, request.options().follow(!request.has(O_NOFOLLOW))) {
+        Ok(Resolved::Disk(at)) => open_on_disk(thread, at, request).await?,
+        Ok(Resolved::SharedMemory(name)) => open_shared_memory(&name, request)?,
+        Ok(resolved) => open_over_disk(resolved, request)?,
+        // A new file in a directory that lies over the disk gives `EROFS`.
+        Err(ENOENT) if request.has(O_CREAT) => {
+            return paths::changeable(thread, name.at, &path, EROFS).and(Err(ENOENT));
+        }
+        Err(error) => return Err(error),
+    };
+    thread.process.install(object, flags)
+}
+
+async fn open_on_disk(thread: &Thread, at: Dentry, request: Request) -> Result<Object> {
+    let options = request.options();
+    if request.has(O_TMPFILE) {
+        return Ok(Object::Regular(Regular {
+            file: options.open_unnamed(&at, request.mode, !request.has(O_EXCL)).await?,
+        }));
+    }
+    if request.has(O_DIRECTORY) || !request.has(O_CREAT) && at.directory().is_ok() {
+        let directory = Directory::on_disk(at.directory()?);
+        require(!request.writes(), EISDIR)?;
+        at.caller.may(request.access(), directory.metadata().attributes)?;
+        return Ok(Object::Directory(directory));
+    }
+    if !request.has(O_PATH)
+        && !request.has(O_CREAT | O_EXCL)
+        && let Ok(found) = Resolved::Disk(at.clone()).metadata_of_name()
+        && let file_type @ (S_IFIFO | S_IFSOCK) = found.attributes.mode & S_IFMT
+    {
+        at.caller.may(request.access(), found.attributes)?;
+        require(file_type == S_IFIFO, ENXIO)?;
+        return open_fifo(thread, found.inode, request).await;
+    }
+    Ok(Object::Regular(Regular { file: options.open_at(&at, request.mode).await? }))
+}
+
+/// Opens one end of a FIFO, and waits for the other as fifo(7) describes.
+async fn open_fifo(thread: &Thread, inode: u64, request: Request) -> Result<Object> {
+    let end = PipeEnd::of_fifo(inode, request.flags);
+    if request.has(O_NONBLOCK) {
+        require(request.reads() || end.has_met_partner(), ENXIO)?;
+    } else {
+        let mut attempt = |waker: &_| {
+            end.wait_queue().expect("a pipe has a queue").sleep(ANY, waker);
+            end.has_met_partner().then_some(Ok(()))
+        };
+        thread.wait(None, &mut attempt).await?;
+    }
+    Ok(Object::stream(end))
+}
+
+fn open_shared_memory(name: &str, request: Request) -> Result<Object> {
+    let tmpfs = Tmpfs::of_node();
+    match tmpfs.get(name) {
+        Ok(_) if request.has(O_CREAT | O_EXCL) => Err(EEXIST),
+        Ok(_) if request.has(O_DIRECTORY) => Err(ENOTDIR),
+        Ok(file) => reopen_memory(file, request),
+        Err(_) if request.has(O_CREAT) => {
+            let file = tmpfs.create(format!("/dev/shm/{name}"), request.mode, libc::F_SEAL_SEAL)?;
+            tmpfs.link(name, file.clone()).map(|()| Object::Memory(file))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn reopen_memory(file: std::rc::Rc<MemoryFile>, request: Request) -> Result<Object> {
+    caller().may(request.access(), file.attributes.get())?;
+    if request.has(O_TRUNC) {
+        file.set_len(0)?;
+    }
+    Ok(Object::Memory(file))
+}
+
+/// Opens something that exists, and is not on the disk.
+fn open_over_disk(resolved: Resolved, request: Request) -> Result<Object> {
+    require(!request.has(O_CREAT | O_EXCL), EEXIST)?;
+    match resolved {
+        Resolved::Directory(_) if request.has(O_TMPFILE) => Err(EOPNOTSUPP),
+        Resolved::Directory(_) if request.writes() || request.has(O_CREAT) => Err(EISDIR),
+        Resolved::Directory(directory) => Ok(Object::Directory(directory)),
+        _ if request.has(O_DIRECTORY) => Err(ENOTDIR),
+        Resolved::Device(device) => Ok(Object::stream(device)),
+        Resolved::File(file) if request.writes() && file.path.starts_with("proc/") => {
+            Err(decline(format_args!("writing to /{}", file.path), EROFS))
+        }
+        Resolved::File(_) if request.writes() => Err(EROFS),
+        Resolved::File(file) => Ok(Object::ReadOnly(file)),
+        Resolved::Open(file) => reopen(&file, request),
+        Resolved::Link { .. } => Err(ELOOP),
+        Resolved::Disk(_) | Resolved::SharedMemory(_) => unreachable!("the caller opens these"),
+    }
+}
+
+/// Opens a link in `/proc/self/fd`. As on Linux, that is impossible for a socket and for an anonymous inode.
+fn reopen(file: &OpenFile, request: Request) -> Result<Object> {
+    if let Object::Memory(memory) = &file.object {
+        return reopen_memory(memory.clone(), request);
+    }
+    let output = file.downcast::<Output>().map(|output| Object::stream(output.clone()));
+    let device = || file.downcast::<Device>().map(|device| Object::stream(*device));
+    let pipe = || file.downcast::<PipeEnd>().map(|end| Object::stream(end.reopen(request.flags)));
+    output.or_else(device).or_else(pipe).ok_or(ENXIO)
+}
+
+pub(super) fn memfd_create(thread: &Thread, name: Ptr<u8>, flags: u32) -> Result<Fd> {
+    const MAX_NAME: usize = 249;
+    if flags & !(libc::MFD_CLOEXEC | libc::MFD_ALLOW_SEALING) != 0 {
+        return Err(decline(format_args!("memfd_create({})", crate::abi::names::MEMFD.show(flags as i32)), EINVAL));
+    }
+    let name = thread.memory.read_string(name.address, MAX_NAME + 1)?;
+    require(name.len() <= MAX_NAME, EINVAL)?;
+    let seals = if flags & libc::MFD_ALLOW_SEALING == 0 { libc::F_SEAL_SEAL } else { 0 };
+    let file = Tmpfs::of_node().create(format!("/memfd:{} (deleted)", path_from_bytes(&name)), 0o777, seals)?;
+    let closes = if flags & libc::MFD_CLOEXEC == 0 { 0 } else { O_CLOEXEC };
+    thread.process.install(Object::Memory(file), O_RDWR | O_LARGEFILE | closes)
+}
+
+pub(super) async fn truncate(thread: &Thread, name: PathArg, len: i64) -> Result<()> {
+    require(len >= 0, EINVAL)?;
+    let (resolved, request) = (name.existing(thread, 0)?, Request { flags: O_WRONLY, mode: 0 });
+    let found = resolved.metadata().await?;
+    require(found.is_file(), if found.is_dir() { EISDIR } else { EINVAL })?;
+    let object = match resolved {
+        Resolved::Disk(at) => open_on_disk(thread, at, request).await?,
+        Resolved::SharedMemory(name) => open_shared_memory(&name, request)?,
+        resolved => open_over_disk(resolved, request)?,
+    };
+    set_len(thread, &OpenFile::new(object, O_WRONLY), len as u64).await
+}
+
+pub(super) async fn ftruncate(thread: &Thread, fd: Fd, len: i64) -> Result<()> {
+    let len = u64::try_from(len).map_err(|_| EINVAL)?;
+    set_len(thread, &*thread.open_file(fd)?, len).await
+}
+
+async fn set_len(thread: &Thread, file: &OpenFile, len: u64) -> Result<()> {
+    require(file.is_writable(), EINVAL)?;
+    if len > thread.process.limits.soft(libc::RLIMIT_FSIZE) && len > file.metadata().await?.len {
+        check_file_size(thread, len)?;
+    }
+    match &file.object {
+        Object::Regular(regular) => Ok(regular.file.set_len(len).await?),
+        Object::Memory(memory) => memory.set_len(len),
+        // The SDK for Go truncates its file, and drops all assertions if it cannot.
+        _ => require(file.downcast::<Device>() == Some(&Device::Assertions), EINVAL),
+    }
+}
+
+/// No range can be collapsed or inserted, as on Btrfs.
+pub(super) async fn fallocate(thread: &Thread, fd: Fd, mode: i32, offset: i64, len: i64) -> Result<()> {
+    let open = thread.open_file(fd)?;
+    require(offset >= 0 && len > 0, EINVAL)?;
+    let (keeps_size, mode) = (mode & FALLOC_FL_KEEP_SIZE != 0, mode & !FALLOC_FL_KEEP_SIZE);
+    if [libc::FALLOC_FL_COLLAPSE_RANGE, libc::FALLOC_FL_INSERT_RANGE].contains(&mode) {
+        return Err(decline(crate::abi::names::FALLOCATE.show(mode), EOPNOTSUPP));
+    }
+    require(mode == 0 || mode == FALLOC_FL_ZERO_RANGE || mode == FALLOC_FL_PUNCH_HOLE && keeps_size, EOPNOTSUPP)?;
+    require(open.is_writable(), EBADF)?;
+    require(open.is_file(), if open.downcast::<PipeEnd>().is_some() { ESPIPE } else { ENODEV })?;
+    let range = offset as u64..offset.checked_add(len).ok_or(EFBIG)? as u64;
+    if !keeps_size {
+        check_file_size(thread, range.end)?;
+    }
+    match &open.object {
+        Object::Regular(Regular { file }) => {
+            if mode != 0 {
+                file.punch(range.clone()).await?;
+            }
+            if mode != FALLOC_FL_PUNCH_HOLE {
+                file.allocate(range, keeps_size).await?;
+            }
+            Ok(())
+        }
+        Object::Memory(_) if mode != 0 => Err(decline("punching a hole into a file in memory", EOPNOTSUPP)),
+        Object::Memory(memory) if !keeps_size => memory.set_len(memory.metadata().len.max(range.end)),
+        _ => Ok(()),
+    }
+}

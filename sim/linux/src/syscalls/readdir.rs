@@ -1,0 +1,108 @@
+//! The listing of directories, and the working directory.
+
+use libc::{DT_DIR, S_IFMT};
+use seedbed_core::api::fs::Metadata;
+use seedbed_core::devices::disk::{DirNo, Entry, Follow, ROOT, path_to_bytes};
+use seedbed_core::world;
+
+use crate::abi::errno::*;
+use crate::abi::stat::inode_number;
+use crate::abi::{Fd, Ptr, Result, require};
+use crate::fd::directory::{Directory, Dirent, Place};
+use crate::fd::metadata;
+use crate::paths::overlay::copy_entries;
+use crate::paths::{PathArg, enter, names_over_disk, over_disk};
+use crate::process::Thread;
+
+/// The type of an entry is the file type of its mode.
+fn dirent(name: &str, found: &Metadata) -> Dirent {
+    Dirent {
+        name: name.to_owned(),
+        inode: inode_number(found),
+        file_type: ((found.attributes.mode & S_IFMT) >> 12) as u8,
+    }
+}
+
+/// The entries in the order that the seed draws. As on ext4, `.` and `..` are anywhere among them.
+fn list(thread: &Thread, directory: &Directory) -> Result<Vec<Dirent>> {
+    if let Some(dir) = directory.number() {
+        copy_entries(thread, dir, 1);
+    }
+    let mut entries = match directory.place()? {
+        Place::Disk(dir) => list_on_disk(dir),
+        Place::Over(_, own) => vec![dirent(".", &own), dirent("..", &own)],
+    };
+    let (path, on_disk) = (directory.path()?, entries.len());
+    for name in names_over_disk(thread, &path)? {
+        let path = format!("{path}/{name}");
+        let found = match over_disk(thread, &path) {
+            _ if entries[..on_disk].iter().any(|entry| entry.name == name) => continue,
+            Some(resolved) => resolved.and_then(|resolved| resolved.metadata_of_name()),
+            // It is on the way to something that lies over the disk.
+            None => Ok(metadata::at_path(&path, libc::S_IFDIR, 0, 0)),
+        };
+        entries.extend(found.map(|found| dirent(&name, &found)));
+    }
+    let dir = directory.number().unwrap_or(ROOT);
+    world::with(|world| entries.sort_unstable_by_key(|entry| world.disk().rank(dir, &entry.name)));
+    Ok(entries)
+}
+
+fn list_on_disk(dir: DirNo) -> Vec<Dirent> {
+    world::with(|world| {
+        let names = world.disk().namespace();
+        let describe = |(name, entry): (&str, Entry)| match entry {
+            // The full status of a directory would take a look at its own entries.
+            Entry::Dir(inode) => {
+                Dirent { file_type: DT_DIR, ..dirent(name, &Metadata { inode, ..Metadata::default() }) }
+            }
+            Entry::File(_) => dirent(name, &names.metadata(&entry)),
+        };
+        names.entries(dir).map(describe).collect()
+    })
+}
+
+/// Fills a buffer with `linux_dirent64`. The offset of a directory counts entries.
+pub(super) fn getdents(thread: &Thread, fd: Fd, into: Ptr<u8>, size: u32) -> Result {
+    let open = thread.open_file(fd)?;
+    let directory = open.directory()?;
+    if open.offset.get() == 0 {
+        directory.entries.replace(list(thread, directory)?);
+    }
+    let (mut bytes, mut next) = (Vec::new(), open.offset.get());
+    for Dirent { name, inode, file_type } in directory.entries.borrow().iter().skip(next as usize) {
+        let name = path_to_bytes(name);
+        let len = (std::mem::offset_of!(libc::dirent64, d_name) + name.len() + 1).next_multiple_of(8);
+        let end = bytes.len() + len;
+        if end > size as usize {
+            require(!bytes.is_empty(), EINVAL)?;
+            break;
+        }
+        next += 1;
+        // `d_ino`, `d_off`, `d_reclen`, `d_type` and `d_name`, which is padded with zeros.
+        bytes.extend(inode.to_ne_bytes());
+        bytes.extend(next.to_ne_bytes());
+        bytes.extend((len as u16).to_ne_bytes());
+        bytes.push(*file_type);
+        bytes.extend(name);
+        bytes.resize(end, 0);
+    }
+    thread.write_bytes(into, &bytes)?;
+    open.offset.set(next);
+    Ok(bytes.len())
+}
+
+pub(super) fn getcwd(thread: &Thread, into: Ptr<u8>, size: usize) -> Result {
+    let path = path_to_bytes(&format!("/{}\0", thread.process.fs.directory.borrow().path()?));
+    require(path.len() <= libc::PATH_MAX as usize, ENAMETOOLONG)?;
+    require(path.len() <= size, ERANGE)?;
+    thread.write_bytes(into, &path).map(|()| path.len())
+}
+
+pub(super) fn chdir(thread: &Thread, name: PathArg) -> Result<()> {
+    enter(thread, name.resolve(thread, Follow::Always)?.directory()?)
+}
+
+pub(super) fn fchdir(thread: &Thread, fd: Fd) -> Result<()> {
+    enter(thread, thread.file(fd)?.directory()?.clone())
+}

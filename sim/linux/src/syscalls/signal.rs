@@ -1,0 +1,152 @@
+//! The calls that send signals, wait for them, and set their actions and masks.
+
+use libc::{SI_TKILL, SI_USER, SIGSTOP};
+use platform::loader::SignalStack;
+use seedbed_core::base::wait_queue::IN;
+
+use super::events::DESCRIPTOR_FLAGS;
+use crate::abi::errno::*;
+use crate::abi::signal::{Action, SIGNALS, SIGRTMIN, SigInfo, SignalSet, UNBLOCKABLE, set_of};
+use crate::abi::time::Timespec;
+use crate::abi::{Fd, INIT, Ptr, Result, require};
+use crate::fd::Object;
+use crate::process::Thread;
+use crate::process::signals::signalfd::SignalFd;
+
+fn check_size(size: usize) -> Result<()> {
+    require(size == size_of::<SignalSet>(), EINVAL)
+}
+
+/// Reads a set of signals that comes with its size.
+pub(super) fn read_set(thread: &Thread, set: Ptr<SignalSet>, size: usize) -> Result<SignalSet> {
+    check_size(size).and_then(|()| thread.read(set)).map(|set| set & !UNBLOCKABLE)
+}
+
+pub(super) fn sigaction(thread: &Thread, signal: i32, new: Ptr<Action>, old: Ptr<Action>, size: usize) -> Result<()> {
+    check_size(size)?;
+    let new = thread.read_optional(new)?;
+    require(SIGNALS.contains(&signal) && (new.is_none() || set_of(signal) & UNBLOCKABLE == 0), EINVAL)?;
+    let before = thread.process.signals.action(signal);
+    if let Some(action) = new {
+        thread.process.set_action(signal, action);
+    }
+    thread.write_optional(old, before)
+}
+
+pub(super) fn sigprocmask(
+    thread: &Thread,
+    how: i32,
+    new: Ptr<SignalSet>,
+    old: Ptr<SignalSet>,
+    size: usize,
+) -> Result<()> {
+    check_size(size)?;
+    let before = thread.blocked();
+    if let Some(set) = thread.read_optional(new)? {
+        thread.set_blocked(match how {
+            libc::SIG_BLOCK => before | set,
+            libc::SIG_UNBLOCK => before & !set,
+            libc::SIG_SETMASK => set,
+            _ => return Err(EINVAL),
+        });
+    }
+    thread.write_optional(old, before)
+}
+
+pub(super) fn sigpending(thread: &Thread, into: Ptr<SignalSet>, size: usize) -> Result<()> {
+    let pending = (thread.pending_signals() & thread.blocked()).to_ne_bytes();
+    thread.write_bytes(into.cast(), pending.get(..size).ok_or(EINVAL)?)
+}
+
+pub(super) fn sigaltstack(thread: &Thread, new: Ptr<SignalStack>, old: Ptr<SignalStack>) -> Result<()> {
+    let before = thread.alternate_stack();
+    thread.read_optional(new)?.map_or(Ok(()), |stack| thread.set_alternate_stack(stack))?;
+    thread.write_optional(old, before)
+}
+
+pub(super) async fn sigsuspend(thread: &Thread, mask: Ptr<SignalSet>, size: usize) -> Result<()> {
+    thread.block_during_call(read_set(thread, mask, size)?);
+    pause(thread).await
+}
+
+pub(super) async fn pause(thread: &Thread) -> Result<()> {
+    thread.wait::<()>(None, &mut |_| None).await.map(drop).map_err(without_restart)
+}
+
+pub(super) async fn sigtimedwait(
+    thread: &Thread,
+    set: SignalSet,
+    into: Ptr<SigInfo>,
+    timeout: Ptr<Timespec>,
+) -> Result<i32> {
+    let span = thread.read_optional(timeout)?.map(Timespec::duration).transpose()?;
+    let mut attempt = |waker: &_| {
+        thread.process.signals.arrivals.sleep(IN, waker);
+        thread.take_signal(set).map(Ok)
+    };
+    let info = match span {
+        Some(span) if span.is_zero() => thread.take_signal(set),
+        _ => thread
+            .wait(span.map(|span| thread.process.clocks.after(span)), &mut attempt)
+            .await
+            .map_err(without_restart)?,
+    };
+    let info = info.ok_or(EAGAIN)?;
+    thread.write_optional(into, info).map(|()| info.signal)
+}
+
+pub(super) fn signalfd(thread: &Thread, fd: Fd, signals: SignalSet, flags: i32) -> Result<Fd> {
+    require(flags & !DESCRIPTOR_FLAGS == 0, EINVAL)?;
+    if fd == Fd(-1) {
+        return thread.process.install(Object::stream(SignalFd::new(&thread.process, signals)), flags | libc::O_RDWR);
+    }
+    thread.open_file(fd)?.downcast::<SignalFd>().ok_or(EINVAL)?.set_signals(signals);
+    Ok(fd)
+}
+
+/// Sends a signal to the caller's process, or to one of its threads.
+fn send(thread: &Thread, target: Option<i32>, info: SigInfo) -> Result<()> {
+    let (process, target) = (&thread.process, target.map(|id| thread.process.thread(id)).transpose()?);
+    // Signal 0 only asks whether the target exists.
+    if info.signal == 0 {
+        return Ok(());
+    }
+    require(SIGNALS.contains(&info.signal), EINVAL)?;
+    if info.signal == SIGSTOP {
+        return Err(thread.refuse("a program cannot stop itself: use the fault `pause`"));
+    }
+    if info.signal >= SIGRTMIN && process.queued_signals() as u64 >= process.limits.soft(libc::RLIMIT_SIGPENDING) {
+        return require(info.code == SI_USER, EAGAIN);
+    }
+    match target {
+        Some(target) => target.send(info),
+        None => process.send(info),
+    }
+    Ok(())
+}
+
+/// A program sees no process but itself and its parent, which belongs to root.
+fn check_process(thread: &Thread, process: i32) -> Result<()> {
+    require(process == thread.process.id, if process == INIT { EPERM } else { ESRCH })
+}
+
+/// A process is alone in its process group.
+pub(super) fn kill(thread: &Thread, process: i32, signal: i32) -> Result<()> {
+    if ![0, -thread.process.id].contains(&process) {
+        check_process(thread, process)?;
+    }
+    send(thread, None, SigInfo::from_process(signal, SI_USER, thread.process.id))
+}
+
+pub(super) fn tgkill(thread: &Thread, process: i32, target: i32, signal: i32) -> Result<()> {
+    require(process > 0 && target > 0, EINVAL).and_then(|()| check_process(thread, process))?;
+    send(thread, Some(target), SigInfo::from_process(signal, SI_TKILL, process))
+}
+
+/// rt_sigqueueinfo(2), and with a thread rt_tgsigqueueinfo(2).
+pub(super) fn queue(thread: &Thread, process: i32, target: Option<i32>, signal: i32, info: Ptr<SigInfo>) -> Result<()> {
+    let info = SigInfo { signal, ..thread.read(info)? };
+    // Only a thread that signals itself may claim to be the kernel.
+    require(info.code < 0 && info.code != SI_TKILL || target.unwrap_or(process) == thread.id, EPERM)?;
+    check_process(thread, process).and_then(|()| send(thread, target, info))
+}

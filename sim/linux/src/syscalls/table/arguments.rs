@@ -1,0 +1,314 @@
+//! The types of the arguments of system calls: how each is taken from its register, and how the trace shows it.
+
+use std::marker::PhantomData;
+
+use platform::loader::{Memory, Plain, SignalStack};
+
+use crate::abi::iovec::IoVec;
+use crate::abi::signal::{Action, SIGNALS, SigInfo, SignalSet, set_of, signal_name};
+use crate::abi::socket::{Address, MAX_ADDRESS, MessageHeader};
+use crate::abi::stat::{Stat, Statx};
+use crate::abi::time::{Itimerspec, Itimerval, Timespec, Timeval};
+use crate::abi::types::{EpollEvent, PollFd, Rlimit};
+use crate::abi::{Fd, Ptr, Result, names};
+
+/// The bytes of a buffer, and the elements of an array, that a line shows.
+const SHOWN_BYTES: usize = 32;
+const SHOWN_ELEMENTS: usize = 4;
+
+/// One argument of a call that has returned.
+pub(super) struct Traced {
+    pub memory: Memory,
+    pub registers: [usize; 6],
+    pub index: usize,
+    pub result: Result,
+}
+
+impl Traced {
+    fn register(&self) -> usize {
+        self.registers[self.index]
+    }
+
+    /// The next argument, which is often a length.
+    fn next(&self) -> usize {
+        self.registers[self.index + 1]
+    }
+
+    /// What the argument points to, or its address if that cannot be read.
+    fn pointee(&self, show: impl FnOnce(usize) -> Option<String>) -> String {
+        Some(self.register()).filter(|address| *address != 0).and_then(show).unwrap_or_else(|| pointer(self.register()))
+    }
+
+    fn bytes(&self, address: usize, len: usize) -> Option<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.memory.read_bytes(address, len, &mut bytes).ok().map(|()| bytes)
+    }
+
+    /// The beginning of a buffer, in quotes.
+    fn excerpt(&self, address: usize, len: usize) -> Option<String> {
+        let bytes = self.bytes(address, len.min(SHOWN_BYTES))?;
+        Some(format!("\"{}\"{}", bytes.escape_ascii(), if len > SHOWN_BYTES { "..." } else { "" }))
+    }
+
+    fn array<T: Plain>(&self, address: usize, len: usize, show: impl Fn(T) -> String) -> Option<String> {
+        let element = |index| self.memory.read(Ptr::<T>::new(address).at(index).address).ok().map(&show);
+        let shown = (0..len.min(SHOWN_ELEMENTS)).map(element).collect::<Option<Vec<_>>>()?;
+        Some(format!("[{}{}]", shown.join(", "), if len > SHOWN_ELEMENTS { ", ..." } else { "" }))
+    }
+
+    /// Each buffer with the bytes that were transferred from it or to it.
+    fn iovecs(&self, address: usize, count: usize) -> Option<String> {
+        let left = std::cell::Cell::new(self.result.unwrap_or(0));
+        self.array(address, count, |[base, len]: IoVec| {
+            let used = left.replace(left.get().saturating_sub(len)).min(len);
+            format!("{{{}, {len}}}", self.excerpt(base, used).unwrap_or_else(|| pointer(base)))
+        })
+    }
+
+    fn socket_address(&self, address: usize, len: usize) -> Option<String> {
+        Address::parse(&self.bytes(address, len.min(MAX_ADDRESS))?).ok().map(|address| address.to_string())
+    }
+}
+
+fn pointer(address: usize) -> String {
+    if address == 0 { "NULL".to_owned() } else { format!("{address:#x}") }
+}
+
+/// The type of a parameter in the table.
+pub(super) trait Argument {
+    /// What the handler gets.
+    type Value;
+
+    /// An argument that is narrower than its register leaves the upper half undefined.
+    fn decode(register: usize) -> Self::Value;
+
+    fn show(argument: &Traced) -> String;
+}
+
+macro_rules! numbers {
+    ($($number:ty),*) => {$(
+        impl Argument for $number {
+            type Value = $number;
+
+            fn decode(register: usize) -> $number {
+                register as $number
+            }
+
+            fn show(argument: &Traced) -> String {
+                Self::decode(argument.register()).to_string()
+            }
+        }
+    )*};
+}
+
+numbers!(i32, u32, i64, u64, usize);
+
+impl Argument for Fd {
+    type Value = Fd;
+
+    fn decode(register: usize) -> Fd {
+        Fd(register as i32)
+    }
+
+    fn show(argument: &Traced) -> String {
+        match Fd::decode(argument.register()) {
+            Fd::CWD => "AT_FDCWD".to_owned(),
+            Fd(number) => number.to_string(),
+        }
+    }
+}
+
+/// A pointer whose target the trace does not show.
+impl<T> Argument for Ptr<T> {
+    type Value = Ptr<T>;
+
+    fn decode(register: usize) -> Ptr<T> {
+        Ptr::new(register)
+    }
+
+    fn show(argument: &Traced) -> String {
+        pointer(argument.register())
+    }
+}
+
+/// A pointer to a structure that the call reads, and to one that it writes if it succeeds.
+pub(super) struct In<T>(PhantomData<T>);
+pub(super) struct Out<T>(PhantomData<T>);
+
+impl<T: Plain + Show> Argument for In<T> {
+    type Value = Ptr<T>;
+
+    fn decode(register: usize) -> Ptr<T> {
+        Ptr::new(register)
+    }
+
+    fn show(argument: &Traced) -> String {
+        argument.pointee(|address| argument.memory.read::<T>(address).ok().map(Show::show))
+    }
+}
+
+impl<T: Plain + Show> Argument for Out<T> {
+    type Value = Ptr<T>;
+
+    fn decode(register: usize) -> Ptr<T> {
+        Ptr::new(register)
+    }
+
+    fn show(argument: &Traced) -> String {
+        if argument.result.is_ok() { In::<T>::show(argument) } else { pointer(argument.register()) }
+    }
+}
+
+/// Types that are decoded as another one is, and are shown in their own way.
+macro_rules! shown_as {
+    ($($(#[$meta:meta])* $name:ident: $like:ty = |$argument:ident| $show:expr;)*) => {$(
+        $(#[$meta])*
+        pub(super) struct $name;
+
+        impl Argument for $name {
+            type Value = $like;
+
+            fn decode(register: usize) -> $like {
+                <$like>::decode(register)
+            }
+
+            fn show($argument: &Traced) -> String {
+                $show
+            }
+        }
+    )*};
+}
+
+shown_as! {
+    /// An address that the call does not read.
+    Hex: usize = |it| pointer(it.register());
+    /// The type and the permissions of a file.
+    Mode: u32 = |it| format!("0{:02o}", it.register() as u16);
+    /// A path, or another string.
+    Text: Ptr<u8> = |it| it.pointee(|address| {
+        let text = it.memory.read_string(address, libc::PATH_MAX as usize).ok()?;
+        Some(format!("\"{}\"", text.escape_ascii()))
+    });
+    /// A buffer that the call reads. Its length follows.
+    InBytes: Ptr<u8> = |it| it.pointee(|address| it.excerpt(address, it.next()));
+    /// A buffer that the call fills with as many bytes as it returns. Its length follows.
+    OutBytes: Ptr<u8> = |it| it.pointee(|address| it.excerpt(address, it.result.ok()?.min(it.next())));
+    /// An array of buffers. Their number follows.
+    Vectors: Ptr<IoVec> = |it| it.pointee(|address| it.iovecs(address, it.next()));
+    /// The address of a socket. Its length follows.
+    InAddress: Ptr<u8> = |it| it.pointee(|address| it.socket_address(address, it.next() as u32 as usize));
+    /// A buffer for the address of a socket. A pointer to its length follows.
+    OutAddress: Ptr<u8> = |it| it.pointee(|address| {
+        it.socket_address(address, it.result.ok().and(it.memory.read::<u32>(it.next()).ok())? as usize)
+    });
+    Message: Ptr<MessageHeader> = |it| it.pointee(|address| {
+        let MessageHeader { name, name_len, iovecs, iovec_count, control_len, .. } = it.memory.read(address).ok()?;
+        let name = it.socket_address(name, name_len as usize).unwrap_or_else(|| pointer(name));
+        Some(format!("{{name={name}, iov={}, controllen={control_len}}}", it.iovecs(iovecs, iovec_count)?))
+    });
+    /// The name of a socket option. Its level precedes it.
+    SocketOption: i32 = |it| names::socket_option(it.registers[it.index - 1] as i32, it.register() as i32);
+    /// The value of a socket option, which is shown if it begins with a number.
+    OptionValue: Ptr<u8> = |it| In::<i32>::show(it);
+    /// The array of poll(2). Its length follows.
+    Polled: Ptr<PollFd> = |it| it.pointee(|address| it.array(address, it.next() as u32 as usize, PollFd::show));
+    /// The array that epoll_wait(2) fills.
+    Ready: Ptr<EpollEvent> = |it| it.pointee(|address| it.array(address, it.result.ok()?, EpollEvent::show));
+    Signals: Ptr<SignalSet> = |it| it.pointee(|address| it.memory.read(address).ok().map(show_signals));
+}
+
+/// Numbers that have names.
+macro_rules! named {
+    ($($name:ident: $like:ty = $names:ident;)*) => {
+        shown_as! { $($name: $like = |it| names::$names.show(it.register() as i32);)* }
+    };
+}
+
+named! {
+    OpenFlags: i32 = OPEN;
+    DescriptorFlags: i32 = DESCRIPTOR;
+    AtFlags: i32 = AT;
+    Access: i32 = ACCESS;
+    RenameFlags: u32 = RENAME;
+    Whence: i32 = WHENCE;
+    TransferFlags: i32 = READ_WRITE;
+    SpliceFlags: u32 = SPLICE;
+    FallocateMode: i32 = FALLOCATE;
+    FileAdvice: i32 = FADVISE;
+    LockOperation: i32 = FLOCK;
+    FcntlOperation: i32 = FCNTL;
+    IoctlRequest: u32 = IOCTL;
+    MemfdFlags: u32 = MEMFD;
+    Protection: i32 = PROTECTION;
+    MapFlags: i32 = MAP;
+    RemapFlags: i32 = MREMAP;
+    SyncFlags: i32 = MSYNC;
+    MemoryAdvice: i32 = MADVISE;
+    Family: i32 = FAMILY;
+    SocketType: i32 = SOCKET_TYPE;
+    Direction: i32 = SHUTDOWN;
+    MessageFlags: i32 = MESSAGE;
+    Level: i32 = LEVEL;
+    EpollOperation: i32 = EPOLL_CTL;
+    ClockId: i32 = CLOCK;
+    TimerFlags: i32 = TIMER;
+    IntervalTimer: i32 = ITIMER;
+    Signal: i32 = SIGNAL;
+    MaskOperation: i32 = SIGMASK;
+    CloneFlags: i32 = CLONE;
+    FutexOperation: i32 = FUTEX;
+    PrctlOperation: i32 = PRCTL;
+    Resource: u32 = RESOURCE;
+    Policy: i32 = POLICY;
+}
+
+/// A structure as the trace shows it.
+pub(super) trait Show {
+    fn show(self) -> String;
+}
+
+macro_rules! show {
+    ($($type:ty = |$value:pat_param| $show:expr;)*) => {$(
+        impl Show for $type {
+            fn show(self) -> String {
+                let $value = self;
+                $show
+            }
+        }
+    )*};
+}
+
+show! {
+    i32 = |number| format!("[{number}]");
+    u32 = |number| format!("[{number}]");
+    i64 = |number| format!("[{number}]");
+    [i32; 2] = |[first, second]| format!("[{first}, {second}]");
+    Timespec = |Timespec { seconds, nanos }| format!("{seconds}.{nanos:09}s");
+    Timeval = |Timeval { seconds, micros }| format!("{seconds}.{micros:06}s");
+    Itimerspec = |Itimerspec { period, value }| format!("{{interval={}, value={}}}", period.show(), value.show());
+    Itimerval = |Itimerval { period, value }| format!("{{interval={}, value={}}}", period.show(), value.show());
+    Stat = |stat| format!("{{mode=0{:o}, size={}}}", stat.mode, stat.len);
+    Statx = |stat| format!("{{mode=0{:o}, size={}}}", stat.mode, stat.len);
+    Rlimit = |Rlimit { soft, hard }| format!("{{soft={}, hard={}}}", soft as i64, hard as i64);
+    EpollEvent = |EpollEvent { events, data }| {
+        format!("{{{}, data={:#x}}}", names::EPOLL.show(events as i32), u64::from_ne_bytes(data))
+    };
+    PollFd = |PollFd { fd, wanted, found }| {
+        format!("{{fd={fd}, events={}, revents={}}}", names::POLL.show(wanted.into()), names::POLL.show(found.into()))
+    };
+    SigInfo = |info| format!("{{{}, {}}}", signal_name(info.signal), names::SIGNAL_CODE.show(info.code));
+    SignalStack = |SignalStack { base, flags, size, .. }| format!("{{sp={}, flags={flags}, size={size}}}", pointer(base));
+    Action = |action| {
+        const SA_RESTORER: i32 = 0x400_0000;
+        let handler = ["SIG_DFL", "SIG_IGN"].get(action.handler).map_or(pointer(action.handler), |it| (*it).to_owned());
+        let flags = names::SIGACTION.show(action.flags as i32 & !SA_RESTORER);
+        format!("{{{handler}, mask={}, flags={flags}}}", show_signals(action.mask))
+    };
+}
+
+/// A set such as `[INT TERM]`. A large one is shown by what it lacks: `~[KILL STOP]`.
+fn show_signals(set: SignalSet) -> String {
+    let (sign, set) = if set.count_ones() > 32 { ("~", !set) } else { ("", set) };
+    let name = |signal| names::SIGNAL.show(signal).trim_start_matches("SIG").to_owned();
+    format!("{sign}[{}]", SIGNALS.filter(|signal| set & set_of(*signal) != 0).map(name).collect::<Vec<_>>().join(" "))
+}

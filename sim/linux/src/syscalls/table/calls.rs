@@ -1,0 +1,441 @@
+//! One row for each system call. A call that is not here is declined with `ENOSYS`.
+//!
+//! The comment of a row is its note in `SYSCALLS.md`. It also holds for the rows of the same level that follow without
+//! one, unless they are `Full`.
+
+use libc::{AT_REMOVEDIR, AT_SYMLINK_NOFOLLOW as NOFOLLOW, CLOCK_MONOTONIC, O_CREAT, O_TRUNC, O_WRONLY};
+use platform::loader::{MapRequest, SignalStack};
+use seedbed_core::base::Errno;
+
+use super::arguments::*;
+use super::{Returned, Row, Support, table};
+use crate::abi::errno::*;
+use crate::abi::iovec::{Buffers, IoVec};
+use crate::abi::signal::{Action, SigEvent, SigInfo};
+use crate::abi::socket::MultiMessageHeader;
+use crate::abi::stat::{Stat, Statfs, Statx};
+use crate::abi::time::{Itimerspec, Itimerval, TICK, Timespec, Timeval};
+use crate::abi::types::{EpollEvent, Rlimit};
+use crate::abi::{Fd, INIT, Ptr, Result, Sysno, USER, require};
+use crate::machine::declined::decline;
+use crate::paths::{PathArg, of_descriptor};
+use crate::process::Thread;
+use crate::syscalls::futex::Operands;
+use crate::syscalls::net::{OutBuffer, messages, options};
+use crate::syscalls::read_write::optional_offset;
+use crate::syscalls::select::{Mask, Timeout};
+use crate::syscalls::stat::{named_file, open_file};
+use crate::syscalls::{
+    eventpoll, events, fcntl, fork, futex, ioctl, locks, mmap, namei, net, open, read_write, readdir, sched, select,
+    signal, splice, stat, sync, sys, time, timers,
+};
+
+fn at(at: Fd, path: Ptr<u8>) -> PathArg {
+    PathArg { at, path }
+}
+
+fn cwd(path: Ptr<u8>) -> PathArg {
+    at(Fd::CWD, path)
+}
+
+fn buffers(thread: &Thread, array: Ptr<IoVec>, count: u32) -> Result<Buffers> {
+    Buffers::from_iovecs(thread.memory, array, count as usize)
+}
+
+fn fail(error: Errno) -> Result<()> {
+    Err(error)
+}
+
+table! {
+    thread;
+
+    "Reading and writing" {
+        Full read(fd: Fd, into: OutBytes, len: usize) => read_write::read(thread, fd, Buffers::one(into, len), None, 0).await;
+        Full write(fd: Fd, from: InBytes, len: usize)
+            => read_write::write(thread, fd, Buffers::one(from, len), None, 0).await;
+        Full pread64(fd: Fd, into: OutBytes, len: usize, offset: i64)
+            => read_write::read(thread, fd, Buffers::one(into, len), Some(offset), 0).await;
+        Full pwrite64(fd: Fd, from: InBytes, len: usize, offset: i64)
+            => read_write::write(thread, fd, Buffers::one(from, len), Some(offset), 0).await;
+        Full readv(fd: Fd, into: Vectors, count: u32) => read_write::read(thread, fd, buffers(thread, into, count)?, None, 0).await;
+        Full writev(fd: Fd, from: Vectors, count: u32)
+            => read_write::write(thread, fd, buffers(thread, from, count)?, None, 0).await;
+        Full preadv(fd: Fd, into: Vectors, count: u32, offset: i64)
+            => read_write::read(thread, fd, buffers(thread, into, count)?, Some(offset), 0).await;
+        Full pwritev(fd: Fd, from: Vectors, count: u32, offset: i64)
+            => read_write::write(thread, fd, buffers(thread, from, count)?, Some(offset), 0).await;
+        /// `RWF_NOWAIT` on a file, `RWF_ATOMIC` and `RWF_DONTCACHE` are declined.
+        Partial preadv2(fd: Fd, into: Vectors, count: u32, offset: i64, _high: u64, flags: TransferFlags)
+            => read_write::read(thread, fd, buffers(thread, into, count)?, optional_offset(offset), flags).await;
+        Partial pwritev2(fd: Fd, from: Vectors, count: u32, offset: i64, _high: u64, flags: TransferFlags)
+            => read_write::write(thread, fd, buffers(thread, from, count)?, optional_offset(offset), flags).await;
+        Full lseek(fd: Fd, offset: i64, whence: Whence) => read_write::lseek(thread, fd, offset, whence).await;
+        /// The bytes are copied at once, so a later write to the file does not change what is sent.
+        Partial sendfile(to: Fd, from: Fd, offset: In<i64>, len: usize) => splice::sendfile(thread, to, from, offset, len).await;
+        Partial splice(from: Fd, from_offset: In<i64>, to: Fd, to_offset: In<i64>, len: usize, flags: SpliceFlags)
+            => splice::splice(thread, (from, from_offset), (to, to_offset), len, flags).await;
+        /// As on ext4, the copy shares no extents, and is not durable until it is synced.
+        Full copy_file_range(from: Fd, from_offset: In<i64>, to: Fd, to_offset: In<i64>, len: usize, flags: u32)
+            => splice::copy_file_range(thread, (from, from_offset), (to, to_offset), len, flags).await;
+        /// `ENOSYS`. Choose the program's back end for epoll or threads.
+        Declined io_setup(_events: u32, _context: Hex) => fail(ENOSYS);
+        /// `ENOSYS`. libuv tries it for each loop.
+        Probed io_uring_setup(_entries: u32, _parameters: Hex) => fail(ENOSYS);
+    }
+
+    "Descriptors" {
+        Full close(fd: Fd) => thread.process.close(fd);
+        /// `CLOSE_RANGE_UNSHARE` is declined if there are other threads.
+        Partial close_range(first: u32, last: u32, flags: u32) => fcntl::close_range(thread, first, last, flags);
+        Full dup(old: Fd) => fcntl::dup(thread, old);
+        Full dup2(old: Fd, new: Fd) => fcntl::dup2(thread, old, new);
+        Full dup3(old: Fd, new: Fd, flags: DescriptorFlags) => fcntl::dup3(thread, old, new, flags);
+        /// `O_ASYNC`, leases and `F_NOTIFY` are declined. A deadlock of record locks is not detected.
+        Partial fcntl(fd: Fd, operation: FcntlOperation, argument: Hex) => fcntl::fcntl(thread, fd, operation, argument).await;
+        /// It has the requests for any file, `SIOCOUTQ`, and those that read the settings of a terminal or an
+        /// interface.
+        Partial ioctl(fd: Fd, request: IoctlRequest, argument: Ptr<i32>) => ioctl::ioctl(thread, fd, request, argument).await;
+        Full flock(fd: Fd, operation: LockOperation) => locks::flock(thread, fd, operation).await;
+        Full pipe(into: Out<[i32; 2]>) => events::pipe(thread, into, 0);
+        /// `O_DIRECT` is declined.
+        Partial pipe2(into: Out<[i32; 2]>, flags: DescriptorFlags) => events::pipe(thread, into, flags);
+        Full eventfd(count: u32) => events::eventfd(thread, count, 0);
+        Full eventfd2(count: u32, flags: DescriptorFlags) => events::eventfd(thread, count, flags);
+        /// Huge pages are declined, and so is punching a hole.
+        Partial memfd_create(name: Text, flags: MemfdFlags) => open::memfd_create(thread, name, flags);
+    }
+
+    "Files and directories" {
+        Full open(path: Text, flags: OpenFlags, mode: Mode) => open::openat(thread, cwd(path), flags, mode).await;
+        Full openat(dir: Fd, path: Text, flags: OpenFlags, mode: Mode) => open::openat(thread, at(dir, path), flags, mode).await;
+        Full creat(path: Text, mode: Mode) => open::openat(thread, cwd(path), O_WRONLY | O_CREAT | O_TRUNC, mode).await;
+        /// A file on the disk ends at 16 GiB, also for writes. A longer one gives `EFBIG`.
+        Partial truncate(path: Text, len: i64) => open::truncate(thread, cwd(path), len).await;
+        Partial ftruncate(fd: Fd, len: i64) => open::ftruncate(thread, fd, len).await;
+        /// Collapsing and inserting a range are declined, as on Btrfs.
+        Partial fallocate(fd: Fd, mode: FallocateMode, offset: i64, len: i64)
+            => open::fallocate(thread, fd, mode, offset, len).await;
+        Full readlink(path: Text, into: OutBytes, size: i32) => namei::readlinkat(thread, cwd(path), into, size);
+        Full readlinkat(dir: Fd, path: Text, into: OutBytes, size: i32) => namei::readlinkat(thread, at(dir, path), into, size);
+        Full link(from: Text, to: Text) => namei::linkat(thread, cwd(from), cwd(to), 0).await;
+        Full linkat(from_dir: Fd, from: Text, to_dir: Fd, to: Text, flags: AtFlags)
+            => namei::linkat(thread, at(from_dir, from), at(to_dir, to), flags).await;
+        Full symlink(target: Text, path: Text) => namei::symlinkat(thread, target, cwd(path)).await;
+        Full symlinkat(target: Text, dir: Fd, path: Text) => namei::symlinkat(thread, target, at(dir, path)).await;
+        Full mkdir(path: Text, mode: Mode) => namei::mkdirat(thread, cwd(path), mode).await;
+        Full mkdirat(dir: Fd, path: Text, mode: Mode) => namei::mkdirat(thread, at(dir, path), mode).await;
+        Full mknod(path: Text, mode: Mode, _device: u32) => namei::mknodat(thread, cwd(path), mode).await;
+        Full mknodat(dir: Fd, path: Text, mode: Mode, _device: u32) => namei::mknodat(thread, at(dir, path), mode).await;
+        Full unlink(path: Text) => namei::unlinkat(thread, cwd(path), 0).await;
+        Full unlinkat(dir: Fd, path: Text, flags: AtFlags) => namei::unlinkat(thread, at(dir, path), flags).await;
+        Full rmdir(path: Text) => namei::unlinkat(thread, cwd(path), AT_REMOVEDIR).await;
+        Full rename(from: Text, to: Text) => namei::renameat(thread, cwd(from), cwd(to), 0).await;
+        Full renameat(from_dir: Fd, from: Text, to_dir: Fd, to: Text)
+            => namei::renameat(thread, at(from_dir, from), at(to_dir, to), 0).await;
+        Full renameat2(from_dir: Fd, from: Text, to_dir: Fd, to: Text, flags: RenameFlags)
+            => namei::renameat(thread, at(from_dir, from), at(to_dir, to), flags).await;
+        /// The root lists only what is on the disk, and so not `dev`, `proc` and `sys`.
+        Partial getdents64(fd: Fd, into: Ptr<u8>, size: u32) => readdir::getdents(thread, fd, into, size);
+        Full getcwd(into: OutBytes, size: usize) => readdir::getcwd(thread, into, size);
+        Full chdir(path: Text) => readdir::chdir(thread, cwd(path));
+        Full fchdir(fd: Fd) => readdir::fchdir(thread, fd);
+        Full umask(mask: Mode) => Ok(thread.process.fs.umask.replace(mask & 0o777));
+        /// `ENOSYS`. Callers use `openat`, or look at the files at intervals.
+        Declined openat2(_dir: Fd, _path: Text, _how: Hex, _size: usize) => fail(ENOSYS);
+        Declined inotify_init() => fail(ENOSYS);
+        Declined inotify_init1(_flags: DescriptorFlags) => fail(ENOSYS);
+        Full chroot(_path: Text) => fail(EPERM);
+        Full mount(_source: Text, _target: Text) => fail(EPERM);
+    }
+
+    "Status, modes and times" {
+        Full stat(path: Text, into: Out<Stat>) => stat::fstatat(thread, cwd(path), into, 0).await;
+        Full lstat(path: Text, into: Out<Stat>) => stat::fstatat(thread, cwd(path), into, NOFOLLOW).await;
+        Full fstat(fd: Fd, into: Out<Stat>) => stat::fstat(thread, fd, into).await;
+        Full newfstatat(dir: Fd, path: Text, into: Out<Stat>, flags: AtFlags)
+            => stat::fstatat(thread, at(dir, path), into, flags).await;
+        Full statx(dir: Fd, path: Text, flags: AtFlags, _mask: u32, into: Out<Statx>)
+            => stat::statx(thread, at(dir, path), flags, into).await;
+        Full statfs(path: Text, into: Ptr<Statfs>) => stat::statfs(thread, named_file(thread, cwd(path), 0)?, into);
+        Full fstatfs(fd: Fd, into: Ptr<Statfs>) => stat::statfs(thread, thread.file(fd).and(of_descriptor(thread, fd))?, into);
+        Full access(path: Text, wanted: Access) => stat::faccessat(thread, cwd(path), wanted, 0).await;
+        Full faccessat(dir: Fd, path: Text, wanted: Access) => stat::faccessat(thread, at(dir, path), wanted, 0).await;
+        Full faccessat2(dir: Fd, path: Text, wanted: Access, flags: AtFlags)
+            => stat::faccessat(thread, at(dir, path), wanted, flags).await;
+        Full chmod(path: Text, mode: Mode) => stat::chmod(named_file(thread, cwd(path), 0)?, mode).await;
+        /// The mode of an open pipe or socket is not kept.
+        Partial fchmod(fd: Fd, mode: Mode) => stat::chmod(open_file(thread, fd)?, mode).await;
+        Full fchmodat(dir: Fd, path: Text, mode: Mode) => stat::chmod(named_file(thread, at(dir, path), 0)?, mode).await;
+        Full fchmodat2(dir: Fd, path: Text, mode: Mode, flags: AtFlags)
+            => stat::chmod(named_file(thread, at(dir, path), flags)?, mode).await;
+        Full chown(path: Text, user: i32, group: i32) => stat::chown(named_file(thread, cwd(path), 0)?, user, group);
+        Full lchown(path: Text, user: i32, group: i32) => stat::chown(named_file(thread, cwd(path), NOFOLLOW)?, user, group);
+        Full fchown(fd: Fd, user: i32, group: i32) => stat::chown(open_file(thread, fd)?, user, group);
+        Full fchownat(dir: Fd, path: Text, user: i32, group: i32, flags: AtFlags)
+            => stat::chown(named_file(thread, at(dir, path), flags)?, user, group);
+        Full utime(path: Text, times: Ptr<[i64; 2]>) => stat::utime(thread, cwd(path), times).await;
+        Full utimes(path: Text, times: Ptr<[Timeval; 2]>) => stat::futimesat(thread, cwd(path), times).await;
+        Full futimesat(dir: Fd, path: Text, times: Ptr<[Timeval; 2]>) => stat::futimesat(thread, at(dir, path), times).await;
+        Full utimensat(dir: Fd, path: Text, times: Ptr<[Timespec; 2]>, flags: AtFlags)
+            => stat::utimensat(thread, at(dir, path), thread.read_optional(times)?, flags).await;
+        /// `EOPNOTSUPP`, as on a file system without extended attributes.
+        Declined getxattr(_path: Text, _name: Text) => fail(EOPNOTSUPP);
+        Declined lgetxattr(_path: Text, _name: Text) => fail(EOPNOTSUPP);
+        Declined fgetxattr(_fd: Fd, _name: Text) => fail(EOPNOTSUPP);
+        Declined setxattr(_path: Text, _name: Text) => fail(EOPNOTSUPP);
+        Declined lsetxattr(_path: Text, _name: Text) => fail(EOPNOTSUPP);
+        Declined fsetxattr(_fd: Fd, _name: Text) => fail(EOPNOTSUPP);
+        Declined removexattr(_path: Text, _name: Text) => fail(EOPNOTSUPP);
+        Declined lremovexattr(_path: Text, _name: Text) => fail(EOPNOTSUPP);
+        Declined fremovexattr(_fd: Fd, _name: Text) => fail(EOPNOTSUPP);
+        Full listxattr(path: Text) => named_file(thread, cwd(path), 0).map(drop);
+        Full llistxattr(path: Text) => named_file(thread, cwd(path), NOFOLLOW).map(drop);
+        Full flistxattr(fd: Fd) => open_file(thread, fd).map(drop);
+    }
+
+    "Durability" {
+        Full fsync(fd: Fd) => sync::fsync(thread, fd).await;
+        Full fdatasync(fd: Fd) => sync::fdatasync(thread, fd).await;
+        Full syncfs(fd: Fd) => sync::syncfs(thread, fd).await;
+        Full sync() => sync::sync().await;
+        /// It writes nothing. On Linux it promises no durability either.
+        Partial sync_file_range(fd: Fd, offset: i64, len: i64, flags: u32) => sync::sync_file_range(thread, fd, offset, len, flags);
+        /// Only `POSIX_FADV_DONTNEED` has an effect: it evicts what a failed sync has left, for the whole file.
+        Partial fadvise64(fd: Fd, _offset: i64, len: i64, advice: FileAdvice) => sync::fadvise(thread, fd, len, advice).await;
+        Full readahead(fd: Fd, _offset: i64, _len: usize) => sync::readahead(thread, fd);
+    }
+
+    "Sockets" {
+        /// TCP and UDP over IPv4 and IPv6, Unix sockets of all types, and `NETLINK_ROUTE` for the list of interfaces.
+        Partial socket(family: Family, kind: SocketType, protocol: i32) => net::socket(thread, family, kind, protocol);
+        Full socketpair(family: Family, kind: SocketType, protocol: i32, into: Out<[i32; 2]>)
+            => net::socketpair(thread, family, kind, protocol, into);
+        /// Ports below 1024 need no privileges, as in a container. An address outside of the cluster is declined.
+        Partial bind(fd: Fd, address: InAddress, len: i32) => net::bind(thread, fd, address, len).await;
+        Partial connect(fd: Fd, address: InAddress, len: i32) => net::connect(thread, fd, address, len).await;
+        Full listen(fd: Fd, backlog: u32) => net::listen(thread, fd, backlog);
+        Full accept(fd: Fd, peer: OutAddress, len: In<i32>) => net::accept(thread, fd, OutBuffer(peer, len), 0).await;
+        Full accept4(fd: Fd, peer: OutAddress, len: In<i32>, flags: DescriptorFlags)
+            => net::accept(thread, fd, OutBuffer(peer, len), flags).await;
+        Full shutdown(fd: Fd, how: Direction) => net::shutdown(thread, fd, how);
+        Full getsockname(fd: Fd, into: OutAddress, len: In<i32>) => net::getsockname(thread, fd, OutBuffer(into, len));
+        Full getpeername(fd: Fd, into: OutAddress, len: In<i32>) => net::getpeername(thread, fd, OutBuffer(into, len));
+        /// The options are those of [`options.rs`](../core/src/devices/net/options.rs), the timeouts, credentials,
+        /// multicast groups, `TCP_INFO` without counters and `TCP_CONGESTION`. `TCP_CORK` holds nothing back, and a
+        /// close does not wait for the time of `SO_LINGER`.
+        Partial getsockopt(fd: Fd, level: Level, name: SocketOption, into: OptionValue, len: In<i32>)
+            => options::getsockopt(thread, fd, (level, name), OutBuffer(into, len));
+        Partial setsockopt(fd: Fd, level: Level, name: SocketOption, value: OptionValue, len: i32)
+            => options::setsockopt(thread, fd, (level, name), value, len);
+        /// Urgent data, TCP Fast Open and segmentation offload for UDP are declined. `MSG_MORE` holds back only
+        /// datagrams.
+        Partial sendto(fd: Fd, from: InBytes, len: usize, flags: MessageFlags, to: InAddress, to_len: i32)
+            => messages::sendto(thread, fd, Buffers::one(from, len), flags, (to, to_len)).await;
+        Partial sendmsg(fd: Fd, message: Message, flags: MessageFlags) => messages::sendmsg(thread, fd, message, flags).await;
+        Partial sendmmsg(fd: Fd, array: Ptr<MultiMessageHeader>, count: u32, flags: MessageFlags)
+            => messages::sendmmsg(thread, fd, array, count, flags).await;
+        /// An entry of the error queue lacks the bytes of its datagram.
+        Partial recvfrom(fd: Fd, into: OutBytes, len: usize, flags: MessageFlags, sender: OutAddress, sender_len: In<i32>)
+            => messages::recvfrom(thread, fd, Buffers::one(into, len), flags, OutBuffer(sender, sender_len)).await;
+        Partial recvmsg(fd: Fd, message: Message, flags: MessageFlags) => messages::recvmsg(thread, fd, message, flags).await;
+        Partial recvmmsg(fd: Fd, array: Ptr<MultiMessageHeader>, count: u32, flags: MessageFlags, timeout: In<Timespec>)
+            => messages::recvmmsg(thread, fd, (array, count), flags, timeout).await;
+    }
+
+    "Waiting for descriptors" {
+        Full poll(entries: Polled, count: u32, timeout: i32)
+            => select::poll(thread, entries, count, Timeout::Millis(timeout), Mask::NONE).await;
+        Full ppoll(entries: Polled, count: u32, timeout: In<Timespec>, mask: Signals, size: usize)
+            => select::poll(thread, entries, count, Timeout::Timespec(timeout), Mask(mask, size)).await;
+        Full select(count: i32, read: Ptr<u8>, write: Ptr<u8>, urgent: Ptr<u8>, timeout: In<Timeval>)
+            => select::select(thread, count, [read, write, urgent], Timeout::Timeval(timeout), Mask::NONE).await;
+        Full pselect6(count: i32, read: Ptr<u8>, write: Ptr<u8>, urgent: Ptr<u8>, timeout: In<Timespec>, mask: Ptr<[usize; 2]>)
+            => select::select(thread, count, [read, write, urgent], Timeout::Timespec(timeout), Mask::behind(thread, mask)?).await;
+        Full epoll_create(size: i32) => require(size > 0, EINVAL).and_then(|()| eventpoll::create(thread, 0));
+        Full epoll_create1(flags: DescriptorFlags) => eventpoll::create(thread, flags);
+        /// `EPOLLEXCLUSIVE` wakes every instance, which its manual allows.
+        Full epoll_ctl(instance: Fd, operation: EpollOperation, fd: Fd, event: In<EpollEvent>)
+            => eventpoll::control(thread, instance, operation, fd, event);
+        Full epoll_wait(instance: Fd, into: Ready, most: i32, timeout: i32)
+            => eventpoll::wait(thread, instance, into, most, Timeout::Millis(timeout), Mask::NONE).await;
+        Full epoll_pwait(instance: Fd, into: Ready, most: i32, timeout: i32, mask: Signals, size: usize)
+            => eventpoll::wait(thread, instance, into, most, Timeout::Millis(timeout), Mask(mask, size)).await;
+        Full epoll_pwait2(instance: Fd, into: Ready, most: i32, timeout: In<Timespec>, mask: Signals, size: usize)
+            => eventpoll::wait(thread, instance, into, most, Timeout::Timespec(timeout), Mask(mask, size)).await;
+    }
+
+    "Clocks and timers" {
+        Full clock_gettime(clock: ClockId, into: Out<Timespec>) => time::clock_gettime(thread, clock, into);
+        Full clock_getres(clock: ClockId, into: Out<Timespec>) => time::clock_getres(thread, clock, into);
+        Full clock_settime(clock: ClockId, time: In<Timespec>) => time::clock_settime(thread, clock, time);
+        Full gettimeofday(into: Out<Timeval>, zone: Ptr<[i32; 2]>) => time::gettimeofday(thread, into, zone);
+        Full settimeofday(_time: In<Timeval>, _zone: Hex) => fail(EPERM);
+        Full time(into: Ptr<u64>) => time::time(thread, into);
+        Full nanosleep(span: In<Timespec>, left: Ptr<Timespec>) => time::nanosleep(thread, CLOCK_MONOTONIC, 0, span, left).await;
+        Full clock_nanosleep(clock: ClockId, flags: TimerFlags, time: In<Timespec>, left: Ptr<Timespec>)
+            => time::nanosleep(thread, clock, flags, time, left).await;
+        /// Processor time counts system calls and counted atomics, and no other computation. Memory use is a constant.
+        Partial getrusage(who: i32, into: Ptr<time::Usage>) => time::getrusage(thread, who, into);
+        Partial times(into: Ptr<[u64; 4]>) => time::times(thread, into);
+        Full alarm(seconds: u32) => timers::alarm(thread, seconds);
+        Full setitimer(which: IntervalTimer, new: In<Itimerval>, old: Out<Itimerval>) => timers::setitimer(thread, which, new, old);
+        Full getitimer(which: IntervalTimer, into: Out<Itimerval>) => timers::getitimer(thread, which, into);
+        Full timer_create(clock: ClockId, event: Ptr<SigEvent>, id: Out<i32>) => timers::timer_create(thread, clock, event, id);
+        Full timer_settime(id: i32, flags: TimerFlags, new: In<Itimerspec>, old: Out<Itimerspec>)
+            => timers::timer_settime(thread, id, flags, new, old);
+        Full timer_gettime(id: i32, into: Out<Itimerspec>) => timers::timer_gettime(thread, id, into);
+        Full timer_getoverrun(id: i32) => thread.process.timers.posix(id).map(|timer| timer.overrun.get());
+        Full timer_delete(id: i32) => thread.process.timers.delete(id);
+        Full timerfd_create(clock: ClockId, flags: DescriptorFlags) => timers::timerfd_create(thread, clock, flags);
+        Full timerfd_settime(fd: Fd, flags: TimerFlags, new: In<Itimerspec>, old: Out<Itimerspec>)
+            => timers::timerfd_settime(thread, fd, flags, new, old);
+        Full timerfd_gettime(fd: Fd, into: Out<Itimerspec>) => timers::timerfd_gettime(thread, fd, into);
+    }
+
+    "Memory" {
+        /// A process has 16 GiB of addresses, and larger mappings share 16 TiB. A hint or a fixed address must lie
+        /// there. Huge pages and `MAP_32BIT` are declined, and a mapping with `MAP_GROWSDOWN` does not grow.
+        Partial mmap(address: Hex, len: usize, protection: Protection, flags: MapFlags, fd: Fd, offset: u64)
+            => mmap::mmap(thread, MapRequest { address, len, protection, flags }, fd, offset).await;
+        Full munmap(address: Hex, len: usize) => mmap::munmap(thread, address, len);
+        Full mprotect(address: Hex, len: usize, protection: Protection) => mmap::mprotect(thread, address, len, protection);
+        /// `MREMAP_DONTUNMAP` is declined.
+        Partial mremap(address: Hex, len: usize, new_len: usize, flags: RemapFlags, target: Hex)
+            => mmap::mremap(thread, (address, len), new_len, flags, target);
+        /// `MADV_FREE` discards at once. `MADV_POPULATE_WRITE` reserves no space, and `MADV_REMOVE` needs a file on the
+        /// disk.
+        Partial madvise(address: Hex, len: usize, advice: MemoryAdvice) => mmap::madvise(thread, address, len, advice).await;
+        Full msync(address: Hex, len: usize, flags: SyncFlags) => mmap::msync(thread, address, len, flags).await;
+        Full brk(wanted: Hex) => mmap::brk(thread, wanted);
+        /// Every page that is mapped counts as resident, and nothing is swapped out.
+        Partial mincore(address: Hex, len: usize, into: Ptr<u8>) => mmap::mincore(thread, address, len, into);
+        Partial mlock(address: Hex, len: usize) => mmap::mlock(thread, address, len);
+        Partial mlock2(address: Hex, len: usize, _flags: u32) => mmap::mlock(thread, address, len);
+        Partial munlock(address: Hex, len: usize) => mmap::mlock(thread, address, len);
+        Partial mlockall(flags: i32) => require((1..8).contains(&flags) && flags != libc::MCL_ONFAULT, EINVAL);
+        Partial munlockall() => Ok(());
+        Full membarrier(command: i32, flags: u32) => sched::membarrier(command, flags);
+        /// As without protection keys and without NUMA.
+        Probed pkey_alloc(_flags: u32, _rights: u32) => fail(ENOSPC);
+        Probed get_mempolicy() => fail(ENOSYS);
+    }
+
+    "Threads" {
+        /// It creates threads. Without `CLONE_THREAD` it is refused.
+        Partial clone(flags: CloneFlags, stack: Hex, parent_tid: Ptr<i32>, child_tid: Ptr<i32>, tls: Hex)
+            => fork::clone(thread, flags, stack, [parent_tid, child_tid], tls);
+        /// `ENOSYS`. The C library tries these for each thread.
+        Probed clone3(_arguments: Hex, _size: usize) => fail(ENOSYS);
+        Probed rseq(_area: Hex, _size: u32) => fail(ENOSYS);
+        /// A program has no child processes.
+        Refused fork() => fork::refuse_child(thread);
+        Refused vfork() => fork::refuse_child(thread);
+        Refused execve(_path: Text) => fork::refuse_child(thread);
+        Refused execveat(_dir: Fd, _path: Text) => fork::refuse_child(thread);
+        Full wait4(_process: i32) => fail(ECHILD);
+        Full waitid(_kind: i32, _id: i32) => fail(ECHILD);
+        Full exit(code: i32) => fork::exit(thread, code).await;
+        Full exit_group(code: i32) => fork::exit_group(thread, code).await;
+        Full gettid() => Ok(thread.id);
+        Full set_tid_address(word: Ptr<u32>) => fork::set_tid_address(thread, word);
+        /// It sets and gets only the base of FS.
+        Partial arch_prctl(operation: i32, address: Hex) => fork::arch_prctl(thread, operation, address);
+        /// A lock with priority inheritance is an ordinary one. Requeuing to such a lock is declined.
+        Partial futex(word: Ptr<u32>, operation: FutexOperation, value: u32, timeout: Ptr<Timespec>, other: Ptr<u32>, last: u32)
+            => futex::futex(thread, word, operation, Operands { value, timeout, other, last }).await;
+        /// The mutexes are released when a thread or its process exits, but not when that is killed.
+        Partial set_robust_list(head: Ptr<[usize; 3]>, len: usize) => futex::set_robust_list(thread, head, len);
+        Full get_robust_list(id: i32, head: Ptr<usize>, len: Ptr<usize>) => futex::get_robust_list(thread, id, head, len);
+    }
+
+    "Scheduling" {
+        Full sched_yield() => sched::sched_yield(thread);
+        Full getcpu(cpu: Out<u32>, node: Out<u32>) => sched::getcpu(thread, cpu, node);
+        Full sched_getaffinity(id: i32, len: u32, into: Ptr<u64>) => sched::getaffinity(thread, id, len, into);
+        Full sched_getscheduler(id: i32) => sched::target(thread, id).map(|target| target.scheduling.get().policy);
+        Full sched_getparam(id: i32, into: Out<i32>) => sched::getparam(thread, id, into);
+        Full sched_get_priority_min(policy: Policy) => sched::priorities(policy).map(|[lowest, _]| lowest);
+        Full sched_get_priority_max(policy: Policy) => sched::priorities(policy).map(|[_, highest]| highest);
+        Full sched_rr_get_interval(id: i32, into: Out<Timespec>)
+            => sched::target(thread, id).and_then(|_| thread.write(into, TICK.into()));
+        Full getpriority(which: i32, who: i32) => sched::getpriority(thread, which, who);
+        Full ioprio_get(which: i32, who: i32) => sched::ioprio_get(thread, which, who);
+        /// The setting can be read back, but the seed alone decides which thread runs.
+        Partial sched_setaffinity(id: i32, len: u32, mask: Ptr<u8>) => sched::setaffinity(thread, id, len, mask);
+        Partial sched_setscheduler(id: i32, policy: Policy, priority: In<i32>)
+            => sched::setscheduler(thread, id, Some(policy), priority);
+        Partial sched_setparam(id: i32, priority: In<i32>) => sched::setscheduler(thread, id, None, priority);
+        Partial setpriority(which: i32, who: i32, nice: i32) => sched::setpriority(thread, which, who, nice);
+        Partial ioprio_set(which: i32, who: i32, priority: i32) => sched::ioprio_set(thread, which, who, priority);
+    }
+
+    "Signals" {
+        /// A signal is delivered after a system call, at a counted atomic, or at a fault. The signals of job control
+        /// are ignored by default. The `SIGBUS` of a store to a full disk never reaches a handler.
+        Partial rt_sigaction(signal: Signal, new: In<Action>, old: Out<Action>, size: usize)
+            => signal::sigaction(thread, signal, new, old, size);
+        Full rt_sigreturn() => thread.leave_handler();
+        Full rt_sigprocmask(how: MaskOperation, new: Signals, old: Signals, size: usize)
+            => signal::sigprocmask(thread, how, new, old, size);
+        Full rt_sigpending(into: Signals, size: usize) => signal::sigpending(thread, into, size);
+        Full rt_sigsuspend(mask: Signals, size: usize) => signal::sigsuspend(thread, mask, size).await;
+        Full pause() => signal::pause(thread).await;
+        Full rt_sigtimedwait(set: Signals, into: Out<SigInfo>, timeout: In<Timespec>, size: usize)
+            => signal::sigtimedwait(thread, signal::read_set(thread, set, size)?, into, timeout).await;
+        Full sigaltstack(new: In<SignalStack>, old: Out<SignalStack>) => signal::sigaltstack(thread, new, old);
+        Full signalfd(fd: Fd, set: Signals, size: usize) => signal::signalfd(thread, fd, signal::read_set(thread, set, size)?, 0);
+        Full signalfd4(fd: Fd, set: Signals, size: usize, flags: DescriptorFlags)
+            => signal::signalfd(thread, fd, signal::read_set(thread, set, size)?, flags);
+        /// A program can signal only itself. `SIGSTOP` is refused: use the fault `pause`.
+        Partial kill(process: i32, signal: Signal) => signal::kill(thread, process, signal);
+        Partial tkill(target: i32, signal: Signal) => signal::tgkill(thread, thread.process.id, target, signal);
+        Partial tgkill(process: i32, target: i32, signal: Signal) => signal::tgkill(thread, process, target, signal);
+        Partial rt_sigqueueinfo(process: i32, signal: Signal, info: In<SigInfo>) => signal::queue(thread, process, None, signal, info);
+        Partial rt_tgsigqueueinfo(process: i32, target: i32, signal: Signal, info: In<SigInfo>)
+            => signal::queue(thread, process, Some(target), signal, info);
+    }
+
+    "The process and the machine" {
+        Full getpid() => Ok(thread.process.id);
+        Full getppid() => Ok(INIT);
+        /// A program leads its own session and process group, as a service does.
+        Full getsid(process: i32) => sys::own_process(thread, process);
+        Full getpgid(process: i32) => sys::own_process(thread, process);
+        Full getpgrp() => Ok(thread.process.id);
+        Full setpgid(process: i32, _group: i32) => sys::own_process(thread, process).and(fail(EPERM));
+        Full setsid() => fail(EPERM);
+        /// A program is the user 1000 in the group 1000, without further groups and without capabilities.
+        Full getuid() => Ok(USER);
+        Full geteuid() => Ok(USER);
+        Full getgid() => Ok(USER);
+        Full getegid() => Ok(USER);
+        Full getresuid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>) => sys::get_ids(thread, [real, effective, saved]);
+        Full getresgid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>) => sys::get_ids(thread, [real, effective, saved]);
+        Full setuid(user: u32) => sys::set_ids(&[user]);
+        Full setgid(group: u32) => sys::set_ids(&[group]);
+        Full setreuid(real: u32, effective: u32) => sys::set_ids(&[real, effective]);
+        Full setregid(real: u32, effective: u32) => sys::set_ids(&[real, effective]);
+        Full setresuid(real: u32, effective: u32, saved: u32) => sys::set_ids(&[real, effective, saved]);
+        Full setresgid(real: u32, effective: u32, saved: u32) => sys::set_ids(&[real, effective, saved]);
+        Full setfsuid(_user: u32) => Ok(USER);
+        Full setfsgid(_group: u32) => Ok(USER);
+        Full getgroups(size: i32, _into: Hex) => require(size >= 0, EINVAL);
+        Full setgroups(_size: i32, _groups: Hex) => fail(EPERM);
+        Full capget(header: Ptr<[i32; 2]>, into: Ptr<u8>) => sys::capget(thread, header, into);
+        Full sethostname(_name: InBytes, _len: usize) => fail(EPERM);
+        /// It sets the name of a thread, and stores the settings for core dumps, privileges, timer slack and huge
+        /// pages.
+        Partial prctl(operation: PrctlOperation, argument: Hex) => sys::prctl(thread, operation, argument);
+        /// The limits of descriptors, file size, processor time, addresses, data, threads and queued signals are
+        /// enforced. The stack of the first thread always has 8 MiB.
+        Partial prlimit64(process: i32, resource: Resource, new: In<Rlimit>, old: Out<Rlimit>)
+            => sys::own_process(thread, process).and_then(|_| sys::prlimit(thread, resource, new, old));
+        Partial setrlimit(resource: Resource, new: In<Rlimit>)
+            => require(!new.is_null(), EFAULT).and_then(|()| sys::prlimit(thread, resource, new, Ptr::NULL));
+        Full getrlimit(resource: Resource, into: Out<Rlimit>) => thread.write(into, thread.process.limits.get(resource)?);
+        Full getrandom(into: OutBytes, len: usize, flags: u32) => sys::getrandom(thread, into, len, flags);
+        Full uname(into: Ptr<[[u8; 65]; 6]>) => sys::uname(thread, into);
+        /// A node has 4 GiB of memory, of which 3.5 GiB are always free.
+        Partial sysinfo(into: Ptr<sys::SystemInformation>) => sys::sysinfo(thread, into);
+    }
+}

@@ -1,0 +1,129 @@
+//! The table of system calls. The dispatch of a call, its line in the trace and the page of supported calls all come
+//! from its row.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `calls` | the rows |
+//! | `arguments` | the types of arguments: how each is taken from its register, and how it is shown |
+//! | `page` | `SYSCALLS.md`, and the test that keeps it current |
+
+mod arguments;
+mod calls;
+#[cfg(test)]
+mod page;
+
+use arguments::Traced;
+pub(crate) use calls::dispatch;
+use platform::loader::Memory;
+
+use crate::abi::errno::{self, ERESTARTNOINTR, ERESTARTSYS};
+use crate::abi::{Fd, Result, Sysno};
+
+/// How much of a call is simulated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Support {
+    /// It does what it does for a process without privileges on Linux.
+    Full,
+    /// Its note says what is missing. An operation or a flag that is missing is declined.
+    Partial,
+    /// It fails as on a kernel or in a container without it, and the report of the run lists it.
+    Declined,
+    /// As `Declined`, but not listed: common runtimes try it at each start, and do without.
+    Probed,
+    /// No error would be plausible, so it fails the run.
+    Refused,
+}
+
+/// The name of a parameter, and the function that shows its argument.
+type Parameter = (&'static str, fn(&Traced) -> String);
+
+struct Row {
+    call: Sysno,
+    parameters: &'static [Parameter],
+    #[cfg_attr(not(test), expect(dead_code, reason = "only the page shows it"))]
+    support: Support,
+    #[cfg_attr(not(test), expect(dead_code, reason = "only the page shows it"))]
+    note: &'static str,
+}
+
+/// The value that a handler returns, as the register has it.
+trait Returned {
+    fn register(self) -> usize;
+}
+
+impl Returned for () {
+    fn register(self) -> usize {
+        0
+    }
+}
+
+impl Returned for Fd {
+    fn register(self) -> usize {
+        self.0 as usize
+    }
+}
+
+macro_rules! returned_numbers {
+    ($($number:ty),*) => {$(
+        impl Returned for $number {
+            fn register(self) -> usize {
+                self as usize
+            }
+        }
+    )*};
+}
+
+returned_numbers!(usize, u64, i32, u32);
+
+/// Defines `SECTIONS` and `dispatch`. A row is a note, a level of [`Support`], the call with its typed parameters, and
+/// the expression that answers it. That expression may use the parameters, and the thread under the given name.
+macro_rules! table {
+    ($thread:ident; $($title:literal {$(
+        $(#[doc = $note:literal])*
+        $support:ident $call:ident($($parameter:ident: $kind:ty),*) => $handler:expr;
+    )*})*) => {
+        /// The rows, below the titles of their groups.
+        pub(super) static SECTIONS: &[(&str, &[Row])] = &[$(($title, &[$(Row {
+            call: Sysno::$call,
+            parameters: &[$((stringify!($parameter), <$kind as Argument>::show)),*],
+            support: Support::$support,
+            note: concat!($($note),*),
+        }),*])),*];
+
+        /// Performs a system call. One without a row is declined with `ENOSYS`. None ever reaches the machine.
+        pub(crate) async fn dispatch($thread: &Thread, call: Sysno, registers: [usize; 6]) -> Result {
+            match call {
+                $($(Sysno::$call => {
+                    let [$($parameter,)* ..] = registers;
+                    $(let $parameter = <$kind>::decode($parameter);)*
+                    let result: Result<_> = $handler;
+                    let result = result.map(Returned::register);
+                    match Support::$support {
+                        Support::Declined => result.map_err(|error| decline(call, error)),
+                        _ => result,
+                    }
+                })*)*
+                _ => Err(decline(call, ENOSYS)),
+            }
+        }
+    };
+}
+use table;
+
+/// A call as strace shows it, such as `openat(AT_FDCWD, "data", O_RDONLY, 0) = -1 ENOENT (No such file or directory)`.
+/// The memory is read after the call, so it has the results.
+#[cold]
+pub(crate) fn describe(memory: Memory, call: Sysno, registers: [usize; 6], result: Result) -> String {
+    let row = calls::SECTIONS.iter().flat_map(|(_, rows)| *rows).find(|row| row.call == call);
+    let arguments = row.map_or(vec!["...".to_owned()], |row| {
+        let show = |(index, (_, show)): (usize, &Parameter)| show(&Traced { memory, registers, index, result });
+        row.parameters.iter().enumerate().map(show).collect()
+    });
+    let result = match result {
+        Ok(address) if matches!(call, Sysno::mmap | Sysno::mremap | Sysno::brk) => format!("{address:#x}"),
+        Ok(value) => (value as isize).to_string(),
+        Err(ERESTARTSYS | ERESTARTNOINTR) => "? (interrupted by a signal)".to_owned(),
+        Err(error) => format!("-1 {}", errno::describe(error)),
+    };
+    format!("{call}({}) = {result}", arguments.join(", "))
+}

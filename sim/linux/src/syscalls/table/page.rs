@@ -1,0 +1,69 @@
+//! The page of supported calls, `SYSCALLS.md`. After a change of the table, `DST_RECORD=1 cargo test` writes it again.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+use super::calls::SECTIONS;
+use super::{Row, Support};
+
+const INTRODUCTION: &str = "\
+# System calls
+
+This page lists what a program gets for each system call. It is generated from
+[the table](src/syscalls/table/calls.rs) that also dispatches the calls. No call ever reaches the real machine.
+
+| level | meaning |
+|---|---|
+| full | The call does what it does on Linux for a process without privileges. |
+| partial | The note says what differs. An operation, a flag or an option that is missing is declined. |
+| declined | The call fails as on a kernel or in a container that lacks it. The run goes on, and if it fails, its report lists the call. |
+| probed | The call is declined but not listed, because common runtimes try it at each start and do without. |
+| refused | No error would be plausible, so the run fails with `boundary:CALL:PROGRAM`. |
+
+A call that is not on this page is declined with `ENOSYS`.
+";
+
+fn level(row: &Row) -> &'static str {
+    match row.support {
+        Support::Full => "full",
+        Support::Partial => "partial",
+        Support::Declined => "declined",
+        Support::Probed => "probed",
+        Support::Refused => "refused",
+    }
+}
+
+/// The calls of a section that need no note share a line. A row without a note of its own shares that of the row above.
+fn page() -> String {
+    let mut page = INTRODUCTION.to_owned();
+    for (title, rows) in SECTIONS {
+        _ = write!(page, "\n## {title}\n\n| calls | level | note |\n|---|---|---|\n");
+        let (plain, noted): (Vec<&Row>, _) =
+            rows.iter().partition(|row| row.support == Support::Full && row.note.is_empty());
+        let groups = noted.chunk_by(|above, row| row.note.is_empty() && row.support == above.support);
+        for group in [&plain[..]].into_iter().chain(groups).filter(|group| !group.is_empty()) {
+            let calls: Vec<String> = group.iter().map(|row| format!("`{}`", row.call)).collect();
+            _ = writeln!(page, "| {} | {} |{} |", calls.join(", "), level(group[0]), group[0].note);
+            assert!(group[0].support == Support::Full || !group[0].note.is_empty(), "{} needs a note", group[0].call);
+        }
+    }
+    page
+}
+
+#[test]
+fn the_page_is_current() {
+    // The unit tests of this crate are compiled as a part of `seedbed`.
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/linux/SYSCALLS.md");
+    if std::env::var_os("DST_RECORD").is_some() {
+        std::fs::write(path, page()).unwrap();
+    }
+    assert!(std::fs::read_to_string(path).unwrap() == page(), "run `DST_RECORD=1 cargo test the_page_is_current`");
+}
+
+#[test]
+fn no_call_has_two_rows() {
+    let mut calls = BTreeSet::new();
+    for row in SECTIONS.iter().flat_map(|(_, rows)| *rows) {
+        assert!(calls.insert(row.call), "{} has two rows", row.call);
+    }
+}

@@ -1,0 +1,117 @@
+//! The calls on timers: interval timers, POSIX timers and timerfd.
+
+use std::time::Duration;
+
+use libc::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_REALTIME, TFD_TIMER_ABSTIME, TFD_TIMER_CANCEL_ON_SET};
+
+use super::events::DESCRIPTOR_FLAGS;
+use crate::abi::errno::*;
+use crate::abi::signal::{SIGNALS, SigEvent};
+use crate::abi::time::{Itimerspec, Itimerval};
+use crate::abi::{Fd, Ptr, Result, require};
+use crate::fd::Object;
+use crate::fd::timerfd::TimerFd;
+use crate::process::Thread;
+use crate::time::{Clock, Deadline, Timer};
+
+/// The first expiration of a timer that is set to a time. Zero disarms it.
+fn first_expiration(thread: &Thread, clock: &Clock, flags: i32, time: Duration) -> Option<Deadline> {
+    (!time.is_zero()).then(|| thread.process.clocks.deadline(clock, flags, time))
+}
+
+fn setting_of(timer: &Timer) -> Itimerspec {
+    Itimerspec { period: timer.period().into(), value: timer.remaining().into() }
+}
+
+fn interval_of(timer: &Timer) -> Itimerval {
+    // A timer that is armed never shows zero.
+    let remaining = timer.remaining();
+    let remaining = if remaining.is_zero() { remaining } else { remaining.max(Duration::from_micros(1)) };
+    Itimerval { period: timer.period().into(), value: remaining.into() }
+}
+
+/// Sets an interval timer, and returns its previous setting.
+fn set_interval(thread: &Thread, which: i32, value: Duration, period: Duration) -> Result<Itimerval> {
+    let timer = thread.process.interval_timer(which)?;
+    let (before, first) = (interval_of(&timer.timer), first_expiration(thread, &timer.clock, 0, value));
+    timer.timer.set(first, if value.is_zero() { Duration::ZERO } else { period });
+    Ok(before)
+}
+
+pub(super) fn setitimer(thread: &Thread, which: i32, new: Ptr<Itimerval>, old: Ptr<Itimerval>) -> Result<()> {
+    let Itimerval { period, value } = thread.read_optional(new)?.unwrap_or_default();
+    thread.write_optional(old, set_interval(thread, which, value.duration()?, period.duration()?)?)
+}
+
+pub(super) fn getitimer(thread: &Thread, which: i32, into: Ptr<Itimerval>) -> Result<()> {
+    thread.write(into, interval_of(&thread.process.interval_timer(which)?.timer))
+}
+
+/// Returns the seconds that were left, rounded, and at least 1 if any time was.
+pub(super) fn alarm(thread: &Thread, seconds: u32) -> Result<u32> {
+    let left = set_interval(thread, libc::ITIMER_REAL, Duration::from_secs(seconds.into()), Duration::ZERO)?.value;
+    Ok(left.seconds as u32 + u32::from(left.micros >= 500_000 || left.seconds == 0 && left.micros > 0))
+}
+
+pub(super) fn timer_create(thread: &Thread, clock: i32, event: Ptr<SigEvent>, id_at: Ptr<i32>) -> Result<()> {
+    let (event, clock) = (thread.read_optional(event)?, thread.clock(clock)?);
+    let is_valid = |event: SigEvent| match event.notify {
+        libc::SIGEV_NONE => true,
+        libc::SIGEV_SIGNAL | libc::SIGEV_THREAD => SIGNALS.contains(&event.signal),
+        libc::SIGEV_THREAD_ID => SIGNALS.contains(&event.signal) && thread.process.thread(event.thread).is_ok(),
+        _ => false,
+    };
+    require(event.is_none_or(is_valid), EINVAL)?;
+    let id = thread.process.create_timer(clock, event)?;
+    thread.write(id_at, id).inspect_err(|_| _ = thread.process.timers.delete(id))
+}
+
+pub(super) fn timer_settime(
+    thread: &Thread,
+    id: i32,
+    flags: i32,
+    new: Ptr<Itimerspec>,
+    old: Ptr<Itimerspec>,
+) -> Result<()> {
+    let Itimerspec { period, value } = thread.read_optional(new)?.ok_or(EINVAL)?;
+    let (timer, period, value) = (thread.process.timers.posix(id)?, period.duration()?, value.duration()?);
+    let before = setting_of(&timer.timer);
+    timer.timer.set(first_expiration(thread, &timer.clock, flags, value), if value.is_zero() { value } else { period });
+    thread.write_optional(old, before)
+}
+
+pub(super) fn timer_gettime(thread: &Thread, id: i32, into: Ptr<Itimerspec>) -> Result<()> {
+    thread.write(into, setting_of(&thread.process.timers.posix(id)?.timer))
+}
+
+pub(super) fn timerfd_create(thread: &Thread, clock: i32, flags: i32) -> Result<Fd> {
+    require(
+        flags & !DESCRIPTOR_FLAGS == 0 && [CLOCK_REALTIME, CLOCK_MONOTONIC, CLOCK_BOOTTIME].contains(&clock),
+        EINVAL,
+    )?;
+    thread.process.install(Object::stream(TimerFd::new(thread.clock(clock)?)), flags | libc::O_RDWR)
+}
+
+pub(super) fn timerfd_settime(
+    thread: &Thread,
+    fd: Fd,
+    flags: i32,
+    new: Ptr<Itimerspec>,
+    old: Ptr<Itimerspec>,
+) -> Result<()> {
+    const CANCELS: i32 = TFD_TIMER_ABSTIME | TFD_TIMER_CANCEL_ON_SET;
+    let Itimerspec { period, value } = thread.read(new)?;
+    require(flags & !CANCELS == 0, EINVAL)?;
+    let (period, value, file) = (period.duration()?, value.duration()?, thread.open_file(fd)?);
+    let timerfd: &TimerFd = file.downcast().ok_or(EINVAL)?;
+    let before = setting_of(&timerfd.timer);
+    timerfd.set(first_expiration(thread, &timerfd.clock, flags, value), period);
+    if flags == CANCELS && matches!(timerfd.clock, Clock::Realtime) {
+        timerfd.cancel_on_step();
+    }
+    thread.write_optional(old, before)
+}
+
+pub(super) fn timerfd_gettime(thread: &Thread, fd: Fd, into: Ptr<Itimerspec>) -> Result<()> {
+    thread.write(into, setting_of(&thread.open_file(fd)?.downcast::<TimerFd>().ok_or(EINVAL)?.timer))
+}

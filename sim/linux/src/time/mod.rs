@@ -1,0 +1,54 @@
+//! The clocks of a node, deadlines on them, and timers.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `deadline` | a reading of a clock that is waited for |
+//! | `timer` | the timer behind timerfd, setitimer(2) and timer_create(2) |
+
+mod deadline;
+mod timer;
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+pub(crate) use deadline::{Deadline, Wakeup};
+use seedbed_core::api::time::{self, SystemTime};
+use seedbed_core::kernel::{CALL_NS, CALL_STEPS};
+pub(crate) use timer::Timer;
+
+/// What the monotonic clock shows when a run begins, in nanoseconds. Programs subtract from it.
+pub(crate) const UPTIME: u64 = 86_400_000_000_000;
+
+/// The number of steps that a thread or a process has taken. It stands for their processor time.
+pub(crate) type Steps = Rc<Cell<u64>>;
+
+#[derive(Clone)]
+pub(crate) enum Clock {
+    Monotonic,
+    /// The wall clock, which a fault can step.
+    Realtime,
+    Cpu(Steps),
+}
+
+/// What the monotonic clock shows, in nanoseconds.
+#[inline]
+pub(crate) fn monotonic() -> u64 {
+    UPTIME + time::now().as_nanos()
+}
+
+/// The time that steps take on a processor that no fault slows down.
+pub(crate) fn cpu_time(steps: u64) -> Duration {
+    Duration::from_nanos(steps.saturating_mul(CALL_NS) / u64::from(CALL_STEPS))
+}
+
+impl Clock {
+    /// What it shows. The clocks of the node stand still while a thread runs.
+    pub(crate) fn now(&self) -> Duration {
+        match self {
+            Clock::Monotonic => Duration::from_nanos(monotonic()),
+            Clock::Realtime => Duration::from_nanos(SystemTime::now().as_nanos().max(0) as u64),
+            Clock::Cpu(steps) => cpu_time(steps.get()),
+        }
+    }
+}
