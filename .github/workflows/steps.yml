@@ -34,6 +34,7 @@ jobs:
           - programs_sqlite
           - programs_disk
           - programs_redis
+          - programs_servers
           - programs_assertions
           - programs_panics
           - programs_maelstrom
@@ -44,6 +45,8 @@ jobs:
           - slurm
           - kubernetes
           - differential
+          - libuv
+          - cpython
           - filesystems
           - template
           - installed

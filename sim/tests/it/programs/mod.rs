@@ -1,6 +1,7 @@
 //! Unmodified executables as nodes.
 
 mod assertions;
+mod conformance;
 mod differential;
 mod failures;
 mod images;
