@@ -35,6 +35,8 @@ jobs:
           - programs_disk
           - programs_redis
           - programs_servers
+          - programs_go
+          - programs_jvm
           - programs_assertions
           - programs_panics
           - programs_maelstrom

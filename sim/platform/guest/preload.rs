@@ -12,6 +12,9 @@ unsafe extern "C" {
     fn pthread_spin_trylock(lock: *mut i32) -> i32;
 }
 
+// A Go executable may have the dynamic linker, but no C library. It calls none of the functions here.
+core::arch::global_asm!(".weak __errno_location, pthread_setcanceltype, pthread_spin_trylock");
+
 /// Takes the registers of a system call, and returns as a function of the C library does.
 ///
 /// A call that a signal has interrupted is restarted two bytes before its return address, so `syscall` stands there.

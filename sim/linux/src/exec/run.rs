@@ -17,7 +17,7 @@ use super::slices::Slices;
 use crate::abi::errno::{ENOSYS, REFUSED};
 use crate::abi::{Result, Sysno};
 use crate::machine::declined::decline;
-use crate::monitor::failures;
+use crate::monitor::{failures, runtimes};
 use crate::process::Thread;
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::signals::FatalSignal;
@@ -124,6 +124,12 @@ async fn answer(thread: &Thread, slices: &mut Slices) {
         thread.finish_call(Err(decline(format_args!("the system call {number}"), ENOSYS)));
         return slices.spend(thread, CALL_STEPS);
     };
+    if !thread.unfinished.report.borrow().is_empty() {
+        runtimes::before_call(thread, call, args);
+        if thread.task.has_exited() {
+            return;
+        }
+    }
     thread.call.number.set(Some(call));
     let result = dispatch(thread, call, args).await;
     if result == Err(REFUSED) {

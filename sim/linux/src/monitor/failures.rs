@@ -40,7 +40,12 @@ pub(super) fn last_lines(process: &Process) -> String {
 
 /// Reports that the program has died. Its node fails as after a panic, so a supervisor may restart it.
 pub(super) fn fail_node(process: &Process, how: &str, place: Option<&str>, text: &str) {
-    let text = format!("{} on {} {text}{}", process.name(), node::this().name(), last_output(process));
+    fail_node_without_output(process, how, place, &format!("{text}{}", last_output(process)));
+}
+
+/// As [`fail_node`], for a text that is made from the last output.
+pub(super) fn fail_node_without_output(process: &Process, how: &str, place: Option<&str>, text: &str) {
+    let text = format!("{} on {} {text}", process.name(), node::this().name());
     let failure = Failure::new(format!("program:{}:{how}", process.name()), world::now(), text);
     let failure = if let Some(place) = place { failure.refined(place) } else { failure };
     world::with(|world| world::panics::end(world, world.kernel.here(), failure));

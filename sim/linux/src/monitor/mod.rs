@@ -5,12 +5,14 @@
 //! | `backtraces` | where the threads of a program are, and what they are doing |
 //! | `failures` | how a program fails its node or the run |
 //! | `panics` | how the panic of a Rust program is noticed |
+//! | `runtimes` | how a panic of Go and an uncaught exception of Java are noticed |
 //! | `assertions` | the lines of Antithesis' SDK |
 
 pub(crate) mod assertions;
 pub(crate) mod backtraces;
 pub(crate) mod failures;
 mod panics;
+pub(crate) mod runtimes;
 
 use std::fmt::Write;
 use std::rc::Rc;
@@ -37,6 +39,7 @@ impl CallingThread for Thread {
     }
 
     fn print(&self, bytes: &[u8], print: &dyn Fn()) {
+        runtimes::collect(self, bytes);
         panics::print(self, bytes, print);
     }
 }

@@ -120,6 +120,8 @@ pub(crate) struct Call {
 pub(crate) struct UnfinishedLines {
     /// A line of output, or the report of a panic.
     pub output: Cell<String>,
+    /// The report of a runtime that the thread has died.
+    pub report: RefCell<String>,
     pub assertion: Cell<Vec<u8>>,
 }
 

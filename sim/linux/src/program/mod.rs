@@ -103,9 +103,9 @@
 //! # Polling
 //!
 //! A thread may poll: on a channel, on the clock, or with a system call that finds nothing. The simulator notices that
-//! it repeats the same loop, and lets it sleep for up to a millisecond between two rounds. Other threads then run, and
-//! a virtual second costs a few milliseconds. Polling is no failure by itself. If it keeps the system from making
-//! progress, the checks of liveness report that, and list the threads.
+//! it repeats a loop that changes no memory, and lets it sleep for up to a millisecond between two rounds. Other
+//! threads then run, and a virtual second costs a few milliseconds. Polling is no failure by itself. If it keeps the
+//! system from making progress, the checks of liveness report that, and list the threads.
 //!
 //! A loop with neither a system call nor a counted atomic never returns to the simulator, and ends as `process:hang`.
 //!
@@ -115,6 +115,7 @@
 //! |---|---|---|
 //! | `program:NAME:exit-CODE` | is a server, and has exited unasked; see also [`Program::exit_cause`] | its last output |
 //! | `program:NAME:panic:FILE` | has [panicked](#panics) in any thread; the identity adds `:LINE` | the message, the backtrace, and its last output |
+//! | `program:NAME:fatal:MESSAGE`, `exception:CLASS` | has had a fatal error [of Go, or an uncaught exception of Java](#go-and-the-jvm) | the message and the stack |
 //! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | has died | the backtrace, and its last output |
 //! | `always:MESSAGE` | has an [assertion](#assertions) that does not hold | its place and its details |
 //! | `program:NAME:bad-assertion` | has written something else to the file of assertions | the line, and what is wrong |
@@ -124,7 +125,7 @@
 //! | `livelock:NAME` | has spun without progress for the time of [`Program::livelock_after`] | each thread and its backtrace |
 //! | `process:hang` | loops without system calls and counted atomics | the place |
 //!
-//! The first three are failures of the node, which `panics = "restart"` turns into restarts.
+//! The first four are failures of the node, which `panics = "restart"` turns into restarts.
 //! [`Program::restart_on_exit`] does so for exits alone. A failure of liveness lists the threads and connections of the
 //! programs too.
 //! A handler of a signal such as `SIGTERM` could wake a thread, so the deadlock of such a program, like that of only
@@ -143,6 +144,19 @@
 //!
 //! A panic escapes if a hook prints other words or none, or if the words reach neither standard output nor standard
 //! error from the same thread. Then only an exit or an abort that follows is a failure.
+//!
+//! # Go and the JVM
+//!
+//! Both run with their default settings. A Go program must be built with `-buildmode=pie`, and may be stripped. Its
+//! goroutines are preempted at system calls, at readings of the clock and in `runtime.Gosched`. That needs Go 1.18 or
+//! later: an older release runs more slowly, and its collector may end as `process:hang`. A JVM needs its home
+//! directory and its classes as [mounts](Program::mount).
+//!
+//! A panic of Go is `program:NAME:panic:FILE`, with the first frame outside of the runtime, and a fatal error is
+//! `program:NAME:fatal:MESSAGE`. An exception that reaches the default handler of any Java thread is
+//! `program:NAME:exception:CLASS`, and the identity adds the first method outside of the JDK. Each fails the node,
+//! unless [`Program::allow_panics`] is set. A panic that is recovered, or an exception for which the program has a
+//! handler of its own, is no failure.
 //!
 //! # Assertions
 //!

@@ -19,6 +19,7 @@ use libc::{
 };
 use rangemap::{RangeMap, RangeSet};
 
+use crate::loader::go::Patches;
 use crate::loader::{ADDRESSES, LoadError, MappedFile, Memory, PAGE, POOL, arch};
 
 /// The number of address spaces that can exist at once.
@@ -145,6 +146,7 @@ pub struct AddressSpace {
     pub(crate) heap: Range<usize>,
     pub(crate) heap_limit: usize,
     pub(crate) linker: Range<usize>,
+    pub(crate) patches: Patches,
 }
 
 impl AddressSpace {
@@ -173,6 +175,7 @@ impl AddressSpace {
             heap: 0..0,
             heap_limit: 0,
             linker: 0..0,
+            patches: Patches::default(),
         }))
     }
 

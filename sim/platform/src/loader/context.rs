@@ -127,6 +127,10 @@ impl Context {
                     self.set_result(0);
                     continue;
                 }
+                None if self.is_trapped => {
+                    space.patches.bypass_trap(space.memory(), self.instruction(), self.registers.general[RAX]);
+                    Trap::Call
+                }
                 None => Trap::Call,
                 Some(Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. })
                     if counter_read(space.memory(), self.instruction()).is_some() =>

@@ -10,7 +10,7 @@ use object::read::elf::{FileHeader, ProgramHeader};
 
 use crate::loader::file::Elf;
 use crate::loader::{
-    AddressSpace, Backing, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, PAGE, Source,
+    AddressSpace, Backing, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, PAGE, Source, VDSO,
 };
 
 /// The size of the main thread's stack in bytes.
@@ -51,6 +51,9 @@ impl AddressSpace {
         self.update(&(top - STACK..top), |area| area.backing = Backing::Stack);
         let elf = exec.executable.elf()?;
         let base = self.load(exec.executable, &elf).map_err(|errno| exec.executable.cannot_map(errno))?.start;
+        if let Some(sites) = exec.executable.go_sites() {
+            self.patch_go(base, sites).map_err(|errno| exec.executable.cannot_map(errno))?;
+        }
         let heap = self.reserve(HEAP).map_err(failed)?;
         (self.heap, self.heap_limit) = (heap.start..heap.start, heap.end);
         let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
@@ -60,8 +63,8 @@ impl AddressSpace {
             self.linker = self.load(linker, &elf).map_err(|errno| linker.cannot_map(errno))?;
             first_instruction = self.linker.start.wrapping_add(elf.header.e_entry(Le) as usize);
         }
-        // There is no vDSO, so the clocks are system calls.
         let auxiliary = [
+            (libc::AT_SYSINFO_EHDR, VDSO),
             (libc::AT_PHDR, base + elf.address_of(elf.header.e_phoff(Le)).unwrap_or(0) as usize),
             (libc::AT_PHENT, elf.header.e_phentsize(Le).into()),
             (libc::AT_PHNUM, elf.segments.len()),

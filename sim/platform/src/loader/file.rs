@@ -6,12 +6,13 @@ use std::io::{self, Write};
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 
 use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
 
+use crate::loader::go::Sites;
 use crate::loader::{Frame, LoadError};
 
 /// A file that is mapped for reading. It keeps its contents if its name is given to another file, which is how
@@ -27,6 +28,7 @@ pub struct MappedFile {
     len: usize,
     /// The functions at each address that a backtrace has had.
     pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
+    go_sites: OnceLock<Option<Sites>>,
 }
 
 /// An empty file in the memory of the machine, which ends with its last descriptor and mapping.
@@ -48,6 +50,14 @@ pub(crate) struct Elf<'a> {
 impl Elf<'_> {
     pub(crate) fn loads(&self) -> impl Iterator<Item = &ProgramHeader64<Le>> {
         self.segments.iter().filter(|segment| segment.p_type(Le) == PT_LOAD)
+    }
+
+    /// The bytes of a file from a virtual address to the end of its segment.
+    pub(crate) fn bytes_at<'a>(&self, file: &'a MappedFile, address: u64) -> Option<&'a [u8]> {
+        self.loads().find_map(|load| {
+            let within = address.checked_sub(load.p_vaddr(Le)).filter(|within| *within < load.p_filesz(Le))?;
+            load.data(Le, file.bytes()).ok()?.get(within as usize..)
+        })
     }
 
     /// The virtual address, as the file states it, of the byte at an offset.
@@ -88,6 +98,7 @@ impl MappedFile {
             address: address as usize,
             len,
             frames: Mutex::default(),
+            go_sites: OnceLock::new(),
         };
         mapped.file = mapped.is_elf().then_some(file);
         Ok(mapped)
@@ -95,6 +106,11 @@ impl MappedFile {
 
     fn is_elf(&self) -> bool {
         self.bytes().starts_with(b"\x7fELF")
+    }
+
+    /// What the loader changes in its code, if it is a Go executable.
+    pub(crate) fn go_sites(&self) -> Option<&Sites> {
+        self.go_sites.get_or_init(|| Sites::of(self)).as_ref()
     }
 
     /// Opens the file again. Fails with `ESTALE` if its name has another file by now.
@@ -154,8 +170,8 @@ impl MappedFile {
         };
         if header.e_type(Le) == ET_EXEC {
             return Err(self.error(
-                "needs fixed addresses, expected a position-independent executable: build it with `-fPIE -pie`, or \
-                 with rustc's default relocation model",
+                "needs fixed addresses, expected a position-independent executable: build it with `-fPIE -pie`, \
+                 with `go build -buildmode=pie`, or with rustc's default relocation model",
             ));
         }
         let elf = Elf { header, segments: header.program_headers(Le, bytes).unwrap_or_default() };

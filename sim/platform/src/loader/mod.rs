@@ -10,7 +10,8 @@
 //! | `memory` | reads and writes through a program's pointers, which may be bad |
 //! | `context` | a [`Context`]: the registers of a thread, which run until a [`Trap`] |
 //! | `sigframe` | the frame of a signal, with which a thread enters and leaves a handler |
-//! | `arch` | the switch between simulator and program, and the handlers of signals |
+//! | `arch` | the switch between simulator and program, the handlers of signals, and the vDSO |
+//! | `go` | the changes to the code of a Go executable |
 //! | `backtrace` | the stack of a suspended thread |
 //! | `../../guest` | code inside of programs: the preloaded library, and the counted atomics |
 //!
@@ -18,7 +19,8 @@
 //!
 //! A thread runs on the stack and with the thread-locals that its own C library has made. Linux's Syscall User Dispatch
 //! turns each of its system calls into a signal, and the handler switches back to the caller of [`Context::resume`].
-//! Faults and `rdtsc` come the same way. The preloaded library and the counted atomics jump back without a signal.
+//! Faults and `rdtsc` come the same way. The preloaded library, the vDSO, the counted atomics and the stubs of a Go
+//! executable jump back without a signal.
 //!
 //! # Safety
 //!
@@ -33,6 +35,7 @@ mod backtrace;
 mod context;
 mod exec;
 mod file;
+mod go;
 mod memory;
 mod sigframe;
 
@@ -54,6 +57,9 @@ pub const PAGE: usize = 4096;
 
 /// The addresses of all address spaces. Linux puts nothing there, under any layout.
 const ADDRESSES: Range<usize> = PAGE_OF_SIMULATOR..0x5000_0000_0000;
+
+/// The page of the vDSO, which all address spaces share.
+const VDSO: usize = PAGE_OF_SIMULATOR + PAGE;
 
 /// The upper half of these addresses, for mappings that are too large for a slot.
 const POOL: Range<usize> = 0x4000_0000_0000..ADDRESSES.end;

@@ -11,6 +11,7 @@ mod mappings;
 mod nodes;
 mod panics;
 mod probes;
+mod runtimes;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

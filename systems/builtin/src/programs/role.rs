@@ -48,7 +48,8 @@ pub(super) struct Role {
     /// Texts in the last output of a server that exits, each by the name that it adds to the failure's signature.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub exit_causes: BTreeMap<String, String>,
-    /// Whether a panic of a Rust program is only output. By default it fails the node, in any thread or task.
+    /// Whether a panic of Rust or Go, or an uncaught exception of Java, is only output. By default it fails the node,
+    /// in any thread or task.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_panics: bool,
     /// Whether a supervisor starts the server again 100 ms after an exit. A panic or a fatal signal still fails the

@@ -5,6 +5,7 @@
 //! simulator in the program's memory or general registers, since those addresses differ between processes.
 
 mod signals;
+mod vdso;
 
 use std::arch::{asm, naked_asm};
 use std::mem::offset_of;
@@ -14,7 +15,7 @@ use std::sync::OnceLock;
 pub use signals::trap_system_calls;
 
 use crate::loader::context::Registers;
-use crate::loader::{BUDGET, CLOCK, Context, Counters, Fault, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR};
+use crate::loader::{BUDGET, CLOCK, Context, Counters, Fault, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR, VDSO};
 
 /// The suspended simulator. Only the thread that has address spaces uses it.
 #[repr(C)]
@@ -74,25 +75,33 @@ fn require(has_dispatch: bool) -> Result<(), LoadError> {
     Err(LoadError::Machine(text))
 }
 
+/// Maps the page of the simulator, and the vDSO after it.
+fn map_shared_pages() -> Result<(), LoadError> {
+    let (flags, image) = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE, vdso::image());
+    assert!(image.len() <= PAGE);
+    // SAFETY: the call replaces no mapping.
+    let pages = unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
+    if pages as usize != PAGE_OF_SIMULATOR {
+        let help = "which is in use: run without sanitizers";
+        return Err(LoadError::Machine(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
+    }
+    // SAFETY: the page has just been mapped, and has room for the image.
+    let result = unsafe {
+        (VDSO as *mut u8).copy_from_nonoverlapping(image.as_ptr(), image.len());
+        libc::mprotect(VDSO as _, PAGE, libc::PROT_READ | libc::PROT_EXEC)
+    };
+    if result == 0 { Ok(()) } else { Err(LoadError::denied("mprotect", &std::io::Error::last_os_error())) }
+}
+
 /// Prepares the calling thread for programs.
 ///
 /// # Safety
 ///
 /// No other thread runs programs from now on.
 pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadError> {
-    static HAS_PAGE: OnceLock<bool> = OnceLock::new();
+    static PAGES: OnceLock<Result<(), LoadError>> = OnceLock::new();
     require(trap_system_calls())?;
-    let map_page = || {
-        let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
-        // SAFETY: the call replaces no mapping.
-        let page =
-            unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
-        page as usize == PAGE_OF_SIMULATOR
-    };
-    if !HAS_PAGE.get_or_init(map_page) {
-        let help = "which is in use: run without sanitizers";
-        return Err(LoadError::Machine(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
-    }
+    PAGES.get_or_init(map_shared_pages).clone()?;
     // SAFETY: the page is mapped, the processor has the instruction, and the caller is alone with `HOST`.
     unsafe {
         (GATE as *mut usize).write(gate as *const () as usize);

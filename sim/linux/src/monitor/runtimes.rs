@@ -1,0 +1,164 @@
+//! The reports with which Go and the JVM say that a thread has died: a panic, a fatal error, an uncaught exception.
+//!
+//! Each begins with a write that only the runtime makes in this form. The rest is what the same thread writes until it
+//! exits or waits.
+
+use seedbed_core::base::failure::short;
+
+use super::failures::{MAX_LINE_SHOWN, fail_node_without_output};
+use crate::abi::Sysno;
+use crate::fd::console::printable;
+use crate::process::{ExitStatus, Thread};
+
+/// Go's `print` makes a write for each argument, so these are whole writes.
+const GO_PANIC: &str = "panic: ";
+const GO_FATAL: &str = "fatal error: ";
+
+/// The exit code of a Go program after either.
+const GO_EXIT_CODE: u8 = 2;
+
+/// The start of a write that also has the name of the thread, and a space after it.
+const JAVA_EXCEPTION: &str = "Exception in thread \"";
+
+/// The functions that report a failure, and are never its cause.
+const GO_RUNTIME: [&str; 6] = ["panic", "runtime.", "internal/", "sync.", "log.", "testing."];
+const JAVA_RUNTIME: [&str; 4] = ["java.", "javax.", "jdk.", "sun."];
+
+/// The most bytes of a report that are kept. That of a fatal error lists all goroutines.
+const MAX_REPORT: usize = 64 << 10;
+
+/// The most frames that a failure shows.
+const MAX_FRAMES: usize = 12;
+
+#[derive(Debug, PartialEq)]
+struct Frame<'a> {
+    function: &'a str,
+    /// `FILE:LINE`, or what Java has in its place.
+    site: &'a str,
+}
+
+/// A report, read.
+#[derive(Debug, PartialEq)]
+struct Death<'a> {
+    /// The last part of the signature, and what the identity adds to that.
+    kind: String,
+    place: Option<String>,
+    /// What has happened, as a predicate.
+    what: String,
+    frames: Vec<Frame<'a>>,
+}
+
+/// Keeps these bytes of output if they begin or continue a report.
+pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
+    let mut report = thread.unfinished.report.borrow_mut();
+    let begins = [GO_PANIC, GO_FATAL].iter().any(|mark| bytes == mark.as_bytes())
+        || bytes.starts_with(JAVA_EXCEPTION.as_bytes()) && bytes.ends_with(b"\" ");
+    if (begins || !report.is_empty()) && report.len() < MAX_REPORT && !thread.process.program.allows_panics {
+        report.push_str(&String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REPORT)]));
+    }
+}
+
+/// Fails the node if the call that the thread is about to make ends its report.
+#[cold]
+pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [usize; 6]) {
+    let report = thread.unfinished.report.borrow().clone();
+    let exits = matches!(call, Sysno::exit | Sysno::exit_group);
+    let death = if report.starts_with(JAVA_EXCEPTION) {
+        // The main thread of a JVM does not exit, but waits for the others.
+        let operation = second as i32 & libc::FUTEX_CMD_MASK;
+        let waits = call == Sysno::futex && [libc::FUTEX_WAIT, libc::FUTEX_WAIT_BITSET].contains(&operation);
+        (exits || waits && report.contains("\n\tat ") && report.ends_with('\n')).then(|| of_java(&report))
+    } else {
+        (call == Sysno::exit_group && first as u8 == GO_EXIT_CODE).then(|| of_go(&report))
+    };
+    let Some(Death { kind, place, what, frames }) = death.flatten() else { return };
+    let lines = what.lines().take(MAX_FRAMES).map(|line| printable(line).chars().take(MAX_LINE_SHOWN).collect());
+    let mut text = Vec::<String>::from_iter(lines).join("\n  ");
+    for Frame { function, site } in frames.iter().take(MAX_FRAMES) {
+        text += &format!("\n    at {} in {}", printable(short(site)), printable(function));
+    }
+    fail_node_without_output(&thread.process, &kind, place.as_deref(), &text);
+    thread.process.end(ExitStatus::Exited(GO_EXIT_CODE));
+}
+
+fn first_outside<'a>(frames: &'a [Frame<'a>], runtime: &[&str]) -> Option<&'a Frame<'a>> {
+    frames.iter().find(|frame| !runtime.iter().any(|prefix| frame.function.starts_with(prefix)))
+}
+
+/// The message ends at the first goroutine. Each frame is a line with a call, and an indented one with its place.
+fn of_go(report: &str) -> Option<Death<'_>> {
+    let (message, stacks) = report.split_once("\ngoroutine ").unwrap_or((report, ""));
+    let stack: Vec<&str> = stacks.lines().skip(1).take_while(|line| !line.is_empty()).collect();
+    let frames: Vec<Frame> = (stack.windows(2).filter(|pair| pair[1].starts_with('\t')))
+        .map(|pair| Frame {
+            function: pair[0].strip_suffix(')').and_then(|call| call.rsplit_once('(')).map_or(pair[0], |call| call.0),
+            site: pair[1].trim_start().split(" +0x").next().unwrap_or_default(),
+        })
+        .collect();
+    let culprit = first_outside(&frames, &GO_RUNTIME).or(frames.first()).and_then(|frame| frame.site.rsplit_once(':'));
+    let (kind, place, what) = match message.strip_prefix(GO_PANIC) {
+        Some(message) => {
+            let kind = culprit.map_or("panic".to_owned(), |(file, _)| format!("panic:{}", short(file)));
+            (kind, culprit.map(|(_, line)| line.to_owned()), format!("panicked: {}", message.trim_end()))
+        }
+        None => {
+            let message = message.strip_prefix(GO_FATAL)?.lines().next()?;
+            let words: Vec<&str> =
+                message.split(|c: char| !c.is_ascii_alphabetic()).filter(|it| !it.is_empty()).collect();
+            (format!("fatal:{}", words.join("-").to_lowercase()), None, format!("had a fatal error: {message}"))
+        }
+    };
+    Some(Death { kind, place, what, frames })
+}
+
+/// The class and the message follow the name of the thread. The frames are those of the outermost exception.
+fn of_java(report: &str) -> Option<Death<'_>> {
+    let (thread, rest) = report.strip_prefix(JAVA_EXCEPTION)?.split_once("\" ")?;
+    let (message, _) = rest.split_once("\n\tat ").unwrap_or((rest, ""));
+    let stack = rest[message.len()..].lines().skip(1).map_while(|line| line.strip_prefix("\tat "));
+    let frames: Vec<Frame> = (stack.filter_map(|line| line.strip_suffix(')')?.split_once('(')))
+        .map(|(function, site)| Frame { function: function.rsplit('/').next().unwrap_or(function), site })
+        .collect();
+    let class = message.split([':', '\n']).next().filter(|class| !class.is_empty() && !class.contains(' '))?;
+    let causes: String =
+        rest.lines().filter(|line| line.starts_with("Caused by: ")).map(|it| format!("\n{it}")).collect();
+    Some(Death {
+        kind: format!("exception:{class}"),
+        place: first_outside(&frames, &JAVA_RUNTIME).map(|frame| frame.function.to_owned()),
+        what: format!("has an uncaught exception in the thread \"{thread}\": {}{causes}", message.trim_end()),
+        frames,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panic_of_go_belongs_to_the_first_frame_outside_of_its_runtime() {
+        let report = "panic: two\n\tlines\n\ngoroutine 7 [running]:\npanic({0x1, 0x2})\n\t/go/runtime/panic.go:9 +0x1\n\
+                      main.(*Log).Append(0x0)\n\tkv/log.go:12 +0x1d\ncreated by main.main\n\tkv/main.go:3 +0x2\n\n\
+                      goroutine 1 [sleep]:\nmain.other()\n\tkv/other.go:1\n";
+        let death = of_go(report).unwrap();
+        assert_eq!((&*death.kind, death.place.as_deref()), ("panic:kv/log.go", Some("12")));
+        assert_eq!(death.what, "panicked: two\n\tlines");
+        assert_eq!(death.frames[1], Frame { function: "main.(*Log).Append", site: "kv/log.go:12" });
+        assert_eq!(death.frames.len(), 3);
+    }
+
+    #[test]
+    fn a_fatal_error_of_go_is_named_by_its_message() {
+        let death = of_go("fatal error: all goroutines are asleep - deadlock!\n").unwrap();
+        assert_eq!(death.kind, "fatal:all-goroutines-are-asleep-deadlock");
+    }
+
+    #[test]
+    fn an_exception_is_named_by_its_class_and_its_first_own_method() {
+        let report = "Exception in thread \"pool 1\" a.Bad: no: way\n\tat java.base/java.util.List.get(List.java:1)\n\
+                      \tat a.Log.append(Log.java:12)\nCaused by: java.io.IOException: full\n\tat a.Disk.write(Disk.java:3)\n";
+        let death = of_java(report).unwrap();
+        assert_eq!((&*death.kind, death.place.as_deref()), ("exception:a.Bad", Some("a.Log.append")));
+        assert!(death.what.ends_with("\"pool 1\": a.Bad: no: way\nCaused by: java.io.IOException: full"));
+        assert_eq!(death.frames.len(), 2);
+    }
+}

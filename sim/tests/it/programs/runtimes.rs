@@ -1,0 +1,109 @@
+//! Programs in Go and in Java, with the default settings of their runtimes.
+
+use std::process::Command;
+
+use seedbed::Failure;
+
+use super::*;
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
+
+/// Builds the subject with each compiler that `GO` lists, in the ways that change where its table of functions is.
+fn go_subjects(test: &str) -> Vec<Program> {
+    let compilers = std::env::var("GO").unwrap_or("go".to_owned());
+    let builds =
+        compilers.split(' ').flat_map(|go| [(go, "0", ""), (go, "0", "-s -w"), (go, "1", "-s -linkmode=external")]);
+    let build = |(index, (go, cgo, flags)): (usize, (&str, &str, &str))| {
+        let path = PathBuf::from(format!("{}/go-{test}-{index}/subject", env!("CARGO_TARGET_TMPDIR")));
+        let mut command = Command::new(go);
+        command.args(["build", "-buildmode=pie", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o"]).arg(&path);
+        command.env("CGO_ENABLED", cgo).env("CC", "cc").current_dir(format!("{SOURCES}/go"));
+        assert!(command.status().unwrap().success());
+        Program::new(path)
+    };
+    builds.enumerate().map(build).collect()
+}
+
+fn failure_of(program: Program) -> Failure {
+    let run = seedbed::simulate(1, |sim| sim.wait(sim.client("a", output(program)), 20 * SECOND).is_ok());
+    run.unwrap().failures.remove(0)
+}
+
+/// Without the stubs in the runtime's loops, some of these runs never return to the simulator.
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn go_serves_collects_and_waits_and_repeats_exactly() {
+    for program in go_subjects("works") {
+        for (command, expected) in [("web", &["150"][..]), ("collects", &["done"]), ("waits", &["1s", "1s"])] {
+            let program = program.clone().arg(command);
+            for (seed, policy) in (0..6).zip([Policy::Random, Policy::Pct].repeat(3)) {
+                let [first, second] = [(); 2].map(|()| run(&program, seed, policy));
+                assert_eq!(
+                    (&first.value.0[..], first.value.1),
+                    (&Vec::from_iter(expected.iter().map(|it| it.to_string()))[..], 0)
+                );
+                assert_eq!(first.digest, second.digest, "{program:?}, seed {seed}");
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn go_fails_with_its_message_and_its_stack() {
+    for program in go_subjects("fails") {
+        let Failure { signature, identity, explanation, .. } = failure_of(program.clone().arg("panics"));
+        assert_eq!(signature, "program:subject:panic:subject/main.go");
+        let line = identity.rsplit(':').next().unwrap();
+        assert!(
+            explanation.starts_with("subject on a panicked: runtime error: invalid memory address"),
+            "{explanation}"
+        );
+        assert!(explanation.contains(&format!("\n    at subject/main.go:{line} in main.store")), "{explanation}");
+
+        let fatal = failure_of(program.clone().arg("unlocks"));
+        assert_eq!(fatal.signature, "program:subject:fatal:sync-unlock-of-unlocked-mutex");
+        assert!(fatal.explanation.contains(" in main.unlocks"), "{}", fatal.explanation);
+
+        assert_eq!(run(&program.clone().arg("recovers"), 1, Policy::Random).value, (vec!["recovered".to_owned()], 2));
+        assert_eq!(run(&program.arg("panics").allow_panics(), 1, Policy::Random).value.1, 2);
+    }
+}
+
+fn java_subject(test: &str) -> Program {
+    let classes = format!("{}/java-{test}", env!("CARGO_TARGET_TMPDIR"));
+    let compiled = Command::new("javac").args(["-d", &classes, &format!("{SOURCES}/java/Subject.java")]).status();
+    assert!(compiled.unwrap().success());
+    let java = Executable::installed("java").prepare().unwrap();
+    let home = java.ancestors().nth(2).unwrap();
+    Program::new(&java)
+        .mount(home, home.to_str().unwrap())
+        .mount(classes, "/classes")
+        .args(["-cp", "/classes", "Subject"])
+}
+
+#[test]
+#[ignore = "needs a JDK: .ci/run programs_jvm"]
+fn java_compiles_collects_and_repeats_exactly() {
+    let program = java_subject("works").arg("works");
+    for (seed, policy) in [(0, Policy::Random), (1, Policy::Pct)] {
+        let [first, second] = [(); 2].map(|()| run(&program, seed, policy));
+        assert_eq!((first.value, first.digest), ((vec!["10".to_owned(); 3], 0), second.digest));
+    }
+}
+
+#[test]
+#[ignore = "needs a JDK: .ci/run programs_jvm"]
+fn java_fails_at_an_uncaught_exception_although_other_threads_go_on() {
+    let program = java_subject("fails");
+    for (command, thread) in [("thread", "worker"), ("main", "main")] {
+        let Failure { signature, identity, explanation, .. } = failure_of(program.clone().arg(command));
+        assert_eq!(signature, "program:java:exception:java.lang.IllegalStateException");
+        assert!(identity.ends_with(":Subject.fail"), "{identity}");
+        for part in
+            [&format!("thread \"{thread}\": "), ": on purpose\n  Caused by: java.lang.", "\n    at Subject.java:"]
+        {
+            assert!(explanation.contains(part), "{explanation}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+// `subject NAME` does one thing that a test looks at.
+package main
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+func main() {
+	map[string]func(){"web": web, "collects": collects, "waits": waits, "panics": panics, "unlocks": unlocks,
+		"recovers": recovers}[os.Args[1]]()
+}
+
+// web makes requests of itself, from several goroutines.
+func web() {
+	listener, _ := net.Listen("tcp", "localhost:0")
+	var served int64
+	go http.Serve(listener, http.HandlerFunc(func(reply http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(reply, atomic.AddInt64(&served, 1))
+	}))
+	inParallel(3, func() {
+		for request := 0; request < 50; request++ {
+			reply, err := http.Get("http://" + listener.Addr().String())
+			if err != nil {
+				panic(err)
+			}
+			io.Copy(io.Discard, reply.Body)
+			reply.Body.Close()
+		}
+	})
+	fmt.Println(atomic.LoadInt64(&served))
+}
+
+func inParallel(count int, work func()) {
+	var group sync.WaitGroup
+	group.Add(count)
+	for index := 0; index < count; index++ {
+		go func() {
+			defer group.Done()
+			work()
+		}()
+	}
+	group.Wait()
+}
+
+// collects allocates in several threads while the collector runs and sweeps.
+func collects() {
+	inParallel(3, func() {
+		kept := make([][]byte, 64)
+		for round := 0; round < 3000; round++ {
+			kept[round%len(kept)] = make([]byte, 100<<(round%10))
+			if round%500 == 0 {
+				runtime.GC()
+			}
+		}
+	})
+	fmt.Println("done")
+}
+
+// waits spins until a goroutine has slept: first with Gosched, and then on the clock.
+func waits() {
+	for _, pause := range []func(){runtime.Gosched, func() { time.Now() }} {
+		var flag int32
+		began := time.Now()
+		time.AfterFunc(time.Second, func() { atomic.StoreInt32(&flag, 1) })
+		for atomic.LoadInt32(&flag) == 0 {
+			pause()
+		}
+		fmt.Println(time.Since(began).Round(100 * time.Millisecond))
+	}
+}
+
+//go:noinline
+func store(place *int) {
+	*place = 1
+}
+
+func panics() {
+	inParallel(1, func() { time.Sleep(time.Millisecond) })
+	go store(nil)
+	time.Sleep(time.Second)
+}
+
+func unlocks() {
+	var lock sync.Mutex
+	lock.Lock()
+	lock.Unlock()
+	lock.Unlock()
+}
+
+// recovers survives a fault, and prints the words of a panic.
+func recovers() {
+	defer func() {
+		fmt.Fprintln(os.Stderr, "panic:", recover())
+		fmt.Println("recovered")
+		os.Exit(2)
+	}()
+	store(nil)
+}
