@@ -53,6 +53,13 @@ impl Buffers {
         require(self.parts().iter().all(|&[address, len]| address.saturating_add(len) < 1 << 47), EFAULT)
     }
 
+    /// Whether the first byte can be written.
+    #[inline]
+    pub(crate) fn is_writable(&self, memory: Memory) -> bool {
+        let first = self.parts().iter().find(|[_, len]| *len > 0);
+        first.is_none_or(|&[at, _]| memory.read::<u8>(at).and_then(|byte| memory.write(at, byte)).is_ok())
+    }
+
     /// Whether each address and each length is a multiple of the unit.
     pub(crate) fn is_aligned(&self, unit: usize) -> bool {
         self.parts().iter().all(|&[address, len]| len == 0 || (address | len).is_multiple_of(unit))

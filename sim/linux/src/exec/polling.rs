@@ -58,6 +58,8 @@ impl CallEffect {
             }
             (poll | ppoll | select | pselect6 | epoll_wait | epoll_pwait | epoll_pwait2, _)
             | (clock_gettime | gettimeofday | time | getpid | gettid | rt_sigprocmask | rt_sigpending, _)
+            | (getppid | getuid | geteuid | getcpu | getrusage | times | sysinfo | getsockopt | ioctl, _)
+            | (getitimer | timer_gettime | timerfd_gettime | getsockname | getpeername | readlink | kill | fcntl, _)
             | (stat | lstat | fstat | newfstatat | statx | access | faccessat | faccessat2, _)
             | (read | pread64 | recvfrom, Ok(0))
             | (_, Err(_)) => CallEffect::Nothing,

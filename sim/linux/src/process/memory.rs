@@ -108,7 +108,10 @@ impl VirtualMemory {
     pub(crate) fn mprotect(&self, address: usize, len: usize, protection: i32) -> Result<()> {
         let range = pages(address, len);
         let mut mappings = self.mappings.within(&range);
-        let may_write = |mapping: &Mapping| !mapping.is_shared || mapping.open.is_writable();
+        let may_write = |mapping: &Mapping| {
+            let is_sealed = matches!(&mapping.open.object, Object::Memory(file) if file.is_sealed_for_writing());
+            !mapping.is_shared || mapping.protection & PROT_WRITE != 0 || mapping.open.is_writable() && !is_sealed
+        };
         require(protection & PROT_WRITE == 0 || mappings.iter().all(may_write), EACCES)?;
         self.change("mprotect", |space| space.mprotect(address, len, protection))?;
         for mapping in &mut mappings {

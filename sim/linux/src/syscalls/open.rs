@@ -21,6 +21,7 @@ use crate::fd::stream::Pollable;
 use crate::fd::tmpfs::{MemoryFile, Tmpfs};
 use crate::fd::{Object, OpenFile};
 use crate::machine::declined::decline;
+use crate::paths::generated::Comm;
 use crate::paths::{self, PathArg, Resolved, caller};
 use crate::process::Thread;
 
@@ -75,7 +76,7 @@ pub(super) async fn openat(thread: &Thread, name: PathArg, flags: i32, mode: u32
     let object = match paths::resolve(thread, name.at, &path, request.options().follow(!request.has(O_NOFOLLOW))) {
         Ok(Resolved::Disk(at)) => open_on_disk(thread, at, request).await?,
         Ok(Resolved::SharedMemory(name)) => open_shared_memory(&name, request)?,
-        Ok(resolved) => open_over_disk(resolved, request)?,
+        Ok(resolved) => open_over_disk(thread, resolved, request)?,
         // A new file in a directory that lies over the disk gives `EROFS`.
         Err(ENOENT) if request.has(O_CREAT) => {
             return paths::changeable(thread, name.at, &path, EROFS).and(Err(ENOENT));
@@ -148,7 +149,7 @@ fn reopen_memory(file: std::rc::Rc<MemoryFile>, request: Request) -> Result<Obje
 }
 
 /// Opens something that exists, and is not on the disk.
-fn open_over_disk(resolved: Resolved, request: Request) -> Result<Object> {
+fn open_over_disk(thread: &Thread, resolved: Resolved, request: Request) -> Result<Object> {
     require(!request.has(O_CREAT | O_EXCL), EEXIST)?;
     match resolved {
         Resolved::Directory(_) if request.has(O_TMPFILE) => Err(EOPNOTSUPP),
@@ -157,7 +158,8 @@ fn open_over_disk(resolved: Resolved, request: Request) -> Result<Object> {
         _ if request.has(O_DIRECTORY) => Err(ENOTDIR),
         Resolved::Device(device) => Ok(Object::stream(device)),
         Resolved::File(file) if request.writes() && file.path.starts_with("proc/") => {
-            Err(decline(format_args!("writing to /{}", file.path), EROFS))
+            let declined = || decline(format_args!("writing to /{}", file.path), EROFS);
+            Comm::at(thread, &file.path).map(Object::stream).ok_or_else(declined)
         }
         Resolved::File(_) if request.writes() => Err(EROFS),
         Resolved::File(file) => Ok(Object::ReadOnly(file)),
@@ -199,7 +201,7 @@ pub(super) async fn truncate(thread: &Thread, name: PathArg, len: i64) -> Result
     let object = match resolved {
         Resolved::Disk(at) => open_on_disk(thread, at, request).await?,
         Resolved::SharedMemory(name) => open_shared_memory(&name, request)?,
-        resolved => open_over_disk(resolved, request)?,
+        resolved => open_over_disk(thread, resolved, request)?,
     };
     set_len(thread, &OpenFile::new(object, O_WRONLY), len as u64).await
 }

@@ -7,6 +7,7 @@ use super::net::{receive, send};
 use crate::abi::errno::*;
 use crate::abi::iovec::{Buffers, Bytes, MAX_TRANSFER};
 use crate::abi::{Fd, Result, require};
+use crate::fd::pipe::PipeEnd;
 use crate::fd::socket::Envelope;
 use crate::fd::stream::{Pollable, Stream, StreamKind};
 use crate::fd::{Object, OpenFile};
@@ -76,6 +77,9 @@ async fn read_stream(thread: &Thread, file: &OpenFile, stream: &dyn Stream, into
     bytes.clear();
     let read = until_ready(thread, file, IN, flags, &mut || stream.read(thread, into.len(), &mut bytes)).await;
     let result = read.and_then(|()| into.scatter(thread.memory, 0, &bytes)).map(|()| bytes.len());
+    if result == Err(EFAULT) {
+        file.downcast::<PipeEnd>().inspect(|pipe| pipe.put_back(&bytes));
+    }
     thread.call.scratch.set(bytes);
     result
 }

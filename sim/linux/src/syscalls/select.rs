@@ -83,7 +83,7 @@ async fn until_any(thread: &Thread, polled: &mut [PollFd], timeout: Timeout, mas
 /// Sets the events that are found, and returns how many entries have some.
 fn look_at(thread: &Thread, polled: &mut [PollFd], waker: Option<&Waker>) -> usize {
     for entry in polled.iter_mut() {
-        let wanted = Events::from(entry.wanted) | ERR | HUP;
+        let wanted = Events::from(entry.wanted);
         entry.found = match thread.open_file(Fd(entry.fd)) {
             _ if entry.fd < 0 => 0,
             Err(_) => libc::POLLNVAL as u16,
@@ -102,19 +102,24 @@ fn look_at(thread: &Thread, polled: &mut [PollFd], waker: Option<&Waker>) -> usi
 pub(super) async fn poll(thread: &Thread, entries: Ptr<PollFd>, count: u32, timeout: Timeout, mask: Mask) -> Result {
     require(count as usize <= thread.process.limits.max_descriptors(), EINVAL)?;
     let mut polled = (0..count as usize).map(|index| thread.read(entries.at(index))).collect::<Result<Vec<_>>>()?;
-    let ready = until_any(thread, &mut polled, timeout, mask).await?;
-    polled.into_iter().enumerate().try_for_each(|(index, entry)| thread.write(entries.at(index), entry))?;
-    Ok(ready)
+    polled.iter_mut().for_each(|entry| entry.wanted |= (ERR | HUP) as u16);
+    let ready = until_any(thread, &mut polled, timeout, mask).await;
+    let found_at = |index| entries.at(index).field(std::mem::offset_of!(PollFd, found));
+    polled.into_iter().enumerate().try_for_each(|(index, entry)| thread.write(found_at(index), entry.found))?;
+    ready
 }
 
 /// `sets` point to the bits of the descriptors to read, to write, and with urgent data, of which there is none.
 pub(super) async fn select(thread: &Thread, count: i32, sets: [Ptr<u8>; 3], timeout: Timeout, mask: Mask) -> Result {
     let count = usize::try_from(count).map_err(|_| EINVAL)?.min(thread.process.limits.max_descriptors());
-    // For each set: the event that is waited for, and those that count as ready.
-    let kinds = [(IN, IN | HUP | ERR), (OUT, OUT | ERR), (0, 0)];
+    // Linux reads no more of a set than its table of descriptors has room for, which is a power of two.
+    let highest = || thread.process.descriptors.borrow().files().last().map_or(0, |(Fd(number), _)| number as usize);
+    let count = if count > libc::FD_SETSIZE { count.min((highest() + 1).next_power_of_two()) } else { count };
+    // The events that count as ready in each set.
+    let kinds = [IN | HUP | ERR, OUT | ERR, 0];
     let given = || sets.into_iter().zip(kinds).filter(|(set, _)| !set.is_null());
     let (len, mut polled) = (count.div_ceil(64) * 8, Vec::new());
-    for (set, (wanted, _)) in given() {
+    for (set, wanted) in given() {
         let bits = thread.read_bytes(set, len)?;
         for number in (0..count).filter(|number| bits[number / 8] >> (number % 8) & 1 == 1) {
             // Linux asks each file for its events, whatever the set, and an epoll instance then tidies its list.
@@ -126,9 +131,9 @@ pub(super) async fn select(thread: &Thread, count: i32, sets: [Ptr<u8>; 3], time
     }
     until_any(thread, &mut polled, timeout, mask).await?;
     let mut ready = 0;
-    for (set, (wanted, counted)) in given() {
+    for (set, wanted) in given() {
         let mut bits = vec![0u8; len];
-        for entry in polled.iter().filter(|entry| entry.wanted == wanted as u16 && entry.found & counted as u16 != 0) {
+        for entry in polled.iter().filter(|entry| entry.wanted == wanted as u16 && entry.found != 0) {
             bits[entry.fd as usize / 8] |= 1 << (entry.fd % 8);
             ready += 1;
         }

@@ -5,7 +5,7 @@ use seedbed_core::base::wait_queue::{ERR, IN, OUT};
 
 use super::read_write::{CHUNK, message_flags, until_ready, write_to};
 use crate::abi::errno::*;
-use crate::abi::iovec::{Bytes, MAX_TRANSFER};
+use crate::abi::iovec::{Buffers, Bytes, MAX_TRANSFER};
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::pipe::PipeEnd;
 use crate::fd::stream::Pollable;
@@ -82,6 +82,9 @@ async fn copy_from_file(thread: &Thread, [from, to]: &mut [End; 2], len: usize, 
 pub(super) async fn sendfile(thread: &Thread, to: Fd, from: Fd, offset: Ptr<i64>, len: usize) -> Result {
     let mut ends = ends(thread, (from, offset), (to, Ptr::NULL))?;
     require(isize::try_from(len).is_ok(), EINVAL)?;
+    if ends[1].pipe().is_some() && len == 0 {
+        return Ok(0);
+    }
     if ends[1].pipe().is_some() {
         return to_pipe(thread, &mut ends, len, 0).await;
     }
@@ -134,16 +137,55 @@ pub(super) async fn splice(
     }
 }
 
-/// Waits for room in the pipe, and fills it with what the source has.
-async fn to_pipe(thread: &Thread, ends: &mut [End; 2], len: usize, flags: i32) -> Result {
-    let (source, target) = (ends[0].file.clone(), ends[1].file.clone());
-    let pipe: &PipeEnd = target.downcast().expect("the caller has checked that");
+/// tee(2): copies bytes from one pipe to another, and leaves them in the first.
+pub(super) async fn tee(thread: &Thread, from: Fd, to: Fd, len: usize, flags: u32) -> Result {
+    require(flags & !0xF == 0, EINVAL)?;
+    if len == 0 {
+        return Ok(0);
+    }
+    let [from, to] = ends(thread, (from, Ptr::NULL), (to, Ptr::NULL))?;
+    let (source, target) = from.pipe().zip(to.pipe()).filter(|(one, other)| !one.is_same_pipe(other)).ok_or(EINVAL)?;
+    let flags = if flags & SPLICE_F_NONBLOCK == 0 { 0 } else { MSG_DONTWAIT };
+    let (room, mut bytes) = (wait_for_room(thread, &to.file, flags).await?, Vec::new());
+    until_ready(thread, &from.file, IN, flags, &mut || source.peek(len.min(room), &mut bytes)).await?;
+    if !bytes.is_empty() {
+        target.push(&bytes);
+    }
+    Ok(bytes.len())
+}
+
+/// vmsplice(2), which copies as a write or a read of the pipe does.
+pub(super) async fn vmsplice(thread: &Thread, fd: Fd, buffers: Buffers, flags: u32) -> Result {
+    require(flags & !0xF == 0, EINVAL)?;
+    let file = thread.open_file(fd)?;
+    require(file.downcast::<PipeEnd>().is_some(), EBADF)?;
+    let flags = if flags & SPLICE_F_NONBLOCK == 0 { 0 } else { libc::RWF_NOWAIT };
+    if file.is_writable() {
+        super::read_write::write(thread, fd, buffers, None, flags).await
+    } else {
+        super::read_write::read(thread, fd, buffers, None, flags).await
+    }
+}
+
+/// Waits until a pipe has room, and returns how many bytes it takes.
+async fn wait_for_room(thread: &Thread, file: &OpenFile, flags: i32) -> Result {
+    let pipe: &PipeEnd = file.downcast().expect("the caller has checked that");
     let mut room = || match pipe.events() {
         events if events & ERR != 0 => Err(EPIPE),
         events => require(events & OUT != 0, EAGAIN).map(|()| pipe.room()),
     };
-    let room = until_ready(thread, &target, OUT, flags, &mut room).await;
-    let len = len.min(room.inspect_err(|error| _ = (*error == EPIPE).then(|| thread.raise(libc::SIGPIPE)))?);
+    let room = until_ready(thread, file, OUT, flags, &mut room).await;
+    if room == Err(EPIPE) {
+        thread.raise(libc::SIGPIPE);
+    }
+    room
+}
+
+/// Waits for room in the pipe, and fills it with what the source has.
+async fn to_pipe(thread: &Thread, ends: &mut [End; 2], len: usize, flags: i32) -> Result {
+    let (source, target) = (ends[0].file.clone(), ends[1].file.clone());
+    let pipe: &PipeEnd = target.downcast().expect("the caller has checked that");
+    let len = len.min(wait_for_room(thread, &target, flags).await?);
     let mut bytes = Vec::new();
     let mut read = || match &source.object {
         Object::Socket(socket) => socket.receive(len, 0, &mut bytes).map(drop),

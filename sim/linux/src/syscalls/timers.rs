@@ -76,12 +76,18 @@ pub(super) fn timer_settime(
     let Itimerspec { period, value } = thread.read_optional(new)?.ok_or(EINVAL)?;
     let (timer, period, value) = (thread.process.timers.posix(id)?, period.duration()?, value.duration()?);
     let before = setting_of(&timer.timer);
+    thread.process.discard_signal_of_timer(id);
+    timer.overrun.set(0);
     timer.timer.set(first_expiration(thread, &timer.clock, flags, value), if value.is_zero() { value } else { period });
     thread.write_optional(old, before)
 }
 
 pub(super) fn timer_gettime(thread: &Thread, id: i32, into: Ptr<Itimerspec>) -> Result<()> {
     thread.write(into, setting_of(&thread.process.timers.posix(id)?.timer))
+}
+
+pub(super) fn timer_delete(thread: &Thread, id: i32) -> Result<()> {
+    thread.process.timers.delete(id).map(|()| thread.process.discard_signal_of_timer(id))
 }
 
 pub(super) fn timerfd_create(thread: &Thread, clock: i32, flags: i32) -> Result<Fd> {

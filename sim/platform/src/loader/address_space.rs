@@ -123,7 +123,8 @@ pub enum Backing {
     },
 }
 
-/// No gap of at least `len` bytes lies below `address`. This keeps a long series of mappings from taking quadratic time.
+/// No gap of at least `len` bytes lies below `address`. This keeps a long series of mappings from taking quadratic
+/// time.
 #[derive(Clone, Copy, Default)]
 struct Cursor {
     address: usize,
@@ -206,7 +207,8 @@ impl AddressSpace {
                 if unsafe { libc::mincore(start as _, part.len(), states.as_mut_ptr()) } != 0 {
                     states.fill(1);
                 }
-                pages.extend(part.step_by(PAGE).zip(&states).filter(|(_, state)| *state & 1 == 1).map(|(page, _)| page));
+                pages
+                    .extend(part.step_by(PAGE).zip(&states).filter(|(_, state)| *state & 1 == 1).map(|(page, _)| page));
             }
         }
         pages

@@ -21,6 +21,7 @@ use crate::fd::tmpfs::Tmpfs;
 use crate::machine::declined::decline;
 use crate::monitor::assertions;
 use crate::process::Thread;
+pub(crate) use process::Comm;
 
 pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 use std::path::Path;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
 use platform::loader::{Area, Backing, PAGE};
@@ -10,13 +10,15 @@ use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::world;
 
 use super::{Generated, machine};
+use crate::abi::Result;
+use crate::abi::errno::ESRCH;
 use crate::abi::signal::{SIGNALS, set_of};
 use crate::abi::time::ticks;
 use crate::abi::{Fd, INIT, RESIDENT, USER};
 use crate::fd::Object;
 use crate::fd::device::Device;
 use crate::fd::stream::StreamKind;
-use crate::machine::files::to_text;
+use crate::fd::stream::{CallingThread, Pollable, Stream};
 use crate::paths::linker::PRELOADED;
 use crate::paths::{below, mounts};
 use crate::process::Thread;
@@ -54,6 +56,29 @@ fn split<'a>(thread: &Thread, path: &'a str) -> Option<(Rc<Thread>, &'a str)> {
 pub(super) fn text_at(thread: &Thread, path: &str) -> Option<String> {
     let (subject, rest) = split(thread, path)?;
     FILES.iter().find(|(name, _)| *name == rest).map(|(_, text)| text(&subject))
+}
+
+/// The file `comm` of a thread when it is open for writing. pthread_setname_np(3) names another thread with it.
+pub(crate) struct Comm(Weak<Thread>);
+
+impl Comm {
+    pub(crate) fn at(thread: &Thread, path: &str) -> Option<Comm> {
+        split(thread, path).filter(|(_, rest)| *rest == "comm").map(|(subject, _)| Comm(Rc::downgrade(&subject)))
+    }
+}
+
+impl Pollable for Comm {}
+
+impl Stream for Comm {
+    fn kind(&self) -> StreamKind {
+        StreamKind::Anonymous("comm")
+    }
+
+    fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
+        let name = String::from_utf8_lossy(&bytes[..bytes.len().min(15)]);
+        self.0.upgrade().ok_or(ESRCH)?.name.replace(name.trim_end_matches('\0').to_owned());
+        Ok(bytes.len())
+    }
 }
 
 pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {

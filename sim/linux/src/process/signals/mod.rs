@@ -79,9 +79,18 @@ impl Process {
         }
         self.signals.actions.borrow_mut().insert(signal, Action { mask: action.mask & !UNBLOCKABLE, ..action });
         if self.signals.is_ignored(signal) {
-            self.signals.pending.discard(signal);
-            self.threads().iter().for_each(|thread| thread.signals.pending.discard(signal));
+            self.discard_signals(&|info| info.signal == signal);
         }
+    }
+
+    fn discard_signals(&self, is_unwanted: &dyn Fn(&SigInfo) -> bool) {
+        self.signals.pending.discard(is_unwanted);
+        self.threads().iter().for_each(|thread| thread.signals.pending.discard(is_unwanted));
+    }
+
+    /// Drops the pending signal of a POSIX timer that is set again or deleted, as Linux does since 6.13.
+    pub(crate) fn discard_signal_of_timer(&self, id: i32) {
+        self.discard_signals(&|info| info.code == libc::SI_TIMER && info.source[0] == id as u32);
     }
 
     /// Sends a signal to the process.

@@ -39,8 +39,11 @@ impl Pending {
         }
     }
 
-    /// Takes the oldest instance of the lowest signal of a set.
+    /// Takes the oldest instance of the lowest signal of a set. As on Linux, the signals of faults come first.
     pub(super) fn take(&self, among: SignalSet) -> Option<SigInfo> {
+        let faults = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP, libc::SIGFPE, libc::SIGSYS];
+        let first = among & faults.map(set_of).iter().sum::<SignalSet>();
+        let among = if self.set() & first == 0 { among } else { first };
         let signal = 1 + std::num::NonZero::new(self.set() & among)?.trailing_zeros() as i32;
         let mut queue = self.queue.borrow_mut();
         let index = queue.iter().position(|queued| queued.signal == signal).expect("the set follows the queue");
@@ -51,8 +54,9 @@ impl Pending {
         info
     }
 
-    pub(super) fn discard(&self, signal: i32) {
-        self.queue.borrow_mut().retain(|queued| queued.signal != signal);
-        self.set.update(|set| set & !set_of(signal));
+    pub(super) fn discard(&self, is_unwanted: &dyn Fn(&SigInfo) -> bool) {
+        let mut queue = self.queue.borrow_mut();
+        queue.retain(|queued| !is_unwanted(queued));
+        self.set.set(queue.iter().fold(0, |set, queued| set | set_of(queued.signal)));
     }
 }

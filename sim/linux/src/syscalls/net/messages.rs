@@ -92,6 +92,8 @@ async fn receive_stream(
 ) -> Result<Received> {
     // No urgent data ever arrives.
     require(flags & MSG_OOB == 0, EINVAL)?;
+    // Bytes that cannot be stored stay in the socket.
+    let flags = if into.is_writable(thread.memory) { flags } else { flags | MSG_PEEK };
     let (limit, mut all) = (into.len(), Received::default());
     let enough = || match flags & MSG_WAITALL {
         0 if blocks(file, flags) => socket.get(Setting::ReceiveLowWater).map_or(1, |least| least as usize),

@@ -70,10 +70,13 @@ table! {
         Partial pwritev2(fd: Fd, from: Vectors, count: u32, offset: i64, _high: u64, flags: TransferFlags)
             => read_write::write(thread, fd, buffers(thread, from, count)?, optional_offset(offset), flags).await;
         Full lseek(fd: Fd, offset: i64, whence: Whence) => read_write::lseek(thread, fd, offset, whence).await;
-        /// The bytes are copied at once, so a later write to the file does not change what is sent.
+        /// The bytes are copied at once, so a later change of their source does not change what is sent.
         Partial sendfile(to: Fd, from: Fd, offset: In<i64>, len: usize) => splice::sendfile(thread, to, from, offset, len).await;
         Partial splice(from: Fd, from_offset: In<i64>, to: Fd, to_offset: In<i64>, len: usize, flags: SpliceFlags)
             => splice::splice(thread, (from, from_offset), (to, to_offset), len, flags).await;
+        Partial vmsplice(fd: Fd, vectors: Vectors, count: u32, flags: SpliceFlags)
+            => splice::vmsplice(thread, fd, buffers(thread, vectors, count)?, flags).await;
+        Full tee(from: Fd, to: Fd, len: usize, flags: SpliceFlags) => splice::tee(thread, from, to, len, flags).await;
         /// As on ext4, the copy shares no extents, and is not durable until it is synced.
         Full copy_file_range(from: Fd, from_offset: In<i64>, to: Fd, to_offset: In<i64>, len: usize, flags: u32)
             => splice::copy_file_range(thread, (from, from_offset), (to, to_offset), len, flags).await;
@@ -101,7 +104,7 @@ table! {
         Partial pipe2(into: Out<[i32; 2]>, flags: DescriptorFlags) => events::pipe(thread, into, flags);
         Full eventfd(count: u32) => events::eventfd(thread, count, 0);
         Full eventfd2(count: u32, flags: DescriptorFlags) => events::eventfd(thread, count, flags);
-        /// Huge pages are declined, and so is punching a hole.
+        /// Huge pages, `MFD_EXEC` and `MFD_NOEXEC_SEAL` are declined, as on Linux 6.1, and so is punching a hole.
         Partial memfd_create(name: Text, flags: MemfdFlags) => open::memfd_create(thread, name, flags);
     }
 
@@ -210,7 +213,8 @@ table! {
         Partial socket(family: Family, kind: SocketType, protocol: i32) => net::socket(thread, family, kind, protocol);
         Full socketpair(family: Family, kind: SocketType, protocol: i32, into: Out<[i32; 2]>)
             => net::socketpair(thread, family, kind, protocol, into);
-        /// Ports below 1024 need no privileges, as in a container. An address outside of the cluster is declined.
+        /// Ports below 1024 need no privileges, as in a container. An address outside of the cluster is declined. A
+        /// Unix socket's file must be on the disk, and so not in `/dev/shm`.
         Partial bind(fd: Fd, address: InAddress, len: i32) => net::bind(thread, fd, address, len).await;
         Partial connect(fd: Fd, address: InAddress, len: i32) => net::connect(thread, fd, address, len).await;
         Full listen(fd: Fd, backlog: u32) => net::listen(thread, fd, backlog);
@@ -285,7 +289,7 @@ table! {
             => timers::timer_settime(thread, id, flags, new, old);
         Full timer_gettime(id: i32, into: Out<Itimerspec>) => timers::timer_gettime(thread, id, into);
         Full timer_getoverrun(id: i32) => thread.process.timers.posix(id).map(|timer| timer.overrun.get());
-        Full timer_delete(id: i32) => thread.process.timers.delete(id);
+        Full timer_delete(id: i32) => timers::timer_delete(thread, id);
         Full timerfd_create(clock: ClockId, flags: DescriptorFlags) => timers::timerfd_create(thread, clock, flags);
         Full timerfd_settime(fd: Fd, flags: TimerFlags, new: In<Itimerspec>, old: Out<Itimerspec>)
             => timers::timerfd_settime(thread, fd, flags, new, old);
@@ -299,7 +303,7 @@ table! {
             => mmap::mmap(thread, MapRequest { address, len, protection, flags }, fd, offset).await;
         Full munmap(address: Hex, len: usize) => mmap::munmap(thread, address, len);
         Full mprotect(address: Hex, len: usize, protection: Protection) => mmap::mprotect(thread, address, len, protection);
-        /// `MREMAP_DONTUNMAP` is declined.
+        /// `MREMAP_DONTUNMAP` is declined. The old range must lie in one mapping, as before Linux 6.17.
         Partial mremap(address: Hex, len: usize, new_len: usize, flags: RemapFlags, target: Hex)
             => mmap::mremap(thread, (address, len), new_len, flags, target);
         /// `MADV_FREE` discards at once. `MADV_POPULATE_WRITE` reserves no space, and `MADV_REMOVE` needs a file on the

@@ -55,13 +55,16 @@ pub(super) struct Message {
     /// How many of the bytes have been read from a stream.
     pub consumed: usize,
     pub rights: Vec<Rc<OpenFile>>,
+    /// Counts it among the messages with descriptors.
+    pub in_flight: Option<Rc<()>>,
     pub process: i32,
     pub sender: Rc<Endpoint>,
 }
 
 impl Message {
     pub(super) fn new(sender: &Rc<Endpoint>, bytes: &[u8], rights: Vec<Rc<OpenFile>>, process: i32) -> Message {
-        let message = Message { bytes: bytes.to_vec(), consumed: 0, rights, process, sender: sender.clone() };
+        let (bytes, in_flight) = (bytes.to_vec(), None);
+        let message = Message { bytes, consumed: 0, rights, in_flight, process, sender: sender.clone() };
         sender.charged.update(|charged| charged + message.charge());
         message
     }

@@ -125,13 +125,13 @@ impl UnixSocket {
         self.0.charged.get() < self.0.buffer(Setting::SendBuffer)
     }
 
-    fn deliver(&self, to: &Rc<Endpoint>, bytes: &[u8], envelope: &mut Envelope) {
-        if !envelope.rights.is_empty() {
-            Namespace::of_node().note_holder(to);
-        }
-        let message = Message::new(&self.0, bytes, std::mem::take(&mut envelope.rights), envelope.process);
+    fn deliver(&self, to: &Rc<Endpoint>, bytes: &[u8], envelope: &mut Envelope) -> Result<()> {
+        let in_flight = (!envelope.rights.is_empty()).then(|| Namespace::of_node().admit_rights(to)).transpose()?;
+        let mut message = Message::new(&self.0, bytes, std::mem::take(&mut envelope.rights), envelope.process);
+        message.in_flight = in_flight;
         to.queue.borrow_mut().push_back(message);
         announce(&to.waiters, IN);
+        Ok(())
     }
 
     fn send_stream(&self, bytes: &[u8], envelope: &mut Envelope) -> Result {
@@ -142,7 +142,7 @@ impl UnixSocket {
         let (mut sent, longest) = (0, MAX_STREAM_MESSAGE.min(self.0.buffer(Setting::SendBuffer) / 2 - 64));
         for part in bytes.chunks(longest).take_while(|_| self.has_room()) {
             require(!peer.is_read_shut.get(), EPIPE)?;
-            self.deliver(&peer, part, envelope);
+            self.deliver(&peer, part, envelope)?;
             sent += part.len();
         }
         require(sent > 0 || bytes.is_empty(), EAGAIN).map(|()| sent)
@@ -167,8 +167,7 @@ impl UnixSocket {
             receiver.wake_on_room(&self.0);
             return Err(EAGAIN);
         }
-        self.deliver(&receiver, bytes, envelope);
-        Ok(bytes.len())
+        self.deliver(&receiver, bytes, envelope).map(|()| bytes.len())
     }
 
     /// What a reader learns from a message, apart from its bytes and its descriptors.

@@ -4,9 +4,15 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
+use seedbed_core::base::Errno;
+
 use super::endpoint::Endpoint;
 use crate::abi::Result;
 use crate::abi::errno::{EADDRINUSE, ECONNREFUSED};
+use crate::machine::declined::decline;
+
+/// Linux's limit with the usual `RLIMIT_NOFILE`. Sockets can hold each other in a chain, which is closed recursively.
+const MAX_IN_FLIGHT: usize = 1024;
 
 /// What a socket is found by. A path counts only through its inode, so the file can be renamed and linked.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +29,8 @@ pub(super) struct Namespace {
     autobound: Cell<u32>,
     /// The sockets to which descriptors were sent.
     holders: RefCell<Vec<Weak<Endpoint>>>,
+    /// Each unread message with descriptors has a clone of this.
+    in_flight: Rc<()>,
 }
 
 seedbed_core::node_local! {
@@ -59,10 +67,15 @@ impl Namespace {
         names.find(|name| self.find(&Key::Abstract(style, name.clone())).is_err()).expect("the names never end")
     }
 
-    pub(super) fn note_holder(&self, endpoint: &Rc<Endpoint>) {
+    /// Notes that descriptors are sent to a socket, and returns what their message has to keep until it is dropped.
+    pub(super) fn admit_rights(&self, endpoint: &Rc<Endpoint>) -> Result<Rc<()>> {
+        if Rc::strong_count(&self.in_flight) > MAX_IN_FLIGHT {
+            return Err(decline("more than 1,024 unread messages with descriptors", Errno(libc::ETOOMANYREFS)));
+        }
         let mut holders = self.holders.borrow_mut();
         holders.retain(|holder| holder.strong_count() > 0 && holder.as_ptr() != Rc::as_ptr(endpoint));
         holders.push(Rc::downgrade(endpoint));
+        Ok(self.in_flight.clone())
     }
 }
 

@@ -30,7 +30,8 @@ struct Host {
     has_avx512: bool,
 }
 
-static mut HOST: Host = Host { stack: 0, fs: 0, continuation: 0, registers: 0, target: 0, mxcsr: 0x1F80, has_avx512: false };
+static mut HOST: Host =
+    Host { stack: 0, fs: 0, continuation: 0, registers: 0, target: 0, mxcsr: 0x1F80, has_avx512: false };
 
 /// The components of `xsave` that a thread keeps: x87, SSE, AVX, AVX-512 and APX.
 pub(crate) const COMPONENTS: u64 = 0x800E7;
@@ -80,7 +81,8 @@ fn map_shared_pages() -> Result<(), LoadError> {
     let (flags, image) = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE, vdso::image());
     assert!(image.len() <= PAGE);
     // SAFETY: the call replaces no mapping.
-    let pages = unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
+    let pages =
+        unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
     if pages as usize != PAGE_OF_SIMULATOR {
         let help = "which is in use: run without sanitizers";
         return Err(LoadError::Machine(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));

@@ -99,6 +99,8 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
 unsafe extern "C" fn on_signal() {
     naked_asm!(
         "rdfsbase rax; shr rax, 44; sub eax, {first}; cmp eax, {count}; jae {in_simulator}",
+        // The kernel leaves the flag with which a program asks for faults at unaligned accesses.
+        "push 0x202; popfq",
         "mov eax, edi; jmp {leave}",
         first = const ADDRESSES.start >> 44,
         count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
