@@ -210,7 +210,7 @@ fn the_trace_and_the_story_show_output_and_terminate() {
     let project = Project::new();
     let trace = project.dst("replay stopped.toml 1 --trace").expect(1).prints("server-1  log      stdout: tick 1");
     assert!(!trace.out.contains("syscall"));
-    project.dst("replay stopped.toml 1 --kind syscall").expect(1).prints(" write(0x2, ");
+    project.dst("replay stopped.toml 1 --kind syscall").expect(1).prints(" write(2, \"the lock is taken");
     let story = project.dst("explain stopped.toml 1 --text").expect(0).prints("terminate server-0 for 100ms");
     story.prints("server-0 prints to stderr: the lock is taken").prints("server-1 prints to stdout: tick");
     let small = project.dst("shrink stopped.toml 1").expect(0).prints("do = { terminate = ");

@@ -215,7 +215,7 @@ mod unsupported {
 
     #[test]
     fn reads_proc() {
-        assert!(std::fs::read("/proc/self/status").is_ok());
+        assert!(std::fs::read("/proc/self/sched").is_ok());
     }
 }
 
