@@ -8,8 +8,8 @@ use std::sync::PoisonError;
 
 use addr2line::gimli::{self, BaseAddresses, CfaRule, EhFrame, EhFrameHdr, EndianSlice, RegisterRule, UnwindSection};
 use object::LittleEndian as Le;
-use object::elf::{FileHeader64, SHT_DYNSYM, SHT_SYMTAB};
-use object::read::elf::{FileHeader, SectionHeader, SectionTable, Sym};
+use object::elf::{FileHeader64, PF_X, SHT_DYNSYM, SHT_SYMTAB};
+use object::read::elf::{FileHeader, ProgramHeader, SectionHeader, SectionTable, Sym};
 
 use crate::loader::{AddressSpace, Context, MappedFile, Memory};
 
@@ -54,12 +54,15 @@ impl AddressSpace {
     /// The executable and its libraries, each with the address at which it is loaded. A debugger can open the paths.
     pub fn objects(&self) -> Vec<(PathBuf, usize)> {
         let bases = self.texts.iter().filter_map(|text| {
-            let (file, address) = self.locate(text.range.end - crate::loader::PAGE)?;
+            // Other segments may share the pages of the code in the file.
+            let file = &text.file;
+            let code = *file.elf().ok()?.loads().find(|load| load.p_flags(Le) & PF_X == PF_X)?;
+            let start = text.range.start.wrapping_add(code.p_offset(Le).wrapping_sub(text.offset) as usize);
             let path = match file.path().as_os_str().is_empty() {
                 true => format!("/proc/{}/fd/{}", std::process::id(), file.file.as_ref()?.as_raw_fd()).into(),
                 false => file.path().to_owned(),
             };
-            Some((path, text.range.end - crate::loader::PAGE - address as usize))
+            Some((path, start.wrapping_sub(code.p_vaddr(Le) as usize)))
         });
         bases.collect()
     }
