@@ -101,7 +101,8 @@ async fn receive_stream(
         _ => limit,
     };
     let mut attempt = || loop {
-        if all.len > 0 && has_error(file) && socket.readable_bytes() == Ok(0) {
+        // TCP keeps its error for the next call. A Unix socket loses it.
+        if all.len > 0 && has_error(file) && socket.readable_bytes() == Ok(0) && socket.kind().family != AF_UNIX {
             return Ok(());
         }
         // Each peek begins at the first byte again.
