@@ -29,7 +29,6 @@ fn failure_of(program: Program) -> Failure {
     run.unwrap().failures.remove(0)
 }
 
-/// Without the stubs in the runtime's loops, some of these runs never return to the simulator.
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn go_serves_collects_and_waits_and_repeats_exactly() {
