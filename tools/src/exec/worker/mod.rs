@@ -9,6 +9,7 @@
 //! | `remote` | a runner in a worker, which it replaces when the worker dies |
 //! | `limits`, `watchdog` | the time and the memory that a run may take, and the thread that counts the time |
 //! | `serve` | the worker, `dst worker`: a runner `in_process` that sends its results |
+//! | `confinement` | takes the network and write access from a worker that runs programs |
 //! | `protocol` | the messages between a worker and its parent |
 //! | `process` | the parent's handle of a worker |
 //! | `death` | turns the death of a worker into the failure of its run |
@@ -20,6 +21,8 @@
 //! stdin. The worker's stdout and stderr are a pipe, so output of the code under test is never mistaken for a message.
 
 mod changes;
+#[cfg(target_os = "linux")]
+mod confinement;
 pub(crate) mod death;
 pub(crate) mod in_process;
 pub(crate) mod limits;

@@ -72,6 +72,11 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     })?;
     send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Ready)?;
     let mut runner = InProcess::new(&tasks);
+    let mut requests = requests.into_iter().peekable();
+    #[cfg(target_os = "linux")]
+    if !setup.executables.paths.is_empty() {
+        super::confinement::confine(requests.peek().and_then(output_of));
+    }
     for request in requests {
         let is_plain = matches!(request, Request::Run { .. } | Request::WritePartial { .. });
         watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDED }));
@@ -87,6 +92,13 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
         }
     }
     Ok(Exit::Passed)
+}
+
+/// The folder to which a request writes. Such a request is the only one of its worker.
+#[cfg(target_os = "linux")]
+fn output_of(request: &Request) -> Option<&Path> {
+    let (Request::WriteBundle { folder, .. } | Request::WritePartial { folder, .. }) = request else { return None };
+    Some(Path::new(OsStr::from_bytes(folder)))
 }
 
 /// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.

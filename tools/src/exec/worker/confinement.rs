@@ -1,0 +1,59 @@
+//! Takes from a worker what no run of programs needs: the network, and write access outside of its output.
+//!
+//! The system calls of a program never reach the machine, so this only limits the damage of a bug in the simulator. It
+//! is no defence against hostile code, which shares its memory with the worker's other threads.
+
+use std::path::Path;
+
+use anyhow::Result;
+use landlock::{ABI, AccessFs, Ruleset, RulesetAttr, RulesetCreatedAttr, RulesetStatus, path_beneath_rules};
+use nix::libc;
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+
+/// Confines the calling thread and those that it starts, as far as the kernel can. Open descriptors stay usable.
+pub(super) fn confine(output: Option<&Path>) {
+    // A container may deny either, and the runs are the same without them.
+    _ = deny_writes(output);
+    _ = deny_sockets();
+}
+
+fn deny_writes(output: Option<&Path>) -> Result<RulesetStatus> {
+    let writes = AccessFs::from_write(ABI::V3);
+    let rules = path_beneath_rules(output.into_iter().chain([Path::new("/dev/null")]), writes);
+    Ok(Ruleset::default().handle_access(writes)?.create()?.add_rules(rules)?.restrict_self()?.ruleset)
+}
+
+/// Landlock covers only TCP. io_uring could open a socket too.
+fn deny_sockets() -> Result<()> {
+    let calls = [libc::SYS_socket, libc::SYS_io_uring_setup].map(|call| (call, Vec::new())).into();
+    let denial = SeccompAction::Errno(libc::EACCES as u32);
+    let filter = SeccompFilter::new(calls, SeccompAction::Allow, denial, std::env::consts::ARCH.try_into()?)?;
+    Ok(seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind::PermissionDenied;
+    use std::net::UdpSocket;
+    use std::{fs, thread};
+
+    use super::*;
+
+    #[test]
+    fn a_confined_thread_writes_only_its_output_and_opens_no_socket() {
+        let [output, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        fs::write(other.path().join("old"), "text").unwrap();
+        let probe = || deny_writes(None).is_ok_and(|status| status != RulesetStatus::NotEnforced);
+        let has_landlock = thread::spawn(probe).join().unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                confine(Some(output.path()));
+                fs::write(output.path().join("new"), fs::read(other.path().join("old")).unwrap()).unwrap();
+                assert_eq!(UdpSocket::bind("127.0.0.1:0").unwrap_err().kind(), PermissionDenied);
+                for name in ["old", "new"] {
+                    assert_eq!(fs::write(other.path().join(name), "").is_err(), has_landlock, "{name}");
+                }
+            });
+        });
+    }
+}
