@@ -9,9 +9,10 @@
 //!
 //! | layer | directories | contents |
 //! |---|---|---|
-//! | 8 | `program` | the interface: executables, command lines and running programs |
-//! | 7 | `exec` | starts a program, and runs each of its threads as a task |
-//! | 6 | `syscalls` | the table of system calls, their handlers, and their lines in the trace |
+//! | 9 | `program` | the interface: executables, command lines and running programs |
+//! | 8 | `exec` | starts a program, and runs each of its threads as a task |
+//! | 7 | `syscalls` | the table of system calls, their handlers, and their lines in the trace |
+//! | 6 | `binfmt` | loads executables and the interpreters of scripts |
 //! | 5 | `paths` | what a path names: the disk, mounts, `/dev`, `/etc`, `/proc` and `/sys` |
 //! | 4 | `monitor` | notices and explains the failures of programs |
 //! | 3 | `process` | processes and threads, with their memory, signals and futexes |
@@ -23,6 +24,8 @@
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod abi;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod binfmt;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod exec;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

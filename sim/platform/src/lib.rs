@@ -6,6 +6,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`loader`] | loads executables into this process, and runs their threads up to the next system call |
+//! | [`processor`] | describes the processor, on which the runs of programs can depend |
 //! | [`waker`] | wakers that consist of a number, and so need no allocation |
 //! | [`fatal`] | reports an error and ends the process, also from a signal handler |
 
@@ -14,4 +15,5 @@
 pub mod fatal;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub mod loader;
+pub mod processor;
 pub mod waker;

@@ -36,6 +36,9 @@ struct Manifest {
     unread: BTreeMap<PathBuf, u64>,
     #[serde(default)]
     modified: BTreeMap<PathBuf, i64>,
+    /// The copies have no symbolic links, which archives would lose.
+    #[serde(default)]
+    links: BTreeMap<PathBuf, PathBuf>,
 }
 
 /// Keeps the files of a run in a bundle, if it has read any. A file that one of the `others` has is a hard link to that
@@ -61,11 +64,16 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
             ensure!(is_same(&copy), "`{shown}` has changed during the sweep");
         }
     }
+    let link = |path: &PathBuf| {
+        let target = path.canonicalize().ok()?;
+        (target != *path && report.machine_files.contains_key(&target)).then(|| (path.clone(), target))
+    };
     let manifest = Manifest {
         executables: executables::prepare([system], &Silent)?,
         files: report.machine_files.clone(),
         unread: report.unread_files.clone(),
         modified: report.file_times.clone(),
+        links: report.machine_files.keys().chain(report.unread_files.keys()).filter_map(link).collect(),
     };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
 }
@@ -102,7 +110,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     };
     let list = bundle.join(MANIFEST);
     let text = fs::read(&list).map_err(|error| damaged(&list, &error))?;
-    let Manifest { executables: paths, files, unread, modified } =
+    let Manifest { executables: paths, files, unread, modified, links } =
         serde_json::from_slice(&text).map_err(|error| damaged(&list, &error))?;
     let current = is_current.then(|| executables::prepare([system], observer)).transpose()?;
     let mut changed = String::new();
@@ -122,7 +130,8 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
         observer.say(&format!("with the programs that `{}` keeps; --current-build tests a fix\n", bundle.display()));
         // The second process of a comparison has another working directory.
         let root = Some(std::path::absolute(bundle.join(ROOT))?);
-        Executables { paths, root, unread: unread.into(), modified: modified.into(), ..Default::default() }.provide();
+        let (unread, modified, links) = (unread.into(), modified.into(), links.into());
+        Executables { paths, root, unread, modified, links, ..Default::default() }.provide();
     }
     if !changed.is_empty() {
         observer.say(&format!(

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use seedbed::Report;
+use seedbed::scenario::Frozen;
 
 use crate::analysis::failing::{FailingRun, unfinished};
 use crate::base::exit::{BadInput, BadScenarios};
@@ -112,6 +113,16 @@ pub(crate) fn record(
     Ok(run)
 }
 
+/// A further cause of a difference if a run of programs was frozen on another processor, and otherwise an empty text.
+pub(crate) fn or_other_processor(frozen: &Frozen, report: &Report) -> String {
+    match (&frozen.processor, &report.processor) {
+        (Some(then), Some(now)) if then != now => {
+            format!(", or a program depends on the processor, which was `{then}` and is now `{now}`")
+        }
+        _ => String::new(),
+    }
+}
+
 /// Rejects an outdated bundle. A frozen file may be edited, but a bundle must reproduce its recorded run, unless
 /// other programs are asked for.
 ///
@@ -125,8 +136,9 @@ pub(crate) fn check_bundle(subject: &Subject<'_>, args: &RunArgs, report: &Repor
     }
     let title = format!("the run of `{}` is not the run that was kept", args.scenario.display());
     let again = text::replay_line(&frozen.scenario, frozen.seed, &frozen.planted);
+    let why = or_other_processor(frozen, report);
     Err(BadInput::error(
         title,
-        format!("the bundle was made by another build; see whether the seed still fails: {again}"),
+        format!("the bundle was made by another build{why}; see whether the seed still fails: {again}"),
     ))
 }

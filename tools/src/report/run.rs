@@ -159,6 +159,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     });
     if !report.machine_files.is_empty() {
         object["machine_files"] = json!(report.machine_files);
+        object["processor"] = json!(report.processor);
     }
     if !report.declined.is_empty() {
         object["declined"] = json!(report.declined);

@@ -45,8 +45,13 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
         Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
         Fault::Terminate(nodes) => {
-            let has_no_server = |node: &NodeId| !world::programs(*node).iter().any(|process| process.terminate());
+            let has_no_server = |node: &NodeId| !signal_server(*node, None, libc::SIGTERM);
             world::crash(&nodes.iter().copied().filter(has_no_server).collect::<Vec<_>>(), Crash::Process);
+        }
+        Fault::KillProcess { nodes, matching } => {
+            for &node in nodes {
+                signal_server(node, matching.as_deref(), libc::SIGKILL);
+            }
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
         Fault::PowerCycle(nodes) => {
@@ -71,6 +76,17 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
         }
         _ => wake(world::with(|world| switch(world, id, fault, Switch::On))),
     }
+}
+
+/// Sends a signal to one of some [processes](world::server_processes), and returns whether there was any. The choice
+/// depends on the seed and the time, so a frozen run makes the same one.
+fn signal_server(node: NodeId, matching: Option<&str>, signal: i32) -> bool {
+    let processes = world::server_processes(node, matching);
+    let now = world::now();
+    let draw = world::with(|world| world.node(node).random.draw(u64::MAX, now).0);
+    let Some(index) = draw.checked_rem(processes.len() as u64) else { return false };
+    world::programs(node).iter().for_each(|program| program.signal(processes[index as usize], signal));
+    true
 }
 
 /// Wakes foreign wakers, with the world released.
@@ -101,7 +117,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
-        Fault::PowerCycle(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
+        Fault::KillProcess { .. } | Fault::PowerCycle(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
         Fault::Reconfigure { nodes, .. } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
             restart_with_new_code(nodes, Crash::Power, hooks);
@@ -234,6 +250,7 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, to: Switch) -> Vec<Waker
         Fault::Crash(_)
         | Fault::Kill(_)
         | Fault::Terminate(_)
+        | Fault::KillProcess { .. }
         | Fault::Wipe(_)
         | Fault::PowerCycle(_)
         | Fault::Reconfigure { .. }

@@ -45,6 +45,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
+            | Fault::KillProcess { nodes, matching: None }
             | Fault::PowerCycle(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
@@ -86,6 +87,7 @@ impl<N> Fault<N> {
                 let files = if files == "*" { String::new() } else { format!(" of {files}") };
                 format!("{name} {}, {sectors} sectors{files}", list(nodes))
             }
+            Fault::KillProcess { nodes, matching: Some(text) } => format!("{name} {} `{text}`", list(nodes)),
             Fault::RestartAs { nodes, version } => format!("{name} {} {version}", list(nodes)),
             Fault::Reconfigure { nodes, with } => {
                 format!("{name} {} {}", list(nodes), toml::Value::Table(with.clone()))

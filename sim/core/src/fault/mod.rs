@@ -36,6 +36,16 @@ pub enum Fault<N> {
     /// The programs that the nodes serve get `SIGTERM`, and may stop gracefully; other nodes are killed. Undone: what
     /// still runs is killed, and the processes start again.
     Terminate(N),
+    /// One process of the program that each node serves gets `SIGKILL`, and its other processes go on. A main process is
+    /// started again after 100 ms, beside its orphans.
+    KillProcess {
+        /// The nodes.
+        nodes: N,
+        /// A part of the command line that `ps` would show. The seed chooses among the processes that have it. Without
+        /// this key, the main process is killed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        matching: Option<String>,
+    },
     /// The machines lose power and boot again at once: memory and unsynced data are lost.
     PowerCycle(N),
     /// The nodes crash and lose their disks too. Undone: they restart, empty.
@@ -220,6 +230,7 @@ impl<N> Fault<N> {
             Fault::Crash(_) => "crash",
             Fault::Kill(_) => "kill",
             Fault::Terminate(_) => "terminate",
+            Fault::KillProcess { .. } => "kill_process",
             Fault::PowerCycle(_) => "power_cycle",
             Fault::Wipe(_) => "wipe",
             Fault::Pause(_) => "pause",
@@ -245,10 +256,11 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 24] = [
+    pub const NAMES: [&'static str; 25] = [
         "crash",
         "kill",
         "terminate",
+        "kill_process",
         "power_cycle",
         "wipe",
         "pause",
@@ -292,6 +304,7 @@ impl<N> Fault<N> {
             | Fault::DiskFull { nodes, .. }
             | Fault::BitRot { nodes, .. }
             | Fault::BadSectors { nodes, .. }
+            | Fault::KillProcess { nodes, .. }
             | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => vec![nodes],
             Fault::Partition { groups, .. } => groups.iter().collect(),
@@ -308,6 +321,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes) => Fault::Crash(rename(nodes)),
             Fault::Kill(nodes) => Fault::Kill(rename(nodes)),
             Fault::Terminate(nodes) => Fault::Terminate(rename(nodes)),
+            Fault::KillProcess { nodes, matching } => Fault::KillProcess { nodes: rename(nodes), matching },
             Fault::PowerCycle(nodes) => Fault::PowerCycle(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
             Fault::Pause(nodes) => Fault::Pause(rename(nodes)),
@@ -352,6 +366,7 @@ impl<N> Fault<N> {
         matches!(
             self,
             Fault::PowerCycle(_)
+                | Fault::KillProcess { .. }
                 | Fault::RestartAs { .. }
                 | Fault::Action { .. }
                 | Fault::BitRot { .. }
@@ -444,6 +459,7 @@ impl Fault<Vec<NodeId>> {
             | Fault::PowerCycle(nodes)
             | Fault::Wipe(nodes)
             | Fault::AbortJournal(nodes)
+            | Fault::KillProcess { nodes, .. }
             | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => nodes,
             _ => &[],

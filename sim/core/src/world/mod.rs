@@ -70,7 +70,7 @@ pub use failures::has_failed;
 pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
 pub use machine::fail_machine;
 pub use mutation::Mutation;
-pub use nodes::{RoleMain, RunningProgram, programs};
+pub use nodes::{RoleMain, RunningProgram, programs, server_processes};
 pub use outputs::Outputs;
 pub use panics::guarded;
 

@@ -18,8 +18,12 @@ pub type RoleMain = Rc<dyn Fn() -> BoxFuture>;
 
 /// A program that runs on a node, as faults and failures see it. Call its methods with the world released.
 pub trait RunningProgram {
-    /// Asks it to stop if it is the node's server, and says whether it is.
-    fn terminate(&self) -> bool;
+    /// If it is the node's server, the ids of its processes whose command lines contain a text, or without a text that
+    /// of its main process.
+    fn processes(&self, matching: Option<&str>) -> Vec<i32>;
+
+    /// Sends a signal to one of its processes, for a fault. It ignores the id of any other process.
+    fn signal(&self, process: i32, signal: i32);
 
     /// Whether it is a server that has printed the beginning of a line, and is not about to print the rest.
     fn has_abandoned_line(&self) -> bool;
@@ -34,6 +38,11 @@ pub trait RunningProgram {
 /// The programs that run on a node.
 pub fn programs(node: NodeId) -> Vec<Rc<dyn RunningProgram>> {
     super::with(|world| world.node(node).programs.iter().filter_map(Weak::upgrade).collect())
+}
+
+/// The [processes](RunningProgram::processes) of a node's server.
+pub fn server_processes(node: NodeId, matching: Option<&str>) -> Vec<i32> {
+    programs(node).iter().flat_map(|program| program.processes(matching)).collect()
 }
 
 /// A node, apart from its CPU and its disk.

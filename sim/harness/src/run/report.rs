@@ -109,6 +109,8 @@ pub struct Report {
     /// The modification times of the mounted files and directories that programs have seen, in nanoseconds since 1970.
     #[serde(default)]
     pub file_times: BTreeMap<PathBuf, i64>,
+    /// The processor of the machine, if the run had programs. They may choose their code by its features.
+    pub processor: Option<String>,
     /// What programs have asked for in vain, although a real machine might have it: calls such as `inotify_init1`, and
     /// for a program with an [overlay](seedbed_linux::program::Program::overlay) the paths outside of it. The probes
     /// that common runtimes make at each start are left out.
@@ -118,6 +120,11 @@ pub struct Report {
     pub frozen: Option<String>,
     /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
     pub history: Option<Vec<history::Line>>,
+}
+
+/// Only the runs of programs depend on the processor.
+fn processor_of(files: &seedbed_core::world::machine::MachineFiles) -> Option<String> {
+    (!files.read.is_empty()).then(|| seedbed_linux::program::processor().to_owned())
 }
 
 impl Report {
@@ -151,6 +158,7 @@ impl Report {
             machine_files: BTreeMap::new(),
             unread_files: BTreeMap::new(),
             file_times: BTreeMap::new(),
+            processor: None,
             declined: BTreeSet::new(),
             frozen: None,
             history: None,
@@ -216,6 +224,7 @@ impl Judged<'_> {
             first_loss_ns: seedbed_core::world::with(|world| world.disks.first_loss_ns),
             skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),
+            processor: processor_of(&machine_files),
             machine_files: machine_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
             unread_files: machine_files.unread,
             file_times: machine_files.modified,
@@ -234,6 +243,7 @@ impl Judged<'_> {
             planted: run.planted.clone(),
             buggify: buggify.clone(),
             world: format!("{world:032x}"),
+            processor: processor_of(&self.ended.machine_files),
         };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or

@@ -67,13 +67,16 @@ pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: 
 }
 
 fn frozen_table(frozen: &Frozen) -> String {
-    let Frozen { seed, scenario, planted, buggify, world } = frozen;
+    let Frozen { seed, scenario, planted, buggify, world, processor } = frozen;
     // By hand, because a serializer of TOML refuses seeds that do not fit into 63 bits.
     let mut text = format!("\n[frozen]\nseed = {seed}\nscenario = {}\n", inline(scenario));
     for (key, list) in [("planted", planted), ("buggify", buggify)] {
         let _ = writeln!(text, "{key} = {}", inline(list));
     }
     let _ = writeln!(text, "world = {}", inline(world));
+    if let Some(processor) = processor {
+        let _ = writeln!(text, "processor = {}", inline(processor));
+    }
     text
 }
 

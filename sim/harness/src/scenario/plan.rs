@@ -429,6 +429,8 @@ pub struct Frozen {
     pub buggify: Vec<String>,
     /// The world digest of the original run, in hexadecimal. A replay must match it.
     pub world: String,
+    /// The processor of the original run, if that had programs. A replay that differs on another one says so.
+    pub processor: Option<String>,
 }
 
 /// `[replay]`: one run of the scenario, usually the failing run that `dst shrink` has left.

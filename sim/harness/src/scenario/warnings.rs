@@ -200,6 +200,7 @@ impl Linter<'_, '_> {
             Fault::Crash(targets)
             | Fault::Kill(targets)
             | Fault::Terminate(targets)
+            | Fault::KillProcess { nodes: targets, .. }
             | Fault::Wipe(targets)
             | Fault::AbortJournal(targets) => {
                 self.budget(fault.name(), targets, within);

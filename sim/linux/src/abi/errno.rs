@@ -11,6 +11,7 @@ errors! {
     EDEADLK EDOM EEXIST EFAULT EFBIG EINPROGRESS EINTR EINVAL EIO EISCONN EISDIR ELOOP EMFILE EMSGSIZE ENAMETOOLONG
     ENETUNREACH ENOBUFS ENODEV ENOENT ENOMEM ENOPROTOOPT ENOSPC ENOSYS ENOTCONN ENOTDIR ENOTSOCK ENOTTY ENXIO EOPNOTSUPP
     EOVERFLOW EPERM EPIPE EPROTONOSUPPORT EPROTOTYPE ERANGE EROFS ESOCKTNOSUPPORT ESPIPE ESRCH ETIMEDOUT EXDEV
+    E2BIG ENOEXEC
 }
 
 /// A signal has interrupted the call, which `SA_RESTART` makes again. No program sees this number, as on Linux.
@@ -18,9 +19,6 @@ pub(crate) const ERESTARTSYS: Errno = Errno(512);
 
 /// As [`ERESTARTSYS`], for a call that is made again after any handler.
 pub(crate) const ERESTARTNOINTR: Errno = Errno(513);
-
-/// No error would be plausible for the call, so it fails the run: see `Thread::refuse`.
-pub(crate) const REFUSED: Errno = Errno(4096);
 
 /// Turns an interruption into `EINTR`, for the calls that Linux never restarts after a handler.
 pub(crate) fn without_restart(error: Errno) -> Errno {

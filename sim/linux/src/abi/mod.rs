@@ -10,7 +10,7 @@
 //! | `socket` | socket addresses, `struct msghdr` and control messages |
 //! | `stat` | `struct stat`, `struct statx` and `struct statfs` |
 //! | `time` | `struct timespec`, `struct timeval` and the settings of timers |
-//! | `types` | the structures of locks, polls and limits |
+//! | `types` | the structures of locks, polls, limits and shared memory |
 
 pub(crate) mod errno;
 pub(crate) mod iovec;

@@ -46,7 +46,7 @@ structures! {
         pub padding: i32,
         /// The process and the user of the sender; the id and the overrun of a timer; the halves of an address.
         pub source: [u32; 2],
-        /// The `sigval` of a queued signal or a timer.
+        /// The `sigval` of a queued signal or a timer; the status of a child.
         pub value: u64,
         pub rest: [u64; 12],
     }
@@ -95,6 +95,7 @@ impl SigInfo {
         const SENDER: usize = 3;
         const TIMER: usize = 6;
         const OVERRUN: usize = 8;
+        const STATUS: usize = 10;
         const INTEGER: usize = 11;
         const POINTER: usize = 12;
         let mut words = [0; 32];
@@ -103,6 +104,10 @@ impl SigInfo {
             [words[TIMER], words[OVERRUN]] = self.source;
         } else {
             [words[SENDER], words[SENDER + 1]] = self.source;
+        }
+        if self.signal == libc::SIGCHLD && self.code > 0 {
+            words[STATUS] = self.value as u32;
+            return words;
         }
         words[INTEGER] = self.value as u32;
         [words[POINTER], words[POINTER + 1]] = [self.value as u32, (self.value >> 32) as u32];

@@ -1,4 +1,4 @@
-//! The structures of locks, polls and limits.
+//! The structures of locks, polls, limits and shared memory.
 
 use super::structures;
 
@@ -27,6 +27,25 @@ structures! {
     struct EpollEvent {
         pub events: u32,
         pub data: [u8; 8],
+    }
+
+    /// `struct shmid64_ds`, which describes a segment of System V shared memory.
+    #[derive(Default)]
+    struct SegmentStatus {
+        pub key: i32,
+        /// The user and the group of the owner, and those of the creator.
+        pub owners: [u32; 4],
+        pub mode: u32,
+        pub padding: [u64; 3],
+        pub len: u64,
+        /// The times of the last operations, in seconds since 1970.
+        pub attached: u64,
+        pub detached: u64,
+        pub changed: u64,
+        pub creator: i32,
+        pub last_user: i32,
+        pub attachments: usize,
+        pub end_padding: [u64; 2],
     }
 
     /// `struct rlimit`.

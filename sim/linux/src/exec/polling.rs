@@ -52,7 +52,7 @@ impl CallEffect {
         use Sysno::*;
         match (call, result) {
             (futex, Err(_) | Ok(0)) => CallEffect::Nothing,
-            (_, Err(EAGAIN)) | (sched_yield, _) => CallEffect::FailedPoll,
+            (_, Err(EAGAIN)) | (sched_yield, _) | (wait4, Ok(0)) => CallEffect::FailedPoll,
             (poll | ppoll | select | pselect6 | epoll_wait | epoll_pwait | epoll_pwait2, Ok(0)) => {
                 CallEffect::FailedPoll
             }
@@ -60,7 +60,7 @@ impl CallEffect {
             | (clock_gettime | gettimeofday | time | getpid | gettid | rt_sigprocmask | rt_sigpending, _)
             | (getppid | getuid | geteuid | getcpu | getrusage | times | sysinfo | getsockopt | ioctl, _)
             | (getitimer | timer_gettime | timerfd_gettime | getsockname | getpeername | readlink | kill | fcntl, _)
-            | (stat | lstat | fstat | newfstatat | statx | access | faccessat | faccessat2, _)
+            | (stat | lstat | fstat | newfstatat | statx | access | faccessat | faccessat2 | waitid, _)
             | (read | pread64 | recvfrom, Ok(0))
             | (_, Err(_)) => CallEffect::Nothing,
             _ => CallEffect::Progress,
@@ -135,7 +135,7 @@ impl Probe {
         if self.unchecked < self.interval.max(CHECK_INTERVALS[0]) {
             return Some(Verdict::Polls);
         }
-        let resident = thread.process.memory.space().map_or(Vec::new(), |space| space.resident_pages());
+        let resident = thread.process.memory().space().map_or(Vec::new(), |space| space.resident_pages());
         let pages = resident.into_iter().map(|page| (page, self.hash_page(thread, page))).collect();
         self.snapshot = Some(Snapshot { state, pages, rounds: 0, steps: 0 });
         None
@@ -170,8 +170,8 @@ impl Probe {
 
     fn hash_state(&mut self, thread: &Thread) -> u64 {
         let context = thread.context();
-        let (stack, space) = (context.stack(), thread.process.memory.space());
-        let top = space.and_then(|space| space.area_at(stack).map(|(range, _)| range.end)).unwrap_or(stack);
+        let (stack, memory) = (context.stack(), thread.process.memory());
+        let top = memory.space().and_then(|space| space.area_at(stack).map(|(range, _)| range.end)).unwrap_or(stack);
         self.scratch.clear();
         self.scratch.extend(context.preserved_registers().as_bytes());
         // A stack that cannot be read adds nothing.

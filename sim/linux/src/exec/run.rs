@@ -14,13 +14,13 @@ use seedbed_core::world::{self, fatal};
 
 use super::polling::CallEffect;
 use super::slices::Slices;
-use crate::abi::errno::{ENOSYS, REFUSED};
+use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
 use crate::machine::declined::decline;
 use crate::monitor::{failures, runtimes};
-use crate::process::Thread;
 use crate::process::mappings::MAX_DIRTY;
-use crate::process::signals::FatalSignal;
+use crate::process::memory::VirtualMemory;
+use crate::process::{Sequel, Thread};
 use crate::syscalls::{describe, dispatch};
 
 /// Starts a thread, as a task of the running node.
@@ -28,11 +28,15 @@ pub(super) fn start(thread: &Rc<Thread>) {
     thread.join_process(task::spawn(run_visibly(thread.clone())).abort_handle());
 }
 
-/// Runs a thread, which is [`Thread::running`] during each poll.
+/// Runs a thread, which is [`Thread::running`] during each poll. A stopped process stands still, also within a call.
 async fn run_visibly(thread: Rc<Thread>) {
+    thread.task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
     let mut this = Rc::downgrade(&thread);
     let mut run = pin!(run(&thread));
     poll_fn(|cx| {
+        if thread.process.is_stopped() {
+            return Poll::Pending;
+        }
         let outer = Thread::replace_running(std::mem::take(&mut this));
         let poll = run.as_mut().poll(cx);
         this = Thread::replace_running(outer);
@@ -42,16 +46,17 @@ async fn run_visibly(thread: Rc<Thread>) {
 }
 
 async fn run(thread: &Thread) {
-    let (task, memory) = (&thread.task, &thread.process.memory);
-    task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
+    let (task, memory) = (&thread.task, thread.process.memory());
     let mut slices = Slices::default();
     slices.begin(thread);
     while !task.has_exited() {
-        survive(thread, thread.deliver_signals());
-        if task.has_exited() {
-            break;
+        if thread.process.is_stopped() {
+            task::yield_now().await;
         }
-        let trap = resume(thread, &mut slices);
+        if let Err(signal) = thread.deliver_signals() {
+            return failures::end_by_signal(thread, *signal).await;
+        }
+        let trap = resume(thread, &memory, &mut slices);
         world::progress::step();
 
         // The first store to a clean page of a shared mapping faults, and is repeated once the page is dirty.
@@ -76,7 +81,9 @@ async fn run(thread: &Thread) {
             }
             Trap::Signal(fault) if Some(fault.signal) == fatal::hang_signal() => failures::exit_hanging(thread),
             Trap::Signal(fault) => {
-                survive(thread, thread.deliver_fault(fault));
+                if let Err(signal) = thread.deliver_fault(fault) {
+                    return failures::end_by_signal(thread, *signal).await;
+                }
                 slices.spend(thread, CALL_STEPS);
             }
         }
@@ -86,19 +93,11 @@ async fn run(thread: &Thread) {
     }
 }
 
-/// Fails the node if a signal was fatal.
-#[inline(always)]
-fn survive(thread: &Thread, outcome: std::result::Result<(), Box<FatalSignal>>) {
-    if let Err(signal) = outcome {
-        failures::fail_signaled(thread, *signal);
-    }
-}
-
 /// Runs the program's code until it traps.
 #[inline(always)]
-fn resume(thread: &Thread, slices: &mut Slices) -> Trap {
+fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap {
     let process = &thread.process;
-    let space = process.memory.space().expect("a process ends after its threads");
+    let space = memory.space().expect("a process ends after its threads");
     let mut context = thread.context();
     let budget = thread.cpu.budget.get();
     let mut counters = Counters { budget, clock: process.clocks.last_reading() };
@@ -111,7 +110,7 @@ fn resume(thread: &Thread, slices: &mut Slices) -> Trap {
 }
 
 async fn save_stores(thread: &Thread) {
-    if let Err(store) = thread.process.memory.save_stores(thread.memory).await {
+    if let Err(store) = thread.process.memory().save_stores(thread.memory).await {
         failures::fail_store(thread, store);
     }
 }
@@ -132,15 +131,25 @@ async fn answer(thread: &Thread, slices: &mut Slices) {
     }
     thread.call.number.set(Some(call));
     let result = dispatch(thread, call, args).await;
-    if result == Err(REFUSED) {
-        return failures::fail_refused(thread, call, &thread.call.refusal.take());
-    }
-    if let Some(child) = thread.call.child.take() {
-        start(&child);
+    match thread.call.sequel.take() {
+        None => {}
+        Some(Sequel::Child(child)) => {
+            start(&child);
+            let process = child.process.clone();
+            drop(child);
+            if process.id != thread.process.id {
+                thread.wait_for_vfork(&process).await;
+            }
+        }
+        // The trace reads the arguments from the memory of the old program.
+        Some(Sequel::Exec(loaded)) => match record(thread, call, args, result, slices) {
+            AfterCall::Crashed => return pending().await,
+            _ => return start(&Box::pin(thread.exec(*loaded)).await),
+        },
     }
     thread.finish_call(result);
     // The call may have read into a shared mapping.
-    if thread.process.memory.dirty_pages() > 0 {
+    if thread.process.memory().dirty_pages() > 0 {
         save_stores(thread).await;
     }
     // How the dynamic linker searches for libraries depends on the machine, so its calls leave no mark on a run.
@@ -155,7 +164,9 @@ async fn answer(thread: &Thread, slices: &mut Slices) {
         return pending().await;
     }
     // Another thread must not take the signal that has interrupted this call.
-    survive(thread, thread.deliver_signals());
+    if let Err(signal) = thread.deliver_signals() {
+        return failures::end_by_signal(thread, *signal).await;
+    }
     if next == AfterCall::Yield && !thread.task.has_exited() {
         task::yield_now().await;
         slices.resume();

@@ -22,7 +22,7 @@ use seedbed_core::world;
 
 use super::polling::{CallEffect, Probe, Verdict};
 use crate::monitor::{backtraces, failures};
-use crate::process::{Thread, random_words};
+use crate::process::{Process, Thread};
 use crate::time::cpu_time;
 
 /// The slices of a thread that does not wait double after each this many, up to [`Slice::LONGEST`].
@@ -92,7 +92,7 @@ impl Slices {
             (self.failed_polls, self.polled_steps) = (self.failed_polls / 2, self.polled_steps / 2);
         }
         if has_waited || effect == CallEffect::Progress {
-            thread.process.progress.update(|progress| progress + 1);
+            thread.process.tree.progress.update(|progress| progress + 1);
             self.failed_polls = self.failed_polls.saturating_sub(POLLS_PER_PROGRESS);
             self.burst.idle_steps = 0;
             thread.cpu.is_probed.set(false);
@@ -119,7 +119,7 @@ impl Slices {
             thread.cpu.is_probed.set(true);
             return thread.cpu.budget.set(1);
         }
-        let is_alone = thread.process.thread_count() == 1;
+        let is_alone = thread.process.thread_count() == 1 && thread.process.tree.process_count() == 1;
         let slice = if is_alone { Slice::LONGEST } else { world::with(|world| world.kernel.next_slice()) };
         let doublings = (self.burst.slices / SLICES_TO_DOUBLE).min(31);
         let steps = (u64::from(slice.steps) << doublings).min(patience);
@@ -162,7 +162,7 @@ impl Slices {
         let (process, is_polling) = (&thread.process, thread.cpu.is_polling.get());
         let steps = std::mem::take(&mut self.burst.steps);
         self.burst.slices = self.burst.slices.saturating_add(1);
-        if let Some(limit) = process.program.livelock
+        if let Some(limit) = process.program().livelock
             && self.is_stuck_for(thread, cpu_time(steps), limit)
         {
             return failures::fail_livelock(thread, limit);
@@ -170,9 +170,9 @@ impl Slices {
         process.tick();
 
         let is_slowed_down =
-            !is_polling && self.failed_polls <= FREE_POLLS && process.progress.get() == self.burst.progress;
+            !is_polling && self.failed_polls <= FREE_POLLS && process.tree.progress.get() == self.burst.progress;
         let slowdown = if is_slowed_down { self.burst.time.as_secs().clamp(1, MAX_SLOWDOWN) } else { 1 };
-        self.burst.progress = process.progress.get();
+        self.burst.progress = process.tree.progress.get();
         self.burst.time += cpu_time(if is_polling { 0 } else { steps * slowdown });
         let away = world::with(|world| world.kernel.time_of_steps(steps * slowdown)).saturating_add(self.stall);
         let steps_before = process.clocks.steps.get();
@@ -186,11 +186,11 @@ impl Slices {
     /// Adds the time of a slice. Returns whether the process has now gone without progress for longer than a limit.
     fn is_stuck_for(&mut self, thread: &Thread, slice: Duration, limit: Duration) -> bool {
         let process = &thread.process;
-        self.burst.stuck = if process.progress.get() == self.burst.progress { self.burst.stuck + slice } else { slice };
+        self.burst.stuck =
+            if process.tree.progress.get() == self.burst.progress { self.burst.stuck + slice } else { slice };
         let waits_for_timer = |other: &Thread| other.call.number.get().is_some() && other.call.has_deadline.get();
-        self.burst.stuck > limit
-            && !process.timers.any_is_running()
-            && !process.threads().iter().any(|other| waits_for_timer(other))
+        let has_timer = |it: &Process| it.timers.any_is_running() || it.threads().iter().any(|it| waits_for_timer(it));
+        self.burst.stuck > limit && !process.tree.processes().iter().any(|process| has_timer(process))
     }
 }
 
@@ -203,7 +203,7 @@ fn charge(thread: &Thread, steps: u64) {
 
 /// A random word from the far end of the thread's stream, so that the program's own draws stay as they are.
 fn random_word(thread: &Thread) -> u64 {
-    random_words(thread.id, !thread.cpu.steps.get()).next().expect("the stream has a last word")
+    thread.random_words(!thread.cpu.steps.get()).next().expect("the stream has a last word")
 }
 
 fn toss_coin(thread: &Thread) -> bool {

@@ -34,14 +34,14 @@ pub(crate) enum StdoutUse {
     Messages,
 }
 
-/// The lines that a process has printed.
+/// The lines that the processes of a program have printed.
 pub(crate) struct Console {
     stdout_use: StdoutUse,
     /// The last lines of both streams.
     pub tail: RefCell<VecDeque<String>>,
     /// The unread lines of standard output. It is empty if that is a log.
     pub unread: RefCell<VecDeque<String>>,
-    /// Announces a line, and the end of the process.
+    /// Announces a line, the end of a process, and the closing of a stream.
     pub changed: WaitQueue,
     pub watcher: RefCell<Option<Watcher>>,
     /// The beginning of the next line of each stream.
@@ -155,6 +155,12 @@ pub(crate) struct Output {
     pub console: Rc<Console>,
     pub stream: OutputStream,
     pub is_terminal: bool,
+}
+
+impl Drop for Output {
+    fn drop(&mut self) {
+        announce(&self.console.changed, IN);
+    }
 }
 
 impl Pollable for Output {

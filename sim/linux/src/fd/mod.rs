@@ -37,7 +37,7 @@ use libc::{O_ACCMODE, O_CLOEXEC, O_PATH, O_RDONLY, O_RDWR, O_WRONLY};
 use locks::Owner;
 use regular::{ReadOnly, Regular};
 use seedbed_core::api::fs::Metadata;
-use seedbed_core::base::wait_queue::{Events, IN, OUT};
+use seedbed_core::base::wait_queue::{Events, IN, OUT, Watcher};
 use socket::Socket;
 use stream::{Pollable, Stream};
 use tmpfs::MemoryFile;
@@ -72,7 +72,7 @@ pub(crate) struct Timeouts {
     pub send: Option<Duration>,
 }
 
-/// An open file description, which `dup` shares. The object is closed with the last reference.
+/// An open file description, which `dup` and `fork` share. The object is closed with the last reference.
 pub(crate) struct OpenFile {
     pub object: Object,
     /// The access mode and the status flags.
@@ -83,8 +83,10 @@ pub(crate) struct OpenFile {
     pub offset_lock: tokio::sync::Mutex<()>,
     pub locks: OnceCell<Owner>,
     pub timeouts: Cell<Timeouts>,
-    /// The process of `F_SETOWN`.
+    /// The process of `F_SETOWN`, or the negated id of a process group.
     pub owner: Cell<i32>,
+    /// What signals the owner, while the file has `O_ASYNC`.
+    pub notifier: Cell<Option<Rc<dyn Watcher>>>,
     /// The inode of a stream or a socket, once somebody has asked for it.
     anonymous_inode: OnceCell<u64>,
 }
@@ -100,6 +102,7 @@ impl OpenFile {
             locks: OnceCell::new(),
             timeouts: Cell::default(),
             owner: Cell::new(0),
+            notifier: Cell::new(None),
             anonymous_inode: OnceCell::new(),
         })
     }

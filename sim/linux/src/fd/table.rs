@@ -11,7 +11,7 @@ use crate::abi::{Fd, Result};
 #[derive(Clone)]
 pub(crate) struct Descriptor {
     pub file: Rc<OpenFile>,
-    /// `FD_CLOEXEC`. Nothing depends on it, since there is no `exec`.
+    /// `FD_CLOEXEC`.
     pub closes_on_exec: bool,
 }
 
@@ -23,7 +23,7 @@ impl Descriptor {
 }
 
 /// The descriptors of a process, by number.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Descriptors {
     entries: Vec<Option<Descriptor>>,
     /// No lower number is free.
@@ -56,6 +56,12 @@ impl Descriptors {
         let removed = self.entries.get_mut(number as usize).and_then(Option::take).ok_or(EBADF)?;
         self.first_free = self.first_free.min(number as usize);
         Ok(removed)
+    }
+
+    /// The descriptors that have `FD_CLOEXEC`.
+    pub(crate) fn closing_on_exec(&self) -> Vec<Fd> {
+        let closes = |(number, entry): (i32, &Option<Descriptor>)| entry.as_ref()?.closes_on_exec.then_some(Fd(number));
+        (0..).zip(&self.entries).filter_map(closes).collect()
     }
 
     /// The open files, each with its descriptor.

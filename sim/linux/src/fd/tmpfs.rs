@@ -1,4 +1,4 @@
-//! Files in memory: those of memfd_create(2) and of `/dev/shm`. No fault of the disk acts on them.
+//! Files in memory: those of memfd_create(2) and `/dev/shm`, and shared memory. No fault of the disk acts on them.
 //!
 //! Each is a file in the machine's memory, which programs map directly.
 
@@ -11,7 +11,7 @@ use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
 use libc::{F_SEAL_FUTURE_WRITE, F_SEAL_GROW, F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_WRITE, S_IFREG};
-use platform::loader::LoadError;
+use platform::loader::{LoadError, PAGE};
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;
@@ -20,6 +20,7 @@ use seedbed_core::world;
 
 use super::metadata::TMPFS_INODES;
 use crate::abi::errno::*;
+use crate::abi::types::SegmentStatus;
 use crate::abi::{Result, require};
 use crate::machine::files::memory_file;
 
@@ -30,8 +31,21 @@ const MAX_LEN: u64 = 1 << 44;
 #[derive(Default)]
 pub(crate) struct Tmpfs {
     names: RefCell<BTreeMap<String, Rc<MemoryFile>>>,
+    pub segments: RefCell<Vec<Rc<Segment>>>,
     /// The number of files that have ever been created.
     created: Cell<u64>,
+}
+
+/// A segment of System V shared memory.
+pub(crate) struct Segment {
+    pub file: Rc<MemoryFile>,
+    pub status: Cell<SegmentStatus>,
+}
+
+impl Segment {
+    pub(crate) fn id(&self) -> i32 {
+        (self.file.inode - TMPFS_INODES) as i32
+    }
 }
 
 pub(crate) struct MemoryFile {
@@ -70,6 +84,13 @@ impl Tmpfs {
             len: Cell::new(0),
             links: Cell::new(0),
         }))
+    }
+
+    /// A file without a name that stands behind this many bytes of shared memory.
+    pub(crate) fn zeros(&self, shown_as: &str, len: u64) -> Result<Rc<MemoryFile>> {
+        require(len <= MAX_LEN, ENOMEM)?;
+        let file = self.create(format!("{shown_as} (deleted)"), 0o600, F_SEAL_SEAL)?;
+        file.set_len(len.next_multiple_of(PAGE as u64)).map(|()| file)
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<Rc<MemoryFile>> {

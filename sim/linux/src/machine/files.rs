@@ -26,6 +26,7 @@ pub(crate) struct Root {
     pub directory: PathBuf,
     pub unread: Arc<BTreeMap<PathBuf, u64>>,
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
+    pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
 }
 
 impl Root {
@@ -91,6 +92,11 @@ impl Contents {
 }
 
 impl File {
+    /// Its path on the machine.
+    pub(crate) fn path(&self) -> &Path {
+        self.path.as_deref().expect("only the dynamic linker sees the preloaded library")
+    }
+
     /// The hash of the contents, if they are available.
     pub(crate) fn hash(&self) -> io::Result<Option<u128>> {
         self.contents.as_deref().map(Contents::hash).transpose()
@@ -111,8 +117,7 @@ impl File {
             Some(contents) => contents.mapped()?.bytes().into(),
             None => Cow::Owned(vec![0; self.len as usize]),
         };
-        let path = self.path.as_deref().expect("only the dynamic linker sees the preloaded library").to_owned();
-        Ok((bytes, Original { path, hash: self.hash()? }))
+        Ok((bytes, Original { path: self.path().to_owned(), hash: self.hash()? }))
     }
 }
 
@@ -152,6 +157,17 @@ pub(crate) fn open_with_time(root: &Root, path: &Path) -> io::Result<Found> {
     // A file that changes during a run keeps the time that the run has first seen.
     found.modified = world::with(|world| *world.machine.files.modified.entry(path.into()).or_insert(found.modified));
     Ok(found)
+}
+
+/// An absolute path without its symbolic links. The run depends on the name of the link from now on.
+pub(crate) fn follow_links(root: &Root, path: &Path) -> PathBuf {
+    let _passthrough = Passthrough::begin();
+    let target = match root.folder {
+        _ if path.is_relative() || open(root, path).is_err() => None,
+        Some(_) => root.links.get(path).cloned(),
+        None => path.canonicalize().ok(),
+    };
+    target.unwrap_or_else(|| path.to_owned())
 }
 
 fn find(root: &Root, path: &Path) -> io::Result<Found> {

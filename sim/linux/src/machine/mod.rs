@@ -3,7 +3,9 @@
 //! | file | contents |
 //! |---|---|
 //! | `files` | the executables, libraries and mounted directories that programs read |
+//! | `processor` | the variables that hide the features of the processor from runtimes |
 //! | `declined` | the errors that a program gets where it might succeed on the machine, for the report of the run |
 
 pub(crate) mod declined;
 pub(crate) mod files;
+pub(crate) mod processor;

@@ -74,7 +74,7 @@ pub(super) fn write(thread: &Thread, bytes: &[u8]) {
 
 fn take_line(thread: &Thread, line: &[u8]) -> serde_json::Result<()> {
     world::with(|world| world.kernel.hash(Tag::Output, u64::from(world.kernel.here().0), hash_bytes(line)));
-    let watch = || thread.process.console.tell_watcher(&String::from_utf8_lossy(line), OutputStream::Stderr);
+    let watch = || thread.process.tree.console.tell_watcher(&String::from_utf8_lossy(line), OutputStream::Stderr);
     for (name, value) in serde_json::from_slice::<Map<String, Value>>(line)? {
         match name.as_str() {
             "antithesis_assert" => take_assertion(thread, serde_json::from_value(value)?),

@@ -44,7 +44,7 @@ pub(crate) fn show(frames: &[Frame]) -> String {
 /// The frames of each thread, innermost first. There are none once the process has ended.
 fn backtraces(process: &Process, contexts: &[Context]) -> Vec<Vec<Frame>> {
     let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
-    process.memory.space().map_or(Vec::new(), |space| space.backtraces(&contexts.iter().collect::<Vec<_>>()))
+    process.memory().space().map_or(Vec::new(), |space| space.backtraces(&contexts.iter().collect::<Vec<_>>()))
 }
 
 /// The frames of a thread, innermost first.
@@ -86,6 +86,9 @@ pub(super) fn describe_threads(process: &Process) -> String {
 fn activity(thread: &Thread) -> String {
     use Sysno::*;
     let (_, [first, ..]) = thread.context().call();
+    if thread.process.is_stopped() {
+        return "is stopped by SIGSTOP".to_owned();
+    }
     if thread.process.futexes.has(thread) {
         return format!("waits for the futex at {first:#x}");
     }
@@ -104,7 +107,7 @@ fn activity(thread: &Thread) -> String {
 pub(crate) fn record_preemption(thread: &Thread, away: Time) {
     let frame = {
         let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
-        thread.process.memory.space().and_then(|space| space.find_frame(&thread.context(), is_own))
+        thread.process.memory().space().and_then(|space| space.find_frame(&thread.context(), is_own))
     };
     let shown = frame.as_ref().map_or(String::new(), |frame| format!(" {}", shortened(frame)));
     let text = format!("{} was preempted for {away:#}{shown}", thread.title());

@@ -9,7 +9,6 @@ use seedbed_core::trace::{Down, Kind, Payload};
 use seedbed_core::world::{self, fatal};
 
 use super::backtraces::{describe_threads, frames, frames_at, is_own, show};
-use crate::abi::Sysno;
 use crate::abi::signal::signal_name;
 use crate::fd::console::printable;
 use crate::process::memory::FailedStore;
@@ -24,13 +23,13 @@ pub(super) const MAX_LINE_SHOWN: usize = 400;
 
 /// As [`last_lines`], including a line that has no line break yet.
 fn last_output(process: &Process) -> String {
-    process.console.flush();
+    process.tree.console.flush();
     last_lines(process)
 }
 
 /// The last lines of output, as the end of an explanation.
 pub(super) fn last_lines(process: &Process) -> String {
-    let tail = process.console.tail.borrow();
+    let tail = process.tree.console.tail.borrow();
     let lines = tail.iter().filter(|line| !line.trim().is_empty());
     let lines: String = lines
         .map(|line| format!("\n    {}", printable(line).chars().take(MAX_LINE_SHOWN).collect::<String>()))
@@ -54,10 +53,10 @@ pub(super) fn fail_node_without_output(process: &Process, how: &str, place: Opti
 /// Reports the end of a server that nothing has asked to stop.
 pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
     match status {
-        ExitStatus::Exited(code) if process.program.restarts_on_exit => restart_after_exit(process, code),
+        ExitStatus::Exited(code) if process.program().restarts_on_exit => restart_after_exit(process, code),
         ExitStatus::Exited(code) => {
             let output = last_output(process);
-            let how = match process.program.causes.iter().find(|(text, _)| output.contains(text)) {
+            let how = match process.program().causes.iter().find(|(text, _)| output.contains(text)) {
                 Some((_, cause)) => format!("exit-{code}:{cause}"),
                 None => format!("exit-{code}"),
             };
@@ -87,8 +86,7 @@ pub(super) fn fail_run(process: &Process, signature: String, text: &str) {
         world.record(world.kernel.here(), Kind::Failure, |_| text.lines().next().unwrap_or_default().to_owned());
         world.fail(Failure::new(signature, world.kernel.now, text));
     });
-    process.abort_threads();
-    process.memory.unmap_all();
+    process.halt();
 }
 
 /// The dynamic linker has given up, so a library of the machine is missing or does not fit.
@@ -107,9 +105,18 @@ pub(crate) fn check_for_deadlock(process: &Process) {
     }
 }
 
-/// Reports a signal that the thread does not survive.
+/// Ends a process by a signal. A crash fails the node, unless it is that of a child in a program that judges its
+/// failures itself.
 #[cold]
-pub(crate) fn fail_signaled(thread: &Thread, FatalSignal { signal, address, context }: FatalSignal) {
+pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
+    if signal.is_crash && (thread.process.is_main() || !thread.process.program().allows_panics) {
+        fail_signaled(thread, signal);
+    } else {
+        thread.end_process(ExitStatus::Signaled(signal.signal)).await;
+    }
+}
+
+fn fail_signaled(thread: &Thread, FatalSignal { signal, address, context, .. }: FatalSignal) {
     let stack = context.stack();
     let frames = frames_at(&thread.process, context);
     let (how, what) = match signal {
@@ -145,7 +152,7 @@ pub(crate) fn fail_store(thread: &Thread, FailedStore { address, error }: Failed
 }
 
 fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
-    let place = thread.process.memory.mappings.at(address).and_then(|mapping| {
+    let place = thread.process.memory().mappings.at(address).and_then(|mapping| {
         Some(format!(", which is byte {} of {}, {why}", mapping.offset_of(address), mapping.on_disk()?.path()))
     });
     format!("got SIGBUS at the address {address:#x}{}", place.unwrap_or_default())
@@ -155,13 +162,6 @@ fn die(thread: &Thread, signal: i32, how: &str, what: &str, frames: &[Frame]) {
     let place = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
     fail_node(&thread.process, how, place, &format!("died: {} {what}{}", thread.title(), show(frames)));
     thread.process.end(ExitStatus::Signaled(signal));
-}
-
-/// Fails the run because a call is not simulated, and no error would be plausible.
-#[cold]
-pub(crate) fn fail_refused(thread: &Thread, call: Sysno, why: &str) {
-    let text = format!("called {call} in {}: {why}{}", thread.title(), show(&frames(thread)));
-    fail_run(&thread.process, format!("boundary:{call}:{}", thread.process.name()), &text);
 }
 
 /// Fails the run because the process has made no progress for this long, while the thread was spinning.

@@ -20,13 +20,14 @@ use std::rc::Rc;
 use seedbed_core::base::NodeId;
 use seedbed_core::world::RunningProgram;
 
-use crate::abi::signal::SigInfo;
+use crate::abi::signal::{SigInfo, set_of};
 use crate::abi::socket::Address;
 use crate::abi::{Fd, INIT, Sysno};
+use crate::fd::console::printable;
 use crate::fd::stream::CallingThread;
-use crate::process::{Process, Thread};
+use crate::process::{Process, ProcessTree, Thread};
 
-/// The most threads, and the most connections, that a failure lists.
+/// The most processes, threads and connections that a failure lists.
 const MAX_LISTED: usize = 16;
 
 impl CallingThread for Thread {
@@ -44,21 +45,29 @@ impl CallingThread for Thread {
     }
 }
 
-impl RunningProgram for Process {
-    fn terminate(&self) -> bool {
-        let is_server = self.program.is_server && !self.has_ended();
-        if is_server {
-            self.is_terminating.set(true);
-            self.send(SigInfo::from_process(libc::SIGTERM, libc::SI_USER, INIT));
+impl RunningProgram for ProcessTree {
+    fn processes(&self, matching: Option<&str>) -> Vec<i32> {
+        let is_meant =
+            |process: &Rc<Process>| matching.map_or(process.is_main(), |text| process.title().contains(text));
+        let all = if self.program.is_server { self.processes() } else { Vec::new() };
+        all.into_iter().filter(is_meant).map(|process| process.id).collect()
+    }
+
+    fn signal(&self, id: i32, signal: i32) {
+        for process in self.processes().iter().filter(|process| process.id == id) {
+            if process.is_main() {
+                self.stop_signals.update(|signals| signals | set_of(signal));
+            }
+            process.send(SigInfo::from_process(signal, libc::SI_USER, INIT));
         }
-        is_server
     }
 
     fn has_abandoned_line(&self) -> bool {
-        let is_waiting = |thread: &Rc<Thread>| {
+        let is_waiting = |thread: Rc<Thread>| {
             thread.call.number.get().is_some_and(|call| ![Sysno::write, Sysno::writev].contains(&call))
         };
-        self.program.is_server && self.console.has_partial_line() && self.threads().iter().all(is_waiting)
+        let all_wait = || self.processes().iter().flat_map(|process| process.threads()).all(is_waiting);
+        self.program.is_server && self.console.has_partial_line() && all_wait()
     }
 
     fn end_line(&self) {
@@ -66,19 +75,25 @@ impl RunningProgram for Process {
     }
 
     fn describe(&self, node: NodeId) -> Option<String> {
-        if self.has_ended() {
-            return None;
-        }
-        let mut text = format!("{} on {}:{}", self.name(), node.name(), backtraces::describe_threads(self));
-        let descriptors = self.descriptors.borrow();
-        let peers = descriptors.files().filter_map(|(fd, file)| match file.socket().ok()?.peer().ok()? {
-            Address::Inet(peer) => Some((fd, peer)),
-            _ => None,
-        });
-        for (Fd(number), peer) in peers.take(MAX_LISTED) {
-            let name = NodeId::with_ip(peer.ip().to_canonical()).map(|node| format!("{}:{}", node.name(), peer.port()));
-            _ = write!(text, "\n  descriptor {number} is connected to {}", name.unwrap_or_else(|| peer.to_string()));
-        }
-        Some(text + &failures::last_lines(self))
+        let processes = self.processes();
+        let texts = Vec::from_iter(processes.iter().take(MAX_LISTED).map(|process| describe(process, node)));
+        Some(texts.join("\n") + &failures::last_lines(processes.first()?))
     }
+}
+
+/// The threads and the connections of a process.
+fn describe(process: &Process, node: NodeId) -> String {
+    let name =
+        if process.is_main() { process.name().to_string() } else { format!("`{:.80}`", printable(&process.title())) };
+    let mut text = format!("{name} on {}:{}", node.name(), backtraces::describe_threads(process));
+    let descriptors = process.descriptors.borrow();
+    let peers = descriptors.files().filter_map(|(fd, file)| match file.socket().ok()?.peer().ok()? {
+        Address::Inet(peer) => Some((fd, peer)),
+        _ => None,
+    });
+    for (Fd(number), peer) in peers.take(MAX_LISTED) {
+        let name = NodeId::with_ip(peer.ip().to_canonical()).map(|node| format!("{}:{}", node.name(), peer.port()));
+        _ = write!(text, "\n  descriptor {number} is connected to {}", name.unwrap_or_else(|| peer.to_string()));
+    }
+    text
 }

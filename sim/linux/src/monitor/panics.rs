@@ -55,7 +55,7 @@ impl<'a> Panic<'a> {
 ///
 /// std writes a long report in pieces, and older releases each report. Other threads may print in between.
 pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
-    if thread.process.program.allows_panics {
+    if thread.process.program().allows_panics {
         return print();
     }
     let mut text = thread.unfinished.output.take();

@@ -53,7 +53,7 @@ pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
     let mut report = thread.unfinished.report.borrow_mut();
     let begins = [GO_PANIC, GO_FATAL].iter().any(|mark| bytes == mark.as_bytes())
         || bytes.starts_with(JAVA_EXCEPTION.as_bytes()) && bytes.ends_with(b"\" ");
-    if (begins || !report.is_empty()) && report.len() < MAX_REPORT && !thread.process.program.allows_panics {
+    if (begins || !report.is_empty()) && report.len() < MAX_REPORT && !thread.process.program().allows_panics {
         report.push_str(&String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REPORT)]));
     }
 }

@@ -6,7 +6,7 @@
 use seedbed_core::devices::disk::{Dentry, Follow};
 use seedbed_core::world;
 
-use super::{below, mounts, normalize, over_disk, path_of_name};
+use super::{below, commands, mounts, normalize, over_disk, path_of_name};
 use crate::process::Thread;
 
 /// The standard directories with their modes.
@@ -14,11 +14,15 @@ const STANDARD: [(&str, u32); 5] =
     [("etc", 0o755), ("home/user", 0o755), ("run", 0o755), ("tmp", 0o1777), ("var/tmp", 0o1777)];
 
 fn is_standard(path: &str) -> bool {
-    STANDARD.iter().any(|(standard, _)| below(standard, path).is_some())
+    STANDARD
+        .iter()
+        .map(|(standard, _)| *standard)
+        .chain(commands::directories())
+        .any(|standard| below(standard, path).is_some())
 }
 
 fn is_above_mount(thread: &Thread, path: &str) -> bool {
-    mounts::paths(&thread.process.program).any(|given| below(&given, path).is_some_and(|rest| !rest.is_empty()))
+    mounts::paths(thread.process.program()).any(|given| below(&given, path).is_some_and(|rest| !rest.is_empty()))
 }
 
 pub(super) fn is_implied(thread: &Thread, path: &str) -> bool {

@@ -29,7 +29,9 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         assertions::LIBRARY => return Err(ENOENT),
         // It looks for libraries beside the executable.
         OWN_EXECUTABLE if follow != Follow::Always => {
-            return Ok(Resolved::Link { path: path.to_owned(), target: to_text(&thread.process.program.path) });
+            let file = &thread.process.exe().file;
+            let target = file.real.as_deref().map_or_else(|| format!("/{}", file.path), to_text);
+            return Ok(Resolved::Link { path: path.to_owned(), target });
         }
         _ => {}
     }

@@ -6,21 +6,22 @@
 //! | file | contents |
 //! |---|---|
 //! | `mounts` | the read-only files and folders that a program was given, and its executable |
+//! | `commands` | the executables of the machine in `/usr/bin` and the like |
 //! | `generated` | `/dev`, `/proc`, `/sys` and the files of `/etc` |
 //! | `implied` | the directories that appear on the disk when they are first used, such as `/tmp` |
 //! | `overlay` | the folders of the machine that are copied to the disk when they are first used |
 //! | `linker` | what the dynamic linker sees |
 
+pub(crate) mod commands;
 pub(crate) mod generated;
 mod implied;
 mod linker;
-mod mounts;
+pub(crate) mod mounts;
 pub(crate) mod overlay;
 
 use std::rc::Rc;
 
 use libc::{AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW};
-pub(crate) use mounts::command_line;
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;
@@ -35,7 +36,7 @@ use crate::fd::regular::ReadOnly;
 use crate::fd::stream::Stream;
 use crate::fd::tmpfs::Tmpfs;
 use crate::fd::{Object, OpenFile, metadata};
-use crate::process::Thread;
+use crate::process::{ExecFile, Thread};
 
 /// Linux follows no more symbolic links in one path.
 const MAX_SYMLINKS: usize = 40;
@@ -242,15 +243,29 @@ pub(crate) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
     }
     let dentry = locate(thread, at, path, follow)?;
     match over_disk(thread, &dentry.path).transpose()? {
-        None => Ok(Resolved::Disk(dentry.complete()?)),
+        None => {
+            let is_missing = matches!(follow, Follow::Always | Follow::BeforeSlash) && dentry.found().is_err();
+            let command = is_missing.then(|| commands::look_up(thread, &dentry.path)).flatten();
+            command.map_or_else(|| Ok(Resolved::Disk(dentry.complete()?)), Ok)
+        }
         Some(Resolved::Link { path: link, .. }) if follows_last(path, follow) => {
+            let owner = generated::owner_of(thread, &link).ok_or(ENOENT)?;
             match generated::descriptor_in(&link) {
-                Some(fd) => of_descriptor(thread, fd),
-                None => mounts::executable(thread),
+                Some(fd) => of_descriptor(&owner, fd),
+                None => executable(&owner),
             }
         }
         Some(Resolved::File(_) | Resolved::Device(_)) if path.ends_with('/') => Err(ENOTDIR),
         Some(resolved) => Ok(resolved),
+    }
+}
+
+/// What `/proc/self/exe` leads to.
+fn executable(thread: &Thread) -> Result<Resolved> {
+    let ExecFile { path, real, .. } = &thread.process.exe().file;
+    match real {
+        Some(real) => mounts::executable(thread, path, real),
+        None => Ok(Resolved::Disk(walk_disk(ROOT, path, Follow::Always)?.complete()?)),
     }
 }
 

@@ -12,7 +12,7 @@ use crate::process::{Spawn, Thread};
 
 /// The path on the machine, if a normalized path is in a mounted folder. A later mount hides an earlier one.
 pub(super) fn real_path(thread: &Thread, path: &str) -> Option<PathBuf> {
-    thread.process.program.mounts.iter().rev().find_map(|(folder, at)| {
+    thread.process.program().mounts.iter().rev().find_map(|(folder, at)| {
         let rest = to_path(below(path, &normalize(at))?);
         Some(folder.iter().chain(&rest).collect())
     })
@@ -24,14 +24,14 @@ fn default_path(program: &Spawn) -> String {
 }
 
 /// The normalized path of a file of the machine, if a mounted folder or an overlay has it.
-fn mounted_path(program: &Spawn, real: &Path) -> Option<String> {
+pub(crate) fn mounted_path(program: &Spawn, real: &Path) -> Option<String> {
     let in_mount = |(folder, at): &(PathBuf, String)| Some(Path::new(at).join(real.strip_prefix(folder).ok()?));
     let in_overlay = || program.overlays.iter().any(|it| real.starts_with(it)).then(|| real.to_owned());
     program.mounts.iter().rev().find_map(in_mount).or_else(in_overlay).map(|path| normalize(&to_text(&path)))
 }
 
 /// The path at which a program sees its executable. Interpreters find their libraries from it.
-pub(super) fn executable_path(program: &Spawn) -> String {
+pub(crate) fn executable_path(program: &Spawn) -> String {
     mounted_path(program, &program.path).unwrap_or_else(|| default_path(program))
 }
 
@@ -51,14 +51,13 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
     [first].into_iter().chain(program.args.iter().cloned()).collect()
 }
 
-/// The executable. Unless it is mounted it has no date, which would change with each build.
-pub(super) fn executable(thread: &Thread) -> Result<Resolved> {
-    let (program, path) = (&thread.process.program, executable_path(&thread.process.program));
-    if let Some(real) = real_path(thread, &path) {
-        return of_machine(thread, &real, &path);
+/// An executable that has been loaded. Unless it is mounted it has no date, which would change with each build.
+pub(super) fn executable(thread: &Thread, path: &str, real: &Path) -> Result<Resolved> {
+    if let Some(real) = real_path(thread, path) {
+        return of_machine(thread, &real, path);
     }
-    let file = files::open(thread.process.root(), &program.path)?.expect("the executable was loaded");
-    Ok(Resolved::File(ReadOnly::mounted(&path, file, 0)))
+    let file = files::open(thread.process.root(), real)?.expect("the executable was loaded");
+    Ok(Resolved::File(ReadOnly::mounted(path, file, 0)))
 }
 
 fn of_machine(thread: &Thread, real: &Path, path: &str) -> Result<Resolved> {
@@ -72,14 +71,19 @@ fn of_machine(thread: &Thread, real: &Path, path: &str) -> Result<Resolved> {
 }
 
 pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
-    let program = &thread.process.program;
+    let program = thread.process.program();
     if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
-        return Some(Ok(Resolved::File(ReadOnly::generated(path, text.clone()))));
+        let mut file = ReadOnly::generated(path, text.clone());
+        if text.starts_with("#!") {
+            file.metadata.attributes.mode |= 0o111;
+        }
+        return Some(Ok(Resolved::File(file)));
     }
     if let Some(real) = real_path(thread, path) {
         return Some(of_machine(thread, &real, path));
     }
-    (path.strip_prefix("bin/") == Some(&program.name)).then(|| executable(thread))
+    (path.strip_prefix("bin/") == Some(&program.name))
+        .then(|| executable(thread, &executable_path(program), &program.path))
 }
 
 /// The normalized paths of everything that the program was given.
@@ -92,6 +96,6 @@ pub(super) fn paths(program: &Spawn) -> impl Iterator<Item = String> {
 pub(super) fn names(thread: &Thread, directory: &str) -> Result<Vec<String>> {
     let listed = real_path(thread, directory).map(|real| files::list(thread.process.root(), &real));
     let mut names = listed.transpose()?.unwrap_or_default();
-    names.extend(paths(&thread.process.program).filter_map(|path| next_name(&path, directory).map(str::to_owned)));
+    names.extend(paths(thread.process.program()).filter_map(|path| next_name(&path, directory).map(str::to_owned)));
     Ok(names)
 }

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use seedbed_core::devices::disk::{Dentry, DirNo, Follow};
 use seedbed_core::world;
 
-use super::{generated, over_disk, path_of_name, walk};
+use super::{commands, generated, over_disk, path_of_name, walk};
 use crate::abi::Fd;
 use crate::machine::declined;
 use crate::machine::files::{self, Found, to_path, to_text};
 use crate::process::Thread;
 
 fn overlays(thread: &Thread) -> &[PathBuf] {
-    &thread.process.program.overlays
+    &thread.process.program().overlays
 }
 
 /// Copies the name at which a walk has ended, if only the machine has it. Returns whether it did.
@@ -23,13 +23,13 @@ pub(super) fn copy_up(thread: &Thread, at: &Dentry) -> bool {
     let path = Path::new("/").join(to_path(&path_of_name(at)));
     if !overlays(thread).iter().any(|folder| path.starts_with(folder) || folder.starts_with(&path)) {
         let named = at.path.trim_start_matches('/');
-        if !generated::is_of_kernel(named) && over_disk(thread, named).is_none() {
+        if !generated::is_of_kernel(named) && !commands::is_command(named) && over_disk(thread, named).is_none() {
             declined::note_hidden(&Path::new("/").join(&*at.path));
         }
         return false;
     }
     // What the program has removed does not come back.
-    thread.process.fs.copied.borrow_mut().insert(path.clone())
+    thread.process.tree.copied.borrow_mut().insert(path.clone())
         && files::open_with_time(thread.process.root(), &path).is_ok_and(|found| provide(at, &found).unwrap_or(false))
 }
 

@@ -1,6 +1,7 @@
 //! The node's clocks as a program reads them.
 
 use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use libc::{
@@ -20,13 +21,17 @@ use crate::time::{Clock, Deadline, Steps, cpu_time, monotonic};
 /// adds a nanosecond, and the readings may be a little ahead of the node's clocks.
 #[derive(Default)]
 pub(crate) struct Clocks {
-    /// The last reading of the monotonic clock, in nanoseconds.
-    last_reading: Cell<u64>,
+    /// The last reading of the monotonic clock, in nanoseconds. Relatives share it, since they compare their readings.
+    last_reading: Rc<Cell<u64>>,
     /// The steps of all its threads.
     pub steps: Steps,
 }
 
 impl Clocks {
+    pub(super) fn fork(&self) -> Clocks {
+        Clocks { last_reading: self.last_reading.clone(), steps: Steps::default() }
+    }
+
     /// The next reading of the monotonic clock is a nanosecond after this.
     #[inline]
     pub(crate) fn last_reading(&self) -> u64 {
@@ -86,8 +91,8 @@ impl Thread {
             _ if id & DESCRIPTOR == DESCRIPTOR => Err(EINVAL),
             (0, true) => Ok(self.cpu.steps.clone()),
             (thread, true) => self.process.thread(thread).map(|thread| thread.cpu.steps.clone()).map_err(|_| EINVAL),
-            (process, false) if [0, self.process.id].contains(&process) => Ok(self.process.clocks.steps.clone()),
-            (_, false) => Err(EINVAL),
+            (0, false) => Ok(self.process.clocks.steps.clone()),
+            (id, false) => self.process.table().get(id).map(|process| process.clocks.steps.clone()).map_err(|_| EINVAL),
         }
     }
 

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::task::Waker;
 
 use libc::{FUTEX_OWNER_DIED, FUTEX_TID_MASK, FUTEX_WAITERS};
+use platform::loader::SpaceId;
 
 use super::{Process, Thread};
 use crate::abi::{Ptr, Result};
@@ -18,10 +19,10 @@ const SENT_FROM_OUTSIDE: [i32; 5] = [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, 
 /// The bits of a wait or a wake that names none.
 pub(crate) const ANY_BITS: u32 = u32::MAX;
 
-/// Which futex a call means. The programs of a node have no address in common.
+/// Which futex a call means.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Key {
-    Address(usize),
+    Private(SpaceId, usize),
     /// A word of a shared mapping, which other programs may have too.
     File {
         inode: u64,
@@ -100,9 +101,11 @@ impl Process {
     /// Whether nothing can ever wake any of its threads.
     pub(crate) fn is_deadlocked(&self) -> bool {
         let is_stuck = |waiter: &&Waiter| {
-            waiter.process == self.id && !waiter.has_timeout && matches!(waiter.key, Key::Address(_))
+            waiter.process == self.id && !waiter.has_timeout && matches!(waiter.key, Key::Private(..))
         };
         self.futexes.0.borrow().iter().filter(is_stuck).count() == self.thread_count()
+            // A relative could signal it, or kill it.
+            && self.tree.process_count() == 1
             && !SENT_FROM_OUTSIDE.iter().any(|signal| self.signals.is_handled(*signal))
             && !self.timers.any_is_running()
             // A thread that a signal has woken stays on the list until it runs.
@@ -111,11 +114,16 @@ impl Process {
 }
 
 impl Thread {
+    #[inline]
+    pub(crate) fn private_futex(&self, word: Ptr<u32>) -> Key {
+        Key::Private(self.memory.space(), word.address)
+    }
+
     /// The futex at an address, for a call without `FUTEX_PRIVATE_FLAG`.
     pub(crate) fn shared_futex(&self, word: Ptr<u32>) -> Key {
-        match self.process.memory.mappings.shared_place(word.address) {
+        match self.process.memory().mappings.shared_place(word.address) {
             Some((inode, offset)) => Key::File { inode, offset },
-            None => Key::Address(word.address),
+            None => self.private_futex(word),
         }
     }
 

@@ -18,6 +18,7 @@ const MAX_QUEUED_SIGNALS: u64 = 1 << 14;
 /// The number of resources that Linux limits.
 pub(crate) const RESOURCES: u32 = 16;
 
+#[derive(Clone)]
 pub(crate) struct Limits([Cell<Rlimit>; RESOURCES as usize]);
 
 impl Default for Limits {

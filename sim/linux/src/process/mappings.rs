@@ -68,7 +68,7 @@ pub(crate) fn pages(address: usize, len: usize) -> Range<usize> {
 }
 
 /// The mappings of a process.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Mappings {
     /// By the address of their end.
     all: RefCell<BTreeMap<usize, Mapping>>,

@@ -16,8 +16,9 @@ use crate::abi::{Result, require};
 use crate::fd::{Object, OpenFile};
 use crate::machine::files::memory_file;
 
+/// The default is that of a process which has ended.
+#[derive(Default)]
 pub(crate) struct VirtualMemory {
-    /// Absent once the process has ended.
     space: RefCell<Option<AddressSpace>>,
     pub mappings: Mappings,
 }
@@ -29,18 +30,25 @@ pub(crate) struct FailedStore {
 }
 
 impl VirtualMemory {
-    pub(super) fn new(space: AddressSpace) -> VirtualMemory {
-        VirtualMemory { space: RefCell::new(Some(space)), mappings: Mappings::default() }
+    pub(super) fn new(space: AddressSpace) -> Rc<VirtualMemory> {
+        Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings: Mappings::default() })
+    }
+
+    /// A copy for a child. If the machine cannot make one, the run is void.
+    pub(crate) fn fork(&self) -> Result<Rc<VirtualMemory>> {
+        let _passthrough = Passthrough::begin();
+        let mut own = self.space.borrow_mut();
+        let own = own.as_mut().expect("a process ends after its threads");
+        let space = own.fork().map_err(world::fail_machine).map_err(|()| ENOMEM)?;
+        let mappings = self.mappings.clone();
+        own.areas().filter(|(_, area)| area.on_fork.is_omitted).for_each(|(range, _)| mappings.remove(range));
+        Ok(Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings }))
     }
 
     /// The address space, unless the process has ended.
     #[inline]
     pub(crate) fn space(&self) -> Option<Ref<'_, AddressSpace>> {
         Ref::filter_map(self.space.borrow(), Option::as_ref).ok()
-    }
-
-    pub(crate) fn unmap_all(&self) {
-        self.space.take();
     }
 
     /// Changes the address space by the system call with this name. If the machine denies that call, the run is void.

@@ -3,6 +3,9 @@
 //! | file | contents |
 //! |---|---|
 //! | `spawn` | the settings with which a program is started |
+//! | `tree`, `table` | the processes of one program, and those of a node |
+//! | `lifecycle` | what fork(2), execve(2) and the end of a process do to its state |
+//! | `relations`, `pidfd` | parents, children, process groups and zombies; descriptors of processes |
 //! | `thread` | a thread and its parts |
 //! | `memory`, `mappings` | the address space, and the mappings of files in it |
 //! | `clocks` | the node's clocks as a program reads them |
@@ -12,33 +15,37 @@
 
 pub(crate) mod clocks;
 pub(crate) mod futex;
+mod lifecycle;
 pub(crate) mod limits;
 pub(crate) mod mappings;
 pub(crate) mod memory;
+pub(crate) mod pidfd;
+mod relations;
 pub(crate) mod signals;
 mod spawn;
+mod table;
 mod thread;
+mod tree;
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::task::Poll;
 
-use platform::loader::AddressSpace;
-use seedbed_core::base::wait_queue::{ANY, IN};
-use seedbed_core::world;
+pub(crate) use lifecycle::{Exe, ExecFile, Loaded};
+use memory::VirtualMemory;
+pub(crate) use relations::StateChange;
+use seedbed_core::base::wait_queue::IN;
 pub(crate) use spawn::Spawn;
-pub(crate) use thread::{Scheduling, Thread, random_words};
+pub(crate) use table::ProcessTable;
+pub(crate) use thread::{Scheduling, Sequel, Thread, random_stream, random_words};
+pub(crate) use tree::ProcessTree;
 
 use crate::abi::errno::ESRCH;
 use crate::abi::{Fd, Result};
-use crate::fd::console::Console;
 use crate::fd::directory::Directory;
 use crate::fd::locks::RecordLocks;
-use crate::fd::pipe::PipeEnd;
-use crate::fd::stream::announce;
 use crate::fd::table::{Descriptor, Descriptors};
 use crate::fd::{Object, OpenFile};
 use crate::machine::files::Root;
@@ -52,8 +59,8 @@ pub(crate) enum ExitStatus {
 
 pub(crate) struct Process {
     pub id: i32,
-    pub program: Spawn,
-    pub memory: memory::VirtualMemory,
+    pub tree: Rc<ProcessTree>,
+    pub relations: relations::Relations,
     pub descriptors: RefCell<Descriptors>,
     pub record_locks: RecordLocks,
     pub fs: FsContext,
@@ -63,70 +70,71 @@ pub(crate) struct Process {
     pub timers: signals::timers::Timers,
     /// The values that it has set with prctl(2), by the operation that sets them.
     pub settings: RefCell<BTreeMap<i32, usize>>,
-    /// The number of its calls that have had an effect.
-    pub progress: Cell<u64>,
     /// The waiters of all processes of the node.
     pub futexes: Rc<futex::Waiters>,
-    pub console: Rc<Console>,
-    /// The writing end of its standard input, until that is closed.
-    pub input: RefCell<Option<PipeEnd>>,
-    /// Whether a fault has asked it to stop.
-    pub is_terminating: Cell<bool>,
+    /// The number of times that it has replaced its program.
+    pub execs: Cell<u32>,
+    exe: RefCell<Rc<Exe>>,
+    /// The child of a vfork(2) has that of its parent.
+    memory: RefCell<Rc<VirtualMemory>>,
+    table: Weak<ProcessTable>,
     /// In the order of their creation. Their tasks own them.
     threads: RefCell<Vec<Weak<Thread>>>,
     exit_status: Cell<Option<ExitStatus>>,
 }
 
 /// What the lookup and the creation of files depend on.
+#[derive(Clone)]
 pub(crate) struct FsContext {
     /// The working directory.
     pub directory: RefCell<Directory>,
     pub umask: Cell<u32>,
-    /// The paths in its overlays that were looked for on the machine.
-    pub copied: RefCell<BTreeSet<PathBuf>>,
-}
-
-seedbed_core::node_local! {
-    /// The last id of a process or a thread in this incarnation.
-    static LAST_ID: Cell<i32> = Cell::new(99);
-}
-
-pub(crate) fn next_id() -> i32 {
-    LAST_ID.with(|last| last.replace(last.get() + 1) + 1)
 }
 
 impl Process {
-    /// A process without threads and descriptors.
-    pub(crate) fn new(id: i32, program: Spawn, space: AddressSpace) -> Rc<Process> {
-        Rc::new(Process {
-            id,
-            memory: memory::VirtualMemory::new(space),
-            descriptors: RefCell::default(),
-            record_locks: RecordLocks::default(),
-            fs: FsContext { directory: RefCell::default(), umask: Cell::new(0o022), copied: RefCell::default() },
-            limits: limits::Limits::default(),
-            clocks: clocks::Clocks::default(),
-            signals: signals::OfProcess::default(),
-            timers: signals::timers::Timers::default(),
-            settings: RefCell::default(),
-            progress: Cell::new(0),
-            futexes: futex::Waiters::of_node(),
-            console: Rc::new(Console::new(program.stdout_use())),
-            input: RefCell::new(None),
-            is_terminating: Cell::new(false),
-            threads: RefCell::default(),
-            exit_status: Cell::new(None),
-            program,
-        })
+    /// The settings of the program that it is or descends from.
+    #[inline]
+    pub(crate) fn program(&self) -> &Spawn {
+        &self.tree.program
     }
 
-    /// The name of the program.
-    pub(crate) fn name(&self) -> &str {
-        &self.program.name
+    pub(crate) fn exe(&self) -> Rc<Exe> {
+        self.exe.borrow().clone()
+    }
+
+    /// The name of what it is executing.
+    pub(crate) fn name(&self) -> Rc<str> {
+        self.exe.borrow().name.clone()
     }
 
     pub(crate) fn root(&self) -> &Root {
-        &self.program.root
+        &self.program().root
+    }
+
+    #[inline]
+    pub(crate) fn memory(&self) -> Rc<VirtualMemory> {
+        self.memory.borrow().clone()
+    }
+
+    /// The processes of its node. There are none after a crash.
+    pub(crate) fn table(&self) -> Rc<ProcessTable> {
+        self.table.upgrade().unwrap_or_default()
+    }
+
+    /// Whether its end is that of the program.
+    pub(crate) fn is_main(&self) -> bool {
+        std::ptr::eq(self.tree.main.borrow().as_ptr(), self)
+    }
+
+    /// Its arguments, or the title that it has written over them, as ps(1) shows them.
+    pub(crate) fn title(&self) -> String {
+        let bytes = self.memory().space().map(|space| space.command_line()).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).replace('\0', " ").trim_end().to_owned()
+    }
+
+    /// A value of prctl(2) whose default is 0.
+    fn setting(&self, operation: i32) -> usize {
+        self.settings.borrow().get(&operation).copied().unwrap_or(0)
     }
 
     pub(crate) fn threads(&self) -> Vec<Rc<Thread>> {
@@ -185,38 +193,12 @@ impl Process {
         self.exit_status.get().is_some()
     }
 
-    /// Stops all threads where they are.
-    pub(crate) fn abort_threads(&self) {
-        for thread in self.threads() {
-            thread.task.abort();
-        }
-    }
-
-    /// Ends the process at once: its threads stop where they are, its descriptors are closed, its memory is unmapped.
-    pub(crate) fn end(&self, status: ExitStatus) {
-        if self.has_ended() {
-            return;
-        }
-        self.exit_status.set(Some(status));
-        self.abort_threads();
-        self.timers.delete_all();
-        drop(self.descriptors.take());
-        self.memory.unmap_all();
-        self.memory.mappings.remove(&(0..usize::MAX));
-        self.record_locks.release_all();
-        self.futexes.remove_process(self.id);
-        if world::try_with(|world| world.kernel.current.alive) == Some(true) {
-            self.console.flush();
-        }
-        announce(&self.console.changed, ANY);
-    }
-
     /// Waits until `ready` has a value. It is asked at each line of output, and at the end.
     async fn until<T>(&self, ready: impl Fn() -> Option<T>) -> T {
         poll_fn(|cx| match ready() {
             Some(value) => Poll::Ready(value),
             None => {
-                self.console.changed.sleep(IN, cx.waker());
+                self.tree.console.changed.sleep(IN, cx.waker());
                 Poll::Pending
             }
         })
@@ -227,11 +209,11 @@ impl Process {
         self.until(|| self.exit_status.get()).await
     }
 
-    /// The next line of standard output; `None` after the last.
+    /// The next line of standard output; `None` once the process has ended, and no descendant has that open.
     pub(crate) async fn next_line(&self) -> Option<String> {
         self.until(|| {
-            let line = self.console.unread.borrow_mut().pop_front();
-            (line.is_some() || self.has_ended()).then_some(line)
+            let line = self.tree.console.unread.borrow_mut().pop_front();
+            (line.is_some() || self.has_ended() && self.tree.output.borrow().strong_count() == 0).then_some(line)
         })
         .await
     }

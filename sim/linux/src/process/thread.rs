@@ -8,11 +8,10 @@ use std::task::{Poll, Waker};
 
 use platform::loader::{Context, Memory, Plain};
 use seedbed_core::api::task::AbortHandle;
-use seedbed_core::base::Errno;
 use seedbed_core::world;
 
-use super::{ExitStatus, Process, signals};
-use crate::abi::errno::{EBADF, ERESTARTSYS, REFUSED};
+use super::{ExitStatus, Loaded, Process, signals};
+use crate::abi::errno::{EBADF, ERESTARTSYS};
 use crate::abi::{Fd, Ptr, Result, Sysno};
 use crate::fd::OpenFile;
 use crate::time::{Deadline, Steps, Wakeup};
@@ -107,12 +106,17 @@ pub(crate) struct Call {
     pub is_in_linker: Cell<bool>,
     /// Whether it waits with a timeout.
     pub has_deadline: Cell<bool>,
-    /// Why the call was refused.
-    pub refusal: Cell<String>,
-    /// The thread that the call has created. It is started before the call returns.
-    pub child: Cell<Option<Rc<Thread>>>,
+    pub sequel: Cell<Option<Sequel>>,
     /// A buffer that reads and writes reuse.
     pub scratch: Cell<Vec<u8>>,
+}
+
+/// What a successful call leaves to the loop that runs its thread.
+pub(crate) enum Sequel {
+    /// A thread to start, which may be the first of a new process.
+    Child(Rc<Thread>),
+    /// A program that replaces that of the process.
+    Exec(Box<Loaded>),
 }
 
 /// What a thread has written of lines that the monitor reads. Other threads may write between the pieces of a line.
@@ -125,11 +129,21 @@ pub(crate) struct UnfinishedLines {
     pub assertion: Cell<Vec<u8>>,
 }
 
-/// The random words of a thread from an index on. Each thread of each incarnation has a stream of its own.
-pub(crate) fn random_words(thread: i32, from: u64) -> impl Iterator<Item = u64> {
+/// The random stream of a thread whose process has replaced its program so many times. Ids have 22 bits on Linux.
+pub(crate) fn random_stream(thread: i32, execs: u32) -> u32 {
+    thread as u32 ^ execs.rotate_left(22)
+}
+
+/// The words of a random stream from an index on. Each incarnation has its own streams.
+pub(crate) fn random_words(stream: u32, from: u64) -> impl Iterator<Item = u64> {
     let (key, incarnation) =
         world::with(|world| (world.node(world.kernel.here()).random, world.kernel.current.incarnation));
-    (from..=u64::MAX).map(move |index| key.draw(u64::from(incarnation) << 32 | thread as u64, index).0)
+    (from..=u64::MAX).map(move |index| key.draw(u64::from(incarnation) << 32 | u64::from(stream), index).0)
+}
+
+/// A system call writes to clean pages of a shared mapping, which must become dirty first.
+fn make_dirty(address: usize, len: usize) -> bool {
+    Thread::running().is_some_and(|thread| thread.process.memory().make_dirty(address, len))
 }
 
 /// A crash or the end of the run ends a process even if its `Child` was leaked. Its address space would block all later
@@ -144,12 +158,13 @@ impl Drop for Thread {
 
 impl Thread {
     /// A thread that has not been started.
-    pub(crate) fn new(process: Rc<Process>, id: i32, memory: Memory, context: Context) -> Rc<Thread> {
+    pub(crate) fn new(process: Rc<Process>, id: i32, context: Context) -> Rc<Thread> {
+        let memory = process.memory().space().expect("a process ends after its threads").memory();
         Rc::new(Thread {
             process,
             id,
             name: RefCell::default(),
-            memory,
+            memory: memory.with_unprotect(make_dirty),
             task: Task {
                 handle: Cell::new(None),
                 waker: RefCell::new(Waker::noop().clone()),
@@ -165,6 +180,13 @@ impl Thread {
             context: RefCell::new(context),
             draws: Cell::new(0),
         })
+    }
+
+    /// Takes the name, the scheduling and the mask of signals of the thread that has created it.
+    pub(crate) fn inherit_from(&self, creator: &Thread) {
+        self.name.replace(creator.name.borrow().clone());
+        self.scheduling.set(creator.scheduling.get());
+        self.set_blocked(creator.blocked());
     }
 
     /// Adds the thread to its process, with the task that runs it.
@@ -230,13 +252,6 @@ impl Thread {
         .await
     }
 
-    /// The error of a call for which no error of Linux is plausible. It fails the run. `why` also says what to do.
-    #[cold]
-    pub(crate) fn refuse(&self, why: impl Into<String>) -> Errno {
-        self.call.refusal.set(why.into());
-        REFUSED
-    }
-
     pub(crate) fn is_in_linker(&self) -> bool {
         self.call.is_in_linker.get()
     }
@@ -274,26 +289,30 @@ impl Thread {
 
     /// The name that prctl(2) and `/proc` show. It has at most 15 bytes.
     pub(crate) fn command_name(&self) -> String {
-        let own = self.name.borrow();
-        let name = if own.is_empty() { self.process.name() } else { &own };
+        let (own, of_process) = (self.name.borrow(), self.process.name());
+        let name = if own.is_empty() { &*of_process } else { &**own };
         name[..name.floor_char_boundary(15)].to_owned()
     }
 
     /// The processors that it may run on, one bit for each.
     pub(crate) fn affinity(&self) -> u64 {
-        u64::MAX >> (64 - self.process.program.cpus) & !self.scheduling.get().excluded_cpus
+        u64::MAX >> (64 - self.process.program().cpus) & !self.scheduling.get().excluded_cpus
+    }
+
+    /// The words of its random stream from an index on.
+    pub(crate) fn random_words(&self, from: u64) -> impl Iterator<Item = u64> {
+        random_words(random_stream(self.id, self.process.execs.get()), from)
     }
 
     pub(crate) fn random_bytes(&self) -> impl Iterator<Item = u8> {
-        random_words(self.id, self.draws.get())
-            .inspect(|_| self.draws.update(|draws| draws + 1))
-            .flat_map(u64::to_le_bytes)
+        self.random_words(self.draws.get()).inspect(|_| self.draws.update(|draws| draws + 1)).flat_map(u64::to_le_bytes)
     }
 
     /// How a failure names the thread.
     pub(crate) fn title(&self) -> String {
         match &**self.name.borrow() {
-            _ if self.id == self.process.id => "the main thread".to_owned(),
+            _ if self.id == self.process.id && self.process.is_main() => "the main thread".to_owned(),
+            _ if self.id == self.process.id => format!("process {}", self.id),
             "" => format!("thread {}", self.id),
             name => format!("thread {} ({name})", self.id),
         }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use platform::loader::LoadError;
-use seedbed_core::api::node;
+use seedbed_core::api::{node, time};
 use seedbed_core::base::Failure;
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world::{self, Crash};
@@ -14,11 +14,15 @@ use seedbed_core::world::{self, Crash};
 use super::Executables;
 use super::executable::file_name;
 use crate::abi::INIT;
-use crate::abi::signal::SigInfo;
+use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
 use crate::machine::files::Root;
 use crate::monitor::{assertions, failures};
+use crate::paths::commands;
 use crate::process::{ExitStatus, Process, Spawn};
+
+/// The time after which a server that `kill_process` has ended is started again, as with the default of systemd.
+const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
 #[derive(Clone, Debug)]
@@ -31,6 +35,7 @@ impl Program {
         let path = executable.as_ref().to_owned();
         Program(Spawn { name: file_name(&path), path, cpus: 2, is_read: true, ..Spawn::default() })
             .env(assertions::VARIABLE, assertions::PATH)
+            .env("PATH", commands::PATH)
     }
 
     /// Adds an argument.
@@ -44,7 +49,8 @@ impl Program {
         self
     }
 
-    /// Sets a variable of the environment, which otherwise has only that for [assertions](super#assertions).
+    /// Sets a variable of the environment, which otherwise has only `PATH`, the variable for
+    /// [assertions](super#assertions), and those that hide the features of [the processor](super#the-processor).
     pub fn env(mut self, name: &str, value: impl ToString) -> Program {
         self.0.env.retain(|variable| variable.split_once('=').is_none_or(|(known, _)| known != name));
         self.0.env.push(format!("{name}={}", value.to_string()));
@@ -90,7 +96,7 @@ impl Program {
     }
 
     /// Lets the program read this text at the absolute path `at`. The file is not on the disk, so no fault acts on it.
-    /// A write fails with `EROFS`. The directories above it exist.
+    /// A write fails with `EROFS`. The directories above it exist. A text that begins with `#!` is executable.
     pub fn file(mut self, at: &str, text: impl ToString) -> Program {
         self.0.files.push((at.to_owned(), text.to_string()));
         self
@@ -138,7 +144,8 @@ impl Program {
     /// program would catch it.
     ///
     /// Use it for a program that judges its panics itself, as an executable of libtest does. A panic is then only
-    /// output, and what follows decides: the exit code 101, an abort, or nothing.
+    /// output, and what follows decides: the exit code 101, an abort, or nothing. Likewise, a child process that
+    /// aborts or faults is left to its parent.
     pub fn allow_panics(mut self) -> Program {
         self.0.allows_panics = true;
         self
@@ -171,6 +178,9 @@ impl Program {
     /// node is down as after a kill. Any other end fails the node as a panic does, with the signature
     /// `program:NAME:exit-CODE` or `program:NAME:SIGNAL`, and with the last lines of its output. See also
     /// [`restart_on_exit`](Program::restart_on_exit).
+    ///
+    /// If it exits with code 0 and leaves other processes, as a daemon does, the oldest of those is the server from then
+    /// on. If the fault `kill_process` ends it, it is started again after 100 ms, beside the orphans that it has left.
     pub async fn serve(self) {
         self.serve_watched(|_, _| {}).await;
     }
@@ -191,14 +201,7 @@ impl Program {
         self.0.is_server = true;
         let mut child = self.spawn();
         talk(&mut child).await;
-        if let Some(process) = &child.0 {
-            match process.ended().await {
-                ExitStatus::Exited(0 | 143) | ExitStatus::Signaled(libc::SIGTERM) if process.is_terminating.get() => {
-                    world::crash(&[node::this()], Crash::Process);
-                }
-                status => failures::fail_ended(process, status),
-            }
-        }
+        child.supervise().await;
         pending().await
     }
 
@@ -208,33 +211,31 @@ impl Program {
     ///
     /// Outside of a node's task.
     pub fn spawn(mut self) -> Child {
-        let node = node::this();
         if !world::with(|world| world.kernel.current.alive) {
             return Child(None);
         }
-        let Executables { mut paths, directory, root, unread, modified } = Executables::provided();
+        let Executables { mut paths, directory, root, unread, modified, links } = Executables::provided();
         let name = self.0.name.clone();
         let declared = paths.remove(&*self.0.path.to_string_lossy());
         let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
         let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
-            (self.0.path, self.0.root) = (path, Root { folder: root, directory, unread, modified });
+            (self.0.path, self.0.root) = (path, Root { folder: root, directory, unread, modified, links });
             exec::spawn(self.0)
         });
-        let fail = |why| {
-            if let LoadError::Machine(why) = why {
-                return world::fail_machine(why);
-            }
-            let text = format!("{} cannot start {name}: {why}", node.name());
-            world::with(|world| {
-                world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text))
-            });
-        };
-        Child(process.map_err(fail).ok())
+        Child(process.map_err(|why| fail_to_load(&name, why)).ok())
     }
 }
 
-/// A running program. Dropping it kills the process, as does a crash of its node.
+fn fail_to_load(name: &str, why: LoadError) {
+    if let LoadError::Machine(why) = why {
+        return world::fail_machine(why);
+    }
+    let text = format!("{} cannot start {name}: {why}", node::this().name());
+    world::with(|world| world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text)));
+}
+
+/// A running program. Dropping it kills the process and all its descendants, as does a crash of its node.
 ///
 /// A panic, a fault or an abort of the program fails its node, as for a server. Its exit code is left to the caller.
 #[must_use = "dropping it kills the process"]
@@ -244,7 +245,7 @@ impl Child {
     /// Writes a line to standard input, and adds the line break. It never blocks.
     pub fn write_line(&mut self, line: &str) {
         if let Some(process) = &self.0
-            && let Some(input) = &*process.input.borrow()
+            && let Some(input) = &*process.tree.input.borrow()
         {
             input.push(&[line.as_bytes(), b"\n"].concat());
         }
@@ -258,19 +259,19 @@ impl Child {
     /// were of standard error.
     pub fn watch(&mut self, watcher: impl Fn(&str, OutputStream) + 'static) {
         if let Some(process) = &self.0 {
-            process.console.watcher.replace(Some(Rc::new(watcher)));
+            process.tree.console.watcher.replace(Some(Rc::new(watcher)));
         }
     }
 
     /// Closes standard input.
     pub fn close_stdin(&mut self) {
         if let Some(process) = &self.0 {
-            process.input.take();
+            process.tree.input.take();
         }
     }
 
-    /// The next line of standard output, without its line break; `None` once the program has ended. Cancel-safe.
-    /// A line that has no end after 16 MiB is cut.
+    /// The next line of standard output, without its line break; `None` once the program has ended, and no
+    /// descendant has its standard output open. Cancel-safe. A line that has no end after 16 MiB is cut.
     pub async fn next_line(&mut self) -> Option<String> {
         self.process().await.next_line().await
     }
@@ -287,12 +288,40 @@ impl Child {
     ///
     /// # Panics
     ///
-    /// Unless its number is from 1 to 64, and for `SIGSTOP`: use the fault `pause`.
+    /// Unless its number is from 1 to 64.
     pub fn signal(&self, signal: i32) {
         assert!((1..=64).contains(&signal), "a signal has a number from 1 to 64, found {signal}");
-        assert!(signal != libc::SIGSTOP, "a program cannot be stopped by a signal: use the fault `pause`");
         if let Some(process) = &self.0 {
             process.send(SigInfo::from_process(signal, libc::SI_USER, INIT));
+        }
+    }
+
+    /// Acts as the service manager of a server, until its node is down.
+    async fn supervise(&mut self) {
+        while let Some(main) = self.0.clone() {
+            let (status, tree) = (main.ended().await, &main.tree);
+            let sent = tree.stop_signals.take();
+            let was_sent = |signal| sent & set_of(signal) != 0;
+            let is_expected = match status {
+                ExitStatus::Exited(code) => [0, 128 + libc::SIGTERM].contains(&code.into()) && was_sent(libc::SIGTERM),
+                ExitStatus::Signaled(signal) => was_sent(signal),
+            };
+            if is_expected && was_sent(libc::SIGTERM) {
+                return world::crash(&[node::this()], Crash::Process);
+            } else if is_expected && tree.program.is_read {
+                // Whoever talks to it must begin again too.
+                let why = format!("{} was killed", main.name());
+                return world::with(|world| world.restart_later(world.kernel.here(), why));
+            } else if is_expected {
+                time::sleep(RESTART_DELAY).await;
+                self.0 = exec::start_main(tree).map_err(|why| fail_to_load(&tree.program.name, why)).ok();
+                self.close_stdin();
+            } else if let (ExitStatus::Exited(0), Some(daemon)) = (status, tree.processes().first()) {
+                tree.main.replace(Rc::downgrade(daemon));
+                self.0 = Some(daemon.clone());
+            } else {
+                return failures::fail_ended(&main, status);
+            }
         }
     }
 
@@ -306,8 +335,8 @@ impl Drop for Child {
     fn drop(&mut self) {
         if let Some(process) = &self.0 {
             // The watcher must not get half a line.
-            process.console.watcher.take();
-            process.end(ExitStatus::Signaled(libc::SIGKILL));
+            process.tree.console.watcher.take();
+            process.tree.kill();
         }
     }
 }

@@ -23,7 +23,7 @@ pub fn running_thread() -> Option<RunningThread> {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if let Some(thread) = Thread::running() {
         let _passthrough = Passthrough::begin();
-        let objects = thread.process.memory.space()?.objects();
+        let objects = thread.process.memory().space()?.objects();
         let frames = backtraces::show(&backtraces::frames(&thread));
         return Some(RunningThread {
             backtrace: format!("{} of {}{frames}", thread.title(), thread.process.name()),
@@ -38,7 +38,7 @@ pub fn running_thread() -> Option<RunningThread> {
 pub fn stop_debugger() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if let Some(thread) = Thread::running()
-        && let Some(space) = thread.process.memory.space()
+        && let Some(space) = thread.process.memory().space()
     {
         thread.context().stop_debugger(&space);
     }

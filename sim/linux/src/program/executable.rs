@@ -44,6 +44,8 @@ pub struct Executables {
     pub unread: Arc<BTreeMap<PathBuf, u64>>,
     /// The `Report::file_times` of that run, which programs see in place of the times of the copies.
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
+    /// The files of that run whose paths have symbolic links, each with the file that it leads to.
+    pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
 }
 
 static PROVIDED: LazyLock<Mutex<Executables>> = LazyLock::new(Mutex::default);
@@ -134,7 +136,9 @@ impl Executable {
         };
         // Libraries are searched beside the file itself, not beside a link to it.
         let path = path.canonicalize().unwrap_or(path);
-        crate::exec::Binary::open(&crate::machine::files::Root::default(), &path)
+        let program = crate::process::Spawn { path: path.clone(), ..Default::default() };
+        crate::binfmt::Invocation::of_program(&program)
+            .and_then(|invocation| invocation.linker(&program.root))
             .map_err(|error| ExecutableError(error.to_string()))?;
         Ok(path)
     }

@@ -199,5 +199,6 @@ mod test_target;
 pub use command::{Child, Program};
 pub use debugger::{RunningThread, running_thread, stop_debugger};
 pub use executable::{Executable, ExecutableError, Executables};
+pub use platform::processor::describe as processor;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use test_target::TestTarget;

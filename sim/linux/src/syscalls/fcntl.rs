@@ -1,6 +1,8 @@
 //! The calls that duplicate and close descriptors, and fcntl(2).
 
-use libc::{FD_CLOEXEC, O_APPEND, O_CLOEXEC, O_NONBLOCK};
+use std::rc::Rc;
+
+use libc::{FD_CLOEXEC, O_APPEND, O_ASYNC, O_CLOEXEC, O_NONBLOCK};
 
 use super::locks::lock_range;
 use crate::abi::errno::*;
@@ -10,6 +12,7 @@ use crate::fd::table::Descriptor;
 use crate::fd::{Object, OpenFile};
 use crate::machine::declined::decline;
 use crate::process::Thread;
+use crate::process::signals::sigio;
 
 pub(super) fn dup(thread: &Thread, old: Fd) -> Result<Fd> {
     thread.process.install_from(0, Descriptor::new(thread.file(old)?, 0))
@@ -48,12 +51,13 @@ pub(super) fn set_descriptor_flags(thread: &Thread, fd: Fd, flags: i32) -> Resul
 }
 
 /// `F_SETFL`. Linux ignores the flags that cannot be changed.
-pub(super) fn set_status_flags(file: &OpenFile, flags: i32) -> Result<()> {
-    if flags & libc::O_ASYNC != 0 && file.pollable().is_some() {
-        return Err(decline("O_ASYNC", EINVAL));
-    }
+pub(super) fn set_status_flags(file: &Rc<OpenFile>, flags: i32) -> Result<()> {
     require(flags & libc::O_DIRECT == 0 || file.is_file(), EINVAL)?;
-    let changes = O_APPEND | O_NONBLOCK | libc::O_DIRECT | libc::O_NOATIME;
+    let mut changes = O_APPEND | O_NONBLOCK | libc::O_DIRECT | libc::O_NOATIME;
+    if (flags ^ file.flags.get()) & O_ASYNC != 0 && (file.socket().is_ok() || file.downcast::<PipeEnd>().is_some()) {
+        file.notifier.set(if flags & O_ASYNC == 0 { None } else { sigio::watch(file) });
+        changes |= O_ASYNC;
+    }
     file.flags.update(|old| old & !changes | flags & changes);
     Ok(())
 }
@@ -74,11 +78,11 @@ pub(super) async fn fcntl(thread: &Thread, fd: Fd, operation: i32, argument: usi
         libc::F_GETLK | libc::F_SETLK | libc::F_SETLKW | libc::F_OFD_GETLK..=libc::F_OFD_SETLKW => {
             lock_range(thread, &file, operation, Ptr::new(argument)).await.map(|()| 0)
         }
-        // The owner gets no signal, since there is neither `O_ASYNC` nor urgent data.
-        libc::F_SETOWN => require([0, thread.process.id].contains(&number.saturating_abs()), ESRCH).map(|()| {
+        libc::F_SETOWN => {
+            require(number == 0 || !thread.process.table().process_or_group(number).is_empty(), ESRCH)?;
             file.owner.set(number);
-            0
-        }),
+            Ok(0)
+        }
         libc::F_GETOWN => Ok(file.owner.get() as usize),
         libc::F_GETPIPE_SZ => Ok(file.downcast::<PipeEnd>().ok_or(EBADF)?.capacity()),
         libc::F_SETPIPE_SZ => file.downcast::<PipeEnd>().ok_or(EBADF)?.set_capacity(number as u32),
@@ -94,7 +98,7 @@ fn seals(thread: &Thread, file: &OpenFile, added: Option<i32>) -> Result {
     require(added.is_none() || file.is_writable(), EPERM)?;
     let Object::Memory(memory) = &file.object else { return Err(EINVAL) };
     let Some(added) = added else { return Ok(memory.seals.get() as usize) };
-    let is_mapped = thread.process.memory.mappings.within(&(0..usize::MAX)).iter().any(|mapping| {
+    let is_mapped = thread.process.memory().mappings.within(&(0..usize::MAX)).iter().any(|mapping| {
         let is_same = matches!(&mapping.open.object, Object::Memory(mapped) if mapped.inode == memory.inode);
         is_same && mapping.is_shared && mapping.protection & libc::PROT_WRITE != 0
     });

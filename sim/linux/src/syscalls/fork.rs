@@ -1,26 +1,37 @@
-//! The start and the end of threads.
+//! The creation of threads and processes.
 
-use libc::{CLONE_CHILD_CLEARTID, CLONE_CHILD_SETTID, CLONE_PARENT_SETTID, CLONE_SETTLS};
+use std::rc::Rc;
+
+use libc::{
+    CLONE_CHILD_CLEARTID, CLONE_CHILD_SETTID, CLONE_FILES, CLONE_FS, CLONE_PARENT_SETTID, CLONE_PIDFD, CLONE_SETTLS,
+    CLONE_SIGHAND, CLONE_THREAD, CLONE_VFORK, CLONE_VM, CSIGNAL,
+};
 
 use crate::abi::errno::*;
-use crate::abi::{Ptr, Result, require};
-use crate::monitor::failures::{check_for_deadlock, fail_linking};
-use crate::process::futex::{ANY_BITS, Key};
-use crate::process::{ExitStatus, Thread, next_id};
+use crate::abi::signal::SIGNALS;
+use crate::abi::{Ptr, Result, names, require};
+use crate::machine::declined::decline;
+use crate::process::{Process, Sequel, Thread};
 
 /// What the threads of a process must share.
-const SHARED: i32 = libc::CLONE_VM | libc::CLONE_FS | libc::CLONE_FILES | libc::CLONE_SIGHAND;
+const SHARED: i32 = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
 
-/// Fails the run. A program that cannot start its helper does not do what it does in production, so an error would
-/// only hide that.
-pub(super) fn refuse_child(thread: &Thread) -> Result<i32> {
-    Err(thread.refuse(
-        "a program has no child processes: switch off the feature that starts them, such as snapshots in the \
-         background, or make the other program a node of its own",
-    ))
+/// The flags that a new process may have.
+const OF_PROCESS: i32 = CSIGNAL
+    | CLONE_VM
+    | CLONE_VFORK
+    | CLONE_PIDFD
+    | CLONE_SETTLS
+    | CLONE_PARENT_SETTID
+    | CLONE_CHILD_SETTID
+    | CLONE_CHILD_CLEARTID;
+
+/// fork(2), and vfork(2) with its flags.
+pub(super) fn fork(thread: &Thread, flags: i32) -> Result<i32> {
+    clone(thread, flags | libc::SIGCHLD, 0, [Ptr::NULL; 2], 0)
 }
 
-/// clone(2) of a thread. The C library has made its stack and its thread-locals.
+/// clone(2). The caller has made the stack and the thread-locals of a new thread.
 pub(super) fn clone(
     thread: &Thread,
     flags: i32,
@@ -28,63 +39,55 @@ pub(super) fn clone(
     [parent_tid, child_tid]: [Ptr<i32>; 2],
     tls: usize,
 ) -> Result<i32> {
-    let has = |flag| flags & flag == flag;
-    if !has(libc::CLONE_THREAD) {
-        return refuse_child(thread);
-    }
-    require(has(SHARED) && stack != 0, EINVAL)?;
-    require((thread.process.thread_count() as u64) < thread.process.limits.soft(libc::RLIMIT_NPROC), EAGAIN)?;
+    let (has, table) = (|flag| flags & flag == flag, thread.process.table());
+    require(!has(CLONE_THREAD) || has(SHARED) && stack != 0 && !has(CLONE_PIDFD), EINVAL)?;
+    table.check_room_for_thread(&thread.process)?;
+    let stack = if stack == 0 { thread.context().stack() } else { stack };
     let mut context = thread.context().child(stack);
     if has(CLONE_SETTLS) {
         context.set_thread_pointer(thread.memory, tls).map_err(|_| EPERM)?;
     }
-    let id = next_id();
+    let id = table.next_id();
+    let process = if has(CLONE_THREAD) { thread.process.clone() } else { new_process(thread, id, flags, parent_tid)? };
+    let child = Thread::new(process, id, context);
     // Linux ignores a bad pointer here.
-    for (flag, place) in [(CLONE_PARENT_SETTID, parent_tid), (CLONE_CHILD_SETTID, child_tid)] {
+    for (flag, owner, place) in [(CLONE_PARENT_SETTID, thread, parent_tid), (CLONE_CHILD_SETTID, &child, child_tid)] {
         if has(flag) {
-            _ = thread.write(place, id);
+            _ = owner.write(place, id);
         }
     }
-    let child = Thread::new(thread.process.clone(), id, thread.memory, context);
     if has(CLONE_CHILD_CLEARTID) {
         child.clear_on_exit.set(child_tid.cast());
     }
-    child.name.replace(thread.name.borrow().clone());
-    child.scheduling.set(thread.scheduling.get());
-    child.set_blocked(thread.blocked());
-    thread.call.child.set(Some(child));
+    child.inherit_from(thread);
+    if !has(CLONE_VM) || has(CLONE_VFORK) {
+        child.inherit_alternate_stack(thread);
+    }
+    thread.call.sequel.set(Some(Sequel::Child(child)));
     // Either thread may run next, and the slice may be that of a thread which was alone.
     thread.cpu.end_slice();
     Ok(id)
 }
 
-pub(super) async fn exit(thread: &Thread, code: i32) -> Result<()> {
-    if thread.process.thread_count() == 1 {
-        return exit_group(thread, code).await;
+/// A child of the caller's process. With `CLONE_PIDFD`, a descriptor for it is stored at `pidfd`.
+fn new_process(thread: &Thread, id: i32, flags: i32, pidfd: Ptr<i32>) -> Result<Rc<Process>> {
+    let (parent, has) = (&thread.process, |flag| flags & flag == flag);
+    if flags & !OF_PROCESS != 0 {
+        return Err(decline(format_args!("clone({})", names::CLONE.show(flags & !OF_PROCESS)), EPERM));
     }
-    _ = thread.release_robust_futexes();
-    thread.leave_process();
-    // `pthread_join` waits for this word.
-    let word = thread.clear_on_exit.get();
-    if thread.write(word, 0).is_ok() {
-        thread.process.futexes.wake(Key::Address(word.address), 1, ANY_BITS);
+    require(flags & CSIGNAL <= *SIGNALS.end() && !has(CLONE_PIDFD | CLONE_PARENT_SETTID), EINVAL)?;
+    parent.table().check_room_for_process()?;
+    let memory = if has(CLONE_VM) { parent.memory() } else { parent.memory().fork()? };
+    if has(CLONE_PIDFD) {
+        thread.write(pidfd, parent.free_descriptor(0)?.0)?;
     }
-    check_for_deadlock(&thread.process);
-    Ok(())
-}
-
-pub(super) async fn exit_group(thread: &Thread, code: i32) -> Result<()> {
-    let process = &thread.process;
-    if code != 0 && thread.is_in_linker() {
-        fail_linking(process);
+    let child = parent.fork(id, memory);
+    child.relations.exit_signal.set(flags & CSIGNAL);
+    child.relations.suspends_parent.set(has(CLONE_VFORK));
+    if has(CLONE_PIDFD) {
+        super::pid::pidfd_open(thread, id, 0).expect("the child exists, and a descriptor is free");
     }
-    // Another program of the node may wait for a robust mutex in a shared mapping.
-    for each in process.threads() {
-        _ = each.release_robust_futexes();
-    }
-    _ = process.memory.save_stores(thread.memory).await;
-    process.end(ExitStatus::Exited(code as u8));
-    Ok(())
+    Ok(child)
 }
 
 pub(super) fn set_tid_address(thread: &Thread, word: Ptr<u32>) -> Result<i32> {

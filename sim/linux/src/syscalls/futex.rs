@@ -24,7 +24,7 @@ pub(super) struct Operands {
 #[inline]
 fn key_of(thread: &Thread, word: Ptr<u32>, operation: i32) -> Result<Key> {
     require(word.address.is_multiple_of(4), EINVAL)?;
-    Ok(if operation & FUTEX_PRIVATE_FLAG == 0 { thread.shared_futex(word) } else { Key::Address(word.address) })
+    Ok(if operation & FUTEX_PRIVATE_FLAG == 0 { thread.shared_futex(word) } else { thread.private_futex(word) })
 }
 
 pub(super) async fn futex(thread: &Thread, word: Ptr<u32>, operation: i32, operands: Operands) -> Result {

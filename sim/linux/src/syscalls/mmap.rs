@@ -3,13 +3,14 @@
 use libc::{
     MAP_ANONYMOUS, MAP_PRIVATE, MREMAP_FIXED, MREMAP_MAYMOVE, MS_ASYNC, MS_INVALIDATE, MS_SYNC, PROT_READ, PROT_WRITE,
 };
-use platform::loader::{Area, Backing, MapRequest, PAGE, Source};
+use platform::loader::{Area, Backing, MapRequest, OnFork, PAGE, Source};
 
 use crate::abi::errno::*;
 use crate::abi::{Fd, Ptr, Result, names, require};
-use crate::fd::Object;
 use crate::fd::device::Device;
 use crate::fd::regular::{Contents, ReadOnly};
+use crate::fd::tmpfs::Tmpfs;
+use crate::fd::{Object, OpenFile};
 use crate::machine::declined::decline;
 use crate::process::Thread;
 use crate::process::mappings::pages;
@@ -21,7 +22,8 @@ fn check_limits(thread: &Thread, len: usize, is_data: bool) -> Result<()> {
     let fits = |resource, counts: fn(&Area) -> bool| match thread.process.limits.soft(resource) {
         libc::RLIM_INFINITY => true,
         limit => {
-            let space = thread.process.memory.space().expect("a process ends after its threads");
+            let memory = thread.process.memory();
+            let space = memory.space().expect("a process ends after its threads");
             let used: usize = space.areas().filter(|(_, area)| counts(area)).map(|(range, _)| range.len()).sum();
             used.saturating_add(len) as u64 <= limit
         }
@@ -44,8 +46,8 @@ pub(super) async fn mmap(thread: &Thread, request: MapRequest, fd: Fd, offset: u
         return Err(decline(names::MAP.show(unusual), ENOMEM));
     }
     check_limits(thread, len, protection & PROT_WRITE != 0 && !request.is_shared())?;
-    let memory = &thread.process.memory;
-    let Some(file) = file else { return memory.map(request, Source::Zeros) };
+    let memory = thread.process.memory();
+    let Some(file) = file else { return map_zeros(thread, request) };
 
     require(len < 1 << 47, ENOMEM)?;
     require(
@@ -74,14 +76,23 @@ pub(super) async fn mmap(thread: &Thread, request: MapRequest, fd: Fd, offset: u
             thread.memory.write_bytes(address, &bytes)?;
             memory.mprotect(address, len, protection).map(|()| address)
         }
-        _ if file.downcast::<Device>() == Some(&Device::Zero) => memory.map(request, Source::Zeros),
+        _ if file.downcast::<Device>() == Some(&Device::Zero) => map_zeros(thread, request),
         _ => Err(ENODEV),
     }
 }
 
+/// As on Linux, shared anonymous memory is a file in memory. That gives its futexes the same names in each process.
+fn map_zeros(thread: &Thread, request: MapRequest) -> Result {
+    if !request.is_shared() {
+        return thread.process.memory().map(request, Source::Zeros);
+    }
+    let file = Tmpfs::of_node().zeros("/dev/zero", request.len as u64)?;
+    thread.process.memory().map_file(request, &OpenFile::new(Object::Memory(file), libc::O_RDWR), 0)
+}
+
 pub(super) fn munmap(thread: &Thread, address: usize, len: usize) -> Result<()> {
-    thread.process.memory.change("munmap", |space| space.munmap(address, len))?;
-    thread.process.memory.mappings.remove(&pages(address, len));
+    thread.process.memory().change("munmap", |space| space.munmap(address, len))?;
+    thread.process.memory().mappings.remove(&pages(address, len));
     Ok(())
 }
 
@@ -89,7 +100,7 @@ pub(super) fn mprotect(thread: &Thread, address: usize, len: usize, protection: 
     // With this flag the C library makes the whole stack executable, from the given page down.
     let protection = protection & !libc::PROT_GROWSDOWN;
     require(protection & !PROTECTIONS == 0, EINVAL)?;
-    thread.process.memory.mprotect(address, len, protection)
+    thread.process.memory().mprotect(address, len, protection)
 }
 
 pub(super) fn mremap(thread: &Thread, old: (usize, usize), new_len: usize, flags: i32, target: usize) -> Result {
@@ -98,14 +109,14 @@ pub(super) fn mremap(thread: &Thread, old: (usize, usize), new_len: usize, flags
     }
     require([0, MREMAP_MAYMOVE, MREMAP_MAYMOVE | MREMAP_FIXED].contains(&flags), EINVAL)?;
     check_limits(thread, new_len.saturating_sub(old.1), true)?;
-    let new = thread.process.memory.change("mremap", |space| space.mremap(old, new_len, flags, target))?;
-    thread.process.memory.mappings.remap(pages(old.0, old.1), pages(new, new_len));
+    let new = thread.process.memory().change("mremap", |space| space.mremap(old, new_len, flags, target))?;
+    thread.process.memory().mappings.remap(pages(old.0, old.1), pages(new, new_len));
     Ok(new)
 }
 
 /// Checks that pages are mapped, and returns whether all of them are private and anonymous.
 fn check_mapped(thread: &Thread, address: usize, len: usize) -> Result<bool> {
-    thread.process.memory.change("mincore", |space| {
+    thread.process.memory().change("mincore", |space| {
         let Some(range) = space.mapped(address, len)? else { return Ok(true) };
         let mut areas = std::iter::successors(space.area_at(range.start), |(last, _)| {
             space.area_at(last.end).filter(|_| last.end < range.end)
@@ -119,11 +130,16 @@ pub(super) async fn madvise(thread: &Thread, address: usize, len: usize, advice:
     require(matches!(advice, 0..=libc::MADV_DONTNEED | libc::MADV_FREE..=libc::MADV_POPULATE_WRITE), EINVAL)?;
     require(address.checked_add(len).is_some(), EINVAL)?;
     let is_anonymous = check_mapped(thread, address, len)?;
+    let on_fork = |change: &dyn Fn(&mut OnFork)| {
+        thread.process.memory().change("madvise", |space| space.set_on_fork(address, len, change))
+    };
     match advice {
-        libc::MADV_FREE if !is_anonymous => Err(EINVAL),
+        libc::MADV_FREE | libc::MADV_WIPEONFORK if !is_anonymous => Err(EINVAL),
+        libc::MADV_WIPEONFORK | libc::MADV_KEEPONFORK => on_fork(&|it| it.is_wiped = advice == libc::MADV_WIPEONFORK),
+        libc::MADV_DONTFORK | libc::MADV_DOFORK => on_fork(&|it| it.is_omitted = advice == libc::MADV_DONTFORK),
         // Linux discards freed pages when it needs memory, which would depend on the machine.
         libc::MADV_DONTNEED | libc::MADV_FREE => {
-            thread.process.memory.change("madvise", |space| space.discard(address, len))
+            thread.process.memory().change("madvise", |space| space.discard(address, len))
         }
         libc::MADV_REMOVE if is_anonymous => Err(EINVAL),
         libc::MADV_REMOVE => remove(thread, address, len).await,
@@ -133,7 +149,7 @@ pub(super) async fn madvise(thread: &Thread, address: usize, len: usize, advice:
 
 /// `MADV_REMOVE` punches a hole into the files of shared mappings.
 async fn remove(thread: &Thread, address: usize, len: usize) -> Result<()> {
-    let mappings = thread.process.memory.mappings.within(&pages(address, len));
+    let mappings = thread.process.memory().mappings.within(&pages(address, len));
     if mappings.is_empty() || mappings.iter().any(|mapping| mapping.on_disk().is_none()) {
         return Err(decline("MADV_REMOVE of memory that is not on the disk", EOPNOTSUPP));
     }
@@ -160,16 +176,16 @@ pub(super) fn mlock(thread: &Thread, address: usize, len: usize) -> Result<()> {
 }
 
 pub(super) fn brk(thread: &Thread, wanted: usize) -> Result {
-    let end = thread.process.memory.change("brk", |space| Ok(space.heap().end))?;
+    let end = thread.process.memory().change("brk", |space| Ok(space.heap().end))?;
     let wanted = check_limits(thread, wanted.saturating_sub(end), true).map_or(end, |()| wanted);
-    thread.process.memory.change("brk", |space| Ok(space.brk(wanted)))
+    thread.process.memory().change("brk", |space| Ok(space.brk(wanted)))
 }
 
 /// msync(2). Without `MS_SYNC` it does nothing, as on Linux.
 pub(super) async fn msync(thread: &Thread, address: usize, len: usize, flags: i32) -> Result<()> {
     require(address.is_multiple_of(PAGE), EINVAL)?;
     require([0, MS_ASYNC, MS_SYNC].contains(&(flags & !MS_INVALIDATE)), EINVAL)?;
-    for mapping in thread.process.memory.mappings.within(&pages(address, len)) {
+    for mapping in thread.process.memory().mappings.within(&pages(address, len)) {
         // Linux skips a file that was opened for reading.
         if let Some(file) = mapping.written_back().filter(|_| flags & MS_SYNC != 0 && mapping.open.is_writable()) {
             file.sync_range(mapping.offset..mapping.offset_of(mapping.range.end)).await?;

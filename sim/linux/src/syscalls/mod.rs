@@ -12,13 +12,16 @@
 //! | `stat`, `sync` | status, modes and times; durability |
 //! | `net` | sockets |
 //! | `events`, `select`, `eventpoll` | pipes and event counters; poll(2) and select(2); epoll(7) |
-//! | `mmap` | the address space |
-//! | `fork`, `futex`, `sched`, `signal` | the start and the end of threads, their waits, their scheduling, and signals |
+//! | `mmap`, `shm` | the address space; System V shared memory |
+//! | `fork`, `exec`, `exit`, `pid` | the start and the end of threads and processes; process groups and pidfds |
+//! | `futex`, `sched`, `signal` | the waits of threads, their scheduling, and signals |
 //! | `time`, `timers` | clocks and sleeps; timers of all kinds |
 //! | `sys` | the identity and the limits of a process, and the description of the machine |
 
 mod eventpoll;
 mod events;
+mod exec;
+mod exit;
 mod fcntl;
 mod fork;
 mod futex;
@@ -28,10 +31,12 @@ mod mmap;
 mod namei;
 mod net;
 mod open;
+mod pid;
 mod read_write;
 mod readdir;
 mod sched;
 mod select;
+mod shm;
 mod signal;
 mod splice;
 mod stat;

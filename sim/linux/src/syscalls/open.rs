@@ -1,5 +1,7 @@
 //! The calls that open files and change their lengths.
 
+use std::rc::Rc;
+
 use libc::{
     FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, O_ACCMODE, O_CLOEXEC, O_CREAT, O_DIRECTORY,
     O_EXCL, O_NOFOLLOW, O_NONBLOCK, O_PATH, O_RDONLY, O_RDWR, O_TMPFILE, O_TRUNC, O_WRONLY, R_OK, S_IFIFO, S_IFMT,
@@ -140,7 +142,7 @@ fn open_shared_memory(name: &str, request: Request) -> Result<Object> {
     }
 }
 
-fn reopen_memory(file: std::rc::Rc<MemoryFile>, request: Request) -> Result<Object> {
+fn reopen_memory(file: Rc<MemoryFile>, request: Request) -> Result<Object> {
     caller().may(request.access(), file.attributes.get())?;
     if request.has(O_TRUNC) {
         file.set_len(0)?;
@@ -195,15 +197,21 @@ pub(super) fn memfd_create(thread: &Thread, name: Ptr<u8>, flags: u32) -> Result
 
 pub(super) async fn truncate(thread: &Thread, name: PathArg, len: i64) -> Result<()> {
     require(len >= 0, EINVAL)?;
-    let (resolved, request) = (name.existing(thread, 0)?, Request { flags: O_WRONLY, mode: 0 });
+    let resolved = name.existing(thread, 0)?;
     let found = resolved.metadata().await?;
     require(found.is_file(), if found.is_dir() { EISDIR } else { EINVAL })?;
+    set_len(thread, &*open_existing(thread, resolved, O_WRONLY).await?, len as u64).await
+}
+
+/// Opens a file for the kernel's own use, without a descriptor.
+pub(super) async fn open_existing(thread: &Thread, resolved: Resolved, flags: i32) -> Result<Rc<OpenFile>> {
+    let request = Request { flags, mode: 0 };
     let object = match resolved {
         Resolved::Disk(at) => open_on_disk(thread, at, request).await?,
         Resolved::SharedMemory(name) => open_shared_memory(&name, request)?,
         resolved => open_over_disk(thread, resolved, request)?,
     };
-    set_len(thread, &OpenFile::new(object, O_WRONLY), len as u64).await
+    Ok(OpenFile::new(object, flags))
 }
 
 pub(super) async fn ftruncate(thread: &Thread, fd: Fd, len: i64) -> Result<()> {

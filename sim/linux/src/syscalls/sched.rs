@@ -6,12 +6,12 @@ use libc::{SCHED_BATCH, SCHED_FIFO, SCHED_IDLE, SCHED_OTHER, SCHED_RR};
 
 use crate::abi::errno::*;
 use crate::abi::{Ptr, Result, USER, require};
-use crate::process::{Scheduling, Thread};
+use crate::process::{Process, Scheduling, Thread};
 
 /// The thread that an argument names, where 0 is the caller.
 pub(super) fn target(thread: &Thread, id: i32) -> Result<Rc<Thread>> {
     require(id >= 0, EINVAL)?;
-    thread.process.thread(if id == 0 { thread.id } else { id })
+    thread.process.table().thread(if id == 0 { thread.id } else { id })
 }
 
 pub(super) fn sched_yield(thread: &Thread) -> Result<()> {
@@ -28,7 +28,7 @@ pub(super) fn setaffinity(thread: &Thread, id: i32, len: u32, mask: Ptr<u8>) -> 
     let bytes = thread.read_bytes(mask, len.min(8) as usize)?;
     let wanted = bytes.iter().rev().fold(0, |mask, byte| mask << 8 | u64::from(*byte));
     let target = target(thread, id).map_err(|_| ESRCH)?;
-    require(wanted << (64 - thread.process.program.cpus) != 0, EINVAL)?;
+    require(wanted << (64 - thread.process.program().cpus) != 0, EINVAL)?;
     target.scheduling.update(|old| Scheduling { excluded_cpus: !wanted, ..old });
     Ok(())
 }
@@ -65,11 +65,14 @@ pub(super) fn getparam(thread: &Thread, id: i32, into: Ptr<i32>) -> Result<()> {
 
 /// The threads that the first two arguments of getpriority(2) name. Those of ioprio_get(2) count from 1.
 fn targets(thread: &Thread, which: i32, who: i32) -> Result<Vec<Rc<Thread>>> {
-    let all_if = |is_own: bool| require(who == 0 || is_own, ESRCH).map(|()| thread.process.threads());
+    let (table, own_group) = (thread.process.table(), thread.process.relations.group.get());
+    let threads_of = |processes: Vec<Rc<Process>>| {
+        require(!processes.is_empty(), ESRCH).map(|()| processes.iter().flat_map(|it| it.threads()).collect())
+    };
     match which as u32 {
         libc::PRIO_PROCESS => Ok(vec![target(thread, who).map_err(|_| ESRCH)?]),
-        libc::PRIO_PGRP => all_if(who == thread.process.id),
-        libc::PRIO_USER => all_if(who as u32 == USER),
+        libc::PRIO_PGRP => threads_of(table.group(if who == 0 { own_group } else { who })),
+        libc::PRIO_USER => threads_of(table.select(|_| [0, USER].contains(&(who as u32)))),
         _ => Err(EINVAL),
     }
 }

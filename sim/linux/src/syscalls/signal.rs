@@ -1,17 +1,18 @@
 //! The calls that send signals, wait for them, and set their actions and masks.
 
-use libc::{SI_TKILL, SI_USER, SIGSTOP};
+use libc::{SI_TKILL, SI_USER};
 use platform::loader::SignalStack;
 use seedbed_core::base::wait_queue::IN;
 
 use super::events::DESCRIPTOR_FLAGS;
+use super::pid;
 use crate::abi::errno::*;
 use crate::abi::signal::{Action, SIGNALS, SIGRTMIN, SigInfo, SignalSet, UNBLOCKABLE, set_of};
 use crate::abi::time::Timespec;
-use crate::abi::{Fd, INIT, Ptr, Result, require};
+use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::Object;
-use crate::process::Thread;
 use crate::process::signals::signalfd::SignalFd;
+use crate::process::{Process, Thread};
 
 fn check_size(size: usize) -> Result<()> {
     require(size == size_of::<SignalSet>(), EINVAL)
@@ -104,17 +105,14 @@ pub(super) fn signalfd(thread: &Thread, fd: Fd, signals: SignalSet, flags: i32) 
     Ok(fd)
 }
 
-/// Sends a signal to the caller's process, or to one of its threads.
-fn send(thread: &Thread, target: Option<i32>, info: SigInfo) -> Result<()> {
-    let (process, target) = (&thread.process, target.map(|id| thread.process.thread(id)).transpose()?);
+/// Sends a signal to a process, or to one of its threads.
+fn send(process: &Process, target: Option<i32>, info: SigInfo) -> Result<()> {
+    let target = target.map(|id| process.thread(id)).transpose()?;
     // Signal 0 only asks whether the target exists.
     if info.signal == 0 {
         return Ok(());
     }
     require(SIGNALS.contains(&info.signal), EINVAL)?;
-    if info.signal == SIGSTOP {
-        return Err(thread.refuse("a program cannot stop itself: use the fault `pause`"));
-    }
     if info.signal >= SIGRTMIN && process.queued_signals() as u64 >= process.limits.soft(libc::RLIMIT_SIGPENDING) {
         return require(info.code == SI_USER, EAGAIN);
     }
@@ -125,22 +123,29 @@ fn send(thread: &Thread, target: Option<i32>, info: SigInfo) -> Result<()> {
     Ok(())
 }
 
-/// A program sees no process but itself and its parent, which belongs to root.
-fn check_process(thread: &Thread, process: i32) -> Result<()> {
-    require(process == thread.process.id, if process == INIT { EPERM } else { ESRCH })
+pub(super) fn kill(thread: &Thread, id: i32, signal: i32) -> Result<()> {
+    let (sender, table) = (&thread.process, thread.process.table());
+    let targets = match id {
+        1.. => vec![pid::target(thread, id)?],
+        0 => table.group(sender.relations.group.get()),
+        -1 => table.select(|process| process.id != sender.id),
+        _ => table.process_or_group(id),
+    };
+    require(!targets.is_empty(), ESRCH)?;
+    targets.iter().try_for_each(|process| send(process, None, SigInfo::from_process(signal, SI_USER, sender.id)))
 }
 
-/// A process is alone in its process group.
-pub(super) fn kill(thread: &Thread, process: i32, signal: i32) -> Result<()> {
-    if ![0, -thread.process.id].contains(&process) {
-        check_process(thread, process)?;
-    }
-    send(thread, None, SigInfo::from_process(signal, SI_USER, thread.process.id))
+/// tgkill(2), and without a process tkill(2).
+pub(super) fn tgkill(thread: &Thread, process: Option<i32>, target: i32, signal: i32) -> Result<()> {
+    require(process.is_none_or(|id| id > 0) && target > 0, EINVAL)?;
+    let process = process.map_or_else(|| pid::target(thread, target), |id| thread.process.table().get(id))?;
+    send(&process, Some(target), SigInfo::from_process(signal, SI_TKILL, thread.process.id))
 }
 
-pub(super) fn tgkill(thread: &Thread, process: i32, target: i32, signal: i32) -> Result<()> {
-    require(process > 0 && target > 0, EINVAL).and_then(|()| check_process(thread, process))?;
-    send(thread, Some(target), SigInfo::from_process(signal, SI_TKILL, process))
+pub(super) fn pidfd_send_signal(thread: &Thread, fd: Fd, signal: i32, info: Ptr<SigInfo>, flags: u32) -> Result<()> {
+    require(flags == 0, EINVAL)?;
+    let id = pid::of_pidfd(thread, fd)?;
+    if info.is_null() { kill(thread, id, signal) } else { queue(thread, id, None, signal, info) }
 }
 
 /// rt_sigqueueinfo(2), and with a thread rt_tgsigqueueinfo(2).
@@ -148,5 +153,5 @@ pub(super) fn queue(thread: &Thread, process: i32, target: Option<i32>, signal: 
     let info = SigInfo { signal, ..thread.read(info)? };
     // Only a thread that signals itself may claim to be the kernel.
     require(info.code < 0 && info.code != SI_TKILL || target.unwrap_or(process) == thread.id, EPERM)?;
-    check_process(thread, process).and_then(|()| send(thread, target, info))
+    send(&*thread.process.table().get(process)?, target, info)
 }

@@ -28,14 +28,10 @@ structures! {
     }
 }
 
-/// Checks that an argument names the caller's process, where 0 does too, and returns its id.
-pub(super) fn own_process(thread: &Thread, process: i32) -> Result<i32> {
-    require([0, thread.process.id].contains(&process), ESRCH).map(|()| thread.process.id)
-}
-
-pub(super) fn prlimit(thread: &Thread, resource: u32, new: Ptr<Rlimit>, old: Ptr<Rlimit>) -> Result<()> {
-    let (new, before) = (thread.read_optional(new)?, thread.process.limits.get(resource)?);
-    new.map_or(Ok(()), |limit| thread.process.limits.set(resource, limit))?;
+pub(super) fn prlimit(thread: &Thread, id: i32, resource: u32, new: Ptr<Rlimit>, old: Ptr<Rlimit>) -> Result<()> {
+    let limits = &super::pid::target(thread, id)?.limits;
+    let (new, before) = (thread.read_optional(new)?, limits.get(resource)?);
+    new.map_or(Ok(()), |limit| limits.set(resource, limit))?;
     thread.write_optional(old, before)
 }
 
@@ -89,10 +85,11 @@ pub(super) fn capget(thread: &Thread, header: Ptr<[i32; 2]>, into: Ptr<u8>) -> R
     thread.write_bytes(into, &[0; 24][..if version == VERSIONS[0] { 12 } else { 24 }])
 }
 
-/// The settings of prctl(2) that are only stored: the operations that set and get each, its default and its maximum.
-/// They concern core dumps, privileges, the parent and speed.
-const SETTINGS: [(i32, i32, usize, usize); 6] = [
+/// The settings of prctl(2) that are one number: the operations that set and get each, its default and its maximum.
+/// The first two act when a process ends. The others concern core dumps, privileges and speed, and are only stored.
+const SETTINGS: [(i32, i32, usize, usize); 7] = [
     (libc::PR_SET_PDEATHSIG, libc::PR_GET_PDEATHSIG, 0, 64),
+    (libc::PR_SET_CHILD_SUBREAPER, libc::PR_GET_CHILD_SUBREAPER, 0, usize::MAX),
     (libc::PR_SET_DUMPABLE, libc::PR_GET_DUMPABLE, 1, 1),
     (libc::PR_SET_KEEPCAPS, libc::PR_GET_KEEPCAPS, 0, 1),
     (libc::PR_SET_TIMERSLACK, libc::PR_GET_TIMERSLACK, 50_000, i64::MAX as usize),
@@ -117,8 +114,8 @@ pub(super) fn prctl(thread: &Thread, operation: i32, argument: usize) -> Result 
             0
         }),
         (_, Some((set, _, default, _))) => match settings.get(set).unwrap_or(default) {
-            signal if operation == libc::PR_GET_PDEATHSIG => {
-                thread.write(Ptr::new(argument), *signal as i32).map(|()| 0)
+            value if [libc::PR_GET_PDEATHSIG, libc::PR_GET_CHILD_SUBREAPER].contains(&operation) => {
+                thread.write(Ptr::new(argument), *value as i32).map(|()| 0)
             }
             value => Ok(*value),
         },

@@ -6,7 +6,7 @@ use crate::abi::errno::*;
 use crate::abi::time::{Timespec, Timeval, ticks};
 use crate::abi::{Ptr, RESIDENT, Result, require, structures};
 use crate::process::Thread;
-use crate::time::Clock;
+use crate::time::{Clock, cpu_time};
 
 structures! {
     /// `struct rusage`.
@@ -17,6 +17,13 @@ structures! {
         /// In KiB.
         max_resident: usize,
         counters: [u64; 13],
+    }
+}
+
+impl Usage {
+    /// All processor time is user time.
+    pub(super) fn of(time: Duration) -> Usage {
+        Usage { user: time.into(), max_resident: RESIDENT >> 10, ..Usage::default() }
     }
 }
 
@@ -63,21 +70,19 @@ pub(super) async fn nanosleep(
     Err(EINTR)
 }
 
-/// All processor time is user time, and a process has no children.
 pub(super) fn getrusage(thread: &Thread, who: i32, into: Ptr<Usage>) -> Result<()> {
-    let clock = match who {
-        libc::RUSAGE_SELF => libc::CLOCK_PROCESS_CPUTIME_ID,
-        libc::RUSAGE_THREAD => libc::CLOCK_THREAD_CPUTIME_ID,
-        libc::RUSAGE_CHILDREN => return thread.write(into, Usage::default()),
+    let usage = match (who, thread.process.relations.steps_of_children.get()) {
+        (libc::RUSAGE_SELF, _) => Usage::of(thread.process.clocks.cpu_time()),
+        (libc::RUSAGE_THREAD, _) => Usage::of(cpu_time(thread.cpu.steps.get())),
+        (libc::RUSAGE_CHILDREN, 0) => Usage::default(),
+        (libc::RUSAGE_CHILDREN, steps) => Usage::of(cpu_time(steps)),
         _ => return Err(EINVAL),
     };
-    thread.write(
-        into,
-        Usage { user: thread.clock(clock)?.now().into(), max_resident: RESIDENT >> 10, ..Usage::default() },
-    )
+    thread.write(into, usage)
 }
 
 pub(super) fn times(thread: &Thread, into: Ptr<[u64; 4]>) -> Result<u64> {
-    thread.write_optional(into, [ticks(thread.process.clocks.cpu_time()), 0, 0, 0])?;
+    let of_children = cpu_time(thread.process.relations.steps_of_children.get());
+    thread.write_optional(into, [ticks(thread.process.clocks.cpu_time()), 0, ticks(of_children), 0])?;
     Ok(ticks(Clock::Monotonic.now()))
 }

@@ -58,7 +58,7 @@ impl AddressSpace {
             let file = &text.file;
             let code = *file.elf().ok()?.loads().find(|load| load.p_flags(Le) & PF_X == PF_X)?;
             let start = text.range.start.wrapping_add(code.p_offset(Le).wrapping_sub(text.offset) as usize);
-            let path = match file.path().as_os_str().is_empty() {
+            let path = match file.is_in_memory {
                 true => format!("/proc/{}/fd/{}", std::process::id(), file.file.as_ref()?.as_raw_fd()).into(),
                 false => file.path().to_owned(),
             };

@@ -119,6 +119,7 @@ impl Context {
     /// Runs the thread until it traps.
     #[inline(always)]
     pub fn resume(&mut self, space: &AddressSpace, counters: &mut Counters) -> Trap {
+        space.enter();
         loop {
             // SAFETY: an address space proves that this thread is prepared, and that no other thread runs programs.
             return match unsafe { arch::switch(self, counters) } {
@@ -127,15 +128,16 @@ impl Context {
                     self.set_result(0);
                     continue;
                 }
-                None if self.is_trapped => {
-                    space.patches.bypass_trap(space.memory(), self.instruction(), self.registers.general[RAX]);
-                    Trap::Call
-                }
                 None => Trap::Call,
                 Some(Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. })
                     if counter_read(space.memory(), self.instruction()).is_some() =>
                 {
                     Trap::Counter
+                }
+                Some(Fault { signal: libc::SIGSEGV, address, .. })
+                    if space.memory().space.copy_on_write(address..address.saturating_add(1)) =>
+                {
+                    continue;
                 }
                 Some(fault) => Trap::Signal(fault),
             };
@@ -144,7 +146,8 @@ impl Context {
 
     /// Raises `SIGTRAP` with the registers and the stack of the thread, so that a debugger shows its frames. The thread
     /// and its memory stay as they are, with or without a debugger.
-    pub fn stop_debugger(&self, _: &AddressSpace) {
+    pub fn stop_debugger(&self, space: &AddressSpace) {
+        space.enter();
         let mut copy = self.clone();
         (copy.registers.general[RCX], copy.registers.general[RIP]) =
             (self.instruction(), arch::breakpoint as *const () as usize);
@@ -209,7 +212,7 @@ impl Context {
         Ok(())
     }
 
-    /// The child of a call of clone(2): it continues in the same place, on another stack and with the result 0.
+    /// The child of a call of clone(2): it continues in the same place, with this stack pointer and the result 0.
     pub fn child(&self, stack: usize) -> Context {
         let mut child = self.clone();
         (child.registers.general[RAX], child.registers.general[RSP]) = (0, stack);

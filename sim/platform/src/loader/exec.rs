@@ -1,20 +1,23 @@
 //! The start of a program, as execve(2) prepares it (System V ABI for x86-64, section 3.4).
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
 use object::LittleEndian as Le;
-use object::elf::{PF_R, PF_W, PF_X};
+use object::elf::{PF_R, PF_W, PF_X, PT_GNU_RELRO};
 use object::read::elf::{FileHeader, ProgramHeader};
 
 use crate::loader::file::Elf;
 use crate::loader::{
-    AddressSpace, Backing, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, PAGE, Source, VDSO,
+    AddressSpace, Backing, BadAddress, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, Memory, PAGE,
+    Source, VDSO, go,
 };
 
 /// The size of the main thread's stack in bytes.
 pub const STACK: usize = 8 << 20;
+
+/// The most bytes of arguments and variables, with their pointers.
+pub const MAX_ARGUMENTS: usize = STACK / 4;
 
 /// How far the program break can move. The C library maps further memory.
 const HEAP: usize = 1 << 30;
@@ -29,9 +32,9 @@ pub struct Exec<'a> {
     /// The file that [`MappedFile::interpreter`] names.
     pub linker: Option<&'a Arc<MappedFile>>,
     /// The arguments, beginning with the program's name.
-    pub args: &'a [String],
+    pub args: &'a [Vec<u8>],
     /// The variables, as `NAME=VALUE`.
-    pub env: &'a [String],
+    pub env: &'a [Vec<u8>],
     /// The number of the user, and of the group.
     pub user: u32,
     /// The bytes of `AT_RANDOM`, from which the C library makes its stack canary.
@@ -50,25 +53,23 @@ impl AddressSpace {
         self.mmap(MapRequest::fixed(top - STACK..top, PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
         self.update(&(top - STACK..top), |area| area.backing = Backing::Stack);
         let elf = exec.executable.elf()?;
-        let base = self.load(exec.executable, &elf).map_err(|errno| exec.executable.cannot_map(errno))?.start;
-        if let Some(sites) = exec.executable.go_sites() {
-            self.patch_go(base, sites).map_err(|errno| exec.executable.cannot_map(errno))?;
-        }
+        let base = self.load_executable(exec.executable, &elf)?;
         let heap = self.reserve(HEAP).map_err(failed)?;
-        (self.heap, self.heap_limit) = (heap.start..heap.start, heap.end);
+        (self.layout.heap, self.layout.heap_limit) = (heap.start..heap.start, heap.end);
         let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
         let mut first_instruction = entry;
         if let Some(linker) = exec.linker {
             let elf = linker.elf()?;
-            self.linker = self.load(linker, &elf).map_err(|errno| linker.cannot_map(errno))?;
-            first_instruction = self.linker.start.wrapping_add(elf.header.e_entry(Le) as usize);
+            self.layout.linker = self.reserve(elf.end()).map_err(failed)?;
+            self.load(linker, &elf, self.layout.linker.start).map_err(|errno| linker.cannot_map(errno))?;
+            first_instruction = self.layout.linker.start.wrapping_add(elf.header.e_entry(Le) as usize);
         }
         let auxiliary = [
             (libc::AT_SYSINFO_EHDR, VDSO),
             (libc::AT_PHDR, base + elf.address_of(elf.header.e_phoff(Le)).unwrap_or(0) as usize),
             (libc::AT_PHENT, elf.header.e_phentsize(Le).into()),
             (libc::AT_PHNUM, elf.segments.len()),
-            (libc::AT_BASE, self.linker.start),
+            (libc::AT_BASE, self.layout.linker.start),
             (libc::AT_ENTRY, entry),
             (libc::AT_PAGESZ, PAGE),
             (libc::AT_CLKTCK, 100),
@@ -79,19 +80,63 @@ impl AddressSpace {
             (libc::AT_EGID, exec.user as usize),
             (libc::AT_MINSIGSTKSZ, MIN_SIGNAL_STACK),
         ];
-        let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < STACK / 4);
+        let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < MAX_ARGUMENTS + PAGE);
         let stack = stack.ok_or_else(|| failed(libc::E2BIG))?;
         self.memory().write_bytes(top - stack.len(), &stack).map_err(|_| failed(libc::EFAULT))?;
+        let [_count, first]: [usize; 2] = self.memory().read(top - stack.len()).expect("the stack was just written");
+        self.layout.arguments = first..first + exec.args.iter().map(|arg| arg.len() + 1).sum::<usize>();
         // The thread pointer tells a program from the simulator, also before the C library sets it.
         Ok(Context::new(first_instruction, top - stack.len(), self.memory().start))
     }
 
-    /// Maps the segments of a file, and returns their range.
-    fn load(&mut self, file: &Arc<MappedFile>, elf: &Elf) -> Result<Range<usize>, i32> {
-        let len = elf.loads().map(|load| load.p_vaddr(Le) + load.p_memsz(Le)).max().unwrap_or(0);
-        let range = self.reserve(len as usize)?;
+    /// Maps an executable, and returns the difference between its addresses and those that its file states.
+    fn load_executable(&mut self, file: &Arc<MappedFile>, elf: &Elf) -> Result<usize, LoadError> {
+        let cannot_map = |errno| file.cannot_map(errno);
+        let load = |space: &mut AddressSpace, base| {
+            space.load(file, elf, base)?;
+            file.go_sites().map_or(Ok(()), |sites| space.patch_go(base, base + elf.end(), sites))
+        };
+        if elf.has_fixed_addresses() {
+            self.load_fixed(file, |space| load(space, 0).and_then(|()| space.unite_data(elf)).map_err(cannot_map))?;
+            return Ok(0);
+        }
+        let base = self.reserve(elf.end() + file.go_sites().map_or(0, |_| go::STUBS)).map_err(cannot_map)?.start;
+        load(self, base).map(|()| base).map_err(cannot_map)
+    }
+
+    /// Makes the data of an executable with fixed addresses one mapping instead of three, since a switch between its
+    /// processes moves each. The executable then behaves as if it had been linked with `-z norelro`.
+    fn unite_data(&mut self, elf: &Elf) -> Result<(), i32> {
+        for load in elf.loads().filter(|load| load.p_flags(Le) == PF_R | PF_W && load.p_memsz(Le) > 0) {
+            let (start, mut bytes) = (load.p_vaddr(Le) as usize / PAGE * PAGE, Vec::new());
+            let [filled, end] = [load.p_filesz(Le), load.p_memsz(Le)].map(|len| (load.p_vaddr(Le) + len) as usize);
+            self.memory().read_bytes(start, filled - start, &mut bytes).map_err(|_| libc::ENOEXEC)?;
+            self.mmap(MapRequest::fixed(start..end, PROT_READ | PROT_WRITE), Source::Zeros)?;
+            self.memory().write_bytes(start, &bytes).map_err(|_| libc::ENOEXEC)?;
+        }
+        let relro = elf.segments.iter().position(|segment| segment.p_type(Le) == PT_GNU_RELRO);
+        let Some((index, headers)) = relro.zip(elf.address_of(elf.header.e_phoff(Le))) else { return Ok(()) };
+        let header = headers as usize + size_of_val(&elf.segments[..index]);
+        self.with_writable(header, |memory| memory.write(header, libc::PT_NULL))
+    }
+
+    /// Lets a function write to the area that has an address, whatever its protection.
+    pub(crate) fn with_writable(
+        &mut self,
+        address: usize,
+        write: impl FnOnce(Memory) -> Result<(), BadAddress>,
+    ) -> Result<(), i32> {
+        let (range, area) = self.area_at(address).ok_or(libc::ENOEXEC)?;
+        let (range, protection) = (range.clone(), area.protection);
+        self.mprotect(range.start, range.len(), PROT_READ | PROT_WRITE)?;
+        write(self.memory()).map_err(|BadAddress| libc::ENOEXEC)?;
+        self.mprotect(range.start, range.len(), protection)
+    }
+
+    /// Maps the segments of a file, this far from the addresses that it states.
+    fn load(&mut self, file: &Arc<MappedFile>, elf: &Elf, base: usize) -> Result<(), i32> {
         for load in elf.loads() {
-            let start = range.start + load.p_vaddr(Le) as usize;
+            let start = base + load.p_vaddr(Le) as usize;
             let (filled, end) = (start + load.p_filesz(Le) as usize, start + load.p_memsz(Le) as usize);
             let rights = [(PF_R, PROT_READ), (PF_W, PROT_WRITE), (PF_X, PROT_EXEC)].into_iter();
             let protection = rights.filter(|(flag, _)| load.p_flags(Le) & *flag == *flag).map(|(_, right)| right).sum();
@@ -107,7 +152,7 @@ impl AddressSpace {
                 self.mmap(MapRequest::fixed(next..end, protection), Source::Zeros)?;
             }
         }
-        Ok(range)
+        Ok(())
     }
 }
 
@@ -121,7 +166,7 @@ fn initial_stack(exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Option<
     for texts in [exec.args, exec.env] {
         for text in texts {
             words.push(start + data.len());
-            data.extend(text.bytes().chain([0]));
+            data.extend(text.iter().chain(&[0]));
         }
         words.push(0);
     }

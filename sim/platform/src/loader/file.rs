@@ -13,7 +13,7 @@ use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHead
 use object::read::elf::{FileHeader, ProgramHeader};
 
 use crate::loader::go::Sites;
-use crate::loader::{Frame, LoadError};
+use crate::loader::{FIXED, Frame, LoadError, PAGE};
 
 /// A file that is mapped for reading. It keeps its contents if its name is given to another file, which is how
 /// linkers and package managers replace files.
@@ -22,6 +22,8 @@ pub struct MappedFile {
     path: PathBuf,
     /// Only ELF files stay open: a process may have few descriptors, and a mounted folder many files.
     pub(crate) file: Option<File>,
+    /// Whether the machine has no such path.
+    pub(crate) is_in_memory: bool,
     /// The numbers of its device and its inode.
     identity: (u64, u64),
     address: usize,
@@ -48,6 +50,16 @@ pub(crate) struct Elf<'a> {
 }
 
 impl Elf<'_> {
+    pub(crate) fn has_fixed_addresses(&self) -> bool {
+        self.header.e_type(Le) == ET_EXEC
+    }
+
+    /// The end of its last page, by the addresses that the file states.
+    pub(crate) fn end(&self) -> usize {
+        let end = self.loads().map(|load| load.p_vaddr(Le) + load.p_memsz(Le)).max().unwrap_or(0);
+        (end as usize).next_multiple_of(PAGE)
+    }
+
     pub(crate) fn loads(&self) -> impl Iterator<Item = &ProgramHeader64<Le>> {
         self.segments.iter().filter(|segment| segment.p_type(Le) == PT_LOAD)
     }
@@ -77,9 +89,16 @@ impl MappedFile {
 
     /// The library that takes frequent calls past the trap: see `guest/preload.rs`.
     pub fn preloaded_library() -> io::Result<MappedFile> {
+        MappedFile::in_memory(Path::new(""), include_bytes!(concat!(env!("OUT_DIR"), "/preload.so")))
+    }
+
+    /// A copy of an executable that the machine does not have. The path only names it.
+    pub fn in_memory(path: &Path, bytes: &[u8]) -> io::Result<MappedFile> {
         let mut file = memory_file()?;
-        file.write_all(include_bytes!(concat!(env!("OUT_DIR"), "/preload.so")))?;
-        MappedFile::of(Path::new(""), file)
+        file.write_all(bytes)?;
+        let mut mapped = MappedFile::of(path, file)?;
+        mapped.is_in_memory = true;
+        Ok(mapped)
     }
 
     fn of(path: &Path, file: File) -> io::Result<MappedFile> {
@@ -94,6 +113,7 @@ impl MappedFile {
         let mut mapped = MappedFile {
             path: path.to_owned(),
             file: None,
+            is_in_memory: false,
             identity,
             address: address as usize,
             len,
@@ -152,7 +172,7 @@ impl MappedFile {
         if !crate::loader::is_denial(errno) {
             return self.error(&format!("cannot be mapped: {error}"));
         }
-        if self.path.as_os_str().is_empty() {
+        if self.is_in_memory {
             return LoadError::denied("mmap of a file from memfd_create as code", &error);
         }
         let help = "move it to a file system that is not mounted with `noexec`, or allow that in the security policy";
@@ -161,31 +181,24 @@ impl MappedFile {
 
     pub(crate) fn elf(&self) -> Result<Elf<'_>, LoadError> {
         let bytes = self.bytes();
-        if bytes.starts_with(b"#!") {
-            return Err(self.error("is a script, expected an executable: name the program that the script starts"));
-        }
         let header = FileHeader64::<Le>::parse(bytes).ok().filter(|header| header.e_machine(Le) == EM_X86_64);
         let Some(header) = header else {
             return Err(self.error("is not an ELF executable for x86-64: build it for x86_64-unknown-linux-gnu"));
         };
-        if header.e_type(Le) == ET_EXEC {
-            return Err(self.error(
-                "needs fixed addresses, expected a position-independent executable: build it with `-fPIE -pie`, \
-                 with `go build -buildmode=pie`, or with rustc's default relocation model",
-            ));
-        }
         let elf = Elf { header, segments: header.program_headers(Le, bytes).unwrap_or_default() };
         let is_whole = |load: &ProgramHeader64<Le>| {
             let is_small = load.p_vaddr(Le).saturating_add(load.p_memsz(Le)) < 1 << 33;
-            let is_aligned =
-                load.p_vaddr(Le).wrapping_sub(load.p_offset(Le)).is_multiple_of(crate::loader::PAGE as u64);
+            let is_aligned = load.p_vaddr(Le).wrapping_sub(load.p_offset(Le)).is_multiple_of(PAGE as u64);
             is_small && is_aligned && load.p_filesz(Le) <= load.p_memsz(Le) && load.data(Le, bytes).is_ok()
         };
-        if header.e_type(Le) != ET_DYN {
+        if ![ET_DYN, ET_EXEC].contains(&header.e_type(Le)) {
             return Err(self.error("is an object file, expected an executable: link it"));
         }
         if elf.loads().next().is_none() || !elf.loads().all(is_whole) {
             return Err(self.error("is truncated or damaged: build or install it again"));
+        }
+        if elf.has_fixed_addresses() && elf.end() > FIXED.end {
+            return Err(self.error("has fixed addresses above 2 GiB: build it as a position-independent executable"));
         }
         Ok(elf)
     }

@@ -1,8 +1,10 @@
 //! Access to memory through the pointers of a system call.
 
+use std::ops::Range;
+
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
-use crate::loader::{PAGE, POOL, arch};
+use crate::loader::{FIXED, PAGE, POOL, SpaceId, arch};
 
 /// A pointer leads to memory that the caller does not have, or must not write: `EFAULT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,22 +15,35 @@ pub trait Plain: FromBytes + IntoBytes + Immutable + Copy {}
 
 impl<T: FromBytes + IntoBytes + Immutable + Copy> Plain for T {}
 
-/// The memory that the system calls of a process may touch: its slot, and the pool of large mappings.
+/// The memory that the system calls of a process may touch: its slot, its executable, and the pool of large
+/// mappings. Each access fails once the address space is gone.
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
+    pub(crate) space: SpaceId,
     pub(crate) start: usize,
     pub(crate) end: usize,
+    pub(crate) has_fixed_addresses: bool,
     pub(crate) unprotect: fn(usize, usize) -> bool,
 }
 
 impl Memory {
+    pub(crate) fn new(space: SpaceId, Range { start, end }: Range<usize>) -> Memory {
+        Memory { space, start, end, has_fixed_addresses: false, unprotect: |_, _| false }
+    }
+
+    /// Its address space. Relatives have the same addresses, so an address alone names no memory.
+    #[inline]
+    pub fn space(self) -> SpaceId {
+        self.space
+    }
+
     /// The memory of the simulator itself, for a handler that has interrupted it. Only null pointers are noticed.
     ///
     /// # Safety
     ///
     /// Each other address that is used with the result must be valid for its access.
     pub(crate) unsafe fn of_simulator() -> Memory {
-        Memory { start: PAGE, end: usize::MAX, unprotect: |_, _| false }
+        Memory::new(SpaceId::SIMULATOR, PAGE..usize::MAX)
     }
 
     /// The same memory, in which pages may be read-only until their first write. A write that faults calls `unprotect`
@@ -41,7 +56,9 @@ impl Memory {
     #[inline]
     pub fn has(self, address: usize, len: usize) -> bool {
         let lies_in = |start, limit| address >= start && address.checked_add(len).is_some_and(|end| end <= limit);
-        lies_in(self.start, self.end) || lies_in(POOL.start, POOL.end)
+        lies_in(self.start, self.end)
+            || lies_in(POOL.start, POOL.end)
+            || self.has_fixed_addresses && lies_in(FIXED.start, FIXED.end)
     }
 
     /// Copies `len` bytes between the caller's `address` and a buffer.
@@ -53,8 +70,10 @@ impl Memory {
     unsafe fn copy(self, address: usize, to: *mut u8, from: *const u8, len: usize) -> Result<(), BadAddress> {
         // SAFETY: an address space holds no Rust value, and a fault in it only ends the copy.
         let copy = || unsafe { arch::copy(to, from, len) } == 0;
-        let again = || to.addr() == address && (self.unprotect)(address, len) && copy();
-        if len == 0 || self.has(address, len) && (copy() || again()) { Ok(()) } else { Err(BadAddress) }
+        let unprotect = || self.space.copy_on_write(address..address + len) | (self.unprotect)(address, len);
+        let again = || to.addr() == address && unprotect() && self.space.enter() && copy();
+        let is_copied = len == 0 || self.has(address, len) && self.space.enter() && (copy() || again());
+        if is_copied { Ok(()) } else { Err(BadAddress) }
     }
 
     /// Reads a value, which need not be aligned.

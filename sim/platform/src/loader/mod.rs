@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `file` | a [`MappedFile`] of the machine, and its ELF headers |
 //! | `address_space` | an [`AddressSpace`]: a range of addresses with its mappings |
+//! | `banks` | the switch between processes that need the same addresses |
 //! | `exec` | what execve(2) does to a new address space |
 //! | `memory` | reads and writes through a program's pointers, which may be bad |
 //! | `context` | a [`Context`]: the registers of a thread, which run until a [`Trap`] |
@@ -32,6 +33,7 @@ mod address_space;
 #[cfg_attr(not(target_arch = "x86_64"), path = "arch/other.rs")]
 mod arch;
 mod backtrace;
+mod banks;
 mod context;
 mod exec;
 mod file;
@@ -41,11 +43,11 @@ mod sigframe;
 
 use std::ops::Range;
 
-pub use address_space::{AddressSpace, Area, Backing, MapRequest, SLOTS, Source};
+pub use address_space::{AddressSpace, Area, Backing, MapRequest, OnFork, SLOTS, Source, SpaceId};
 pub use arch::{check_platform, trap_system_calls};
 pub use backtrace::Frame;
 pub use context::{Context, Counters, Fault, Trap};
-pub use exec::{Exec, STACK};
+pub use exec::{Exec, MAX_ARGUMENTS, STACK};
 pub use file::{MappedFile, memory_file};
 pub use memory::{BadAddress, Memory, Plain};
 pub use sigframe::{Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState};
@@ -57,6 +59,9 @@ pub const PAGE: usize = 4096;
 
 /// The addresses of all address spaces. Linux puts nothing there, under any layout.
 const ADDRESSES: Range<usize> = PAGE_OF_SIMULATOR..0x5000_0000_0000;
+
+/// The addresses of executables that are not position-independent. The simulator itself is, so they are free.
+const FIXED: Range<usize> = 0x1_0000..1 << 31;
 
 /// The page of the vDSO, which all address spaces share.
 const VDSO: usize = PAGE_OF_SIMULATOR + PAGE;

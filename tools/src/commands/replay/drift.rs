@@ -5,6 +5,7 @@ use seedbed::Report;
 use super::ReplayArgs;
 use crate::base::text;
 use crate::catalog::scenarios::Loaded;
+use crate::commands::origin::or_other_processor;
 
 /// A note if the replay differs from the run that the file records. The replay's verdict counts all the same.
 pub(super) fn note(args: &ReplayArgs, loaded: &Loaded<'_>, report: &Report) -> Option<String> {
@@ -16,8 +17,10 @@ pub(super) fn note(args: &ReplayArgs, loaded: &Loaded<'_>, report: &Report) -> O
         return (frozen.world != report.world).then(|| {
             format!(
                 "this is not the run that was frozen: its world digest was {}, and is now {}; the file, {system} or \
-                 the simulator has changed since",
-                frozen.world, report.world
+                 the simulator has changed since{}",
+                frozen.world,
+                report.world,
+                or_other_processor(frozen, report)
             )
         });
     }

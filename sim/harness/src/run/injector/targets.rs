@@ -154,6 +154,10 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
         Fault::Crash(nodes) => Fault::Crash(powered(nodes)),
         Fault::Kill(nodes) => Fault::Kill(up(nodes)),
         Fault::Terminate(nodes) => Fault::Terminate(up(nodes)),
+        Fault::KillProcess { mut nodes, matching } => {
+            nodes.retain(|&node| !world::server_processes(node, matching.as_deref()).is_empty());
+            Fault::KillProcess { nodes, matching }
+        }
         Fault::AbortJournal(nodes) => Fault::AbortJournal(up(nodes)),
         Fault::PowerCycle(nodes) => Fault::PowerCycle(powered(nodes)),
         Fault::Pause(nodes) => Fault::Pause(up(nodes)),
@@ -164,6 +168,10 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
     }
     if let Fault::BitRot { files, .. } | Fault::BadSectors { files, .. } = &fault {
         return Err(format!("nothing of `{files}` was durable"));
+    }
+    if let Fault::KillProcess { matching, .. } = &fault {
+        let lacking = |text| format!("no process had `{text}` in its command line");
+        return Err(matching.as_ref().map_or("no program was running".to_owned(), lacking));
     }
     let names: Vec<String> = world::with(|world| down.borrow().iter().map(|&node| world.name_of(node)).collect());
     Err(match &names[..] {

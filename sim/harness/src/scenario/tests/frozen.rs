@@ -15,6 +15,7 @@ fn frozen() -> Frozen {
         planted: vec!["pb.stale-read".to_owned()],
         buggify: Vec::new(),
         world: "00ff".to_owned(),
+        processor: None,
     }
 }
 

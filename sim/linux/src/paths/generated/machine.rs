@@ -46,7 +46,7 @@ pub(super) const FILES: &[Generated] = &[
 ];
 
 pub(super) fn cpu_list(thread: &Thread) -> String {
-    match thread.process.program.cpus {
+    match thread.process.program().cpus {
         1 => "0\n".to_owned(),
         cpus => format!("0-{}\n", cpus - 1),
     }
@@ -54,7 +54,7 @@ pub(super) fn cpu_list(thread: &Thread) -> String {
 
 /// The flags are those of every x86-64 processor. The instruction `cpuid` shows the real ones.
 fn cpuinfo(thread: &Thread) -> String {
-    let cpus = thread.process.program.cpus;
+    let cpus = thread.process.program().cpus;
     let describe = |cpu| {
         format!(
             "processor\t: {cpu}\nmodel name\t: Simulated processor\ncpu MHz\t\t: 1000.000\nphysical id\t: 0\n\
@@ -72,7 +72,7 @@ fn meminfo() -> String {
 
 /// The time of the reading process is that of the first processor. The others are idle.
 fn stat(thread: &Thread) -> String {
-    let (cpus, uptime) = (thread.process.program.cpus as u64, Clock::Monotonic.now());
+    let (cpus, uptime) = (thread.process.program().cpus as u64, Clock::Monotonic.now());
     let (busy, all) = (ticks(thread.process.clocks.cpu_time()), ticks(uptime));
     let line =
         |name: &str, busy: u64, all: u64| format!("{name} {busy} 0 0 {} 0 0 0 0 0 0\n", all.saturating_sub(busy));

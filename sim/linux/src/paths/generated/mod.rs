@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `etc` | the users, the hosts and the other databases of the C library |
 //! | `machine` | what `/proc` and `/sys` say about the node |
-//! | `process` | `/proc/self` |
+//! | `process` | `/proc/PID` |
 
 mod etc;
 mod machine;
@@ -22,6 +22,7 @@ use crate::machine::declined::decline;
 use crate::monitor::assertions;
 use crate::process::Thread;
 pub(crate) use process::Comm;
+pub(super) use process::owner_of;
 
 pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
@@ -103,6 +104,12 @@ fn missing(thread: &Thread, path: &str) -> seedbed_core::base::Errno {
     match own {
         _ if is_expected || descriptor_in(path).is_some() => ENOENT,
         Some(rest) => decline(format_args!("/proc/self/{rest}"), ENOENT),
+        // Programs ask in this way whether a process exists.
+        None if next_name(path, "proc").is_some_and(|id| id.parse::<i32>().is_ok())
+            && owner_of(thread, path).is_none() =>
+        {
+            ENOENT
+        }
         None => decline(format_args!("/{path}"), ENOENT),
     }
 }

@@ -1,4 +1,4 @@
-//! `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). A process sees only its own.
+//! `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). Init and zombies have none.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::abi::Result;
 use crate::abi::errno::ESRCH;
 use crate::abi::signal::{SIGNALS, set_of};
 use crate::abi::time::ticks;
-use crate::abi::{Fd, INIT, RESIDENT, USER};
+use crate::abi::{Fd, RESIDENT, USER};
 use crate::fd::Object;
 use crate::fd::device::Device;
 use crate::fd::stream::StreamKind;
@@ -26,9 +26,12 @@ use crate::time::{UPTIME, cpu_time};
 
 const FILES: &[Generated] = &[
     ("cgroup", |_| "0::/\n".into()),
-    ("cmdline", |thread| mounts::command_line(&thread.process.program).join("\0") + "\0"),
+    ("cmdline", |thread| {
+        let bytes = thread.process.memory().space().map(|space| space.command_line()).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into_owned()
+    }),
     ("comm", |thread| format!("{}\n", thread.command_name())),
-    ("environ", |thread| thread.process.program.env.iter().map(|variable| format!("{variable}\0")).collect()),
+    ("environ", |thread| thread.process.exe().env.iter().map(|it| String::from_utf8_lossy(it) + "\0").collect()),
     ("limits", limits),
     ("maps", maps),
     ("mountinfo", |_| {
@@ -46,11 +49,18 @@ const OTHER_NAMES: [&str; 5] = ["cwd", "exe", "fd", "root", "task"];
 /// The thread whose directory has a path, and the rest of the path. The process's own directory is that of its first
 /// thread.
 fn split<'a>(thread: &Thread, path: &'a str) -> Option<(Rc<Thread>, &'a str)> {
-    let rest = below(path, &format!("proc/{}", thread.process.id))?;
-    match rest.strip_prefix("task/").map(|rest| rest.split_once('/').unwrap_or((rest, ""))) {
-        Some((id, rest)) => Some((thread.process.thread(id.parse().ok()?).ok()?, rest)),
-        None => Some((thread.process.threads().into_iter().next()?, rest)),
+    let first_name = |path: &'a str| path.split_once('/').unwrap_or((path, ""));
+    let (id, rest) = first_name(below(path, "proc")?);
+    let process = thread.process.table().get(id.parse().ok()?).ok()?;
+    match rest.strip_prefix("task/").map(first_name) {
+        Some((id, rest)) => Some((process.thread(id.parse().ok()?).ok()?, rest)),
+        None => Some((process.threads().into_iter().next()?, rest)),
     }
+}
+
+/// The thread whose directory has a path.
+pub(crate) fn owner_of(thread: &Thread, path: &str) -> Option<Rc<Thread>> {
+    split(thread, path).map(|(owner, _)| owner)
 }
 
 pub(super) fn text_at(thread: &Thread, path: &str) -> Option<String> {
@@ -82,21 +92,25 @@ impl Stream for Comm {
 }
 
 pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {
-    match split(thread, path)?.1 {
+    let (thread, rest) = split(thread, path)?;
+    match rest {
         "cwd" => Some(format!("/{}", thread.process.fs.directory.borrow().path().ok()?)),
-        "exe" => Some(format!("/{}", mounts::executable_path(&thread.process.program))),
+        "exe" => Some(format!("/{}", thread.process.exe().file.path)),
         "root" => Some("/".to_owned()),
-        rest => describe_descriptor(thread, Fd(rest.strip_prefix("fd/")?.parse().ok()?)),
+        rest => describe_descriptor(&thread, Fd(rest.strip_prefix("fd/")?.parse().ok()?)),
     }
 }
 
 pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
-    let process = &thread.process;
-    match split(thread, directory).map(|(_, rest)| rest) {
-        None if directory == "proc" => vec![process.id.to_string()],
-        Some("") => FILES.iter().map(|(name, _)| name).chain(&OTHER_NAMES).map(|name| (*name).to_owned()).collect(),
-        Some("fd") => process.descriptors.borrow().files().map(|(Fd(number), _)| number.to_string()).collect(),
-        Some("task") => process.threads().iter().map(|thread| thread.id.to_string()).collect(),
+    if directory == "proc" {
+        return thread.process.table().select(|it| !it.has_ended()).iter().map(|it| it.id.to_string()).collect();
+    }
+    let Some((owner, rest)) = split(thread, directory) else { return Vec::new() };
+    let process = &owner.process;
+    match rest {
+        "" => FILES.iter().map(|(name, _)| name).chain(&OTHER_NAMES).map(|name| (*name).to_owned()).collect(),
+        "fd" => process.descriptors.borrow().files().map(|(Fd(number), _)| number.to_string()).collect(),
+        "task" => process.threads().iter().map(|thread| thread.id.to_string()).collect(),
         _ => Vec::new(),
     }
 }
@@ -134,15 +148,16 @@ fn file_systems() -> [(&'static str, &'static str); 5] {
 
 /// The bytes of all mappings.
 fn size(thread: &Thread) -> usize {
-    thread.process.memory.space().map_or(0, |space| space.areas().map(|(range, _)| range.len()).sum())
+    thread.process.memory().space().map_or(0, |space| space.areas().map(|(range, _)| range.len()).sum())
 }
 
 fn maps(thread: &Thread) -> String {
-    let (program, mut text) = (&thread.process.program, String::new());
-    let Some(space) = thread.process.memory.space() else { return text };
-    for (range, Area { protection, is_shared, backing }) in space.areas() {
+    let (program, mut text) = (thread.process.program(), String::new());
+    let (exe, memory) = (thread.process.exe(), thread.process.memory());
+    let Some(space) = memory.space() else { return text };
+    for (range, Area { protection, is_shared, backing, .. }) in space.areas() {
         // The clean pages of a shared mapping are read-only only on the machine.
-        let protection = thread.process.memory.mappings.at(range.start).map_or(*protection, |it| it.protection);
+        let protection = memory.mappings.at(range.start).map_or(*protection, |it| it.protection);
         let rights = [(PROT_READ, 'r'), (PROT_WRITE, 'w'), (PROT_EXEC, 'x')];
         let rights =
             String::from_iter(rights.map(|(right, letter)| if protection & right == 0 { '-' } else { letter }));
@@ -150,11 +165,11 @@ fn maps(thread: &Thread) -> String {
             Backing::Stack => (0, "[stack]".to_owned()),
             Backing::Anonymous if range.start == space.heap().start => (0, "[heap]".to_owned()),
             Backing::Anonymous | Backing::Reserved => (0, String::new()),
-            Backing::File { name, origin } => {
+            Backing::File { name, origin, .. } => {
                 let name = match program.root.original(Path::new(&**name)) {
-                    path if path == program.path => format!("/{}", mounts::executable_path(program)),
+                    _ if Path::new(&**name) == exe.file.contents.path() => format!("/{}", exe.file.path),
                     _ if name.is_empty() => PRELOADED.to_owned(),
-                    _ if thread.process.memory.mappings.at(range.start).is_some() => name.to_string(),
+                    _ if memory.mappings.at(range.start).is_some() => name.to_string(),
                     path => mounts::path_of_mapped(program, &path),
                 };
                 (range.start.wrapping_sub(*origin), name)
@@ -178,21 +193,35 @@ fn limits(thread: &Thread) -> String {
     text
 }
 
+fn state(thread: &Thread) -> &'static str {
+    let is_reader = Thread::running().is_some_and(|reader| reader.id == thread.id);
+    if thread.process.is_stopped() {
+        "T (stopped)"
+    } else if thread.call.number.get().is_some() && !is_reader {
+        "S (sleeping)"
+    } else {
+        "R (running)"
+    }
+}
+
 /// The numbers are those of the fields in proc_pid_stat(5).
 fn stat(thread: &Thread) -> String {
     let (process, mut fields) = (&thread.process, [0; 53]);
     let steps = if thread.id == process.id { &process.clocks.steps } else { &thread.cpu.steps };
     let nice = i64::from(thread.scheduling.get().nice);
-    [fields[4], fields[5], fields[6], fields[8]] = [INIT, process.id, process.id, -1].map(i64::from);
+    let relations = &process.relations;
+    [fields[4], fields[5], fields[6]] =
+        [&relations.parent, &relations.group, &relations.session].map(|id| id.get().into());
+    fields[8] = -1;
     fields[14] = ticks(cpu_time(steps.get())) as i64;
     [fields[18], fields[19], fields[20]] = [20 + nice, nice, process.thread_count() as i64];
     fields[22] = ticks(std::time::Duration::from_nanos(UPTIME)) as i64;
     [fields[23], fields[24]] = [size(thread) as i64, (RESIDENT / PAGE) as i64];
     let stack =
-        process.memory.space().and_then(|space| Some(space.areas().find(|it| it.1.backing == Backing::Stack)?.0.end));
+        process.memory().space().and_then(|space| Some(space.areas().find(|it| it.1.backing == Backing::Stack)?.0.end));
     fields[28] = stack.map_or(0, |top| top - PAGE) as i64;
     let fields: String = fields[4..].iter().map(|field| format!(" {field}")).collect();
-    format!("{} ({}) R{fields}\n", thread.id, thread.command_name())
+    format!("{} ({}) {:.1}{fields}\n", thread.id, thread.command_name(), state(thread))
 }
 
 fn status(thread: &Thread) -> String {
@@ -203,10 +232,10 @@ fn status(thread: &Thread) -> String {
     let fields = [
         ("Name", thread.command_name()),
         ("Umask", format!("{:04o}", process.fs.umask.get())),
-        ("State", "R (running)".to_owned()),
+        ("State", state(thread).to_owned()),
         ("Tgid", process.id.to_string()),
         ("Pid", thread.id.to_string()),
-        ("PPid", INIT.to_string()),
+        ("PPid", process.relations.parent.get().to_string()),
         ("TracerPid", "0".to_owned()),
         ("Uid", ids.clone()),
         ("Gid", ids),

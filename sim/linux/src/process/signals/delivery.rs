@@ -7,8 +7,8 @@ use seedbed_core::world;
 
 use crate::abi::errno::*;
 use crate::abi::signal::{Action, SS_AUTODISARM, SigInfo, set_of, signal_name};
-use crate::abi::{Result, names, require};
-use crate::process::{ExitStatus, Thread};
+use crate::abi::{INIT, Result, names, require};
+use crate::process::Thread;
 
 /// The signals that mean a failure unless they are handled.
 const FATAL: [i32; 6] = [libc::SIGABRT, SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
@@ -16,13 +16,15 @@ const FATAL: [i32; 6] = [libc::SIGABRT, SIGSEGV, libc::SIGBUS, libc::SIGILL, lib
 /// The most stack that the handler of a fault is assumed to use.
 const HANDLER_STACK: usize = 1 << 20;
 
-/// A signal that the thread does not survive, and that is a failure of its node.
+/// A signal that the thread does not survive.
 pub(crate) struct FatalSignal {
     pub signal: i32,
     /// The address of a bad access.
     pub address: usize,
     /// The registers at that moment.
     pub context: Context,
+    /// Whether it is a crash of the process: a fault or an abort, and not the act of another process of its program.
+    pub is_crash: bool,
 }
 
 /// When an interrupted call is made again, although a handler has run.
@@ -89,7 +91,7 @@ impl Thread {
     }
 
     fn fatal(&self, signal: i32, address: usize) -> FatalSignal {
-        FatalSignal { signal, address, context: self.context().clone() }
+        FatalSignal { signal, address, context: self.context().clone(), is_crash: true }
     }
 
     /// The fault whose handler the thread is in, or else the signal itself. A handler often prints a report and then
@@ -116,10 +118,13 @@ impl Thread {
                 )
             });
         });
+        let is_of_relative = info.code <= 0 && ![self.process.id, INIT].contains(&(info.source[0] as i32));
         match action.handler {
             _ if self.process.signals.is_ignored(signal) => {}
-            SIG_DFL if FATAL.contains(&signal) => return Err(self.first_cause(self.fatal(signal, 0))),
-            SIG_DFL => self.process.end(ExitStatus::Signaled(signal)),
+            SIG_DFL if FATAL.contains(&signal) && !is_of_relative => {
+                return Err(self.first_cause(self.fatal(signal, 0)));
+            }
+            SIG_DFL => return Err(Box::new(FatalSignal { is_crash: false, ..self.fatal(signal, 0) })),
             _ => self.enter_handler(info, fault, action)?,
         }
         Ok(())

@@ -4,11 +4,12 @@
 //! |---|---|
 //! | `pending` | the queue of a thread or a process |
 //! | `delivery` | the entry into a handler and the return from it; interrupted calls |
-//! | `signalfd` | signalfd(2) |
+//! | `signalfd`, `sigio` | signalfd(2); the signal of `O_ASYNC` |
 //! | `timers` | the timers that send signals |
 
 mod delivery;
 mod pending;
+pub(crate) mod sigio;
 pub(crate) mod signalfd;
 pub(crate) mod timers;
 
@@ -23,7 +24,7 @@ use pending::Pending;
 use platform::loader::SignalStack;
 use seedbed_core::base::wait_queue::{IN, WaitQueue};
 
-use super::{Process, Thread};
+use super::{Process, StateChange, Thread};
 use crate::abi::signal::{Action, SIGNALS, SigInfo, SignalSet, UNBLOCKABLE, set_of};
 use crate::fd::stream::announce;
 
@@ -57,6 +58,17 @@ pub(crate) struct OfThread {
 }
 
 impl OfProcess {
+    pub(super) fn fork(&self) -> OfProcess {
+        OfProcess { actions: self.actions.clone(), ..OfProcess::default() }
+    }
+
+    /// Restores the default of each signal that is not ignored, as execve(2) does.
+    pub(super) fn reset_handlers(&self) {
+        let mut actions = self.actions.borrow_mut();
+        actions.retain(|_, action| action.handler == SIG_IGN);
+        actions.values_mut().for_each(|action| *action = Action { handler: SIG_IGN, ..Action::DEFAULT });
+    }
+
     pub(crate) fn action(&self, signal: i32) -> Action {
         self.actions.borrow().get(&signal).copied().unwrap_or(Action::DEFAULT)
     }
@@ -93,10 +105,33 @@ impl Process {
         self.discard_signals(&|info| info.code == libc::SI_TIMER && info.source[0] == id as u32);
     }
 
+    /// Performs what a signal does to the whole process as soon as it is sent. Returns whether it is still to be queued.
+    fn prepare_for(&self, info: SigInfo) -> bool {
+        let is_killed = || self.threads().iter().any(|thread| thread.pending_signals() & set_of(libc::SIGKILL) != 0);
+        match info.signal {
+            _ if self.has_ended() => return false,
+            libc::SIGSTOP if !is_killed() => {
+                self.discard_signals(&|pending| pending.signal == libc::SIGCONT);
+                self.stop();
+            }
+            libc::SIGCONT if self.resume() => self.report(StateChange::Continued),
+            // No thread may return to the program, so each gets the signal.
+            libc::SIGKILL => {
+                self.resume();
+                for thread in self.threads() {
+                    thread.signals.pending.add(info);
+                    thread.task.wake();
+                }
+            }
+            _ => {}
+        }
+        set_of(info.signal) & UNBLOCKABLE == 0
+    }
+
     /// Sends a signal to the process.
     pub(crate) fn send(&self, info: SigInfo) {
         let is_blocked = self.threads().first().is_some_and(|first| first.blocks(info.signal));
-        if is_blocked || !self.signals.is_ignored(info.signal) {
+        if self.prepare_for(info) && (is_blocked || !self.signals.is_ignored(info.signal)) {
             self.signals.pending.add(info);
             self.choose_receivers();
             announce(&self.signals.arrivals, IN);
@@ -128,13 +163,24 @@ impl Process {
 impl Thread {
     /// Sends a signal to this thread.
     pub(crate) fn send(&self, info: SigInfo) {
-        if self.blocks(info.signal) || !self.process.signals.is_ignored(info.signal) {
+        let is_wanted = self.blocks(info.signal) || !self.process.signals.is_ignored(info.signal);
+        if self.process.prepare_for(info) && is_wanted {
             self.signals.pending.add(info);
             if !self.blocks(info.signal) {
                 self.task.wake();
             }
             announce(&self.process.signals.arrivals, IN);
         }
+    }
+
+    /// Takes the pending signals of the thread that it replaces in execve(2).
+    pub(super) fn take_over_signals(&self, old: &Thread) {
+        std::iter::from_fn(|| old.signals.pending.take(SignalSet::MAX)).for_each(|info| self.signals.pending.add(info));
+    }
+
+    /// Takes the alternate stack of the thread that has forked.
+    pub(crate) fn inherit_alternate_stack(&self, parent: &Thread) {
+        self.signals.alternate_stack.set(parent.signals.alternate_stack.get());
     }
 
     /// Sends a signal that the thread's own call has caused, such as `SIGPIPE`.

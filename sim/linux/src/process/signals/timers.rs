@@ -123,6 +123,12 @@ impl Process {
         Ok(id)
     }
 
+    /// Deletes the timers that execve(2) does not keep, with their pending signals.
+    pub(crate) fn delete_posix_timers(&self) {
+        self.timers.all.borrow_mut().retain(|id, _| matches!(id, TimerId::Interval(_)));
+        self.discard_signals(&|info| info.code == libc::SI_TIMER);
+    }
+
     /// Sends the signals that the processor time of the process has made due: those of timers, and of `RLIMIT_CPU`.
     pub(crate) fn tick(&self) {
         self.timers.all.borrow().values().for_each(|timer| timer.timer.tick());

@@ -143,7 +143,7 @@ pub(super) async fn bind(thread: &Thread, fd: Fd, at: Ptr<u8>, len: i32) -> Resu
     let (socket, mut address) = (file.socket()?, read_address(thread, at, len)?);
     if let Address::Inet(local) = &mut address
         && local.ip().to_canonical().is_loopback()
-        && thread.process.program.published.contains(&local.port())
+        && thread.process.program().published.contains(&local.port())
     {
         let all = if local.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         *local = SocketAddr::new(all, local.port());

@@ -16,6 +16,9 @@ use crate::abi::{Fd, Ptr, Result, names};
 const SHOWN_BYTES: usize = 32;
 const SHOWN_ELEMENTS: usize = 4;
 
+/// The arguments of a command that a line shows.
+const SHOWN_TEXTS: usize = 64;
+
 /// One argument of a call that has returned.
 pub(super) struct Traced {
     pub memory: Memory,
@@ -42,6 +45,11 @@ impl Traced {
     fn bytes(&self, address: usize, len: usize) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
         self.memory.read_bytes(address, len, &mut bytes).ok().map(|()| bytes)
+    }
+
+    /// A string, in quotes.
+    fn text(&self, address: usize) -> Option<String> {
+        Some(format!("\"{}\"", self.memory.read_string(address, libc::PATH_MAX as usize).ok()?.escape_ascii()))
     }
 
     /// The beginning of a buffer, in quotes.
@@ -185,9 +193,12 @@ shown_as! {
     /// The type and the permissions of a file.
     Mode: u32 = |it| format!("0{:02o}", it.register() as u16);
     /// A path, or another string.
-    Text: Ptr<u8> = |it| it.pointee(|address| {
-        let text = it.memory.read_string(address, libc::PATH_MAX as usize).ok()?;
-        Some(format!("\"{}\"", text.escape_ascii()))
+    Text: Ptr<u8> = |it| it.pointee(|address| it.text(address));
+    /// An array of strings that ends with a null pointer.
+    Texts: Ptr<usize> = |it| it.pointee(|address| {
+        let pointers = (0..).map_while(|index| it.memory.read::<usize>(Ptr::<usize>::new(address).at(index).address).ok());
+        let texts = pointers.take_while(|text| *text != 0).take(SHOWN_TEXTS);
+        Some(format!("[{}]", texts.map(|text| it.text(text)).collect::<Option<Vec<_>>>()?.join(", ")))
     });
     /// A buffer that the call reads. Its length follows.
     InBytes: Ptr<u8> = |it| it.pointee(|address| it.excerpt(address, it.next()));
@@ -256,6 +267,7 @@ named! {
     Signal: i32 = SIGNAL;
     MaskOperation: i32 = SIGMASK;
     CloneFlags: i32 = CLONE;
+    WaitOptions: i32 = WAIT;
     FutexOperation: i32 = FUTEX;
     PrctlOperation: i32 = PRCTL;
     Resource: u32 = RESOURCE;

@@ -15,8 +15,8 @@ use crate::abi::signal::{Action, SigEvent, SigInfo};
 use crate::abi::socket::MultiMessageHeader;
 use crate::abi::stat::{Stat, Statfs, Statx};
 use crate::abi::time::{Itimerspec, Itimerval, TICK, Timespec, Timeval};
-use crate::abi::types::{EpollEvent, Rlimit};
-use crate::abi::{Fd, INIT, Ptr, Result, Sysno, USER, require};
+use crate::abi::types::{EpollEvent, Rlimit, SegmentStatus};
+use crate::abi::{Fd, Ptr, Result, Sysno, USER, require};
 use crate::machine::declined::decline;
 use crate::paths::{PathArg, of_descriptor};
 use crate::process::Thread;
@@ -26,8 +26,8 @@ use crate::syscalls::read_write::optional_offset;
 use crate::syscalls::select::{Mask, Timeout};
 use crate::syscalls::stat::{named_file, open_file};
 use crate::syscalls::{
-    eventpoll, events, fcntl, fork, futex, ioctl, locks, mmap, namei, net, open, read_write, readdir, sched, select,
-    signal, splice, stat, sync, sys, time, timers,
+    eventpoll, events, exec, exit, fcntl, fork, futex, ioctl, locks, mmap, namei, net, open, pid, read_write, readdir,
+    sched, select, shm, signal, splice, stat, sync, sys, time, timers,
 };
 
 fn at(at: Fd, path: Ptr<u8>) -> PathArg {
@@ -93,7 +93,8 @@ table! {
         Full dup(old: Fd) => fcntl::dup(thread, old);
         Full dup2(old: Fd, new: Fd) => fcntl::dup2(thread, old, new);
         Full dup3(old: Fd, new: Fd, flags: DescriptorFlags) => fcntl::dup3(thread, old, new, flags);
-        /// `O_ASYNC`, leases and `F_NOTIFY` are declined. A deadlock of record locks is not detected.
+        /// Leases, `F_SETSIG` and `F_NOTIFY` are declined. `O_ASYNC` signals only input. A deadlock of record locks is
+        /// not detected.
         Partial fcntl(fd: Fd, operation: FcntlOperation, argument: Hex) => fcntl::fcntl(thread, fd, operation, argument).await;
         /// It has the requests for any file, `SIOCOUTQ`, and those that read the settings of a terminal or an
         /// interface.
@@ -318,28 +319,42 @@ table! {
         Partial munlock(address: Hex, len: usize) => mmap::mlock(thread, address, len);
         Partial mlockall(flags: i32) => require((1..8).contains(&flags) && flags != libc::MCL_ONFAULT, EINVAL);
         Partial munlockall() => Ok(());
+        /// A node has at most 128 segments. Huge pages are declined, and so are all operations but `IPC_STAT`, `IPC_SET`
+        /// and `IPC_RMID`.
+        Partial shmget(key: i32, len: u64, flags: Mode) => shm::shmget(thread, key, len, flags as i32);
+        Partial shmctl(id: i32, operation: i32, status: Ptr<SegmentStatus>) => shm::shmctl(thread, id, operation, status);
+        Full shmat(id: i32, address: Hex, flags: i32) => shm::shmat(thread, id, address, flags);
+        Full shmdt(address: Hex) => shm::shmdt(thread, address);
         Full membarrier(command: i32, flags: u32) => sched::membarrier(command, flags);
         /// As without protection keys and without NUMA.
         Probed pkey_alloc(_flags: u32, _rights: u32) => fail(ENOSPC);
         Probed get_mempolicy() => fail(ENOSYS);
     }
 
-    "Threads" {
-        /// It creates threads. Without `CLONE_THREAD` it is refused.
+    "Threads and processes" {
+        /// A new process can share only its memory with its parent. Namespaces and `CLONE_PARENT` are declined.
         Partial clone(flags: CloneFlags, stack: Hex, parent_tid: Ptr<i32>, child_tid: Ptr<i32>, tls: Hex)
             => fork::clone(thread, flags, stack, [parent_tid, child_tid], tls);
         /// `ENOSYS`. The C library tries these for each thread.
         Probed clone3(_arguments: Hex, _size: usize) => fail(ENOSYS);
         Probed rseq(_area: Hex, _size: u32) => fail(ENOSYS);
-        /// A program has no child processes.
-        Refused fork() => fork::refuse_child(thread);
-        Refused vfork() => fork::refuse_child(thread);
-        Refused execve(_path: Text) => fork::refuse_child(thread);
-        Refused execveat(_dir: Fd, _path: Text) => fork::refuse_child(thread);
-        Full wait4(_process: i32) => fail(ECHILD);
-        Full waitid(_kind: i32, _id: i32) => fail(ECHILD);
-        Full exit(code: i32) => fork::exit(thread, code).await;
-        Full exit_group(code: i32) => fork::exit_group(thread, code).await;
+        /// A node has at most 256 processes. A further one gives `EAGAIN`.
+        Full fork() => fork::fork(thread, 0);
+        Full vfork() => fork::fork(thread, libc::CLONE_VM | libc::CLONE_VFORK);
+        /// A file of the node must also be readable. It is copied, so writing to it gives no `ETXTBSY`. The dynamic
+        /// linker is that of the machine.
+        Partial execve(path: Text, args: Texts, env: Ptr<usize>)
+            => Box::pin(exec::execveat(thread, cwd(path), [args, env], 0)).await;
+        Partial execveat(dir: Fd, path: Text, args: Texts, env: Ptr<usize>, flags: AtFlags)
+            => Box::pin(exec::execveat(thread, at(dir, path), [args, env], flags)).await;
+        /// A child belongs to a process, and not to one of its threads, so `__WNOTHREAD` has no effect.
+        Partial wait4(process: i32, status: Out<i32>, options: WaitOptions, usage: Ptr<time::Usage>)
+            => exit::wait4(thread, process, status, options, usage).await;
+        Partial waitid(kind: u32, id: i32, into: Out<SigInfo>, options: WaitOptions, usage: Ptr<time::Usage>)
+            => exit::waitid(thread, (kind, id), into, options, usage).await;
+        Full pidfd_open(process: i32, flags: DescriptorFlags) => pid::pidfd_open(thread, process, flags);
+        Full exit(code: i32) => exit::exit(thread, code).await;
+        Full exit_group(code: i32) => exit::exit_group(thread, code).await;
         Full gettid() => Ok(thread.id);
         Full set_tid_address(word: Ptr<u32>) => fork::set_tid_address(thread, word);
         /// It sets and gets only the base of FS.
@@ -347,7 +362,7 @@ table! {
         /// A lock with priority inheritance is an ordinary one. Requeuing to such a lock is declined.
         Partial futex(word: Ptr<u32>, operation: FutexOperation, value: u32, timeout: Ptr<Timespec>, other: Ptr<u32>, last: u32)
             => futex::futex(thread, word, operation, Operands { value, timeout, other, last }).await;
-        /// The mutexes are released when a thread or its process exits, but not when that is killed.
+        /// The mutexes are released when a thread or its process ends, but not when a fault kills the whole node.
         Partial set_robust_list(head: Ptr<[usize; 3]>, len: usize) => futex::set_robust_list(thread, head, len);
         Full get_robust_list(id: i32, head: Ptr<usize>, len: Ptr<usize>) => futex::get_robust_list(thread, id, head, len);
     }
@@ -374,8 +389,8 @@ table! {
     }
 
     "Signals" {
-        /// A signal is delivered after a system call, at a counted atomic, or at a fault. The signals of job control
-        /// are ignored by default. The `SIGBUS` of a store to a full disk never reaches a handler.
+        /// A signal is delivered after a system call, at a counted atomic, or at a fault. Only `SIGSTOP` stops a
+        /// process, since there is no terminal. The `SIGBUS` of a store to a full disk never reaches a handler.
         Partial rt_sigaction(signal: Signal, new: In<Action>, old: Out<Action>, size: usize)
             => signal::sigaction(thread, signal, new, old, size);
         Full rt_sigreturn() => thread.leave_handler();
@@ -390,24 +405,25 @@ table! {
         Full signalfd(fd: Fd, set: Signals, size: usize) => signal::signalfd(thread, fd, signal::read_set(thread, set, size)?, 0);
         Full signalfd4(fd: Fd, set: Signals, size: usize, flags: DescriptorFlags)
             => signal::signalfd(thread, fd, signal::read_set(thread, set, size)?, flags);
-        /// A program can signal only itself. `SIGSTOP` is refused: use the fault `pause`.
-        Partial kill(process: i32, signal: Signal) => signal::kill(thread, process, signal);
-        Partial tkill(target: i32, signal: Signal) => signal::tgkill(thread, thread.process.id, target, signal);
-        Partial tgkill(process: i32, target: i32, signal: Signal) => signal::tgkill(thread, process, target, signal);
-        Partial rt_sigqueueinfo(process: i32, signal: Signal, info: In<SigInfo>) => signal::queue(thread, process, None, signal, info);
-        Partial rt_tgsigqueueinfo(process: i32, target: i32, signal: Signal, info: In<SigInfo>)
+        Full kill(process: i32, signal: Signal) => signal::kill(thread, process, signal);
+        Full tkill(target: i32, signal: Signal) => signal::tgkill(thread, None, target, signal);
+        Full tgkill(process: i32, target: i32, signal: Signal) => signal::tgkill(thread, Some(process), target, signal);
+        Full pidfd_send_signal(fd: Fd, signal: Signal, info: In<SigInfo>, flags: u32)
+            => signal::pidfd_send_signal(thread, fd, signal, info, flags);
+        Full rt_sigqueueinfo(process: i32, signal: Signal, info: In<SigInfo>) => signal::queue(thread, process, None, signal, info);
+        Full rt_tgsigqueueinfo(process: i32, target: i32, signal: Signal, info: In<SigInfo>)
             => signal::queue(thread, process, Some(target), signal, info);
     }
 
     "The process and the machine" {
         Full getpid() => Ok(thread.process.id);
-        Full getppid() => Ok(INIT);
+        Full getppid() => Ok(thread.process.relations.parent.get());
         /// A program leads its own session and process group, as a service does.
-        Full getsid(process: i32) => sys::own_process(thread, process);
-        Full getpgid(process: i32) => sys::own_process(thread, process);
-        Full getpgrp() => Ok(thread.process.id);
-        Full setpgid(process: i32, _group: i32) => sys::own_process(thread, process).and(fail(EPERM));
-        Full setsid() => fail(EPERM);
+        Full getsid(process: i32) => pid::getsid(thread, process);
+        Full getpgid(process: i32) => pid::getpgid(thread, process);
+        Full getpgrp() => pid::getpgid(thread, 0);
+        Full setpgid(process: i32, group: i32) => pid::setpgid(thread, process, group);
+        Full setsid() => pid::setsid(thread);
         /// A program is the user 1000 in the group 1000, without further groups and without capabilities.
         Full getuid() => Ok(USER);
         Full geteuid() => Ok(USER);
@@ -427,15 +443,15 @@ table! {
         Full setgroups(_size: i32, _groups: Hex) => fail(EPERM);
         Full capget(header: Ptr<[i32; 2]>, into: Ptr<u8>) => sys::capget(thread, header, into);
         Full sethostname(_name: InBytes, _len: usize) => fail(EPERM);
-        /// It sets the name of a thread, and stores the settings for core dumps, privileges, timer slack and huge
-        /// pages.
+        /// It sets the name of a thread, subreapers, and the signal for the end of the parent's process. It only stores
+        /// the settings for core dumps, privileges, timer slack and huge pages.
         Partial prctl(operation: PrctlOperation, argument: Hex) => sys::prctl(thread, operation, argument);
         /// The limits of descriptors, file size, processor time, addresses, data, threads and queued signals are
         /// enforced. The stack of the first thread always has 8 MiB.
         Partial prlimit64(process: i32, resource: Resource, new: In<Rlimit>, old: Out<Rlimit>)
-            => sys::own_process(thread, process).and_then(|_| sys::prlimit(thread, resource, new, old));
+            => sys::prlimit(thread, process, resource, new, old);
         Partial setrlimit(resource: Resource, new: In<Rlimit>)
-            => require(!new.is_null(), EFAULT).and_then(|()| sys::prlimit(thread, resource, new, Ptr::NULL));
+            => require(!new.is_null(), EFAULT).and_then(|()| sys::prlimit(thread, 0, resource, new, Ptr::NULL));
         Full getrlimit(resource: Resource, into: Out<Rlimit>) => thread.write(into, thread.process.limits.get(resource)?);
         Full getrandom(into: OutBytes, len: usize, flags: u32) => sys::getrandom(thread, into, len, flags);
         Full uname(into: Ptr<[[u8; 65]; 6]>) => sys::uname(thread, into);

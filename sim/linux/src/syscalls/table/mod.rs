@@ -30,8 +30,6 @@ enum Support {
     Declined,
     /// As `Declined`, but not listed: common runtimes try it at each start, and do without.
     Probed,
-    /// No error would be plausible, so it fails the run.
-    Refused,
 }
 
 /// The name of a parameter, and the function that shows its argument.
@@ -120,7 +118,9 @@ pub(crate) fn describe(memory: Memory, call: Sysno, registers: [usize; 6], resul
         row.parameters.iter().enumerate().map(show).collect()
     });
     let result = match result {
-        Ok(address) if matches!(call, Sysno::mmap | Sysno::mremap | Sysno::brk) => format!("{address:#x}"),
+        Ok(address) if matches!(call, Sysno::mmap | Sysno::mremap | Sysno::brk | Sysno::shmat) => {
+            format!("{address:#x}")
+        }
         Ok(value) => (value as isize).to_string(),
         Err(ERESTARTSYS | ERESTARTNOINTR) => "? (interrupted by a signal)".to_owned(),
         Err(error) => format!("-1 {}", errno::describe(error)),

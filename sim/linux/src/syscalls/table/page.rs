@@ -18,7 +18,6 @@ This page lists what a program gets for each system call. It is generated from
 | partial | The note says what differs. An operation, a flag or an option that is missing is declined. |
 | declined | The call fails as on a kernel or in a container that lacks it. The run goes on, and if it fails, its report lists the call. |
 | probed | The call is declined but not listed, because common runtimes try it at each start and do without. |
-| refused | No error would be plausible, so the run fails with `boundary:CALL:PROGRAM`. |
 
 A call that is not on this page is declined with `ENOSYS`.
 ";
@@ -29,7 +28,6 @@ fn level(row: &Row) -> &'static str {
         Support::Partial => "partial",
         Support::Declined => "declined",
         Support::Probed => "probed",
-        Support::Refused => "refused",
     }
 }
 

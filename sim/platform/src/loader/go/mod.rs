@@ -2,42 +2,42 @@
 //!
 //! | change | purpose |
 //! |---|---|
-//! | A `syscall` goes to the gate once it has trapped. | Speed: a trap costs twenty times as much. |
+//! | Each `syscall` of the standard library goes to the gate. | Speed: a trap costs twenty times as much. |
 //! | The calls of two functions of the runtime count as steps. | Its loops that wait for another thread end. |
 //!
 //! Both lead to stubs in pages that follow the executable. An executable of an unknown release is left as it is.
+//! All changes are made before the program starts, so its processes can share their code.
 
 mod pclntab;
 
-use std::cell::Cell;
-use std::ops::Range;
-
-use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
+use libc::{PROT_EXEC, PROT_READ};
 use pclntab::FunctionTable;
 
-use crate::loader::{
-    AddressSpace, BUDGET, BadAddress, GATE, MapRequest, MappedFile, Memory, PAGE, SYS_PREEMPT, Source,
-};
+use crate::loader::{AddressSpace, BUDGET, GATE, MapRequest, MappedFile, PAGE, SYS_PREEMPT, Source};
 
 /// The runtime calls one of these in each round of a loop that otherwise waits without a system call and without the
 /// clock. The first is behind `runtime.Gosched`. The background sweeper calls the second while it waits for a span that
 /// a suspended thread is sweeping.
 const WAITING: [&str; 2] = ["runtime.goschedImpl", "runtime.freeSomeWbufs"];
 
+/// The beginnings of the names of the functions that are searched for `syscall` instructions.
+const WITH_CALLS: [&str; 4] = ["runtime.", "syscall.", "runtime/internal/syscall", "internal/runtime/syscall"];
+
 /// The room for the stubs of one process, in bytes. The runtime has fewer than a hundred `syscall` instructions.
-const STUBS: usize = 4 * PAGE;
+pub(crate) const STUBS: usize = 4 * PAGE;
 
 const CALL: u8 = 0xE8;
 const JUMP: u8 = 0xE9;
+const SYSCALL: [u8; 2] = [0x0F, 0x05];
 
-/// The length of a call or a jump with a displacement of 32 bits, and that of `syscall`.
+/// The length of a call or a jump with a displacement of 32 bits.
 const BRANCH_LEN: usize = 5;
-const SYSCALL_LEN: usize = 2;
 
 /// What is to be changed in an executable, by the addresses that the file states.
 #[derive(Debug)]
 pub(crate) struct Sites {
-    code: Range<usize>,
+    /// The address of the moves in front of each `syscall`, and their bytes.
+    calls: Vec<(usize, Vec<u8>)>,
     /// The address of each call of a function of [`WAITING`], and that of the function.
     waiting: Vec<(usize, usize)>,
 }
@@ -49,7 +49,8 @@ impl Sites {
         let code = table.code()?;
         let bytes = file.elf().ok()?.bytes_at(file, code.start)?.get(..code.end.checked_sub(code.start)? as usize)?;
         let code = code.start as usize..code.end as usize;
-        let functions: Vec<usize> = WAITING.iter().filter_map(|name| Some(table.find(name)? as usize)).collect();
+        let is_waiting = |name: &[u8]| WAITING.iter().any(|wanted| name == wanted.as_bytes());
+        let functions = Vec::from_iter(table.functions().filter(|(name, _)| is_waiting(name)).map(|(_, at)| at.start));
         // No decoder is needed: other bytes look like a call of exactly this function with a chance of 2⁻⁴⁰.
         let call_at = |(site, bytes): (usize, &[u8])| {
             let [CALL, displacement @ ..] = bytes else { return None };
@@ -58,16 +59,16 @@ impl Sites {
             functions.contains(&target).then_some((site, target))
         };
         let waiting = code.clone().zip(bytes.windows(BRANCH_LEN)).filter_map(call_at).collect();
-        Some(Sites { code, waiting })
-    }
-}
 
-/// The Go code of a process, and the room that is left for stubs. Both are empty for other programs.
-#[derive(Default)]
-pub(crate) struct Patches {
-    code: Range<usize>,
-    next_stub: Cell<usize>,
-    stubs_end: usize,
+        let has_calls = |name: &[u8]| WITH_CALLS.iter().any(|start| name.starts_with(start.as_bytes()));
+        let moves_at = |address: usize| {
+            let (before, after) = bytes.split_at_checked(address.checked_sub(code.start)?)?;
+            let moves = moves_before(before.last_chunk().filter(|_| after.starts_with(&SYSCALL))?)?;
+            Some((address - moves.len(), moves.to_vec()))
+        };
+        let searched = table.functions().filter(|(name, _)| has_calls(name)).flat_map(|(_, addresses)| addresses);
+        Some(Sites { calls: searched.filter_map(moves_at).collect(), waiting })
+    }
 }
 
 /// A call or a jump from one address to another.
@@ -78,9 +79,9 @@ fn branch(opcode: u8, from: usize, to: usize) -> Vec<u8> {
 
 /// The instructions that load the registers of a system call and end just before its `syscall`, if they are one of the
 /// forms that Go's assembly uses. None of them depends on its own address.
-fn moves_before(before: &[u8; 7], number: usize) -> Option<&[u8]> {
+fn moves_before(before: &[u8; 7]) -> Option<&[u8]> {
     const REX_B: u8 = 0x41;
-    let loads_number = before[3..] == (number as u32).to_le_bytes();
+    let loads_number = matches!(before, [.., 0 | 1, 0, 0]);
     match before {
         // `mov rsi, rcx; mov rdi, rbx`, in `Syscall6`.
         [_, 0x48, 0x89, 0xCE, 0x48, 0x89, 0xDF] => Some(&before[1..]),
@@ -93,81 +94,64 @@ fn moves_before(before: &[u8; 7], number: usize) -> Option<&[u8]> {
     }
 }
 
-impl Patches {
-    /// Stores the code that `assemble` gives for the address of a new stub, and makes the site call it or jump to it.
-    fn redirect(
-        &self,
-        memory: Memory,
-        (opcode, site): (u8, usize),
-        assemble: impl FnOnce(usize) -> Vec<u8>,
-    ) -> Result<(), BadAddress> {
-        let stub = self.next_stub.get();
-        let code = assemble(stub);
-        if stub + code.len() > self.stubs_end {
-            return Err(BadAddress);
-        }
-        self.next_stub.set((stub + code.len()).next_multiple_of(16));
-        memory.write_bytes(stub, &code)?;
-        memory.write_bytes(site, &branch(opcode, site, stub))
-    }
+/// A stub at an address that takes the 16 steps of a system call, goes to the gate if they end the budget, and then on
+/// to a function. That must have at most two arguments, since the gate takes the register of the third.
+fn counting_stub(address: usize, function: usize) -> Vec<u8> {
+    let preempt = [
+        &[0x50, 0xB8][..], // push rax; mov eax, SYS_PREEMPT
+        &(SYS_PREEMPT as u32).to_le_bytes(),
+        &[0x48, 0x8D, 0x0D, 4, 0, 0, 0],            // lea rcx, [rip + 4]
+        &[0x41, 0xFF, 0x63, (GATE - BUDGET) as u8], // jmp [GATE]
+        &[0x58],                                    // pop rax
+    ]
+    .concat();
+    let mut code = [
+        &[0x49, 0xBB][..], // movabs r11, BUDGET
+        &BUDGET.to_le_bytes(),
+        &[0x49, 0x83, 0x2B, 16],      // sub qword ptr [r11], 16
+        &[0x7F, preempt.len() as u8], // jg
+        &preempt,
+    ]
+    .concat();
+    code.extend(branch(JUMP, address + code.len(), function));
+    code
+}
 
-    /// Lets a call of a function take the 16 steps of a system call, and go to the gate if they end the budget. The
-    /// function must have at most two arguments, since the gate takes the register of the third.
-    fn count_call(&self, memory: Memory, site: usize, function: usize) -> Result<(), BadAddress> {
-        self.redirect(memory, (CALL, site), |stub| {
-            let preempt = [
-                &[0x50, 0xB8][..], // push rax; mov eax, SYS_PREEMPT
-                &(SYS_PREEMPT as u32).to_le_bytes(),
-                &[0x48, 0x8D, 0x0D, 4, 0, 0, 0],            // lea rcx, [rip + 4]
-                &[0x41, 0xFF, 0x63, (GATE - BUDGET) as u8], // jmp [GATE]
-                &[0x58],                                    // pop rax
-            ]
-            .concat();
-            let mut code = [
-                &[0x49, 0xBB][..], // movabs r11, BUDGET
-                &BUDGET.to_le_bytes(),
-                &[0x49, 0x83, 0x2B, 16],      // sub qword ptr [r11], 16
-                &[0x7F, preempt.len() as u8], // jg
-                &preempt,
-            ]
-            .concat();
-            code.extend(branch(JUMP, stub + code.len(), function));
-            code
-        })
-    }
-
-    /// Takes the system call that has just trapped past the trap from now on, if it is Go's. `after` is the address
-    /// behind its instruction.
-    ///
-    /// A jump replaces the moves in front of that instruction, and its stub repeats them. The `syscall` itself stays,
-    /// so a thread that waits there can return or be restarted. The gate clears the vector registers, which Go keeps
-    /// in no call.
-    #[inline]
-    pub(crate) fn bypass_trap(&self, memory: Memory, after: usize, number: usize) {
-        if !self.code.contains(&after) {
-            return;
-        }
-        let Ok(before) = memory.read::<[u8; 7]>(after - SYSCALL_LEN - 7) else { return };
-        let Some(moves) = moves_before(&before, number) else { return };
-        // movabs rcx, after; movabs r11, GATE; jmp [r11]
-        let code =
-            [moves, &[0x48, 0xB9], &after.to_le_bytes(), &[0x49, 0xBB], &GATE.to_le_bytes(), &[0x41, 0xFF, 0x23]];
-        // Without room for a stub the call goes on trapping.
-        _ = self.redirect(memory, (JUMP, after - SYSCALL_LEN - moves.len()), |_| code.concat());
-    }
+/// A stub that repeats the moves at a site, and makes their system call through the gate.
+///
+/// The `syscall` itself stays, so that an interrupted call can be restarted. The gate clears the vector registers, which
+/// Go keeps in no call.
+fn calling_stub(site: usize, moves: &[u8]) -> Vec<u8> {
+    let after = site + moves.len() + SYSCALL.len();
+    // movabs rcx, after; movabs r11, GATE; jmp [r11]
+    [moves, &[0x48, 0xB9], &after.to_le_bytes(), &[0x49, 0xBB], &GATE.to_le_bytes(), &[0x41, 0xFF, 0x23]].concat()
 }
 
 impl AddressSpace {
-    /// Prepares the Go executable that has just been loaded at `base`. Only the pages that are changed become private.
-    pub(crate) fn patch_go(&mut self, base: usize, sites: &Sites) -> Result<(), i32> {
-        const ALL: i32 = PROT_READ | PROT_WRITE | PROT_EXEC;
-        let (code, stubs) = (base + sites.code.start..base + sites.code.end, self.reserve(STUBS)?);
-        self.mmap(MapRequest::fixed(stubs.clone(), ALL), Source::Zeros)?;
-        let first_page = code.start / PAGE * PAGE;
-        self.mprotect(first_page, code.end - first_page, ALL)?;
-        self.patches = Patches { code, next_stub: Cell::new(stubs.start), stubs_end: stubs.end };
-        let count =
-            |(site, function): &(usize, usize)| self.patches.count_call(self.memory(), base + site, base + function);
-        sites.waiting.iter().try_for_each(count).map_err(|BadAddress| libc::ENOEXEC)
+    /// Prepares the Go executable that has just been loaded at `base`, with its stubs at the address `stubs`. Only the
+    /// pages that are changed become private.
+    pub(crate) fn patch_go(&mut self, base: usize, stubs: usize, sites: &Sites) -> Result<(), i32> {
+        let (mut code, mut branches) = (Vec::new(), Vec::new());
+        let mut redirect = |opcode, site, assemble: &dyn Fn(usize) -> Vec<u8>| {
+            let address = stubs + code.len();
+            let stub = assemble(address);
+            // Without room for its stub, a site stays as it is.
+            if code.len() + stub.len() <= STUBS {
+                code.extend(stub);
+                branches.push((site, branch(opcode, site, address)));
+            }
+        };
+        for (site, function) in &sites.waiting {
+            redirect(CALL, base + site, &|address| counting_stub(address, base + function));
+        }
+        for (site, moves) in &sites.calls {
+            redirect(JUMP, base + site, &|_| calling_stub(base + site, moves));
+        }
+        let Some(&(first, _)) = branches.first() else { return Ok(()) };
+        self.mmap(MapRequest::fixed(stubs..stubs + STUBS, PROT_READ | PROT_EXEC), Source::Zeros)?;
+        self.with_writable(stubs, |memory| memory.write_bytes(stubs, &code))?;
+        self.with_writable(first, |memory| {
+            branches.iter().try_for_each(|(site, bytes)| memory.write_bytes(*site, bytes))
+        })
     }
 }

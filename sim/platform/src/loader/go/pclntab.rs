@@ -85,9 +85,9 @@ impl<'a> FunctionTable<'a> {
         Some(self.entry(0)?..self.entry(self.count)?)
     }
 
-    /// The address of the function with this name, such as `runtime.main`.
-    pub(super) fn find(&self, name: &str) -> Option<u64> {
-        let mut names = (0..self.count).map_while(|index| self.name(index));
-        self.entry(names.position(|found| found == name.as_bytes())?)
+    /// The name of each function, such as `runtime.main`, and its addresses.
+    pub(super) fn functions(&self) -> impl Iterator<Item = (&'a [u8], Range<usize>)> {
+        let entry = |index| self.entry(index).map(|address| address as usize);
+        (0..self.count).map_while(move |index| Some((self.name(index)?, entry(index)?..entry(index + 1)?)))
     }
 }

@@ -14,7 +14,7 @@ use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_
 
 use super::{COPYING, copy, leave};
 use crate::loader::context::{RIP, complete_counter_read, counter_read};
-use crate::loader::{ADDRESSES, Context, Fault, LoadError, Memory};
+use crate::loader::{ADDRESSES, Context, FIXED, Fault, LoadError, Memory};
 
 // From `linux/prctl.h`.
 pub(super) const PR_SET_SYSCALL_USER_DISPATCH: c_int = 59;
@@ -44,7 +44,7 @@ pub fn trap_system_calls() -> bool {
     }
     // A machine that denies this is reported once a program needs it.
     set_alternate_stack();
-    let trapped = [(&raw const __executable_start).addr()..(&raw const _end).addr(), ADDRESSES];
+    let trapped = [(&raw const __executable_start).addr()..(&raw const _end).addr(), ADDRESSES, FIXED];
     // SAFETY: the call only reads a value of the process.
     let libraries = unsafe { libc::getauxval(libc::AT_BASE) } as usize;
     // The widest range around the libraries. Where they lie depends on the limit of the stack.
@@ -94,14 +94,16 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
     }
 }
 
-/// A program was running if the thread pointer lies in an address space.
+/// A program was running if the thread pointer lies in an address space. A static Go executable has it in its data.
 #[unsafe(naked)]
 unsafe extern "C" fn on_signal() {
     naked_asm!(
-        "rdfsbase rax; shr rax, 44; sub eax, {first}; cmp eax, {count}; jae {in_simulator}",
+        "rdfsbase rax; cmp rax, {last_fixed}; jbe 2f",
+        "shr rax, 44; sub eax, {first}; cmp eax, {count}; jae {in_simulator}",
         // The kernel leaves the flag with which a program asks for faults at unaligned accesses.
-        "push 0x202; popfq",
+        "2: push 0x202; popfq",
         "mov eax, edi; jmp {leave}",
+        last_fixed = const FIXED.end - 1,
         first = const ADDRESSES.start >> 44,
         count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
         in_simulator = sym in_simulator,

@@ -3,56 +3,41 @@
 //! Each address space has a slot. An address there depends only on the slot and on the program's own calls, so it is
 //! the same in every run and under any layout of the simulator. A mapping that is too large for the slot gets a range
 //! of the pool, which all address spaces of a run share. Errors are Linux's numbers.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `regions` | the slots and the pool |
+//! | `fork` | the address spaces that share their addresses: forks, and executables with fixed addresses |
+//! | `turn` | what all address spaces of a run share, and the switch between them |
 
-use std::alloc::{Layout, handle_alloc_error};
-use std::cell::RefCell;
+mod fork;
+mod regions;
+mod turn;
+
+use std::alloc::{self, handle_alloc_error};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
-use std::rc::{Rc, Weak};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::rc::Rc;
+use std::sync::Arc;
 
+pub use fork::OnFork;
 use libc::{
     EEXIST, EFAULT, EINVAL, ENOMEM, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_NORESERVE, MAP_PRIVATE,
     MAP_SHARED, MREMAP_FIXED, MREMAP_MAYMOVE,
 };
-use rangemap::{RangeMap, RangeSet};
+use rangemap::RangeMap;
+use regions::Regions;
+pub use regions::SLOTS;
+use turn::Banks;
+pub use turn::SpaceId;
+pub(crate) use turn::Turn;
 
-use crate::loader::go::Patches;
-use crate::loader::{ADDRESSES, LoadError, MappedFile, Memory, PAGE, POOL, arch};
-
-/// The number of address spaces that can exist at once.
-pub const SLOTS: usize = 1024;
-
-/// The size of a slot, and the unit in which the pool is handed out: 16 GiB.
-const STRIDE: usize = (POOL.start - ADDRESSES.start) / SLOTS;
-
-/// The right of one thread to have address spaces. Addresses are fixed, so other threads wait until its last address
-/// space is gone.
-struct Turn {
-    /// The slots and the parts of the pool that belong to an address space.
-    taken: RefCell<RangeSet<usize>>,
-    _lock: MutexGuard<'static, ()>,
-}
-
-impl Turn {
-    fn take(interrupt: Option<i32>) -> Result<Rc<Turn>, LoadError> {
-        static LOCK: Mutex<()> = Mutex::new(());
-        thread_local!(static HELD: RefCell<Weak<Turn>> = const { RefCell::new(Weak::new()) });
-        if let Some(turn) = HELD.with_borrow(Weak::upgrade) {
-            return Ok(turn);
-        }
-        let turn =
-            Rc::new(Turn { taken: RefCell::default(), _lock: LOCK.lock().unwrap_or_else(PoisonError::into_inner) });
-        // SAFETY: this thread holds the lock.
-        unsafe { arch::prepare_thread(interrupt) }?;
-        HELD.set(Rc::downgrade(&turn));
-        Ok(turn)
-    }
-}
+use crate::loader::{FIXED, LoadError, MappedFile, Memory, PAGE};
 
 /// Code that was mapped from a file.
+#[derive(Clone)]
 pub(crate) struct Text {
     pub range: Range<usize>,
     pub file: Arc<MappedFile>,
@@ -103,6 +88,8 @@ pub struct Area {
     pub is_shared: bool,
     /// What the pages show.
     pub backing: Backing,
+    /// What the child of a fork gets of them.
+    pub on_fork: OnFork,
 }
 
 /// What an [`Area`] shows.
@@ -120,6 +107,8 @@ pub enum Backing {
         name: Rc<str>,
         /// The address that the first byte of the file would have. It may have wrapped around.
         origin: usize,
+        /// Whether it is a file in memory. Those of the machine never change.
+        can_change: bool,
     },
 }
 
@@ -131,64 +120,80 @@ struct Cursor {
     len: usize,
 }
 
+/// Where the start of a program has put its parts.
+#[derive(Clone, Default)]
+pub(crate) struct Layout {
+    /// From the start of the heap to the program break, and the limit of the break.
+    pub heap: Range<usize>,
+    pub heap_limit: usize,
+    pub linker: Range<usize>,
+    /// The strings of the arguments. Those of the environment follow them.
+    pub arguments: Range<usize>,
+}
+
 /// The memory of one process. Dropping it unmaps all of it, and runs none of its code.
 pub struct AddressSpace {
-    turn: Rc<Turn>,
-    /// Its slot, followed by its parts of the pool.
-    regions: Vec<Range<usize>>,
-    /// The lowest address that it uses.
-    start: usize,
+    memory: Memory,
+    /// They are dropped before the regions in which they lie.
+    banks: Rc<Banks>,
+    regions: Rc<Regions>,
     areas: RangeMap<usize, Area>,
     /// Where the search for a free range may begin.
     cursor: Cursor,
     /// The latest mapping last.
     pub(crate) texts: Vec<Text>,
-    /// From the start of the heap to the program break, and the limit of the break.
-    pub(crate) heap: Range<usize>,
-    pub(crate) heap_limit: usize,
-    pub(crate) linker: Range<usize>,
-    pub(crate) patches: Patches,
+    pub(crate) layout: Layout,
 }
 
 impl AddressSpace {
-    /// An empty address space in a slot below [`SLOTS`]; `None` if the slot is taken. It waits while another thread has
-    /// address spaces.
+    /// An empty address space in the first free one of some slots below [`SLOTS`], or else in the pool. It waits while
+    /// another thread has address spaces.
     ///
     /// From now on the calling thread gets no asynchronous signal but `interrupt`, which ends
     /// [`Context::resume`](crate::loader::Context::resume), and otherwise goes to the handler that it has now.
-    pub fn new(slot: usize, interrupt: Option<i32>) -> Result<Option<AddressSpace>, LoadError> {
-        assert!(slot < SLOTS);
-        let turn = Turn::take(interrupt)?;
-        let first = ADDRESSES.start + slot * STRIDE;
-        if turn.taken.borrow().contains(&first) {
-            return Ok(None);
-        }
-        let region = first..first + STRIDE;
-        turn.taken.borrow_mut().insert(region.clone());
-        Ok(Some(AddressSpace {
-            turn,
-            regions: vec![region],
-            // Copies of one program should differ in the low bits of their addresses too, which index the CPU's caches.
-            start: first + (16 + slot * 0x357 % 0x1_0000) * PAGE,
+    pub fn new(slots: impl Iterator<Item = usize>, interrupt: Option<i32>) -> Result<AddressSpace, LoadError> {
+        let exhausted =
+            || LoadError::Machine("the run has no addresses left for a program: start fewer at once".into());
+        let regions = Regions::new(Turn::take(interrupt)?, slots).ok_or_else(exhausted)?;
+        let (banks, slot) = (Rc::<Banks>::default(), regions.all.borrow()[0].clone());
+        Ok(AddressSpace {
+            memory: Memory::new(regions.turn.add(banks.clone()), slot),
+            banks,
+            regions: Rc::new(regions),
             areas: RangeMap::new(),
             cursor: Cursor::default(),
             texts: Vec::new(),
-            heap: 0..0,
-            heap_limit: 0,
-            linker: 0..0,
-            patches: Patches::default(),
-        }))
+            layout: Layout::default(),
+        })
     }
 
     /// What the pointers of the program may reach.
     #[inline]
     pub fn memory(&self) -> Memory {
-        Memory { start: self.start, end: self.regions[0].end, unprotect: |_, _| false }
+        self.memory
+    }
+
+    /// Makes its addresses show its memory, until another address space is entered.
+    #[inline(always)]
+    pub(crate) fn enter(&self) {
+        assert!(self.memory.space.enter(), "an address space is known as long as it exists");
     }
 
     /// The addresses of the dynamic linker; empty for a static executable.
+    #[inline]
     pub fn linker(&self) -> Range<usize> {
-        self.linker.clone()
+        self.layout.linker.clone()
+    }
+
+    /// The arguments as proc_pid_cmdline(5) shows them, each followed by a NUL. A program may have written a title over
+    /// them, and on into its environment.
+    pub fn command_line(&self) -> Vec<u8> {
+        let (Range { start, end }, mut bytes) = (self.layout.arguments.clone(), Vec::new());
+        if self.memory.read_bytes(start, end - start, &mut bytes).is_ok() && !bytes.ends_with(&[0]) {
+            bytes = self.memory.read_string(start, PAGE - 1).unwrap_or_default();
+            bytes.push(0);
+        }
+        bytes
     }
 
     /// The mapped areas, in the order of their addresses.
@@ -198,6 +203,7 @@ impl AddressSpace {
 
     /// The writable pages that are in the machine's memory. They include all that the program has recently used.
     pub fn resident_pages(&self) -> Vec<usize> {
+        self.enter();
         let (mut pages, mut states) = (Vec::new(), vec![0u8; 64 << 10]);
         let step = states.len() * PAGE;
         for (range, _) in self.areas().filter(|(_, area)| area.protection & libc::PROT_WRITE != 0) {
@@ -219,47 +225,41 @@ impl AddressSpace {
         self.areas.get_key_value(&address).filter(|(_, area)| area.backing != Backing::Reserved)
     }
 
+    /// The ranges in which it may have mappings.
+    fn own_ranges(&self) -> Vec<Range<usize>> {
+        self.regions.all.borrow().iter().cloned().chain(self.memory.has_fixed_addresses.then_some(FIXED)).collect()
+    }
+
     /// Whole pages from an aligned address on, if there are any and they are the address space's own.
     fn pages(&self, address: usize, len: usize) -> Result<Range<usize>, i32> {
         if !address.is_multiple_of(PAGE) || len == 0 {
             return Err(EINVAL);
         }
-        let is_own =
-            |end: &usize| self.regions.iter().any(|own| own.start.max(self.start) <= address && *end <= own.end);
+        let is_own = |end: &usize| self.own_ranges().iter().any(|own| own.start <= address && *end <= own.end);
         Ok(address..address.checked_add(len).filter(is_own).ok_or(ENOMEM)?.next_multiple_of(PAGE))
     }
 
     /// The first free range of this length, with an unused page on each side.
     fn find(&mut self, len: usize) -> Result<Range<usize>, i32> {
         let needed = len.checked_next_multiple_of(PAGE).and_then(|len| len.checked_add(2 * PAGE)).ok_or(ENOMEM)?;
-        let lowest = self.start.max(if needed >= self.cursor.len { self.cursor.address } else { 0 });
+        let lowest = if needed >= self.cursor.len { self.cursor.address } else { 0 };
         let in_region = |region: &Range<usize>| {
             let usable = region.start.max(lowest).min(region.end)..region.end;
             self.areas.gaps(&usable).find(|gap| gap.len() >= needed)
         };
-        let gap = match self.regions.iter().find_map(in_region) {
-            Some(gap) => gap,
-            None => self.take_from_pool(needed)?,
-        };
-        if self.regions[0].contains(&gap.start) {
+        let gap = self.regions.all.borrow().iter().find_map(in_region);
+        let gap = gap.or_else(|| self.regions.grow(needed)).ok_or(ENOMEM)?;
+        if self.regions.all.borrow()[0].contains(&gap.start) {
             self.cursor = Cursor { address: gap.start, len: needed };
         }
         self.pages(gap.start + PAGE, len)
     }
 
-    fn take_from_pool(&mut self, len: usize) -> Result<Range<usize>, i32> {
-        let len = len.checked_next_multiple_of(STRIDE).ok_or(ENOMEM)?;
-        let mut taken = self.turn.taken.borrow_mut();
-        let start = taken.gaps(&POOL).find(|gap| gap.len() >= len).ok_or(ENOMEM)?.start;
-        taken.insert(start..start + len);
-        self.regions.push(start..start + len);
-        Ok(start..start + len)
-    }
-
     /// Sets addresses aside without mapping them.
     pub(crate) fn reserve(&mut self, len: usize) -> Result<Range<usize>, i32> {
         let range = self.find(len)?;
-        self.areas.insert(range.clone(), Area { protection: 0, is_shared: false, backing: Backing::Reserved });
+        let area = Area { protection: 0, is_shared: false, backing: Backing::Reserved, on_fork: OnFork::default() };
+        self.areas.insert(range.clone(), area);
         Ok(range)
     }
 
@@ -290,6 +290,7 @@ impl AddressSpace {
         let of_file = |name: &str, offset: u64| Backing::File {
             name: name.into(),
             origin: range.start.wrapping_sub(offset as usize),
+            can_change: matches!(source, Source::Memory(..)),
         };
         let reopened;
         let (kind, descriptor, offset, backing) = match source {
@@ -306,9 +307,12 @@ impl AddressSpace {
             Source::Memory(file, offset, name) => (sharing, file.as_raw_fd(), offset, of_file(name, offset)),
         };
         let (flags, len) = (kind | MAP_FIXED | MAP_NORESERVE, range.len());
-        // SAFETY: the range is the address space's own, and holds no Rust value.
-        allocated(unsafe { libc::mmap(range.start as _, len, protection, flags, descriptor, offset as i64) }, len)?;
-        self.areas.insert(range.clone(), Area { protection, is_shared: request.is_shared(), backing });
+        let area = Area { protection, is_shared: request.is_shared(), backing, on_fork: OnFork::default() };
+        self.change(&range, |space| {
+            // SAFETY: the range is the address space's own, and holds no Rust value.
+            let mapped = unsafe { libc::mmap(range.start as _, len, protection, flags, descriptor, offset as i64) };
+            allocated(mapped, len).map(|()| space.areas.insert(range.clone(), area))
+        })?;
         if let Source::Machine(file, offset) = source
             && protection & libc::PROT_EXEC != 0
         {
@@ -325,15 +329,16 @@ impl AddressSpace {
             return Err(EINVAL);
         }
         let range = address..end.next_multiple_of(PAGE);
-        for region in &self.regions {
-            let own = range.start.max(region.start).max(self.start)..range.end.min(region.end);
+        for region in self.own_ranges() {
+            let own = range.start.max(region.start)..range.end.min(region.end);
             if !own.is_empty() {
-                // SAFETY: as in `mmap`.
-                checked(unsafe { libc::munmap(own.start as _, own.len()) })?;
+                self.change(&own, |space| {
+                    // SAFETY: as in `mmap`.
+                    checked(unsafe { libc::munmap(own.start as _, own.len()) }).map(|()| space.release(own.clone()))
+                })?;
             }
         }
         self.texts.retain(|text| !range.contains(&text.range.start));
-        self.release(range);
         Ok(())
     }
 
@@ -347,10 +352,12 @@ impl AddressSpace {
     /// mprotect(2). It changes nothing if the range has a hole.
     pub fn mprotect(&mut self, address: usize, len: usize, protection: i32) -> Result<(), i32> {
         let Some(range) = self.mapped(address, len)? else { return Ok(()) };
-        // SAFETY: as in `mmap`.
-        allocated(unsafe { libc::mprotect(address as _, len, protection) } as isize as _, len)?;
-        self.update(&range, |area| area.protection = protection);
-        Ok(())
+        self.change(&range, |space| {
+            // SAFETY: as in `mmap`.
+            allocated(unsafe { libc::mprotect(address as _, len, protection) } as isize as _, len)?;
+            space.update(&range, |area| area.protection = protection);
+            Ok(())
+        })
     }
 
     /// The pages of these bytes, if there are any. Fails with `ENOMEM` if they have a hole.
@@ -381,39 +388,42 @@ impl AddressSpace {
             None if flags & MREMAP_MAYMOVE != 0 => (self.find(new_len)?, MREMAP_MAYMOVE | MREMAP_FIXED),
             None => return Err(ENOMEM),
         };
-        // SAFETY: as in `mmap`, for both ranges.
-        allocated(unsafe { libc::mremap(old.start as _, old.len(), new.len(), flags, new.start) }, new_len)?;
         if let Backing::File { origin, .. } = &mut area.backing {
             *origin = origin.wrapping_add(new.start.wrapping_sub(old.start));
         }
-        self.release(old);
-        self.areas.insert(new.clone(), area);
-        Ok(new.start)
+        let remap = |space: &mut AddressSpace| {
+            // SAFETY: as in `mmap`, for both ranges.
+            allocated(unsafe { libc::mremap(old.start as _, old.len(), new.len(), flags, new.start) }, new_len)?;
+            space.release(old.clone());
+            space.areas.insert(new.clone(), area);
+            Ok(new.start)
+        };
+        self.change(&old, |space| space.change(&new, remap))
     }
 
     /// `MADV_DONTNEED`: private pages are fresh again.
     pub fn discard(&mut self, address: usize, len: usize) -> Result<(), i32> {
-        self.mapped(address, len)?;
+        let Some(range) = self.mapped(address, len)? else { return Ok(()) };
         // SAFETY: as in `mmap`.
-        checked(unsafe { libc::madvise(address as _, len, libc::MADV_DONTNEED) })
+        self.change(&range, |_| checked(unsafe { libc::madvise(address as _, len, libc::MADV_DONTNEED) }))
     }
 
     /// brk(2): moves the program break if it can, and returns it.
     pub fn brk(&mut self, wanted: usize) -> usize {
-        if (self.heap.start..=self.heap_limit).contains(&wanted) {
-            let [old, new] = [self.heap.end, wanted].map(|end| end.next_multiple_of(PAGE));
+        if (self.layout.heap.start..=self.layout.heap_limit).contains(&wanted) {
+            let [old, new] = [self.layout.heap.end, wanted].map(|end| end.next_multiple_of(PAGE));
             let protection = if new > old { libc::PROT_READ | libc::PROT_WRITE } else { libc::PROT_NONE };
             if old == new || self.mmap(MapRequest::fixed(old.min(new)..old.max(new), protection), Source::Zeros).is_ok()
             {
-                self.heap.end = wanted;
+                self.layout.heap.end = wanted;
             }
         }
-        self.heap.end
+        self.layout.heap.end
     }
 
     /// From the start of the heap to the program break.
     pub fn heap(&self) -> Range<usize> {
-        self.heap.clone()
+        self.layout.heap.clone()
     }
 }
 
@@ -422,21 +432,19 @@ fn checked(result: i32) -> Result<(), i32> {
 }
 
 /// A program must not learn that the machine is out of memory: its run would depend on the machine.
-fn allocated(result: *mut libc::c_void, len: usize) -> Result<(), i32> {
+pub(crate) fn allocated(result: *mut libc::c_void, len: usize) -> Result<(), i32> {
     match checked(if result == libc::MAP_FAILED { -1 } else { 0 }) {
-        Err(ENOMEM) => handle_alloc_error(Layout::from_size_align(len, 1).unwrap_or(Layout::new::<u8>())),
+        Err(ENOMEM) => out_of_memory(len),
         result => result,
     }
 }
 
+pub(crate) fn out_of_memory(len: usize) -> ! {
+    handle_alloc_error(alloc::Layout::from_size_align(len, 1).unwrap_or(alloc::Layout::new::<u8>()))
+}
+
 impl Drop for AddressSpace {
     fn drop(&mut self) {
-        for region in self.regions.drain(..) {
-            // The first slot begins with a page of the simulator.
-            let start = region.start.max(self.start);
-            // SAFETY: as in `mmap`. No thread of the address space runs: that would borrow it.
-            unsafe { libc::munmap(start as _, region.end - start) };
-            self.turn.taken.borrow_mut().remove(region);
-        }
+        self.regions.turn.remove(self.memory.space);
     }
 }

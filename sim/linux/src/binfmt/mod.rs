@@ -1,0 +1,119 @@
+//! From a file and a command line to a loaded program, for the start of a node and for execve(2) alike.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `script` | the line `#!` |
+
+mod script;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use platform::loader::{AddressSpace, Exec, LoadError, MappedFile, SLOTS};
+pub(crate) use script::MAX_SCRIPTS;
+use seedbed_core::api::node;
+use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
+use seedbed_core::world::{Passthrough, fatal};
+use twox_hash::XxHash3_128;
+
+use crate::abi::USER;
+use crate::machine::files::{self, Root, to_path};
+use crate::paths::mounts;
+use crate::process::{Exe, ExecFile, Loaded, Spawn, random_words};
+
+/// The slots of each node. They belong to nodes, so that a fault of one node does not move the programs of the others.
+/// Further programs get their addresses from the pool.
+const SLOTS_PER_NODE: usize = 4;
+
+/// The index in the random stream of the main thread from which `AT_RANDOM` is drawn. No thread draws that far.
+const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
+
+/// A file to execute, with its arguments and its environment.
+pub(crate) struct Invocation {
+    pub exe: Exe,
+    /// The path by which the file was named. The interpreter of a script gets it as an argument.
+    pub named: String,
+    /// There is at least one.
+    pub args: Vec<Vec<u8>>,
+}
+
+impl Invocation {
+    /// What the simulator starts for a program. The interpreter of a script is that of the machine.
+    pub(crate) fn of_program(program: &Spawn) -> Result<Invocation, LoadError> {
+        let (path, contents) = (mounts::executable_path(program), read(&program.root, &program.path)?);
+        let named = format!("/{path}");
+        let file = ExecFile { path, real: Some(program.path.clone()), contents };
+        let bytes = |texts: &[String]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();
+        let exe = Exe { name: program.name.as_str().into(), file, env: bytes(&program.env) };
+        let mut invocation = Invocation { exe, named, args: bytes(&mounts::command_line(program)) };
+        let in_script = |why| LoadError::Program(format!("{} is a script, and {why}", program.path.display()));
+        for _ in 0..=MAX_SCRIPTS {
+            let Some(interpreter) = invocation.pass_to_interpreter() else { return Ok(invocation) };
+            invocation.exe.file = of_machine(program, &interpreter, &to_path(&interpreter))
+                .map_err(|error| in_script(format!("its interpreter {error}; install it, or correct the line `#!`")))?;
+        }
+        Err(in_script("so are all its interpreters: name an executable after `#!`".to_owned()))
+    }
+
+    /// If the file is a script, changes the arguments to those of its interpreter, and returns the path of that. The
+    /// caller replaces the file.
+    pub(crate) fn pass_to_interpreter(&mut self) -> Option<String> {
+        let words = script::interpreter(self.exe.file.contents.bytes())?;
+        let script = std::mem::replace(&mut self.named, path_from_bytes(&words[0]));
+        self.args.splice(..1, words.into_iter().chain([path_to_bytes(&script)]));
+        Some(self.named.clone())
+    }
+
+    /// Checks that the file is an executable, and opens its dynamic linker unless it is static.
+    pub(crate) fn linker(&self, root: &Root) -> Result<Option<Arc<MappedFile>>, LoadError> {
+        self.exe.file.contents.interpreter()?.map(|linker| read(root, linker.as_ref())).transpose()
+    }
+
+    /// Loads the executable into a new address space of the running node. Its main thread will have this random stream.
+    pub(crate) fn load(self, root: &Root, stream: u32) -> Result<Loaded, LoadError> {
+        let _passthrough = Passthrough::begin();
+        let (linker, nodes) = (self.linker(root)?, SLOTS / SLOTS_PER_NODE);
+        let mut space = AddressSpace::new((node::this().index()..SLOTS).step_by(nodes), fatal::hang_signal())?;
+        let mut random = random_words(stream, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
+        let context = space.exec(&Exec {
+            executable: &self.exe.file.contents,
+            linker: linker.as_ref(),
+            args: &self.args,
+            env: &self.exe.env,
+            user: USER,
+            random: std::array::from_fn(|_| random.next().expect("the stream has three more words")),
+        })?;
+        Ok(Loaded { exe: self.exe, space, context })
+    }
+}
+
+fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
+    let unreadable = |error| LoadError::Program(format!("{} cannot be read: {error}", path.display()));
+    match files::open(root, path).map_err(unreadable)? {
+        Some(file) => file.read().cloned().map_err(unreadable),
+        None => Err(LoadError::Program(format!("{} is a folder, expected an executable", path.display()))),
+    }
+}
+
+/// A file of the machine that programs see at `path`. Its links are followed, since a program looks for its libraries
+/// and its data beside the file itself.
+pub(crate) fn of_machine(program: &Spawn, path: &str, real: &Path) -> Result<ExecFile, LoadError> {
+    let real = files::follow_links(&program.root, real);
+    let path = mounts::mounted_path(program, &real).unwrap_or_else(|| path.trim_start_matches('/').to_owned());
+    Ok(ExecFile { path, contents: read(&program.root, &real)?, real: Some(real) })
+}
+
+/// A file that only the node has. A run keeps one copy of it, however often it is started.
+pub(crate) fn of_node(path: &str, bytes: &[u8]) -> Result<ExecFile, LoadError> {
+    thread_local!(static COPIES: RefCell<BTreeMap<(String, u128), Arc<MappedFile>>> = RefCell::default());
+    let _passthrough = Passthrough::begin();
+    let path = path.trim_start_matches('/').to_owned();
+    let key = (path.clone(), XxHash3_128::oneshot(bytes));
+    let copy = || MappedFile::in_memory(&to_path(&format!("/{path}")), bytes).map(Arc::new);
+    let contents = COPIES.with_borrow(|copies| copies.get(&key).cloned()).map_or_else(copy, Ok);
+    let contents = contents.map_err(|error| LoadError::denied("memfd_create", &error))?;
+    COPIES.with_borrow_mut(|copies| copies.insert(key, contents.clone()));
+    Ok(ExecFile { path, real: None, contents })
+}

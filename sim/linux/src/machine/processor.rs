@@ -1,0 +1,42 @@
+//! The features of the processor. `cpuid` cannot be trapped on every machine, so each runtime that chooses its code by
+//! them is told through its own settings to use no more than the level x86-64-v2, with AES.
+
+/// A variable that hides features from a runtime.
+struct Setting {
+    name: &'static str,
+    value: &'static str,
+    /// What separates the items of its value, of which a later one overrides an earlier one. `None` if it has only one.
+    separator: Option<char>,
+}
+
+const SETTINGS: [Setting; 4] = [
+    // glibc 2.33 and later: see "Hardware Capability Tunables" in its manual. `exp` and `sin` round differently with FMA.
+    Setting {
+        name: "GLIBC_TUNABLES",
+        value: "glibc.cpu.hwcaps=-AVX,-AVX2,-AVX512F,-AVX512VL,-AVX512BW,-AVX512DQ,-AVX512CD,-FMA,-FMA4,-BMI1,-BMI2,\
+                -LZCNT,-MOVBE,-RTM,-AVX_Fast_Unaligned_Load",
+        separator: Some(':'),
+    },
+    // Go warns of a name that its build takes for granted, so only `all` is safe to switch off.
+    Setting { name: "GODEBUG", value: "cpu.all=off,cpu.aes=on,cpu.pclmulqdq=on", separator: Some(',') },
+    Setting {
+        name: "JAVA_TOOL_OPTIONS",
+        value: "-XX:UseAVX=0 -XX:-UseSHA -XX:-UseBMI1Instructions -XX:-UseBMI2Instructions \
+                -XX:-UseCountLeadingZerosInstruction -XX:-UseCountTrailingZerosInstruction",
+        separator: Some(' '),
+    },
+    // XOP, FMA, MOVBE, AVX and RDRAND, and all of the leaf 7: see OPENSSL_ia32cap(3).
+    Setting { name: "OPENSSL_ia32cap", value: "~0x5040180000000000:0", separator: None },
+];
+
+/// Adds the settings to an environment of `NAME=VALUE`. They come before a value that it has, so that one wins.
+pub(crate) fn hide_features(env: &mut Vec<String>) {
+    for Setting { name, value, separator } in SETTINGS {
+        let start = format!("{name}=");
+        match (env.iter_mut().find(|variable| variable.starts_with(&start)), separator) {
+            (None, _) => env.push(start + value),
+            (Some(given), Some(separator)) => given.insert_str(start.len(), &format!("{value}{separator}")),
+            (Some(_), None) => {}
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Parents and children, process groups and sessions, and what a parent learns of its child: see wait(2).
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+
+use libc::{SA_NOCLDSTOP, SA_NOCLDWAIT, SI_USER, SIG_IGN, SIGCHLD, SIGCONT, SIGSTOP};
+use seedbed_core::base::wait_queue::{ANY, WaitQueue};
+
+use super::{ExitStatus, Process, Thread};
+use crate::abi::INIT;
+use crate::abi::signal::{SigInfo, set_of};
+use crate::fd::stream::announce;
+
+/// A change of state that a parent can wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StateChange {
+    Ended(ExitStatus),
+    Stopped,
+    Continued,
+}
+
+impl StateChange {
+    /// The status of wait(2). No process dumps core.
+    pub(crate) fn status(self) -> i32 {
+        match self {
+            StateChange::Ended(ExitStatus::Exited(code)) => i32::from(code) << 8,
+            StateChange::Ended(ExitStatus::Signaled(signal)) => signal,
+            StateChange::Stopped => SIGSTOP << 8 | 0x7F,
+            StateChange::Continued => 0xFFFF,
+        }
+    }
+
+    /// The information of `SIGCHLD` and of waitid(2).
+    pub(crate) fn info(self, child: &Process) -> SigInfo {
+        let (code, status) = match self {
+            StateChange::Ended(ExitStatus::Exited(code)) => (libc::CLD_EXITED, code.into()),
+            StateChange::Ended(ExitStatus::Signaled(signal)) => (libc::CLD_KILLED, signal),
+            StateChange::Stopped => (libc::CLD_STOPPED, SIGSTOP),
+            StateChange::Continued => (libc::CLD_CONTINUED, SIGCONT),
+        };
+        SigInfo { value: status as u64, ..SigInfo::from_process(SIGCHLD, code, child.id) }
+    }
+}
+
+/// The place of a process among the others of its node, which it names by their ids.
+#[derive(Default)]
+pub(crate) struct Relations {
+    pub parent: Cell<i32>,
+    pub group: Cell<i32>,
+    pub session: Cell<i32>,
+    /// The signal that its parent gets at its end, or 0.
+    pub exit_signal: Cell<i32>,
+    /// Whether it comes from vfork(2), and has neither ended nor started another program.
+    pub suspends_parent: Cell<bool>,
+    /// Its last change, until its parent has waited for that.
+    pub unreported: Cell<Option<StateChange>>,
+    /// Announces its end, its reaping, and the end of a vfork.
+    pub changed: WaitQueue,
+    pub child_changed: WaitQueue,
+    /// The steps of the children that it has waited for, and of theirs.
+    pub steps_of_children: Cell<u64>,
+    is_stopped: Cell<bool>,
+}
+
+impl Relations {
+    /// Those of a program that the simulator starts. It leads its own session, as a service does.
+    pub(super) fn of_leader(id: i32) -> Relations {
+        Relations { parent: INIT.into(), group: id.into(), session: id.into(), ..Relations::default() }
+    }
+
+    pub(super) fn of_child(parent: &Process) -> Relations {
+        let Relations { group, session, .. } = &parent.relations;
+        Relations { parent: parent.id.into(), group: group.clone(), session: session.clone(), ..Relations::default() }
+    }
+}
+
+impl Process {
+    /// `None` if that is init.
+    fn parent(&self) -> Option<Rc<Process>> {
+        self.table().get(self.relations.parent.get()).ok()
+    }
+
+    #[inline]
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.relations.is_stopped.get()
+    }
+
+    /// Keeps its threads from running, as `SIGSTOP` does.
+    pub(super) fn stop(&self) {
+        if !self.relations.is_stopped.replace(true) {
+            self.report(StateChange::Stopped);
+        }
+    }
+
+    /// Lets its threads run again, and returns whether it was stopped.
+    pub(super) fn resume(&self) -> bool {
+        let was_stopped = self.relations.is_stopped.take();
+        if was_stopped {
+            self.relations.unreported.take();
+            self.threads().iter().for_each(|thread| thread.task.wake());
+        }
+        was_stopped
+    }
+
+    /// Tells its parent of a change. Init reaps a child at once, and so does a parent that has asked for that.
+    pub(super) fn report(&self, change: StateChange) {
+        self.relations.unreported.set(Some(change));
+        let mut is_reaped = self.has_ended();
+        if let Some(parent) = self.parent() {
+            let action = parent.signals.action(SIGCHLD);
+            let signal = match change {
+                StateChange::Ended(_) => self.relations.exit_signal.get(),
+                _ if action.has(SA_NOCLDSTOP) => 0,
+                _ => SIGCHLD,
+            };
+            is_reaped &= signal == SIGCHLD && (action.handler == SIG_IGN || action.has(SA_NOCLDWAIT));
+            if signal != 0 && (signal, action.handler) != (SIGCHLD, SIG_IGN) {
+                parent.send(SigInfo { signal, ..change.info(self) });
+            }
+            announce(&parent.relations.child_changed, ANY);
+        }
+        if is_reaped {
+            self.reap();
+        }
+    }
+
+    /// Removes a zombie.
+    pub(crate) fn reap(&self) {
+        assert!(self.has_ended(), "a process is reaped before its end");
+        self.table().remove(self.id);
+        announce(&self.relations.changed, ANY);
+    }
+
+    /// Gives its children to the nearest subreaper above it, or else to init.
+    pub(super) fn orphan_children(&self) {
+        let mut ancestors = std::iter::successors(self.parent(), |process| process.parent());
+        let reaper = ancestors.find(|process| process.setting(libc::PR_SET_CHILD_SUBREAPER) != 0);
+        for child in self.table().children_of(self.id) {
+            child.relations.parent.set(reaper.as_ref().map_or(INIT, |reaper| reaper.id));
+            child.relations.exit_signal.set(SIGCHLD);
+            match (child.exit_status.get(), child.setting(libc::PR_SET_PDEATHSIG)) {
+                (Some(status), _) => child.report(StateChange::Ended(status)),
+                (None, 0) => {}
+                (None, signal) => child.send(SigInfo::from_process(signal as i32, SI_USER, self.id)),
+            }
+        }
+    }
+
+    /// Ends the vfork(2) that it may come from.
+    pub(super) fn release_parent(&self) {
+        self.relations.suspends_parent.set(false);
+        announce(&self.relations.changed, ANY);
+    }
+}
+
+impl Thread {
+    /// Waits while the child of a vfork(2) uses the thread's stack. No handler may run meanwhile.
+    pub(crate) async fn wait_for_vfork(&self, child: &Process) {
+        poll_fn(|cx| {
+            if !child.relations.suspends_parent.get() || self.pending_signals() & set_of(libc::SIGKILL) != 0 {
+                return Poll::Ready(());
+            }
+            child.relations.changed.sleep(ANY, cx.waker());
+            Poll::Pending
+        })
+        .await;
+    }
+}

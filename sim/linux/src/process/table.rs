@@ -1,0 +1,83 @@
+//! The processes of a node, by their ids.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::{Process, Thread};
+use crate::abi::errno::{EAGAIN, EPERM, ESRCH};
+use crate::abi::{INIT, Result, require};
+
+/// The most processes of a node, with zombies. It stands for the `pids.max` of a container, but counts no threads.
+const MAX_PROCESSES: usize = 256;
+
+/// The first id of each incarnation.
+const FIRST_ID: i32 = 100;
+
+/// A process is here from its creation until it is reaped. Init is not.
+#[derive(Default)]
+pub(crate) struct ProcessTable {
+    processes: RefCell<BTreeMap<i32, Rc<Process>>>,
+    used_ids: Cell<i32>,
+}
+
+seedbed_core::node_local! {
+    static TABLE: Rc<ProcessTable> = Rc::default();
+}
+
+impl ProcessTable {
+    pub(crate) fn of_node() -> Rc<ProcessTable> {
+        TABLE.with(Rc::clone)
+    }
+
+    /// The id of a new process or thread. An incarnation uses none twice.
+    pub(crate) fn next_id(&self) -> i32 {
+        FIRST_ID + self.used_ids.replace(self.used_ids.get() + 1)
+    }
+
+    /// Checks that `RLIMIT_NPROC` of a process allows one more thread on the node.
+    pub(crate) fn check_room_for_thread(&self, creator: &Process) -> Result<()> {
+        let threads: usize = self.processes.borrow().values().map(|process| process.thread_count().max(1)).sum();
+        require((threads as u64) < creator.limits.soft(libc::RLIMIT_NPROC), EAGAIN)
+    }
+
+    pub(crate) fn check_room_for_process(&self) -> Result<()> {
+        require(self.processes.borrow().len() < MAX_PROCESSES, EAGAIN)
+    }
+
+    pub(super) fn insert(&self, process: Rc<Process>) {
+        assert!(self.processes.borrow_mut().insert(process.id, process).is_none(), "two processes have one id");
+    }
+
+    pub(super) fn remove(&self, id: i32) -> Option<Rc<Process>> {
+        self.processes.borrow_mut().remove(&id)
+    }
+
+    /// The process with an id, which may be a zombie. Init belongs to root, so nobody may act on it.
+    pub(crate) fn get(&self, id: i32) -> Result<Rc<Process>> {
+        self.processes.borrow().get(&id).cloned().ok_or(if id == INIT { EPERM } else { ESRCH })
+    }
+
+    /// The processes with a property, oldest first.
+    pub(crate) fn select(&self, is_wanted: impl Fn(&Process) -> bool) -> Vec<Rc<Process>> {
+        self.processes.borrow().values().filter(|process| is_wanted(process)).cloned().collect()
+    }
+
+    pub(crate) fn group(&self, id: i32) -> Vec<Rc<Process>> {
+        self.select(|process| process.relations.group.get() == id)
+    }
+
+    /// The process with a positive id, or the members of the group with a negated one.
+    pub(crate) fn process_or_group(&self, id: i32) -> Vec<Rc<Process>> {
+        if id < 0 { self.group(id.saturating_neg()) } else { Vec::from_iter(self.get(id)) }
+    }
+
+    pub(crate) fn children_of(&self, id: i32) -> Vec<Rc<Process>> {
+        self.select(|process| process.relations.parent.get() == id)
+    }
+
+    /// The thread with an id, in any process.
+    pub(crate) fn thread(&self, id: i32) -> Result<Rc<Thread>> {
+        self.processes.borrow().values().find_map(|process| process.thread(id).ok()).ok_or(ESRCH)
+    }
+}

@@ -1,0 +1,62 @@
+//! A program that the simulator has started, with all its descendants: what a service manager keeps in a control group.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+
+use super::{ExitStatus, Process, Spawn};
+use crate::abi::signal::SignalSet;
+use crate::fd::OpenFile;
+use crate::fd::console::Console;
+use crate::fd::pipe::PipeEnd;
+
+/// What the processes of one program share.
+pub(crate) struct ProcessTree {
+    pub program: Spawn,
+    pub console: Rc<Console>,
+    /// The writing end of standard input, until that is closed.
+    pub input: RefCell<Option<PipeEnd>>,
+    /// Standard output, as long as a process has it open.
+    pub output: RefCell<Weak<OpenFile>>,
+    /// The process whose end is that of the program.
+    pub main: RefCell<Weak<Process>>,
+    /// The signals that faults have sent to that process.
+    pub stop_signals: Cell<SignalSet>,
+    /// The number of its calls that have had an effect.
+    pub progress: Cell<u64>,
+    /// The paths in its overlays that were looked for on the machine.
+    pub copied: RefCell<BTreeSet<PathBuf>>,
+    /// The processes that have not ended, oldest first.
+    pub(super) members: RefCell<Vec<Weak<Process>>>,
+}
+
+impl ProcessTree {
+    pub(crate) fn new(program: Spawn) -> Rc<ProcessTree> {
+        Rc::new(ProcessTree {
+            console: Rc::new(Console::new(program.stdout_use())),
+            program,
+            input: RefCell::default(),
+            output: RefCell::default(),
+            main: RefCell::default(),
+            stop_signals: Cell::default(),
+            progress: Cell::default(),
+            copied: RefCell::default(),
+            members: RefCell::default(),
+        })
+    }
+
+    /// The processes that have not ended, oldest first.
+    pub(crate) fn processes(&self) -> Vec<Rc<Process>> {
+        self.members.borrow().iter().filter_map(Weak::upgrade).collect()
+    }
+
+    pub(crate) fn process_count(&self) -> usize {
+        self.members.borrow().len()
+    }
+
+    /// Ends all its processes at once.
+    pub(crate) fn kill(&self) {
+        self.processes().iter().for_each(|process| process.end(ExitStatus::Signaled(libc::SIGKILL)));
+    }
+}

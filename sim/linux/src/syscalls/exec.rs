@@ -1,0 +1,89 @@
+//! execve(2). The handler only loads the new program, so the old one goes on after any error.
+
+use libc::{AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, O_RDONLY, S_IFLNK, S_IFMT};
+use platform::loader::{LoadError, MAX_ARGUMENTS, PAGE};
+use seedbed_core::base::Errno;
+use seedbed_core::devices::disk::Follow;
+use seedbed_core::world;
+
+use super::open::open_existing;
+use crate::abi::errno::*;
+use crate::abi::{Fd, Ptr, Result, require};
+use crate::binfmt::{self, Invocation, MAX_SCRIPTS};
+use crate::fd::Object;
+use crate::fd::regular::{Contents, ReadOnly};
+use crate::paths::{self, PathArg, Resolved, caller};
+use crate::process::{Exe, ExecFile, Sequel, Thread, random_stream};
+
+/// The most bytes of one argument or variable, with its NUL: Linux's `MAX_ARG_STRLEN`.
+const MAX_STRING: usize = 32 * PAGE;
+
+/// The largest executable on a node's disk. It is copied into the machine's memory.
+const MAX_COPY: u64 = 1 << 30;
+
+pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<usize>; 2], flags: i32) -> Result<()> {
+    require(flags & !(AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) == 0, EINVAL)?;
+    let file = open(thread, name.existing(thread, flags)?).await?;
+    let (named, last) = match paths::read_path(thread, name.path) {
+        Ok(path) if name.at == Fd::CWD || path.starts_with('/') => (path.clone(), path),
+        Ok(path) => (format!("/dev/fd/{}/{path}", name.at.0), path),
+        Err(_) => (format!("/dev/fd/{}", name.at.0), file.path.clone()),
+    };
+    let mut room = MAX_ARGUMENTS;
+    let (mut args, env) = (read_strings(thread, args, &mut room)?, read_strings(thread, env, &mut room)?);
+    // Since Linux 5.18 a program always gets a name.
+    args.resize(args.len().max(1), Vec::new());
+    let exe = Exe { name: last.rsplit('/').next().unwrap_or_default().into(), file, env };
+    let (mut invocation, process) = (Invocation { exe, named, args }, &thread.process);
+    for _ in 0..=MAX_SCRIPTS {
+        let Some(interpreter) = invocation.pass_to_interpreter() else {
+            let stream = random_stream(process.id, process.execs.get() + 1);
+            let loaded = invocation.load(process.root(), stream).map_err(errno_of)?;
+            thread.call.sequel.set(Some(Sequel::Exec(Box::new(loaded))));
+            return Ok(());
+        };
+        invocation.exe.file = open(thread, paths::resolve(thread, Fd::CWD, &interpreter, Follow::Always)?).await?;
+    }
+    Err(ELOOP)
+}
+
+/// Reads an array of strings that ends with a null pointer, and takes their size from `room`.
+fn read_strings(thread: &Thread, array: Ptr<usize>, room: &mut usize) -> Result<Vec<Vec<u8>>> {
+    let mut strings = Vec::new();
+    while let Some(address @ 1..) = thread.read_optional(array.at(strings.len()))? {
+        let string = thread.memory.read_string(address, MAX_STRING)?;
+        require(string.len() < MAX_STRING, E2BIG)?;
+        *room = room.checked_sub(string.len() + 1 + size_of::<usize>()).ok_or(E2BIG)?;
+        strings.push(string);
+    }
+    Ok(strings)
+}
+
+/// Reads a file that the process may execute.
+async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
+    let metadata = resolved.metadata().await?;
+    require(metadata.is_file(), if metadata.attributes.mode & S_IFMT == S_IFLNK { ELOOP } else { EACCES })?;
+    caller().may(libc::X_OK, metadata.attributes)?;
+    let open = open_existing(thread, resolved, O_RDONLY).await?;
+    let path = match &open.object {
+        Object::ReadOnly(ReadOnly { path, contents: Contents::Machine(file), .. }) => {
+            return binfmt::of_machine(thread.process.program(), path, file.path()).map_err(errno_of);
+        }
+        Object::ReadOnly(generated) => generated.path.clone(),
+        Object::Regular(regular) => regular.file.current_path().to_string(),
+        Object::Memory(file) => file.path.clone(),
+        _ => unreachable!("it is a regular file"),
+    };
+    require(metadata.len <= MAX_COPY, ENOMEM)?;
+    let mut bytes = Vec::new();
+    open.read_at(0, metadata.len as usize, &mut bytes).await?;
+    binfmt::of_node(&path, &bytes).map_err(errno_of)
+}
+
+/// Trouble on the machine also voids the run.
+fn errno_of(error: LoadError) -> Errno {
+    if let LoadError::Machine(why) = error {
+        world::fail_machine(why);
+    }
+    ENOEXEC
+}

@@ -1,0 +1,30 @@
+//! What the processor says of itself.
+
+/// The vendor and the model of the processor, and the features by which programs most often choose their code, as in
+/// `AuthenticAMD family 25 model 1 with avx2 fma sha`. On other architectures than x86-64 it is only their name.
+pub fn describe() -> &'static str {
+    // In a virtual machine each `cpuid` is a trap.
+    static TEXT: std::sync::LazyLock<String> = std::sync::LazyLock::new(ask);
+    &TEXT
+}
+
+/// The fields are those of the Intel SDM, volume 2A, "CPUID".
+#[cfg(target_arch = "x86_64")]
+fn ask() -> String {
+    use std::arch::x86_64::__cpuid_count;
+
+    macro_rules! detected {
+        ($($feature:tt)*) => { [$(is_x86_feature_detected!($feature).then_some($feature)),*] };
+    }
+    let (vendor, version) = (__cpuid_count(0, 0), __cpuid_count(1, 0).eax);
+    let vendor = [vendor.ebx, vendor.edx, vendor.ecx].map(u32::to_le_bytes).concat();
+    let (family, model) = ((version >> 8 & 0xF) + (version >> 20 & 0xFF), version >> 4 & 0xF | version >> 12 & 0xF0);
+    let features = detected!("sse4.2" "aes" "avx" "avx2" "fma" "bmi2" "adx" "sha" "vaes" "avx512f" "rdrand");
+    let features = Vec::from_iter(features.into_iter().flatten()).join(" ");
+    format!("{} family {family} model {model} with {features}", String::from_utf8_lossy(&vendor))
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+fn ask() -> String {
+    std::env::consts::ARCH.to_owned()
+}
