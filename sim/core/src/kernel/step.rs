@@ -77,6 +77,10 @@ impl Kernel {
     #[cold]
     fn stop(&mut self) -> Stop {
         if self.queue.live() == 0 {
+            // The host may move the time past the cancelled timers that are left.
+            while self.queue.pop().is_some() {
+                self.queue.popped_cancelled();
+            }
             // The host decides whether this is a deadlock.
             return Stop::Idle;
         }
