@@ -7,8 +7,9 @@
 //! root/lib/x86_64-linux-gnu/libc.so.6
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -36,9 +37,11 @@ struct Manifest {
     unread: BTreeMap<PathBuf, u64>,
     #[serde(default)]
     modified: BTreeMap<PathBuf, i64>,
-    /// The copies have no symbolic links, which archives would lose.
+    /// The symbolic links and the executable bits are listed here, since the archives of CI systems lose both.
     #[serde(default)]
     links: BTreeMap<PathBuf, PathBuf>,
+    #[serde(default)]
+    runnable: BTreeSet<PathBuf>,
 }
 
 /// Keeps the files of a run in a bundle, if it has read any. A file that one of the `others` has is a hard link to that
@@ -68,12 +71,14 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
         let target = path.canonicalize().ok()?;
         (target != *path && report.machine_files.contains_key(&target)).then(|| (path.clone(), target))
     };
+    let is_runnable = |path: &&PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0);
     let manifest = Manifest {
         executables: executables::prepare([system], &Silent)?,
         files: report.machine_files.clone(),
         unread: report.unread_files.clone(),
         modified: report.file_times.clone(),
         links: report.machine_files.keys().chain(report.unread_files.keys()).filter_map(link).collect(),
+        runnable: report.file_times.keys().filter(is_runnable).cloned().collect(),
     };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
 }
@@ -110,7 +115,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     };
     let list = bundle.join(MANIFEST);
     let text = fs::read(&list).map_err(|error| damaged(&list, &error))?;
-    let Manifest { executables: paths, files, unread, modified, links } =
+    let Manifest { executables: paths, files, unread, modified, links, runnable } =
         serde_json::from_slice(&text).map_err(|error| damaged(&list, &error))?;
     let current = is_current.then(|| executables::prepare([system], observer)).transpose()?;
     let mut changed = String::new();
@@ -131,7 +136,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
         // The second process of a comparison has another working directory.
         let root = Some(std::path::absolute(bundle.join(ROOT))?);
         let (unread, modified, links) = (unread.into(), modified.into(), links.into());
-        Executables { paths, root, unread, modified, links, ..Default::default() }.provide();
+        Executables { paths, root, unread, modified, links, runnable: runnable.into(), ..Default::default() }.provide();
     }
     if !changed.is_empty() {
         observer.say(&format!(

@@ -33,7 +33,7 @@ const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
 /// A file to execute, with its arguments and its environment.
 pub(crate) struct Invocation {
     pub exe: Exe,
-    /// The path by which the file was named. The interpreter of a script gets it as an argument.
+    /// The path by which the file was named. It is `AT_EXECFN`, or an argument of the interpreter.
     pub named: String,
     /// There is at least one.
     pub args: Vec<Vec<u8>>,
@@ -80,6 +80,7 @@ impl Invocation {
         let context = space.exec(&Exec {
             executable: &self.exe.file.contents,
             linker: linker.as_ref(),
+            path: &path_to_bytes(&self.named),
             args: &self.args,
             env: &self.exe.env,
             user: USER,
@@ -105,7 +106,7 @@ pub(crate) fn of_machine(program: &Spawn, path: &str, real: &Path) -> Result<Exe
     Ok(ExecFile { path, contents: read(&program.root, &real)?, real: Some(real) })
 }
 
-/// A file that only the node has. A run keeps one copy of it, however often it is started.
+/// A file that only the node has. All processes that execute it share one copy.
 pub(crate) fn of_node(path: &str, bytes: &[u8]) -> Result<ExecFile, LoadError> {
     thread_local!(static COPIES: RefCell<BTreeMap<(String, u128), Arc<MappedFile>>> = RefCell::default());
     let _passthrough = Passthrough::begin();
@@ -114,6 +115,10 @@ pub(crate) fn of_node(path: &str, bytes: &[u8]) -> Result<ExecFile, LoadError> {
     let copy = || MappedFile::in_memory(&to_path(&format!("/{path}")), bytes).map(Arc::new);
     let contents = COPIES.with_borrow(|copies| copies.get(&key).cloned()).map_or_else(copy, Ok);
     let contents = contents.map_err(|error| LoadError::denied("memfd_create", &error))?;
-    COPIES.with_borrow_mut(|copies| copies.insert(key, contents.clone()));
+    COPIES.with_borrow_mut(|copies| {
+        // Each takes memory and a descriptor of the machine.
+        copies.retain(|_, copy| Arc::strong_count(copy) > 1);
+        copies.insert(key, contents.clone());
+    });
     Ok(ExecFile { path, real: None, contents })
 }

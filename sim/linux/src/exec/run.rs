@@ -28,15 +28,11 @@ pub(super) fn start(thread: &Rc<Thread>) {
     thread.join_process(task::spawn(run_visibly(thread.clone())).abort_handle());
 }
 
-/// Runs a thread, which is [`Thread::running`] during each poll. A stopped process stands still, also within a call.
+/// Runs a thread, which is [`Thread::running`] during each poll.
 async fn run_visibly(thread: Rc<Thread>) {
-    thread.task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
     let mut this = Rc::downgrade(&thread);
     let mut run = pin!(run(&thread));
     poll_fn(|cx| {
-        if thread.process.is_stopped() {
-            return Poll::Pending;
-        }
         let outer = Thread::replace_running(std::mem::take(&mut this));
         let poll = run.as_mut().poll(cx);
         this = Thread::replace_running(outer);
@@ -47,12 +43,12 @@ async fn run_visibly(thread: Rc<Thread>) {
 
 async fn run(thread: &Thread) {
     let (task, memory) = (&thread.task, thread.process.memory());
+    task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
     let mut slices = Slices::default();
     slices.begin(thread);
     while !task.has_exited() {
-        if thread.process.is_stopped() {
-            task::yield_now().await;
-        }
+        // `SIGCONT` wakes all threads.
+        poll_fn(|_| if thread.process.is_stopped() { Poll::Pending } else { Poll::Ready(()) }).await;
         if let Err(signal) = thread.deliver_signals() {
             return failures::end_by_signal(thread, *signal).await;
         }

@@ -4,7 +4,7 @@
 //! found.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
@@ -27,6 +27,7 @@ pub(crate) struct Root {
     pub unread: Arc<BTreeMap<PathBuf, u64>>,
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
     pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
+    pub runnable: Arc<BTreeSet<PathBuf>>,
 }
 
 impl Root {
@@ -139,11 +140,13 @@ type Version = (u64, u64, i64, i64);
 static OPENED: Mutex<BTreeMap<PathBuf, (Version, Arc<Contents>)>> = Mutex::new(BTreeMap::new());
 
 /// A file or a directory of the machine.
+#[derive(Default)]
 pub(crate) struct Found {
     /// `None` for a directory.
     pub file: Option<File>,
     /// The modification time, in nanoseconds since 1970.
     pub modified: i64,
+    pub is_executable: bool,
 }
 
 /// The file at a path, or `None` for a directory.
@@ -172,12 +175,13 @@ pub(crate) fn follow_links(root: &Root, path: &Path) -> PathBuf {
 
 fn find(root: &Root, path: &Path) -> io::Result<Found> {
     let mut found = match root.unread.get(path) {
-        Some(&len) => Found { file: Some(File { path: Some(path.into()), len, contents: None }), modified: 0 },
+        Some(&len) => Found { file: Some(File { path: Some(path.into()), len, contents: None }), ..Found::default() },
         None => look_up(path, &root.real(path))?,
     };
     if root.folder.is_some() {
-        // The copies of a bundle have the times of their own creation.
+        // The copies of a bundle have the times of their own creation, and an archive may have lost their modes.
         found.modified = root.modified.get(path).copied().unwrap_or(0);
+        found.is_executable = root.runnable.contains(path);
     }
     world::try_with(|world| match &found.file {
         Some(file) => world.machine.files.note_found(path, file.len),
@@ -191,7 +195,7 @@ fn look_up(path: &Path, real: &Path) -> io::Result<Found> {
     let found = fs::metadata(real).inspect_err(|error| blame_machine(real, error))?;
     let modified = found.mtime().saturating_mul(1_000_000_000).saturating_add(found.mtime_nsec());
     if found.is_dir() {
-        return Ok(Found { file: None, modified });
+        return Ok(Found { file: None, modified, is_executable: true });
     }
     if !found.is_file() {
         return Err(io::Error::from_raw_os_error(libc::EACCES));
@@ -203,7 +207,7 @@ fn look_up(path: &Path, real: &Path) -> io::Result<Found> {
         opened.insert(real.to_owned(), (version, Arc::new(contents)));
     }
     let file = File { path: Some(path.into()), len: found.len(), contents: Some(opened[real].1.clone()) };
-    Ok(Found { file: Some(file), modified })
+    Ok(Found { file: Some(file), modified, is_executable: found.mode() & libc::S_IXUSR != 0 })
 }
 
 /// The names in a directory, sorted.

@@ -60,7 +60,9 @@ pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
                 Some((_, cause)) => format!("exit-{code}:{cause}"),
                 None => format!("exit-{code}"),
             };
-            fail_node(process, &how, None, &format!("exited with code {code}"));
+            let is_daemon = code == 0 && process.tree.process_count() > 0;
+            let help = if is_daemon { ", and left other processes: keep a daemon in the foreground" } else { "" };
+            fail_node(process, &how, None, &format!("exited with code {code}{help}"));
         }
         ExitStatus::Signaled(signal) => {
             let name = signal_name(signal);
@@ -89,11 +91,16 @@ pub(super) fn fail_run(process: &Process, signature: String, text: &str) {
     process.halt();
 }
 
-/// The dynamic linker has given up, so a library of the machine is missing or does not fit.
+/// The dynamic linker has given up, so a library of the machine is missing or does not fit. In a child that may also be
+/// the doing of its parent, such as a low limit, so there only a missing library counts.
 #[cold]
 pub(crate) fn fail_linking(process: &Process) {
     let (name, output) = (process.name(), last_output(process));
-    world::fail_machine(format!("the dynamic linker cannot load {name}: install the libraries that it needs{output}"));
+    if process.is_main() || output.contains("cannot open shared object file: No such file") {
+        world::fail_machine(format!(
+            "the dynamic linker cannot load {name}: install the libraries that it needs{output}"
+        ));
+    }
 }
 
 /// Fails the run if nothing can ever wake a thread of the process.

@@ -55,9 +55,7 @@ impl RunningProgram for ProcessTree {
 
     fn signal(&self, id: i32, signal: i32) {
         for process in self.processes().iter().filter(|process| process.id == id) {
-            if process.is_main() {
-                self.stop_signals.update(|signals| signals | set_of(signal));
-            }
+            self.sent_by_faults.update(|signals| signals | set_of(signal));
             process.send(SigInfo::from_process(signal, libc::SI_USER, INIT));
         }
     }

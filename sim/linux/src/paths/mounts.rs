@@ -61,7 +61,7 @@ pub(super) fn executable(thread: &Thread, path: &str, real: &Path) -> Result<Res
 }
 
 fn of_machine(thread: &Thread, real: &Path, path: &str) -> Result<Resolved> {
-    let Found { file, modified } = files::open_with_time(thread.process.root(), real)?;
+    let Found { file, modified, .. } = files::open_with_time(thread.process.root(), real)?;
     let directory =
         || Directory::over_disk(path.to_owned(), metadata::at_path(path, libc::S_IFDIR | 0o555, 0, modified));
     Ok(file.map_or_else(

@@ -57,11 +57,11 @@ pub(crate) fn copy_entries(thread: &Thread, dir: DirNo, depth: usize) {
 }
 
 /// Puts a copy of a file or a directory on the disk. Returns whether it did.
-fn provide(at: &Dentry, Found { file, modified }: &Found) -> std::io::Result<bool> {
+fn provide(at: &Dentry, Found { file, modified, is_executable }: &Found) -> std::io::Result<bool> {
     let Some(file) = file else { return Ok(world::with(|world| world.disk().provide_directory(at, 0o755, *modified))) };
     let (bytes, original) = file.copy()?;
     world::with(|world| {
-        let inode = world.disk().provide_file(at, &bytes, *modified)?;
+        let inode = world.disk().provide_file(at, &bytes, if *is_executable { 0o755 } else { 0o644 }, *modified)?;
         world.machine.files.copies.insert((world.kernel.here(), inode), original);
         Ok(true)
     })

@@ -105,7 +105,7 @@ impl Process {
         };
         self.futexes.0.borrow().iter().filter(is_stuck).count() == self.thread_count()
             // A relative could signal it, or kill it.
-            && self.tree.process_count() == 1
+            && self.tree.process_count() == 1 && self.is_main()
             && !SENT_FROM_OUTSIDE.iter().any(|signal| self.signals.is_handled(*signal))
             && !self.timers.any_is_running()
             // A thread that a signal has woken stays on the list until it runs.

@@ -10,7 +10,7 @@ use seedbed_core::base::wait_queue::{ANY, WaitQueue};
 
 use super::{ExitStatus, Process, Thread};
 use crate::abi::INIT;
-use crate::abi::signal::{SigInfo, set_of};
+use crate::abi::signal::SigInfo;
 use crate::fd::stream::announce;
 
 /// A change of state that a parent can wait for.
@@ -87,9 +87,11 @@ impl Process {
         self.relations.is_stopped.get()
     }
 
-    /// Keeps its threads from running, as `SIGSTOP` does.
+    /// Keeps its threads from running, as `SIGSTOP` does. A call that waits for the disk still completes.
     pub(super) fn stop(&self) {
         if !self.relations.is_stopped.replace(true) {
+            // Its waiters must not use up the wakes of other processes. They later return as if they had been woken.
+            self.futexes.remove_process(self.id);
             self.report(StateChange::Stopped);
         }
     }
@@ -159,7 +161,7 @@ impl Thread {
     /// Waits while the child of a vfork(2) uses the thread's stack. No handler may run meanwhile.
     pub(crate) async fn wait_for_vfork(&self, child: &Process) {
         poll_fn(|cx| {
-            if !child.relations.suspends_parent.get() || self.pending_signals() & set_of(libc::SIGKILL) != 0 {
+            if !child.relations.suspends_parent.get() || self.process.is_dying() {
                 return Poll::Ready(());
             }
             child.relations.changed.sleep(ANY, cx.waker());

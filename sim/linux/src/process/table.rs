@@ -7,6 +7,7 @@ use std::rc::Rc;
 use super::{Process, Thread};
 use crate::abi::errno::{EAGAIN, EPERM, ESRCH};
 use crate::abi::{INIT, Result, require};
+use crate::machine::declined::decline;
 
 /// The most processes of a node, with zombies. It stands for the `pids.max` of a container, but counts no threads.
 const MAX_PROCESSES: usize = 256;
@@ -43,6 +44,7 @@ impl ProcessTable {
 
     pub(crate) fn check_room_for_process(&self) -> Result<()> {
         require(self.processes.borrow().len() < MAX_PROCESSES, EAGAIN)
+            .map_err(|error| decline(format_args!("more than {MAX_PROCESSES} processes on a node"), error))
     }
 
     pub(super) fn insert(&self, process: Rc<Process>) {

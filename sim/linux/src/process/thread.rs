@@ -241,7 +241,12 @@ impl Thread {
         self.call.has_deadline.set(deadline.is_some());
         let mut sleep = deadline.map(Wakeup::new);
         poll_fn(|cx| {
-            if let Some(result) = attempt(cx.waker()) {
+            // A process that is stopped or killed takes no more input.
+            if self.process.is_stopped() {
+                Poll::Pending
+            } else if !self.process.is_dying()
+                && let Some(result) = attempt(cx.waker())
+            {
                 Poll::Ready(result.map(Some))
             } else if self.is_interrupted() {
                 Poll::Ready(Err(ERESTARTSYS))

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
 use super::{ExitStatus, Process, Spawn};
-use crate::abi::signal::SignalSet;
+use crate::abi::INIT;
+use crate::abi::signal::{SigInfo, SignalSet};
 use crate::fd::OpenFile;
 use crate::fd::console::Console;
 use crate::fd::pipe::PipeEnd;
@@ -21,8 +22,8 @@ pub(crate) struct ProcessTree {
     pub output: RefCell<Weak<OpenFile>>,
     /// The process whose end is that of the program.
     pub main: RefCell<Weak<Process>>,
-    /// The signals that faults have sent to that process.
-    pub stop_signals: Cell<SignalSet>,
+    /// The signals that faults have sent to any of its processes since that one was started.
+    pub sent_by_faults: Cell<SignalSet>,
     /// The number of its calls that have had an effect.
     pub progress: Cell<u64>,
     /// The paths in its overlays that were looked for on the machine.
@@ -39,7 +40,7 @@ impl ProcessTree {
             input: RefCell::default(),
             output: RefCell::default(),
             main: RefCell::default(),
-            stop_signals: Cell::default(),
+            sent_by_faults: Cell::default(),
             progress: Cell::default(),
             copied: RefCell::default(),
             members: RefCell::default(),
@@ -53,6 +54,15 @@ impl ProcessTree {
 
     pub(crate) fn process_count(&self) -> usize {
         self.members.borrow().len()
+    }
+
+    /// Sends `SIGTERM` to all its processes, and waits for their ends.
+    pub(crate) async fn terminate(&self) {
+        let processes = self.processes();
+        processes.iter().for_each(|process| process.send(SigInfo::from_process(libc::SIGTERM, libc::SI_USER, INIT)));
+        for process in processes {
+            process.ended().await;
+        }
     }
 
     /// Ends all its processes at once.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use libc::{SIGKILL, SIGTERM};
 use platform::loader::LoadError;
 use seedbed_core::api::{node, time};
 use seedbed_core::base::Failure;
@@ -179,8 +180,9 @@ impl Program {
     /// `program:NAME:exit-CODE` or `program:NAME:SIGNAL`, and with the last lines of its output. See also
     /// [`restart_on_exit`](Program::restart_on_exit).
     ///
-    /// If it exits with code 0 and leaves other processes, as a daemon does, the oldest of those is the server from then
-    /// on. If the fault `kill_process` ends it, it is started again after 100 ms, beside the orphans that it has left.
+    /// The server must stay in the foreground, as in a container. If it leaves other processes after `terminate`, those
+    /// get `SIGTERM` too. If it ends because of the fault `kill_process`, it is started again after 100 ms, beside the
+    /// orphans that it has left.
     pub async fn serve(self) {
         self.serve_watched(|_, _| {}).await;
     }
@@ -214,13 +216,13 @@ impl Program {
         if !world::with(|world| world.kernel.current.alive) {
             return Child(None);
         }
-        let Executables { mut paths, directory, root, unread, modified, links } = Executables::provided();
+        let Executables { mut paths, directory, root, unread, modified, links, runnable } = Executables::provided();
         let name = self.0.name.clone();
         let declared = paths.remove(&*self.0.path.to_string_lossy());
         let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
         let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
-            (self.0.path, self.0.root) = (path, Root { folder: root, directory, unread, modified, links });
+            (self.0.path, self.0.root) = (path, Root { folder: root, directory, unread, modified, links, runnable });
             exec::spawn(self.0)
         });
         Child(process.map_err(|why| fail_to_load(&name, why)).ok())
@@ -300,28 +302,27 @@ impl Child {
     async fn supervise(&mut self) {
         while let Some(main) = self.0.clone() {
             let (status, tree) = (main.ended().await, &main.tree);
-            let sent = tree.stop_signals.take();
-            let was_sent = |signal| sent & set_of(signal) != 0;
-            let is_expected = match status {
-                ExitStatus::Exited(code) => [0, 128 + libc::SIGTERM].contains(&code.into()) && was_sent(libc::SIGTERM),
-                ExitStatus::Signaled(signal) => was_sent(signal),
+            let sent = tree.sent_by_faults.take();
+            // A shell passes on the signal that has ended its child as an exit code.
+            let is_due_to = |signal: i32| {
+                sent & set_of(signal) != 0
+                    && [ExitStatus::Signaled(signal), ExitStatus::Exited(128 + signal as u8)].contains(&status)
             };
-            if is_expected && was_sent(libc::SIGTERM) {
+            if sent & set_of(SIGTERM) != 0
+                && (status == ExitStatus::Exited(0) || is_due_to(SIGTERM) || is_due_to(SIGKILL))
+            {
+                tree.terminate().await;
                 return world::crash(&[node::this()], Crash::Process);
-            } else if is_expected && tree.program.is_read {
+            } else if !is_due_to(SIGKILL) {
+                return failures::fail_ended(&main, status);
+            } else if tree.program.is_read {
                 // Whoever talks to it must begin again too.
                 let why = format!("{} was killed", main.name());
                 return world::with(|world| world.restart_later(world.kernel.here(), why));
-            } else if is_expected {
-                time::sleep(RESTART_DELAY).await;
-                self.0 = exec::start_main(tree).map_err(|why| fail_to_load(&tree.program.name, why)).ok();
-                self.close_stdin();
-            } else if let (ExitStatus::Exited(0), Some(daemon)) = (status, tree.processes().first()) {
-                tree.main.replace(Rc::downgrade(daemon));
-                self.0 = Some(daemon.clone());
-            } else {
-                return failures::fail_ended(&main, status);
             }
+            time::sleep(RESTART_DELAY).await;
+            self.0 = exec::start_main(tree).map_err(|why| fail_to_load(&tree.program.name, why)).ok();
+            self.close_stdin();
         }
     }
 

@@ -1,6 +1,6 @@
 //! Executables: where they come from, and the table of those that runs can start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
@@ -46,6 +46,8 @@ pub struct Executables {
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
     /// The files of that run whose paths have symbolic links, each with the file that it leads to.
     pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
+    /// The files of that run whose modes let their owner execute them.
+    pub runnable: Arc<BTreeSet<PathBuf>>,
 }
 
 static PROVIDED: LazyLock<Mutex<Executables>> = LazyLock::new(Mutex::default);

@@ -1,4 +1,4 @@
-//! Unmodified programs as nodes: ordinary executables, with threads, sockets, epoll and tokio.
+//! Unmodified programs as nodes: ordinary executables and scripts, with threads, child processes, sockets and files.
 //!
 //! A [`Program`] is loaded into the simulator's process, with a C library, a heap and statics of its own. Each of its
 //! threads is a task of its node, and each of its system calls goes to the node's clocks, disk and network. So all
@@ -29,20 +29,25 @@
 //! as strace does, so `dst replay --kind syscall` tells which file a server has not found.
 //!
 //! A call or an option that is not simulated is *declined*: it gets the errno that a kernel or a container without it
-//! gives, and the program goes on. The report of a failing run lists what was declined. Only a call for which no error
-//! is plausible, such as `fork`, is *refused*, which fails the run.
+//! gives, and the program goes on. The report of a failing run lists what was declined.
 //!
 //! | family | simulated | declined |
 //! |---|---|---|
 //! | files | the node's [disk](#files), [mappings](#mappings), FIFOs, `memfd_create`, `sendfile`, `splice` and `copy_file_range` | extended attributes, io_uring, inotify, pseudoterminals |
 //! | sockets | TCP and UDP over IPv4 and IPv6 (see [`net`](seedbed_core::api::net)), Unix sockets of all types with `SCM_RIGHTS`, the list of interfaces | urgent data, raw sockets, rare options |
-//! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd, signalfd | `O_ASYNC` |
+//! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd, signalfd, `O_ASYNC` | |
 //! | threads | `clone`, futexes, robust mutexes, cancellation | `clone3`, `rseq` |
-//! | signals | handlers with Linux's frames, `sigaltstack`, faults, queues, `alarm`, `setitimer`, POSIX timers | pidfd |
+//! | [processes](#processes) | `fork`, `vfork`, `execve`, waits, pidfds, process groups, System V shared memory | namespaces, `ptrace`, System V semaphores and queues |
+//! | signals | handlers with Linux's frames, `sigaltstack`, faults, queues, `alarm`, `setitimer`, POSIX timers | |
 //! | time, chance | the node's skewed clocks, sleeps, `rdtsc`, `getrandom` | |
 //!
 //! The wall clock begins at the [date](seedbed_core::base::Date) of the run. A wait for an absolute time of that clock
 //! follows its steps, as on Linux, so the fault `clock` makes such a wait longer or shorter.
+//!
+//! # The processor
+//!
+//! The variables `GLIBC_TUNABLES`, `GODEBUG`, `JAVA_TOOL_OPTIONS` and `OPENSSL_ia32cap` hide AVX and later features from
+//! these runtimes, so that they choose the same code on every machine. A value from [`Program::env`] overrides that.
 //!
 //! The instructions `rdrand`, `rdseed` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that
 //! depends on the first two, as C++'s `std::random_device` does.
@@ -54,6 +59,7 @@
 //! | path | contents |
 //! |---|---|
 //! | [mounts](Program::mount) and [overlays](Program::overlay) | folders of the machine, with their real modification times |
+//! | `/bin`, `/usr/bin`, `/usr/local/bin` and their `sbin` | the commands of the machine, unless the disk has their names; no listing shows them |
 //! | `/dev` | `null`, `zero`, `full`, `random`, `urandom`, `stdin`, `stdout`, `stderr`, `fd`, and `shm`, which is in memory |
 //! | `/etc` | `hosts` with all nodes, `hostname`, `passwd`, `group`, `nsswitch.conf`, `services` and a few more |
 //! | `/proc`, `/sys` | what runtimes read about their process, the processors, the memory and the control group |
@@ -90,6 +96,18 @@
 //! it. Loads and stores take no time, and meet no errors of the device: an unreadable sector has zeros. A private
 //! mapping follows its file in each page that the program has not stored to.
 //!
+//! # Processes
+//!
+//! The descendants of a program share its mounts, its output and its other settings. They can execute the commands of
+//! the machine, mounted files, and files of the node. A crash of the node ends them all, as does dropping the [`Child`].
+//!
+//! A child that exits, or that another process kills, is left to its parent. One that panics, aborts or faults fails the
+//! node under its own name, unless [`Program::allow_panics`] is set. Shared memory of System V and of `/dev/shm` outlives
+//! a kill of the node, but not a loss of power.
+//!
+//! No process of the machine is created. After a fork, the first store copies the used pages of 8 MiB or more around
+//! it, so a fork of a large heap takes more real time and memory than on Linux.
+//!
 //! # Threads
 //!
 //! One thread runs at a time. It can be preempted after each system call, and in a program from [`Executable::cargo`]
@@ -119,9 +137,8 @@
 //! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | has died | the backtrace, and its last output |
 //! | `always:MESSAGE` | has an [assertion](#assertions) that does not hold | its place and its details |
 //! | `program:NAME:bad-assertion` | has written something else to the file of assertions | the line, and what is wrong |
-//! | `program:NAME:cannot-load` | is no position-independent executable for x86-64 | what to do |
-//! | `boundary:CALL:NAME` | has made a call that is refused | the backtrace, and what to do |
-//! | `deadlock:NAME` | has only threads that wait for each other | each thread, its futex and its backtrace |
+//! | `program:NAME:cannot-load` | is neither an executable for x86-64 nor a script | what to do |
+//! | `deadlock:NAME` | is one process, whose threads all wait for each other | each thread, its futex and its backtrace |
 //! | `livelock:NAME` | has spun without progress for the time of [`Program::livelock_after`] | each thread and its backtrace |
 //! | `process:hang` | loops without system calls and counted atomics | the place |
 //!
@@ -147,7 +164,7 @@
 //!
 //! # Go and the JVM
 //!
-//! Both run with their default settings. A Go program must be built with `-buildmode=pie`, and may be stripped. Its
+//! Both run with their default settings. A Go program may have any build mode, and may be stripped. Its
 //! goroutines are preempted at system calls, at readings of the clock and in `runtime.Gosched`. That needs Go 1.18 or
 //! later: an older release runs more slowly, and its collector may end as `process:hang`. A JVM needs its home
 //! directory and its classes as [mounts](Program::mount).
@@ -178,9 +195,9 @@
 //!
 //! # Limits
 //!
-//! - Programs need Linux 5.11 or later on x86-64, and no privileges.
+//! - Programs need Linux 5.13 or later on x86-64, and no privileges. 5.11 is enough without forks and fixed addresses.
 //! - It is no sandbox. A wild pointer can reach other nodes and the simulator, and hostile code can reach the machine.
-//! - A node runs at most four programs at once. Each has 16 GiB of addresses, and larger mappings share 16 TiB.
+//! - A node has at most 256 processes. Each has 16 GiB of addresses, and larger mappings share 16 TiB.
 //! - A file ends at 16 GiB.
 //! - A digest holds for the same executables, libraries and `/etc/ld.so.cache`: see
 //!   `Report::machine_files`.

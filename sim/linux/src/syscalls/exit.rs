@@ -39,6 +39,7 @@ pub(super) async fn exit_group(thread: &Thread, code: i32) -> Result<()> {
         fail_linking(&thread.process);
     }
     thread.end_process(ExitStatus::Exited(code as u8)).await;
+    thread.process.tree.processes().first().inspect(|oldest| check_for_deadlock(oldest));
     Ok(())
 }
 

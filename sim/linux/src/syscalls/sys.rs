@@ -2,6 +2,7 @@
 
 use seedbed_core::api::node;
 
+use super::time::TIMER_SLACK;
 use crate::abi::errno::*;
 use crate::abi::types::Rlimit;
 use crate::abi::{FREE_MEMORY, MEMORY, Ptr, RELEASE, Result, USER, names, require, structures, text_field};
@@ -86,13 +87,13 @@ pub(super) fn capget(thread: &Thread, header: Ptr<[i32; 2]>, into: Ptr<u8>) -> R
 }
 
 /// The settings of prctl(2) that are one number: the operations that set and get each, its default and its maximum.
-/// The first two act when a process ends. The others concern core dumps, privileges and speed, and are only stored.
+/// Those for core dumps, privileges and huge pages are only stored.
 const SETTINGS: [(i32, i32, usize, usize); 7] = [
     (libc::PR_SET_PDEATHSIG, libc::PR_GET_PDEATHSIG, 0, 64),
     (libc::PR_SET_CHILD_SUBREAPER, libc::PR_GET_CHILD_SUBREAPER, 0, usize::MAX),
     (libc::PR_SET_DUMPABLE, libc::PR_GET_DUMPABLE, 1, 1),
     (libc::PR_SET_KEEPCAPS, libc::PR_GET_KEEPCAPS, 0, 1),
-    (libc::PR_SET_TIMERSLACK, libc::PR_GET_TIMERSLACK, 50_000, i64::MAX as usize),
+    (libc::PR_SET_TIMERSLACK, libc::PR_GET_TIMERSLACK, TIMER_SLACK, i64::MAX as usize),
     (libc::PR_SET_NO_NEW_PRIVS, libc::PR_GET_NO_NEW_PRIVS, 0, 1),
     (libc::PR_SET_THP_DISABLE, libc::PR_GET_THP_DISABLE, 0, 1),
 ];

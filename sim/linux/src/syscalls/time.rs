@@ -8,6 +8,9 @@ use crate::abi::{Ptr, RESIDENT, Result, require, structures};
 use crate::process::Thread;
 use crate::time::{Clock, cpu_time};
 
+/// The default of `PR_SET_TIMERSLACK`, in nanoseconds.
+pub(super) const TIMER_SLACK: usize = 50_000;
+
 structures! {
     /// `struct rusage`.
     #[derive(Default)]
@@ -60,7 +63,11 @@ pub(super) async fn nanosleep(
 ) -> Result<()> {
     require(clock != libc::CLOCK_THREAD_CPUTIME_ID, EOPNOTSUPP)?;
     let (clock, time) = (thread.clock(clock)?, thread.read(time)?.duration()?);
-    let deadline = thread.process.clocks.deadline(&clock, flags, time);
+    // Linux may end any sleep later by the timer slack, which changes only a short one much. Go's runtime sleeps for
+    // 20 µs again and again, and would wake three times as often as it really does.
+    let slack = thread.process.settings.borrow().get(&libc::PR_SET_TIMERSLACK).copied().unwrap_or(TIMER_SLACK);
+    let slack = Some(Duration::from_nanos(slack as u64)).filter(|slack| !time.is_zero() && time < *slack);
+    let deadline = thread.process.clocks.deadline(&clock, flags, time + slack.unwrap_or_default());
     if thread.wait::<()>(Some(deadline.clone()), &mut |_| None).await.is_ok() {
         return Ok(());
     }

@@ -31,6 +31,8 @@ pub struct Exec<'a> {
     pub executable: &'a Arc<MappedFile>,
     /// The file that [`MappedFile::interpreter`] names.
     pub linker: Option<&'a Arc<MappedFile>>,
+    /// The text of `AT_EXECFN`.
+    pub path: &'a [u8],
     /// The arguments, beginning with the program's name.
     pub args: &'a [Vec<u8>],
     /// The variables, as `NAME=VALUE`.
@@ -80,7 +82,7 @@ impl AddressSpace {
             (libc::AT_EGID, exec.user as usize),
             (libc::AT_MINSIGSTKSZ, MIN_SIGNAL_STACK),
         ];
-        let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < MAX_ARGUMENTS + PAGE);
+        let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < STACK / 2);
         let stack = stack.ok_or_else(|| failed(libc::E2BIG))?;
         self.memory().write_bytes(top - stack.len(), &stack).map_err(|_| failed(libc::EFAULT))?;
         let [_count, first]: [usize; 2] = self.memory().read(top - stack.len()).expect("the stack was just written");
@@ -160,7 +162,9 @@ impl AddressSpace {
 /// what they point to. `None` if they do not fit.
 fn initial_stack(exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Option<Vec<u8>> {
     let len: usize = exec.args.iter().chain(exec.env).map(|text| text.len() + 1).sum();
-    let len = (exec.random.len() + PLATFORM.len() + len).next_multiple_of(16);
+    // As on Linux, a null word ends the stack.
+    let len =
+        (exec.random.len() + PLATFORM.len() + len + exec.path.len() + 1 + size_of::<usize>()).next_multiple_of(16);
     let (start, mut data) = (top.checked_sub(len)?, [&exec.random, PLATFORM].concat());
     let mut words = vec![exec.args.len()];
     for texts in [exec.args, exec.env] {
@@ -170,9 +174,10 @@ fn initial_stack(exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Option<
         }
         words.push(0);
     }
-    let platform = start + exec.random.len();
+    let (platform, path) = (start + exec.random.len(), start + data.len());
+    data.extend(exec.path);
     let pointers =
-        [(libc::AT_RANDOM, start), (libc::AT_PLATFORM, platform), (libc::AT_EXECFN, words[1]), (libc::AT_NULL, 0)];
+        [(libc::AT_RANDOM, start), (libc::AT_PLATFORM, platform), (libc::AT_EXECFN, path), (libc::AT_NULL, 0)];
     words.extend(auxiliary.iter().chain(&pointers).flat_map(|&(key, value)| [key as usize, value]));
     words.resize(words.len().next_multiple_of(2), 0);
     data.resize(len, 0);

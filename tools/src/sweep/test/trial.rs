@@ -24,9 +24,6 @@ const SEEDS: u64 = 100;
 /// By default a test gets no further seed after this much real time.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The signature of a call that is not simulated.
-const REFUSED: &str = "boundary";
-
 /// No seed follows one of these failures, since each takes seconds of real time or more.
 const ENDLESS: [&str; 4] = ["process", "livelock", "liveness", "runaway"];
 
@@ -104,8 +101,6 @@ struct Findings {
     is_cut: bool,
     /// The reports of the seeds that failed.
     failed: Vec<Report>,
-    /// The call that the simulator refused, if there was one.
-    refused: Option<String>,
     /// Why a seed has no verdict, if there is such a seed.
     unknown: Option<String>,
 }
@@ -117,20 +112,14 @@ impl Findings {
         self.virtual_ns += report.virtual_ns;
         let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
         if let Some(failure) = &report.failure {
-            if failure.matches(REFUSED) {
-                self.refused = failure.signature.split(':').nth(1).map(str::to_owned);
-            } else if report.outcome == Outcome::Unknown {
+            if report.outcome == Outcome::Unknown {
                 let reason = failure.explanation.lines().next().unwrap_or_default();
                 self.unknown = Some(format!("seed {}: {reason}", report.seed));
             } else {
                 self.failed.push(report);
             }
         }
-        if is_endless || self.refused.is_some() || self.unknown.is_some() {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+        if is_endless || self.unknown.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     /// Whether no seed has passed, and each failure has followed a call that the simulator declined.
@@ -176,11 +165,7 @@ impl Trial<'_> {
     /// Decides what the findings mean for the test.
     fn decide(&self, suite: &Suite<'_>, test: &str, task: &Task<'_>, findings: Findings) -> Result<TestStatus> {
         let Some(first) = findings.failed.first() else {
-            return Ok(match (findings.refused, findings.unknown) {
-                (Some(call), _) => TestStatus::Skipped(call),
-                (None, Some(reason)) => TestStatus::Unknown(reason),
-                (None, None) => TestStatus::Passed,
-            });
+            return Ok(findings.unknown.map_or(TestStatus::Passed, TestStatus::Unknown));
         };
         if !findings.all_were_declined() {
             return self.confirm(suite, task, findings.failed);

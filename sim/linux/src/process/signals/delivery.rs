@@ -11,7 +11,7 @@ use crate::abi::{INIT, Result, names, require};
 use crate::process::Thread;
 
 /// The signals that mean a failure unless they are handled.
-const FATAL: [i32; 6] = [libc::SIGABRT, SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
+pub(super) const FATAL: [i32; 6] = [libc::SIGABRT, SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
 
 /// The most stack that the handler of a fault is assumed to use.
 const HANDLER_STACK: usize = 1 << 20;
@@ -65,7 +65,7 @@ impl Thread {
     pub(crate) fn deliver_signals(&self) -> std::result::Result<(), Box<FatalSignal>> {
         while self.has_signal() && !self.task.has_exited() {
             let info = self.take_signal(self.deliverable()).expect("a signal is deliverable");
-            self.deliver(info, None)?;
+            self.deliver(self.process.signals.fatal.get().unwrap_or(info), None)?;
         }
         if self.signals.restart.take().is_some() {
             self.context().restart_call();
@@ -119,12 +119,14 @@ impl Thread {
             });
         });
         let is_of_relative = info.code <= 0 && ![self.process.id, INIT].contains(&(info.source[0] as i32));
+        let terminated = || Box::new(FatalSignal { is_crash: false, ..self.fatal(signal, 0) });
         match action.handler {
+            _ if self.process.is_dying() => return Err(terminated()),
             _ if self.process.signals.is_ignored(signal) => {}
             SIG_DFL if FATAL.contains(&signal) && !is_of_relative => {
                 return Err(self.first_cause(self.fatal(signal, 0)));
             }
-            SIG_DFL => return Err(Box::new(FatalSignal { is_crash: false, ..self.fatal(signal, 0) })),
+            SIG_DFL => return Err(terminated()),
             _ => self.enter_handler(info, fault, action)?,
         }
         Ok(())

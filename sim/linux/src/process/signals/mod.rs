@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(crate) use delivery::FatalSignal;
-use delivery::{HandledFault, Restart};
+use delivery::{FATAL, HandledFault, Restart};
 use libc::{SIG_DFL, SIG_IGN};
 use pending::Pending;
 use platform::loader::SignalStack;
@@ -37,6 +37,8 @@ pub(crate) struct OfProcess {
     /// The signals whose action was set.
     actions: RefCell<BTreeMap<i32, Action>>,
     pending: Pending,
+    /// The signal that is ending the process. Each thread then has a `SIGKILL` in its place.
+    fatal: Cell<Option<SigInfo>>,
     /// Announces each signal for the process or one of its threads, also if it is blocked.
     pub arrivals: Rc<WaitQueue>,
 }
@@ -105,33 +107,47 @@ impl Process {
         self.discard_signals(&|info| info.code == libc::SI_TIMER && info.source[0] == id as u32);
     }
 
-    /// Performs what a signal does to the whole process as soon as it is sent. Returns whether it is still to be queued.
-    fn prepare_for(&self, info: SigInfo) -> bool {
-        let is_killed = || self.threads().iter().any(|thread| thread.pending_signals() & set_of(libc::SIGKILL) != 0);
-        match info.signal {
-            _ if self.has_ended() => return false,
-            libc::SIGSTOP if !is_killed() => {
+    #[inline]
+    pub(crate) fn is_dying(&self) -> bool {
+        self.signals.fatal.get().is_some()
+    }
+
+    /// Performs what a signal for one of these threads does to the whole process as soon as it is sent. Returns whether
+    /// it is still to be queued.
+    fn prepare_for<'a>(&self, info: SigInfo, mut receivers: impl Iterator<Item = &'a Thread>) -> bool {
+        let signal = info.signal;
+        // A crash is left to its delivery, where the thread that has it is known.
+        let terminates = self.signals.action(signal).handler == SIG_DFL
+            && !HARMLESS.contains(&signal)
+            && !FATAL.contains(&signal)
+            && (signal == libc::SIGKILL || !self.is_stopped() && receivers.any(|thread| !thread.blocks(signal)));
+        match signal {
+            _ if self.has_ended() || self.is_dying() => return false,
+            libc::SIGSTOP => {
                 self.discard_signals(&|pending| pending.signal == libc::SIGCONT);
                 self.stop();
             }
             libc::SIGCONT if self.resume() => self.report(StateChange::Continued),
-            // No thread may return to the program, so each gets the signal.
-            libc::SIGKILL => {
+            _ if terminates => {
+                self.signals.fatal.set(Some(info));
                 self.resume();
                 for thread in self.threads() {
-                    thread.signals.pending.add(info);
+                    thread.signals.pending.add(SigInfo::from_kernel(libc::SIGKILL));
                     thread.task.wake();
                 }
             }
             _ => {}
         }
-        set_of(info.signal) & UNBLOCKABLE == 0
+        signal != libc::SIGSTOP && !terminates
     }
 
     /// Sends a signal to the process.
     pub(crate) fn send(&self, info: SigInfo) {
-        let is_blocked = self.threads().first().is_some_and(|first| first.blocks(info.signal));
-        if self.prepare_for(info) && (is_blocked || !self.signals.is_ignored(info.signal)) {
+        let threads = self.threads();
+        let is_blocked = threads.first().is_some_and(|first| first.blocks(info.signal));
+        if self.prepare_for(info, threads.iter().map(Rc::as_ref))
+            && (is_blocked || !self.signals.is_ignored(info.signal))
+        {
             self.signals.pending.add(info);
             self.choose_receivers();
             announce(&self.signals.arrivals, IN);
@@ -164,7 +180,7 @@ impl Thread {
     /// Sends a signal to this thread.
     pub(crate) fn send(&self, info: SigInfo) {
         let is_wanted = self.blocks(info.signal) || !self.process.signals.is_ignored(info.signal);
-        if self.process.prepare_for(info) && is_wanted {
+        if self.process.prepare_for(info, std::iter::once(self)) && is_wanted {
             self.signals.pending.add(info);
             if !self.blocks(info.signal) {
                 self.task.wake();

@@ -444,7 +444,8 @@ table! {
         Full capget(header: Ptr<[i32; 2]>, into: Ptr<u8>) => sys::capget(thread, header, into);
         Full sethostname(_name: InBytes, _len: usize) => fail(EPERM);
         /// It sets the name of a thread, subreapers, and the signal for the end of the parent's process. It only stores
-        /// the settings for core dumps, privileges, timer slack and huge pages.
+        /// the settings for core dumps, privileges and huge pages. The timer slack lengthens only the sleeps that are
+        /// shorter than it.
         Partial prctl(operation: PrctlOperation, argument: Hex) => sys::prctl(thread, operation, argument);
         /// The limits of descriptors, file size, processor time, addresses, data, threads and queued signals are
         /// enforced. The stack of the first thread always has 8 MiB.

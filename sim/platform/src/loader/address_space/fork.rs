@@ -29,7 +29,7 @@ pub(super) struct LoadedExecutable {
 
 impl AddressSpace {
     /// A copy with the same addresses, as fork(2) makes it. Private memory is copied when either side first changes it,
-    /// a whole mapping at a time.
+    /// up to some megabytes at a time.
     ///
     /// # Errors
     ///

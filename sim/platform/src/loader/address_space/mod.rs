@@ -34,7 +34,7 @@ use turn::Banks;
 pub use turn::SpaceId;
 pub(crate) use turn::Turn;
 
-use crate::loader::{FIXED, LoadError, MappedFile, Memory, PAGE};
+use crate::loader::{FIXED, LoadError, MappedFile, Memory, PAGE, banks};
 
 /// Code that was mapped from a file.
 #[derive(Clone)]
@@ -393,7 +393,10 @@ impl AddressSpace {
         }
         let remap = |space: &mut AddressSpace| {
             // SAFETY: as in `mmap`, for both ranges.
-            allocated(unsafe { libc::mremap(old.start as _, old.len(), new.len(), flags, new.start) }, new_len)?;
+            match allocated(unsafe { libc::mremap(old.start as _, old.len(), new.len(), flags, new.start) }, new_len) {
+                Err(EFAULT) => banks::remap_in_parts(&old, &new)?,
+                result => result?,
+            }
             space.release(old.clone());
             space.areas.insert(new.clone(), area);
             Ok(new.start)

@@ -29,7 +29,7 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::{Rc, Weak};
 
-pub(crate) use pages::Parking;
+pub(crate) use pages::{Parking, remap_in_parts};
 use rangemap::{RangeMap, RangeSet};
 use segment::Segment;
 
@@ -144,10 +144,21 @@ impl Bank {
                 let part = whole.start.max(gap.start)..whole.end.min(gap.end);
                 let index = segments.partition_point(|segment| segment.range.end <= part.start);
                 assert!(segments.get(index).is_none_or(|next| part.end <= next.range.start), "two segments overlap");
-                segments.insert(index, Segment::new(part, area.clone(), self.window.parking.clone()));
+                let new = |piece| Segment::new(piece, area.clone(), self.window.parking.clone());
+                segments.splice(index..index, pieces(part, whole.len(), area).map(new));
             }
         }
     }
+}
+
+/// Divides a part of an area of `len` bytes. A store copies a whole segment, and a switch moves each one that was copied,
+/// so a large heap should be neither one segment nor very many.
+fn pieces(part: Range<usize>, len: usize, area: &Area) -> impl Iterator<Item = Range<usize>> {
+    const MIN_PIECE: usize = 8 << 20;
+    const MAX_PIECES: usize = 64;
+    let is_heap = area.backing == Backing::Anonymous && area.protection & libc::PROT_WRITE != 0;
+    let step = if is_heap { (len / MAX_PIECES).next_power_of_two().max(MIN_PIECE) } else { len };
+    part.clone().step_by(step).map(move |start| start..part.end.min(start + step))
 }
 
 impl Drop for Bank {

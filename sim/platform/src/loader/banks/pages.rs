@@ -119,6 +119,20 @@ pub(super) fn relocate(from: Range<usize>, to: usize, flags: i32) {
     }
 }
 
+/// mremap(2) for pages that are one mapping to their program, but that copies have made several on the machine. The new
+/// range begins where the old one does, or does not overlap it.
+pub(crate) fn remap_in_parts(old: &Range<usize>, new: &Range<usize>) -> Result<(), i32> {
+    let kept = old.len().min(new.len());
+    if new.start != old.start {
+        unmap(new);
+        relocate(old.start..old.start + kept, new.start, 0);
+    }
+    unmap(&(old.start + kept..old.end));
+    let last = new.start + kept - PAGE..new.end;
+    // SAFETY: the range holds no Rust value, and the last page grows only within it.
+    allocated(unsafe { libc::mremap(of_program(last.start, last.len()), PAGE, last.len(), 0) }, last.len())
+}
+
 pub(super) fn protect(range: &Range<usize>, protection: i32) {
     // SAFETY: the range holds no Rust value.
     let result = unsafe { libc::mprotect(of_program(range.start, range.len()), range.len(), protection) };

@@ -136,8 +136,8 @@ impl Disk {
     }
 
     /// Makes a file with these bytes as if it had always been there, and returns the number of its inode.
-    pub fn provide_file(&mut self, at: &Dentry, bytes: &[u8], time: i64) -> io::Result<u64> {
-        let (inode, stamp) = (self.new_inode(S_IFREG | 0o644, Caller { now: time, ..at.caller }, None), self.stamp());
+    pub fn provide_file(&mut self, at: &Dentry, bytes: &[u8], mode: u32, time: i64) -> io::Result<u64> {
+        let (inode, stamp) = (self.new_inode(S_IFREG | mode, Caller { now: time, ..at.caller }, None), self.stamp());
         inode.links.set(1);
         let mut content = inode.content.borrow_mut();
         if content.write(bytes, 0, stamp)? < bytes.len() {
