@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::os::unix::fs::MetadataExt;
+use std::process::Command;
 use std::rc::Rc;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -64,10 +65,24 @@ fn overwriting_and_renaming_without_a_sync_needs_no_more_memory() {
 fn a_thousand_crashes_of_a_program_leave_nothing() {
     let _alone = ALONE.lock();
     let path = Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "subject").prepare().unwrap();
+    crash_a_thousand_times(Program::new(&path).arg("boots"));
+}
+
+#[test]
+fn nor_do_those_of_several_processes_with_fixed_addresses() {
+    let _alone = ALONE.lock();
+    let (folder, source) =
+        (tempfile::tempdir().unwrap(), "int fork(), pause(); int main() { fork(); fork(); pause(); }");
+    std::fs::write(folder.path().join("main.c"), source).unwrap();
+    assert!(Command::new("cc").args(["-no-pie", "main.c"]).current_dir(&folder).status().unwrap().success());
+    crash_a_thousand_times(Program::new("/bin/sh").args(["-c", "/app/a.out; exit"]).mount(folder.path(), "/app"));
+}
+
+fn crash_a_thousand_times(program: Program) {
     let mappings = || std::fs::read_to_string("/proc/self/maps").unwrap().lines().count();
     let descriptors = || std::fs::read_dir("/proc/self/fd").unwrap().count();
     let run = seedbed::simulate(1, |sim| {
-        let node = sim.node("a", move || Program::new(&path).arg("boots").serve());
+        let node = sim.node("a", move || program.clone().serve());
         [50, 1000].map(|crashes| {
             for _ in 0..crashes {
                 sim.boot(node);

@@ -16,9 +16,12 @@ const TARGET: f64 = 0.97;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Exceptions {
-    /// They need a terminal or inotify. Those that start a child process are recognized by that call.
+    /// They need a terminal or inotify.
     not_counted: Vec<Group>,
     failing: Vec<Group>,
+    /// They would never return to the simulator, so they count as failed without being run.
+    #[serde(default)]
+    endless: Vec<Group>,
 }
 
 #[derive(Deserialize)]
@@ -30,7 +33,6 @@ struct Group {
 
 enum Outcome {
     Passed,
-    NeedsChild,
     /// With the end of the output. A test that skips itself has failed too.
     Failed(String),
 }
@@ -57,7 +59,9 @@ impl Transcript {
         let simulation = Simulation::builder().seed(0).recorder(recorder.only(kinds.iter().copied())).build().unwrap();
         let directory = suite.to_owned();
         let job = async move || {
-            let start = |program: Program| program.overlay(&directory).current_dir(directory.to_str().unwrap()).spawn();
+            let start = |program: Program| {
+                program.allow_panics().overlay(&directory).current_dir(directory.to_str().unwrap()).spawn()
+            };
             let _helpers: Vec<_> = helpers.into_iter().map(&start).collect();
             seedbed::time::sleep(SECOND / 4).await;
             let mut child = start(program);
@@ -73,9 +77,6 @@ impl Transcript {
     /// The outcome of a test that has ended the program, or that the program has ended in.
     fn unhappy_end(&self) -> Outcome {
         let failure = self.failure.as_ref().map_or("", |failure| &failure.explanation);
-        if failure.contains("a program has no child processes") {
-            return Outcome::NeedsChild;
-        }
         let end = self.lines[self.lines.len().saturating_sub(3)..].join(" | ");
         Outcome::Failed(format!("exit code {:?}: {end} {}", self.exit_code, failure.lines().next().unwrap_or("")))
     }
@@ -92,20 +93,20 @@ fn judge(exceptions: &str, run: impl FnOnce(&Path, Vec<String>) -> BTreeMap<Stri
     if !only().is_empty() {
         return drop(run(&suite, only()));
     }
-    let Exceptions { not_counted, failing } = toml::from_str(exceptions).unwrap();
-    assert!(not_counted.iter().chain(&failing).all(|group| !group.reason.is_empty()));
+    let Exceptions { not_counted, failing, endless } = toml::from_str(exceptions).unwrap();
+    assert!(not_counted.iter().chain(&failing).chain(&endless).all(|group| !group.reason.is_empty()));
     let has = |groups: &[Group], test: &str| groups.iter().any(|group| group.tests.contains(test));
     let on_host = fs::read_to_string(suite.join("passed")).unwrap();
-    let tests: Vec<String> = on_host.lines().filter(|test| !has(&not_counted, test)).map(str::to_owned).collect();
+    let counting = on_host.lines().filter(|test| !has(&not_counted, test)).map(str::to_owned);
+    let (not_run, tests): (Vec<String>, _) = counting.partition(|test| has(&endless, test));
 
-    let (mut passed, mut failed, mut surprises) = (0, 0, String::new());
+    let (mut passed, mut failed, mut surprises) = (0, not_run.len(), String::new());
     for (test, outcome) in run(&suite, tests) {
         match outcome {
-            Outcome::Passed | Outcome::NeedsChild if has(&failing, &test) => {
+            Outcome::Passed if has(&failing, &test) => {
                 surprises += &format!("\n{test} is listed, but does not fail");
             }
             Outcome::Passed => passed += 1,
-            Outcome::NeedsChild => {}
             Outcome::Failed(_) if has(&failing, &test) => failed += 1,
             Outcome::Failed(how) => surprises += &format!("\n{test} fails: {how}"),
         }
@@ -146,7 +147,7 @@ fn cpython_passes_its_tests() {
         while let Some(first) = tests.first().cloned() {
             let module = first.split('.').nth(1);
             let batch = tests.iter().filter(|test| test.split('.').nth(1) == module);
-            let python = Program::new(suite.join("python")).arg("report.py").args(batch).env("PYTHONHOME", "/usr");
+            let python = Program::new("/usr/bin/python3.11").arg("report.py").args(batch);
             let transcript =
                 Transcript::of(suite, Vec::new(), python.mount("/usr/lib/python3.11", "/usr/lib/python3.11"));
             let (mut running, mut last_line) = (Some(first), "");

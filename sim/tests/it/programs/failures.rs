@@ -35,7 +35,6 @@ fn each_failure_has_its_signature_and_its_place() {
             "livelock:subject",
             "has run for 5s without waiting, and no thread has made progress\n  the main thread polls\n    at programs/src/bin/subject/failures.rs:",
         ),
-        ("fork", "boundary:clone:subject", "a program has no child processes"),
     ];
     for (how, signature, text) in rows {
         let failure = failure_of(subject(how).livelock_after(5 * SECOND));
@@ -77,10 +76,10 @@ fn what_cannot_be_loaded_is_one_clear_error() {
     let (folder, whole) = (tempfile::tempdir().unwrap(), std::fs::read(built("subject")).unwrap());
     let patched = |at: usize, byte: u8| [&whole[..at], &[byte], &whole[at + 1..]].concat();
     let rows = [
-        ("script", b"#!/bin/sh\n".to_vec(), "is a script"),
+        ("script", b"#!/no/sh\n".to_vec(), "is a script, and its interpreter /no/sh cannot be read"),
         ("empty", Vec::new(), "is not an ELF executable for x86-64"),
         ("arm", patched(18, 183), "is not an ELF executable for x86-64"),
-        ("fixed", patched(16, 2), "expected a position-independent executable"),
+        ("object", patched(16, 1), "is an object file"),
         ("truncated", whole[..5000].to_vec(), "is truncated or damaged"),
     ];
     for (name, bytes, text) in rows {

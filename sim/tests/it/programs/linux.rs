@@ -61,8 +61,10 @@ fn signals_interrupt_calls() {
 #[test]
 fn arguments_and_variables_come_from_the_caller_alone() {
     let program = subject("environment").arg(7).env("A", 1).env("B", "x=y").env("A", 2);
-    let expected = r#"["subject", "environment", "7"] [("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/antithesis"), ("B", "x=y"), ("A", "2")]"#;
-    assert_eq!(run(&program, 1, Policy::Random).value, (vec![expected.to_owned()], 0));
+    let line = run(&program, 1, Policy::Random).value.0.remove(0);
+    assert!(line.starts_with(r#"["subject", "environment", "7"]"#) && line.contains(r#"("B", "x=y"), ("A", "2")"#));
+    let names = Vec::from_iter(line.split("(\"").skip(1).filter_map(|variable| variable.split('"').next())).join(" ");
+    assert_eq!(names, "ANTITHESIS_SDK_LOCAL_OUTPUT PATH B A GLIBC_TUNABLES GODEBUG JAVA_TOOL_OPTIONS OPENSSL_ia32cap");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod mappings;
 mod nodes;
 mod panics;
 mod probes;
+mod processes;
 mod runtimes;
 
 use std::path::PathBuf;

@@ -11,10 +11,12 @@ const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/probe
 const DECLINED: [(&str, &str); 2] = [("sparse_terabyte", "EFBIG 1 small=1 0"), ("sparse_seek_data", "ENXIO")];
 
 /// Builds the probes with the compiler that also links Rust's programs, and lists each with Linux's answer.
-fn build(folder: &std::path::Path) -> (PathBuf, Vec<(&'static str, &'static str)>) {
+fn build(folder: &std::path::Path, linking: &str) -> (PathBuf, Vec<(&'static str, &'static str)>) {
     let path = folder.join("probe");
     let mut compiler = Command::new("cc");
-    compiler.args(["-O1", "-w", "-fpie", "-pie", "probes.c", "-lm", "-pthread", "-ldl", "-Wl,-z,now", "-o"]).arg(&path);
+    compiler
+        .args(["-O1", "-w", "-fpie", linking, "probes.c", "-lm", "-pthread", "-ldl", "-Wl,-z,now", "-o"])
+        .arg(&path);
     assert!(compiler.current_dir(SOURCES).status().unwrap().success());
     let answers: Vec<_> =
         include_str!("../../programs/probes/answers.tsv").lines().flat_map(|it| it.split_once('\t')).collect();
@@ -29,8 +31,17 @@ fn answer_in(output: &str) -> &str {
 
 #[test]
 fn each_probe_gets_the_answer_of_linux() {
+    compare("-pie");
+}
+
+#[test]
+fn so_does_each_with_fixed_addresses() {
+    compare("-no-pie");
+}
+
+fn compare(linking: &str) {
     let folder = tempfile::tempdir().unwrap();
-    let (path, answers) = build(folder.path());
+    let (path, answers) = build(folder.path(), linking);
     for (name, of_linux) in answers {
         let expected = DECLINED.iter().find(|(declined, _)| *declined == name).map_or(of_linux, |(_, answer)| answer);
         let lines = run(&Program::new(&path).arg(name), 0, Policy::Random).value.0;
@@ -45,7 +56,7 @@ fn the_recorded_answers_are_those_of_this_kernel() {
 
     let folder = tempfile::tempdir().unwrap();
     std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o777)).unwrap();
-    let (path, answers) = build(folder.path());
+    let (path, answers) = build(folder.path(), "-pie");
     // A probe opens `/dev/stdout`, which must be a pipe of the same user.
     let line = r#"ip link set lo up && exec setpriv --reuid 65534 --regid 65534 --clear-groups \
                   sh -c 'mkdir "$1" && cd "$1" && "$0" "$1" 2>&1 | cat' "$0" "$1""#;

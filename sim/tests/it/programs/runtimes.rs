@@ -1,4 +1,4 @@
-//! Programs in Go and in Java, with the default settings of their runtimes.
+//! Programs in Go and in Java with the default settings of their runtimes, and what runtimes see of the processor.
 
 use std::process::Command;
 
@@ -11,12 +11,17 @@ const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
 /// Builds the subject with each compiler that `GO` lists, in the ways that change where its table of functions is.
 fn go_subjects(test: &str) -> Vec<Program> {
     let compilers = std::env::var("GO").unwrap_or("go".to_owned());
-    let builds =
-        compilers.split(' ').flat_map(|go| [(go, "0", ""), (go, "0", "-s -w"), (go, "1", "-s -linkmode=external")]);
-    let build = |(index, (go, cgo, flags)): (usize, (&str, &str, &str))| {
+    let ways = [
+        ("exe", "0", ""),
+        ("exe", "1", "-s -linkmode=external"),
+        ("pie", "0", "-s -w"),
+        ("pie", "1", "-s -linkmode=external"),
+    ];
+    let builds = compilers.split(' ').flat_map(|go| ways.map(|way| (go, way)));
+    let build = |(index, (go, (mode, cgo, flags))): (usize, (&str, (&str, &str, &str)))| {
         let path = PathBuf::from(format!("{}/go-{test}-{index}/subject", env!("CARGO_TARGET_TMPDIR")));
         let mut command = Command::new(go);
-        command.args(["build", "-buildmode=pie", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o"]).arg(&path);
+        command.args(["build", "-buildmode", mode, "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o"]).arg(&path);
         command.env("CGO_ENABLED", cgo).env("CC", "cc").current_dir(format!("{SOURCES}/go"));
         assert!(command.status().unwrap().success());
         Program::new(path)
@@ -33,9 +38,14 @@ fn failure_of(program: Program) -> Failure {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn go_serves_collects_and_waits_and_repeats_exactly() {
     for program in go_subjects("works") {
-        for (command, expected) in [("web", &["150"][..]), ("collects", &["done"]), ("waits", &["1s", "1s"])] {
+        for (command, expected) in [
+            ("web", &["150"][..]),
+            ("collects", &["done"]),
+            ("waits", &["1s", "1s"]),
+            ("spawns", &["HELLO", "signal: killed"]),
+        ] {
             let program = program.clone().arg(command);
-            for (seed, policy) in (0..6).zip([Policy::Random, Policy::Pct].repeat(3)) {
+            for (seed, policy) in (0..4).zip([Policy::Random, Policy::Pct].repeat(2)) {
                 let [first, second] = [(); 2].map(|()| run(&program, seed, policy));
                 assert_eq!(
                     (&first.value.0[..], first.value.1),
@@ -105,4 +115,46 @@ fn java_fails_at_an_uncaught_exception_although_other_threads_go_on() {
             assert!(explanation.contains(part), "{explanation}");
         }
     }
+}
+
+/// Checks that a runtime sees no AVX2, or no FMA which came with that, unless the program asks for it.
+fn hides_avx2(program: Program, (name, value): (&str, &str), shows_it: fn(&str) -> bool) {
+    let sees_it = |program: &Program| {
+        let (lines, code) = run(program, 1, Policy::Random).value;
+        assert_eq!(code, 0, "{lines:?}");
+        lines.iter().any(|line| shows_it(line))
+    };
+    assert!(!sees_it(&program));
+    assert_eq!(sees_it(&program.env(name, value)), is_x86_feature_detected!("avx2"));
+}
+
+#[test]
+fn glibc_sees_a_fixed_processor() {
+    let (folder, source) = (tempfile::tempdir().unwrap(), format!("{SOURCES}/probes/features.c"));
+    assert!(Command::new("cc").arg(source).current_dir(&folder).status().unwrap().success());
+    hides_avx2(Program::new(folder.path().join("a.out")), ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-RTM"), |it| it == "1");
+}
+
+#[test]
+#[ignore = "needs OpenSSL: .ci/run programs_servers"]
+fn openssl_sees_a_fixed_processor() {
+    let program = Program::new("/usr/bin/openssl").args(["info", "-cpusettings"]);
+    hides_avx2(program, ("OPENSSL_ia32cap", "~0:~0"), |line| {
+        let leaf_7 = line.split([':', ' ']).nth(1).unwrap().trim_start_matches("0x");
+        u64::from_str_radix(leaf_7, 16).unwrap() & 1 << 5 != 0
+    });
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn go_sees_a_fixed_processor() {
+    for program in go_subjects("features") {
+        hides_avx2(program.arg("features"), ("GODEBUG", "cpu.fma=on"), |line| line == "true");
+    }
+}
+
+#[test]
+#[ignore = "needs a JDK: .ci/run programs_jvm"]
+fn java_sees_a_fixed_processor() {
+    hides_avx2(java_subject("features").arg("features"), ("JAVA_TOOL_OPTIONS", "-XX:UseAVX=2"), |line| line == "2");
 }

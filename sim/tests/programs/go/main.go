@@ -7,15 +7,17 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
+	_ "unsafe"
 )
 
 func main() {
 	map[string]func(){"web": web, "collects": collects, "waits": waits, "panics": panics, "unlocks": unlocks,
-		"recovers": recovers}[os.Args[1]]()
+		"recovers": recovers, "spawns": spawns, "features": features}[os.Args[1]]()
 }
 
 // web makes requests of itself, from several goroutines.
@@ -103,4 +105,21 @@ func recovers() {
 		os.Exit(2)
 	}()
 	store(nil)
+}
+
+// spawns reads the output of one child, and kills another.
+func spawns() {
+	output, _ := exec.Command("sh", "-c", "echo hello | tr a-z A-Z").Output()
+	os.Stdout.Write(output)
+	sleeper := exec.Command("sleep", "100")
+	sleeper.Start()
+	time.AfterFunc(time.Second, func() { sleeper.Process.Kill() })
+	fmt.Println(sleeper.Wait())
+}
+
+//go:linkname hasFMA runtime.x86HasFMA
+var hasFMA bool
+
+func features() {
+	fmt.Println(hasFMA)
 }

@@ -1,3 +1,5 @@
+import com.sun.management.HotSpotDiagnosticMXBean;
+import java.lang.management.ManagementFactory;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.ConcurrentLinkedQueue;
@@ -7,6 +9,11 @@ public class Subject {
     public static void main(String[] args) throws Exception {
         switch (args[0]) {
             case "works" -> works();
+            case "features" -> {
+                var machine = ManagementFactory.getPlatformMXBean(HotSpotDiagnosticMXBean.class);
+                System.out.println(machine.getVMOption("UseAVX").getValue());
+                return;
+            }
             case "thread" -> new Thread(Subject::fail, "worker").start();
             default -> {
                 new Thread(Subject::sleep).start();

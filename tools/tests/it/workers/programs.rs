@@ -270,3 +270,87 @@ fn gdb_stops_at_a_breakpoint_in_the_program() {
     let debugged = project.run(shell, "").expect(0).prints("ticker::tick (number=3)").prints(&printing);
     debugged.prints("ticker::tick (number=4)").prints("PASS").prints("exited normally");
 }
+
+/// A server with fixed addresses. Its child fills as many MiB as its argument says, and then spins unless that is 0.
+const FORKING: &str = r#"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+void work(long mib) {
+    memset(malloc(mib << 20), 1, mib << 20);
+    usleep(100000);
+    puts("working");
+    while (mib > 0) {}
+}
+int main(int count, char **args) {
+    if (fork() == 0)
+        work(atol(args[1]));
+    wait(0);
+    return 3;
+}
+"#;
+
+impl Project {
+    /// Writes `forks.toml`, in which a shell script starts that server through a link.
+    fn with_forks(mib: u32) -> Project {
+        let project = Project::new();
+        project.write("forks.c", FORKING);
+        project.run(Command::new("cc"), "-g -no-pie -fno-builtin forks.c -o program/forks").expect(0);
+        std::os::unix::fs::symlink("forks", project.path("program/link")).unwrap();
+        project.write("start", &format!("#!/bin/sh\nsleep 0.1 && exec /app/link {mib}\n"));
+        let roles = format!(
+            "server = {{ count = 2, command = './start', mounts = ['{}:/app'] }}\n\
+             client = {{ command = 'sleep', args = [1] }}",
+            project.path("program").display()
+        );
+        project
+            .write("forks.toml", &format!("[system]\nname = 'programs'\n[system.roles]\n{roles}\n[run]\nmain = '1s'"));
+        project
+    }
+}
+
+#[test]
+fn a_bundle_keeps_what_a_script_starts_and_names_another_processor() {
+    let project = Project::with_forks(0);
+    let summary = project.dst("sweep forks.toml --seeds 1 --json --verify --bundles out").expect(1).summary();
+    assert_eq!(summary["failures"][0]["signature"], "program:link:exit-3", "{summary}");
+    let bundle = summary["failures"][0]["bundle"].as_str().unwrap();
+    fs::remove_dir_all(project.path("program")).unwrap();
+    project.dst(&format!("explain {bundle} --text")).expect(0).prints("working");
+    project.dst(&format!("replay {bundle}/minimal.toml")).expect(1).prints("program:link:exit-3");
+
+    let frozen = format!("{bundle}/frozen.toml");
+    project.write(&frozen, &project.read(&frozen).replace("processor = \"", "processor = \"Other "));
+    assert_eq!(project.dst(&format!("replay {frozen}")).expect(1).times_said("processor"), 0);
+    project.write(&frozen, &project.read(&frozen).replace("world = \"", "world = \"0"));
+    project.dst(&format!("replay {frozen}")).expect(1).says("depends on the processor, which was `Other ");
+}
+
+#[test]
+fn a_run_may_end_with_nothing_but_a_cancelled_timer() {
+    let project = Project::new();
+    let client = "command = 'sh'\nargs = ['-c', 'timeout 0.1 sleep 5; echo $?']\nhistory.model = 'none'";
+    let text = format!("[system]\nname = 'programs'\n[system.roles.client]\n{client}\n[run]\nmain = '20s'");
+    project.write("idle.toml", &text);
+    project.dst("replay idle.toml 1 --kind log").expect(0).prints("stdout: 124");
+}
+
+#[test]
+fn the_limits_of_a_run_hold_for_child_processes() {
+    let sweep = |mib, limit| Project::with_forks(mib).dst(&format!("sweep forks.toml --seeds 1 {limit}"));
+    sweep(1, "--timeout 1s").expect(1).prints("process:hang").prints("forks.c:11");
+    sweep(150, "--memory 200MiB").prints("1 unknown").prints("memory");
+}
+
+#[test]
+#[ignore = "needs gdb: .ci/run gdb"]
+fn gdb_stops_in_a_child_with_fixed_addresses() {
+    let project = Project::with_forks(0);
+    let stopped = project.dst("replay forks.toml 1 --break-at 150ms").expect(1);
+    let command = stopped.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &command.replace("--args", "-batch -nx -ex bt -ex continue --args")]);
+    project.run(shell, "").prints("in work (mib=0) at forks.c:10").prints("program:link:exit-3");
+}

@@ -42,7 +42,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 #[test]
 fn good_tests_pass_in_virtual_time_and_change_only_copies() {
     let printed = dst("test good --seeds 6 -- --nocapture", 0);
-    let result = "test result: ok. 5 passed; 0 failed; 1 ignored; 0 skipped; ";
+    let result = "test result: ok. 6 passed; 0 failed; 1 ignored; 0 skipped; ";
     assert_has(&printed, &["running 6 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(30 runs, "]);
     assert_has(&printed, &["doctests are left out", "`harness = false`"]);
     assert!(fs::exists(format!("{SUITE}/data/greeting")).unwrap() && !fs::exists(format!("{SUITE}/moved")).unwrap());
@@ -73,7 +73,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
         "for another reason\n\nnote: it has asked for what is not simulated: inotify_init\n",
         "thread 101 (bad::never_ends) waits",
         "exited with code 0 before its end",
-        "0 passed; 5 failed; 0 ignored; 2 skipped",
+        "0 passed; 5 failed; 0 ignored; 1 skipped",
         "note: 1 target did not run",
     ] {
         assert_has(&printed, &[part]);
@@ -81,7 +81,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
-        &[r#"name="suite/lib/suite" tests="7""#, r#"failures="5""#, r#"type="test:failed""#, "needs clone"],
+        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="5""#, r#"type="test:failed""#, "needs /proc/self/sched"],
     );
 }
 
@@ -183,7 +183,7 @@ fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
 
 #[test]
 fn what_is_not_simulated_is_skipped_and_nothing_is_no_pass() {
-    let skipped = ["skipped, needs clone", "skipped, needs inotify_init", "skipped, needs /proc/self/sched"];
+    let skipped = ["skipped, needs inotify_init", "skipped, needs /proc/self/sched"];
     assert_has(&dst("test unsupported --seeds 2", 2), &skipped);
     assert_has(&dst("test good -- --exact", 2), &["expected a test to run, found none"]);
 }

@@ -19,6 +19,12 @@ mod good {
     use super::*;
 
     #[test]
+    fn runs_itself_in_a_shell() {
+        let line = format!("'{}' --list | grep -c itself", env::current_exe().unwrap().display());
+        assert_eq!(std::process::Command::new("sh").args(["-c", &line]).output().unwrap().stdout, b"1\n");
+    }
+
+    #[test]
     fn sleeps() {
         let began = Instant::now();
         while began.elapsed() < Duration::from_secs(6) {
@@ -203,11 +209,6 @@ mod slow {
 }
 
 mod unsupported {
-    #[test]
-    fn starts_a_process() {
-        assert!(std::process::Command::new("true").status().unwrap().success());
-    }
-
     #[test]
     fn watches_files() {
         assert!(super::inotify_init() >= 0);

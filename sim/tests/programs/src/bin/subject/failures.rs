@@ -42,7 +42,6 @@ pub fn fail(how: &str) {
             });
         }
         "spin" => while !black_box(&AtomicBool::new(false)).load(Ordering::Relaxed) {},
-        "fork" => drop(std::process::Command::new("/bin/true").status()),
         _ => unreachable!(),
     }
 }

@@ -6,16 +6,14 @@ use libc::*;
 
 const WORDS: usize = 4096;
 
-/// These end the program or take its registers, whatever their arguments are.
-const FATAL: [c_long; 9] = [
+/// These end the program, copy it or take its registers, whatever their arguments are.
+const FATAL: [c_long; 7] = [
     SYS_exit,
     SYS_exit_group,
     SYS_rt_sigreturn,
     SYS_clone,
     SYS_fork,
     SYS_vfork,
-    SYS_execve,
-    SYS_execveat,
     SYS_arch_prctl,
 ];
 
