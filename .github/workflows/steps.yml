@@ -37,6 +37,11 @@ jobs:
           - programs_servers
           - programs_go
           - programs_jvm
+          - programs_etcd
+          - programs_nats
+          - programs_postgres
+          - programs_nginx
+          - programs_overload
           - programs_assertions
           - programs_panics
           - programs_maelstrom

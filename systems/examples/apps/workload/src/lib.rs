@@ -6,7 +6,8 @@
 //! | option | meaning | default |
 //! |---|---|---|
 //! | `--keys=N` | the number of keys | 3 |
-//! | `--reads=SHARE` | the share of reads, from 0 to 1. Four in five writes are appends | 0.4 |
+//! | `--reads=SHARE` | the share of reads, from 0 to 1 | 0.4 |
+//! | `--appends=SHARE` | the share of appends among the writes | 0.8 |
 //! | `--think-ms=N` | the longest pause between two operations | 100 |
 //! | `--ops=N` | the number of operations after which the client exits | no limit |
 //! | `--read-all` | read each key until that succeeds, and then exit | |
@@ -49,6 +50,7 @@ pub fn run(mut ask: impl FnMut(&str) -> Result<String, NoReply>) {
     }
     let name = env::args().nth(2).expect("the second argument is the name of the client");
     let (reads, think_ms): (f64, u64) = (option("--reads", 0.4), option("--think-ms", 100));
+    let appends: f64 = option("--appends", 0.8);
     // The keys of std's hasher come from `getrandom`, so in the simulator they depend on the seed.
     let mut rng = fastrand::Rng::with_seed(RandomState::new().hash_one(&name));
     for number in 0..option("--ops", u64::MAX) {
@@ -56,7 +58,7 @@ pub fn run(mut ask: impl FnMut(&str) -> Result<String, NoReply>) {
         let value = format!("{name}.{number};");
         let operation = if rng.f64() < reads {
             Operation::Get
-        } else if rng.f64() < 0.8 {
+        } else if rng.f64() < appends {
             Operation::Append(value)
         } else {
             Operation::Put(value)
