@@ -65,7 +65,8 @@ const CASES: [Case; 4] = [
                 printf '%s\\n' tickTime=200 initLimit=50 syncLimit=25 dataDir=data preAllocSize=64 \
                 clientPortAddress=$NET.$ID clientPort=2181 admin.enableServer=false \
                 server.1=$NET.1:2888:3888 server.2=$NET.2:2888:3888 server.3=$NET.3:2888:3888 >zoo.cfg; \
-                exec java -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.server.quorum.QuorumPeerMain ./zoo.cfg",
+                exec java -cp /usr/share/java/zookeeper.jar \
+                org.apache.zookeeper.server.quorum.QuorumPeerMain ./zoo.cfg",
         mounts: &["/usr/lib/jvm", "/usr/share/java"],
         port: 2181,
         writes: 400,

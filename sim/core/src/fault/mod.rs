@@ -36,8 +36,8 @@ pub enum Fault<N> {
     /// The programs that the nodes serve get `SIGTERM`, and may stop gracefully; other nodes are killed. Undone: what
     /// still runs is killed, and the processes start again.
     Terminate(N),
-    /// One process of the program that each node serves gets `SIGKILL`, and its other processes go on. A main process is
-    /// started again after 100 ms, beside its orphans.
+    /// One process of the program that each node serves gets `SIGKILL`, and its other processes go on. A main process
+    /// is started again after 100 ms, beside its orphans.
     KillProcess {
         /// The nodes.
         nodes: N,

@@ -68,7 +68,7 @@ async fn run(thread: &Thread) {
         }
 
         match trap {
-            Trap::Call => answer(thread, &mut slices).await,
+            Trap::Call => answer(thread, &memory, &mut slices).await,
             Trap::Preempt => {}
             Trap::Counter => {
                 let reading = thread.time_stamp_counter();
@@ -113,7 +113,7 @@ async fn save_stores(thread: &Thread) {
 
 /// Answers the system call that the thread has made.
 #[inline(always)]
-async fn answer(thread: &Thread, slices: &mut Slices) {
+async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
     let (number, args) = thread.context().call();
     let Some(call) = Sysno::new(number) else {
         thread.finish_call(Err(decline(format_args!("the system call {number}"), ENOSYS)));
@@ -145,7 +145,7 @@ async fn answer(thread: &Thread, slices: &mut Slices) {
     }
     thread.finish_call(result);
     // The call may have read into a shared mapping.
-    if thread.process.memory().dirty_pages() > 0 {
+    if memory.dirty_pages() > 0 {
         save_stores(thread).await;
     }
     // How the dynamic linker searches for libraries depends on the machine, so its calls leave no mark on a run.

@@ -10,7 +10,8 @@ struct Setting {
 }
 
 const SETTINGS: [Setting; 4] = [
-    // glibc 2.33 and later: see "Hardware Capability Tunables" in its manual. `exp` and `sin` round differently with FMA.
+    // glibc 2.33 and later: see "Hardware Capability Tunables" in its manual. `exp` and `sin` round differently with
+    // FMA.
     Setting {
         name: "GLIBC_TUNABLES",
         value: "glibc.cpu.hwcaps=-AVX,-AVX2,-AVX512F,-AVX512VL,-AVX512BW,-AVX512DQ,-AVX512CD,-FMA,-FMA4,-BMI1,-BMI2,\

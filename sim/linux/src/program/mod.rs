@@ -46,8 +46,9 @@
 //!
 //! # The processor
 //!
-//! The variables `GLIBC_TUNABLES`, `GODEBUG`, `JAVA_TOOL_OPTIONS` and `OPENSSL_ia32cap` hide AVX and later features from
-//! these runtimes, so that they choose the same code on every machine. A value from [`Program::env`] overrides that.
+//! The variables `GLIBC_TUNABLES`, `GODEBUG`, `JAVA_TOOL_OPTIONS` and `OPENSSL_ia32cap` hide AVX and later features
+//! from these runtimes, so that they choose the same code on every machine. A value from [`Program::env`] overrides
+//! that.
 //!
 //! The instructions `rdrand`, `rdseed` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that
 //! depends on the first two, as C++'s `std::random_device` does.
@@ -99,11 +100,12 @@
 //! # Processes
 //!
 //! The descendants of a program share its mounts, its output and its other settings. They can execute the commands of
-//! the machine, mounted files, and files of the node. A crash of the node ends them all, as does dropping the [`Child`].
+//! the machine, mounted files, and files of the node. A crash of the node ends them all, as does dropping the
+//! [`Child`].
 //!
-//! A child that exits, or that another process kills, is left to its parent. One that panics, aborts or faults fails the
-//! node under its own name, unless [`Program::allow_panics`] is set. Shared memory of System V and of `/dev/shm` outlives
-//! a kill of the node, but not a loss of power.
+//! A child that exits, or that another process kills, is left to its parent. One that panics, aborts or faults fails
+//! the node under its own name, unless [`Program::allow_panics`] is set. Shared memory of System V and of `/dev/shm`
+//! outlives a kill of the node, but not a loss of power.
 //!
 //! No process of the machine is created. After a fork, the first store copies the used pages of 8 MiB or more around
 //! it, so a fork of a large heap takes more real time and memory than on Linux.

@@ -1,4 +1,5 @@
-//! System V shared memory: see sysvipc(7). A segment is a file in memory, so it outlives a kill, but not a loss of power.
+//! System V shared memory: see sysvipc(7). A segment is a file in memory, so it outlives a kill, but not a loss of
+//! power.
 
 use std::cell::Cell;
 use std::rc::Rc;

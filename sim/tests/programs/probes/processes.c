@@ -181,7 +181,8 @@ CASE(exec_keeps_and_resets) {
     signal(SIGUSR1, SIG_IGN);
     signal(SIGUSR2, hit);
     umask(027);
-    shell("umask; for n in 7 8; do test -e /proc/self/fd/$n; echo $?; done; kill -USR1 $$; echo a; kill -USR2 $$; echo b");
+    shell("umask; for n in 7 8; do test -e /proc/self/fd/$n; echo $?; done;"
+          "kill -USR1 $$; echo a; kill -USR2 $$; echo b");
     reap(CHILD(ualarm(50000, 0); execl("/bin/sleep", "sleep", "9", NULL)));
 }
 

@@ -1,13 +1,13 @@
 #!/bin/sh
-# client.sh HOST:PORT NAME: appends to a key and reads it with curl, and prints each operation before and after it.
+# client.sh HOST:PORT NAME [ROUNDS]: appends to a key and reads it with curl, and prints the history of that.
 server=$1 name=$2
 
 event() {
   echo "{\"process\": 0, \"type\": \"$1\", \"f\": \"$operation\", \"key\": \"k\", \"value\": \"$2\"}"
 }
 
-for number in $(seq 1000); do
-  value="$name.$number;"
+for number in $(seq "${3-1000}"); do
+  value="$name.$$.$number;"
   for request in "append k $value" "get k"; do
     operation=${request%% *}
     event invoke "$value"

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A key/value server that forks for each request. It speaks the protocol of `store` over HTTP, as `axum-server` does."""
+"""A key/value server that forks for each request. It speaks the protocol of `store` over HTTP."""
 
 import fcntl
 import os

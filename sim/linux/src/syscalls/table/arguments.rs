@@ -196,7 +196,8 @@ shown_as! {
     Text: Ptr<u8> = |it| it.pointee(|address| it.text(address));
     /// An array of strings that ends with a null pointer.
     Texts: Ptr<usize> = |it| it.pointee(|address| {
-        let pointers = (0..).map_while(|index| it.memory.read::<usize>(Ptr::<usize>::new(address).at(index).address).ok());
+        let array = Ptr::<usize>::new(address);
+        let pointers = (0..).map_while(|index| it.memory.read::<usize>(array.at(index).address).ok());
         let texts = pointers.take_while(|text| *text != 0).take(SHOWN_TEXTS);
         Some(format!("[{}]", texts.map(|text| it.text(text)).collect::<Option<Vec<_>>>()?.join(", ")))
     });

@@ -319,8 +319,8 @@ table! {
         Partial munlock(address: Hex, len: usize) => mmap::mlock(thread, address, len);
         Partial mlockall(flags: i32) => require((1..8).contains(&flags) && flags != libc::MCL_ONFAULT, EINVAL);
         Partial munlockall() => Ok(());
-        /// A node has at most 128 segments. Huge pages are declined, and so are all operations but `IPC_STAT`, `IPC_SET`
-        /// and `IPC_RMID`.
+        /// A node has at most 128 segments. Huge pages are declined, and so are all operations but `IPC_STAT`,
+        /// `IPC_SET` and `IPC_RMID`.
         Partial shmget(key: i32, len: u64, flags: Mode) => shm::shmget(thread, key, len, flags as i32);
         Partial shmctl(id: i32, operation: i32, status: Ptr<SegmentStatus>) => shm::shmctl(thread, id, operation, status);
         Full shmat(id: i32, address: Hex, flags: i32) => shm::shmat(thread, id, address, flags);

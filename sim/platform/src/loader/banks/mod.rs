@@ -13,8 +13,9 @@
 //!
 //! 1. One thread uses all windows. These types are not `Send`, and they are created under the lock of a
 //!    [`Turn`](super::address_space::Turn).
-//! 2. No Rust value and no reference lies in a window or in the parking area, so moving their pages invalidates nothing.
-//!    The simulator reaches a program only through [`Memory`](super::Memory), which shows the right banks first.
+//! 2. No Rust value and no reference lies in a window or in the parking area, so moving their pages invalidates
+//!    nothing. The simulator reaches a program only through [`Memory`](super::Memory), which shows the right banks
+//!    first.
 //! 3. A window has exactly the segments of the bank that was last shown, as far as they still exist. All other segments
 //!    are parked.
 //! 4. The segments of a bank are sorted and do not overlap. A mapping is changed only while it is detached from them.
@@ -151,8 +152,8 @@ impl Bank {
     }
 }
 
-/// Divides a part of an area of `len` bytes. A store copies a whole segment, and a switch moves each one that was copied,
-/// so a large heap should be neither one segment nor very many.
+/// Divides a part of an area of `len` bytes. A store copies a whole segment, and a switch moves each one that was
+/// copied, so a large heap should be neither one segment nor very many.
 fn pieces(part: Range<usize>, len: usize, area: &Area) -> impl Iterator<Item = Range<usize>> {
     const MIN_PIECE: usize = 8 << 20;
     const MAX_PIECES: usize = 64;

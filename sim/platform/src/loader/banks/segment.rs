@@ -68,8 +68,8 @@ impl Segment {
         self.go(State::InWindow, State::Detached);
     }
 
-    /// Whether the two differ only in their bytes. The pages of a file that can change also differ in whether they still
-    /// follow that file.
+    /// Whether the two differ only in their bytes. The pages of a file that can change also differ in whether they
+    /// still follow that file.
     pub(super) fn can_exchange_with(&self, other: &Segment) -> bool {
         self.range.len() <= MAX_EXCHANGED
             && (&self.range, &self.area) == (&other.range, &other.area)

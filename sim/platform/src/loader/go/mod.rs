@@ -119,8 +119,8 @@ fn counting_stub(address: usize, function: usize) -> Vec<u8> {
 
 /// A stub that repeats the moves at a site, and makes their system call through the gate.
 ///
-/// The `syscall` itself stays, so that an interrupted call can be restarted. The gate clears the vector registers, which
-/// Go keeps in no call.
+/// The `syscall` itself stays, so that an interrupted call can be restarted. The gate clears the vector registers,
+/// which Go keeps in no call.
 fn calling_stub(site: usize, moves: &[u8]) -> Vec<u8> {
     let after = site + moves.len() + SYSCALL.len();
     // movabs rcx, after; movabs r11, GATE; jmp [r11]

@@ -7,15 +7,7 @@ use libc::*;
 const WORDS: usize = 4096;
 
 /// These end the program, copy it or take its registers, whatever their arguments are.
-const FATAL: [c_long; 7] = [
-    SYS_exit,
-    SYS_exit_group,
-    SYS_rt_sigreturn,
-    SYS_clone,
-    SYS_fork,
-    SYS_vfork,
-    SYS_arch_prctl,
-];
+const FATAL: [c_long; 7] = [SYS_exit, SYS_exit_group, SYS_rt_sigreturn, SYS_clone, SYS_fork, SYS_vfork, SYS_arch_prctl];
 
 /// These could unmap the program itself, so their address is always in a region of its own.
 const ON_ADDRESSES: [c_long; 6] = [SYS_mmap, SYS_munmap, SYS_mprotect, SYS_mremap, SYS_madvise, SYS_brk];

@@ -1,4 +1,5 @@
-//! A client of PostgreSQL, which keeps each key in a row. It uses simple queries of the protocol 3.0, without a password.
+//! A client of PostgreSQL, which keeps each key in a row. It uses simple queries of the protocol 3.0, without a
+//! password.
 
 use std::io;
 
