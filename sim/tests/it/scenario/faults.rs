@@ -343,7 +343,7 @@ fn the_table_has_every_fault_and_every_property_of_a_link() {
     // An action is the system's: `triggers.rs`. Those of disks: `fs/faults.rs`.
     let elsewhere =
         ["action", "restart_as", "disk", "disk_stall", "abort_journal", "disk_full", "bit_rot", "bad_sectors"];
-    assert_eq!(&covered | &BTreeSet::from(elsewhere), BTreeSet::from(Fault::<()>::NAMES));
+    assert_eq!(&covered | &BTreeSet::from(elsewhere), super::native_faults());
     // One property more does not compile here.
     let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, corrupt: _, bandwidth: _, queue: _ } =
         LinkPatch::default();

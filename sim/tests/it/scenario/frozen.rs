@@ -163,7 +163,7 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
         .into_iter()
         .filter(|name| reports.iter().any(|report| report.counters.contains_key(*name)))
         .collect();
-    assert_eq!(kinds, BTreeSet::from(Fault::<()>::NAMES), "every kind of fault happens");
+    assert_eq!(kinds, super::native_faults(), "every kind of fault happens");
     let named = |name: &str| reports.iter().any(|report| report.faults.iter().any(|line| line.contains(name)));
     for rule in [
         "first",

@@ -15,3 +15,8 @@ mod timeline;
 mod toy;
 mod triggers;
 mod vacuous;
+
+/// The names of the faults that act on native nodes. `programs/processes.rs` tests the one that needs a program.
+fn native_faults() -> std::collections::BTreeSet<&'static str> {
+    seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| *name != "kill_process").collect()
+}

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use seedbed::check::Invariant;
 use seedbed::event::On;
-use seedbed::fault::{Fault, Nemesis};
+use seedbed::fault::Nemesis;
 use seedbed::history::Op;
 use seedbed::net::UdpSocket;
 use seedbed::time::SystemTime;
@@ -506,6 +506,6 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
 #[test]
 fn the_table_has_every_fault_and_every_nemesis() {
     let covered: BTreeSet<&str> = FAULTS.iter().map(|(what, ..)| what.split(' ').next().unwrap()).collect();
-    let all: BTreeSet<&str> = Fault::<()>::NAMES.into_iter().chain(Nemesis::<()>::NAMES).collect();
+    let all: BTreeSet<&str> = super::native_faults().into_iter().chain(Nemesis::<()>::NAMES).collect();
     assert_eq!(covered, all);
 }

@@ -210,7 +210,7 @@ fn the_flags_make_a_scenario_without_warnings() {
 #[test]
 fn each_mistake_is_one_error() {
     let test = Test::new();
-    fs::write(test.0.path().join("s.toml.sh"), "#!/bin/sh\n").unwrap();
+    fs::write(test.0.path().join("s.toml.sh"), "#!/no/sh\n").unwrap();
     let mistakes = [
         "--bin FILE.sh",
         "-w kafka",

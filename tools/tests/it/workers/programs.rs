@@ -334,14 +334,41 @@ fn a_run_may_end_with_nothing_but_a_cancelled_timer() {
     let client = "command = 'sh'\nargs = ['-c', 'timeout 0.1 sleep 5; echo $?']\nhistory.model = 'none'";
     let text = format!("[system]\nname = 'programs'\n[system.roles.client]\n{client}\n[run]\nmain = '20s'");
     project.write("idle.toml", &text);
-    project.dst("replay idle.toml 1 --kind log").expect(0).prints("stdout: 124");
+    project.dst("replay idle.toml 1 --kind log").prints("stdout: 124").prints("in 20.000000000s of virtual time");
+}
+
+#[test]
+fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped() {
+    let project = Project::new();
+    let scenario = r#"
+        [system]
+        name = "programs"
+        roles.server.command = "sh"
+        roles.server.args = ["-c", "for n in 1 2 3 4; do (sleep $((90 + n)); echo $n; kill $$) & done; wait"]
+        roles.client = { command = "sleep", args = [1] }
+        [[fault]]
+        at = { draw = ["100ms", "200ms"] }
+        do = { kill_process = { nodes = "server", matching = "sleep 9" } }
+        [run]
+        main = "1s"
+    "#;
+    project.write("kill.toml", scenario);
+    let victims = [0, 1, 2, 3].map(|seed| {
+        let run = project.dst(&format!("replay kill.toml {seed} --json --freeze {seed}.toml")).expect(1);
+        assert_eq!(project.dst(&format!("replay {seed}.toml --json")).world(), run.world());
+        let log = project.dst(&format!("replay {seed}.toml --kind log")).out;
+        log.split_once("stdout: ").unwrap().1.chars().next()
+    });
+    assert!(victims.iter().any(|victim| *victim != victims[0]), "{victims:?}");
+    project.write("kill.toml", &scenario.replace("sleep 9", "nobody"));
+    project.dst("replay kill.toml 1").prints("no process had `nobody` in its command line");
 }
 
 #[test]
 fn the_limits_of_a_run_hold_for_child_processes() {
     let sweep = |mib, limit| Project::with_forks(mib).dst(&format!("sweep forks.toml --seeds 1 {limit}"));
-    sweep(1, "--timeout 1s").expect(1).prints("process:hang").prints("forks.c:11");
-    sweep(150, "--memory 200MiB").prints("1 unknown").prints("memory");
+    sweep(1, "--timeout 1s --json").expect(1).prints("process:hang").prints("forks.c:11");
+    sweep(200, "--memory 300MiB").prints("1 unknown").prints("memory");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 fn good_tests_pass_in_virtual_time_and_change_only_copies() {
     let printed = dst("test good --seeds 6 -- --nocapture", 0);
     let result = "test result: ok. 6 passed; 0 failed; 1 ignored; 0 skipped; ";
-    assert_has(&printed, &["running 6 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(30 runs, "]);
+    assert_has(&printed, &["running 7 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(36 runs, "]);
     assert_has(&printed, &["doctests are left out", "`harness = false`"]);
     assert!(fs::exists(format!("{SUITE}/data/greeting")).unwrap() && !fs::exists(format!("{SUITE}/moved")).unwrap());
 }
