@@ -200,13 +200,13 @@ impl Linter<'_, '_> {
             Fault::Crash(targets)
             | Fault::Kill(targets)
             | Fault::Terminate(targets)
-            | Fault::KillProcess { nodes: targets, .. }
             | Fault::Wipe(targets)
             | Fault::AbortJournal(targets) => {
                 self.budget(fault.name(), targets, within);
                 self.client_loss(fault.name(), targets, within);
             }
             Fault::PowerCycle(targets)
+            | Fault::KillProcess { nodes: targets, .. }
             | Fault::RestartAs { nodes: targets, .. }
             | Fault::Reconfigure { nodes: targets, .. } => {
                 self.client_loss(fault.name(), targets, within);
