@@ -149,7 +149,7 @@ fn openssl_sees_a_fixed_processor() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn go_sees_a_fixed_processor() {
     for program in go_subjects("features") {
-        hides_avx2(program.arg("features"), ("GODEBUG", "cpu.fma=on"), |line| line == "true");
+        hides_avx2(program.arg("features"), ("GODEBUG", "cpu.all=on"), |line| line.ends_with("5e+08"));
     }
 }
 

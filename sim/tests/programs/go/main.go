@@ -4,6 +4,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"os"
@@ -12,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	_ "unsafe"
 )
 
 func main() {
@@ -117,9 +117,7 @@ func spawns() {
 	fmt.Println(sleeper.Wait())
 }
 
-//go:linkname hasFMA runtime.x86HasFMA
-var hasFMA bool
-
+// features prints a number whose last digit is 5 if the runtime uses FMA, and otherwise 8 (Go 1.19 and 1.26).
 func features() {
-	fmt.Println(hasFMA)
+	fmt.Println(math.Exp(19))
 }
