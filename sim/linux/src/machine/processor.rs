@@ -15,7 +15,7 @@ const SETTINGS: [Setting; 4] = [
     Setting {
         name: "GLIBC_TUNABLES",
         value: "glibc.cpu.hwcaps=-AVX,-AVX2,-AVX512F,-AVX512VL,-AVX512BW,-AVX512DQ,-AVX512CD,-FMA,-FMA4,-BMI1,-BMI2,\
-                -LZCNT,-MOVBE,-RTM,-AVX_Fast_Unaligned_Load",
+                -LZCNT,-MOVBE,-RTM,-AVX_Fast_Unaligned_Load,",
         separator: Some(':'),
     },
     // Go warns of a name that its build takes for granted, so only `all` is safe to switch off.

@@ -132,7 +132,7 @@ fn hides_avx2(program: Program, (name, value): (&str, &str), shows_it: fn(&str) 
 fn glibc_sees_a_fixed_processor() {
     let (folder, source) = (tempfile::tempdir().unwrap(), format!("{SOURCES}/probes/features.c"));
     assert!(Command::new("cc").arg(source).current_dir(&folder).status().unwrap().success());
-    hides_avx2(Program::new(folder.path().join("a.out")), ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-RTM"), |it| it == "1");
+    hides_avx2(Program::new(folder.path().join("a.out")), ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-RTM,"), |it| it == "1");
 }
 
 #[test]
