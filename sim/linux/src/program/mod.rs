@@ -47,8 +47,8 @@
 //! # The processor
 //!
 //! The variables `GLIBC_TUNABLES`, `GODEBUG`, `JAVA_TOOL_OPTIONS` and `OPENSSL_ia32cap` hide AVX and later features
-//! from these runtimes, so that they choose the same code on every machine. A value from [`Program::env`] overrides
-//! that.
+//! from these runtimes, so that they choose the same code on every machine. A value from [`Program::env`] is appended
+//! to that of the first three, and replaces that of the last.
 //!
 //! The instructions `rdrand`, `rdseed` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that
 //! depends on the first two, as C++'s `std::random_device` does.
@@ -166,7 +166,7 @@
 //!
 //! # Go and the JVM
 //!
-//! Both run with their default settings. A Go program may have any build mode, and may be stripped. Its
+//! Both run with their default settings. A Go program may be position-independent or stripped. Its
 //! goroutines are preempted at system calls, at readings of the clock and in `runtime.Gosched`. That needs Go 1.18 or
 //! later: an older release runs more slowly, and its collector may end as `process:hang`. A JVM needs its home
 //! directory and its classes as [mounts](Program::mount).

@@ -368,7 +368,7 @@ fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped()
 fn the_limits_of_a_run_hold_for_child_processes() {
     let sweep = |mib, limit| Project::with_forks(mib).dst(&format!("sweep forks.toml --seeds 1 {limit}"));
     sweep(1, "--timeout 1s --json").expect(1).prints("process:hang").prints("forks.c:11");
-    sweep(200, "--memory 300MiB").prints("1 unknown").prints("memory");
+    sweep(200, "--memory 300MiB --json").prints("unknown:out-of-memory");
 }
 
 #[test]
