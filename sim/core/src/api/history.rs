@@ -35,6 +35,30 @@ pub fn now_ns() -> u64 {
     world::now()
 }
 
+/// Shows in the trace that the running client sends a request to the server `to`. Explanations use this text in place
+/// of the request's packets. `text` is called only if the run is traced, and is no part of the digest.
+pub fn note_request(to: Option<&str>, text: impl FnOnce() -> String) {
+    note(|| {
+        let (text, server) = (text(), to.map_or(String::new(), |to| format!(" to {to}")));
+        (format!("request{server}: {text}"), Payload::Request { to: to.map(str::to_owned), text })
+    });
+}
+
+/// As [`note_request`], for the reply that the client has received.
+pub fn note_reply(text: impl FnOnce() -> String) {
+    note(|| {
+        let text = text();
+        (format!("reply: {text}"), Payload::Reply { text })
+    });
+}
+
+fn note(content: impl FnOnce() -> (String, Payload)) {
+    if world::with(|world| world.kernel.current.alive && world.kernel.shows(Kind::Log)) {
+        let content = content();
+        world::with(|world| world.record_with(world.kernel.here(), Kind::Log, |_| content));
+    }
+}
+
 impl<O: Op> Call<O> {
     /// The operation returned `ret`.
     pub fn ok(mut self, ret: O::Ret) {

@@ -43,6 +43,18 @@ pub enum Payload {
         /// The [kind](crate::api::history::Op::kind) of the operation.
         kind: &'static str,
     },
+    /// A client sent a request, as part of an operation or of a step of the set-up.
+    Request {
+        /// The name of the server, if the client knows it.
+        to: Option<String>,
+        /// The whole request in readable form, in one line.
+        text: String,
+    },
+    /// A client received the reply to its last [`Request`](Payload::Request).
+    Reply {
+        /// The whole reply in readable form, in one line.
+        text: String,
+    },
     /// A program printed a line.
     Output {
         /// Where it printed the line.
@@ -194,6 +206,7 @@ impl Payload {
             Payload::Fault(fault) | Payload::Undo(fault) => secrets.mask(&mut fault.description),
             Payload::DiskFault { description, .. } => secrets.mask(description),
             Payload::Output { line, .. } => secrets.mask(line),
+            Payload::Request { text, .. } | Payload::Reply { text } => secrets.mask(text),
             Payload::Preemption(preemption) => secrets.mask(&mut preemption.thread),
             Payload::Event(event) => event.data.rewrite(&mut mask_data),
             Payload::Message(message) => {
