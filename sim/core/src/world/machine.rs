@@ -58,6 +58,13 @@ pub struct MachineFiles {
 }
 
 impl MachineFiles {
+    /// Notes the files of another run, on whose results this one builds.
+    pub fn include(&mut self, other: &MachineFiles) {
+        other.read.iter().for_each(|(path, hash)| self.note_read(path, *hash));
+        other.unread.iter().for_each(|(path, len)| self.note_found(path, *len));
+        self.modified.extend(other.modified.clone());
+    }
+
     /// Notes that a program has found a directory.
     pub fn note_directory(&mut self, path: &Path) {
         self.note_read(path, DIRECTORY);

@@ -116,7 +116,9 @@ pub(crate) fn check_for_deadlock(process: &Process) {
 /// failures itself.
 #[cold]
 pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
-    if signal.is_crash && (thread.process.is_main() || !thread.process.program().allows_panics) {
+    let program = thread.process.program();
+    let is_allowed = if thread.process.is_main() { program.allows_crashes } else { program.allows_panics };
+    if signal.is_crash && !is_allowed {
         fail_signaled(thread, signal);
     } else {
         thread.end_process(ExitStatus::Signaled(signal.signal)).await;

@@ -40,6 +40,8 @@ pub(crate) struct Spawn {
     pub has_terminal: Option<bool>,
     /// Whether a panic is only output.
     pub allows_panics: bool,
+    /// Whether a fatal signal of its main process is only an exit status.
+    pub allows_crashes: bool,
     /// Whether its standard output has a reader.
     pub is_read: bool,
 }

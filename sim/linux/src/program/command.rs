@@ -152,6 +152,13 @@ impl Program {
         self
     }
 
+    /// Leaves every end of the program to the caller of [`Child::wait`], also an abort or a fault of its main process.
+    /// It implies [`allow_panics`](Program::allow_panics). Use it for a tool that is not under test.
+    pub fn allow_crashes(mut self) -> Program {
+        self.0.allows_crashes = true;
+        self.allow_panics()
+    }
+
     /// Lets a supervisor start the server again 100 ms after it has exited, with any code, as systemd's
     /// `Restart=always` does. The node keeps its page cache, as after a kill. A panic, an abort or a fatal signal still
     /// fails the run.

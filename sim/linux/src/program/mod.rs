@@ -211,6 +211,7 @@ mod cargo;
 mod command;
 mod debugger;
 mod executable;
+mod image;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod test_target;
 
@@ -218,6 +219,7 @@ mod test_target;
 pub use command::{Child, Program};
 pub use debugger::{RunningThread, running_thread, stop_debugger};
 pub use executable::{Executable, ExecutableError, Executables};
+pub use image::DiskImage;
 pub use platform::processor::describe as processor;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use test_target::TestTarget;
