@@ -7,6 +7,7 @@ use std::{fs, io};
 use anyhow::{Context, Result};
 use seedbed::DynSystem;
 use seedbed::program::{Executable, Executables};
+use seedbed::system::Description;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
@@ -28,20 +29,21 @@ pub(crate) struct Built {
 ///
 /// # Errors
 ///
-/// If one cannot be built, found or loaded, or two have the same name.
+/// If one cannot be built, found or loaded, two have the same name, or a mount does not exist.
 pub(crate) fn prepare<'a>(
     systems: impl IntoIterator<Item = &'a dyn DynSystem>,
     observer: &dyn Observer,
 ) -> Result<BTreeMap<String, PathBuf>> {
     let mut systems: Vec<_> = systems.into_iter().collect();
     systems.dedup_by(|one, other| std::ptr::eq(*one, *other));
-    let mut declared: BTreeMap<String, (Executable, String)> = BTreeMap::new();
-    for system in systems.iter().map(|system| system.description()) {
-        for executable in system.executables {
+    let systems: Vec<Description> = systems.iter().map(|system| system.description()).collect();
+    let mut declared: BTreeMap<String, (Executable, &Description)> = BTreeMap::new();
+    for system in &systems {
+        for executable in &system.executables {
             let name = executable.name().to_owned();
-            let (first, of) = declared.entry(name.clone()).or_insert((executable.clone(), system.name.clone()));
-            if *first != executable {
-                let title = format!("`{of}` and `{}` declare different executables named `{name}`", system.name);
+            let (first, of) = declared.entry(name.clone()).or_insert((executable.clone(), system));
+            if first != executable {
+                let title = format!("`{}` and `{}` declare different executables named `{name}`", of.name, system.name);
                 return Err(BadInput::error(title, "rename one of them"));
             }
         }
@@ -53,11 +55,33 @@ pub(crate) fn prepare<'a>(
     if !to_build.is_empty() {
         observer.say(&format!("building {} with counted atomics\n", to_build.join(", ")));
     }
-    let prepare = |(name, (executable, system)): (String, (Executable, String))| match executable.prepare() {
+    let prepare = |(name, (executable, system)): (String, (Executable, &Description))| match executable.prepare() {
         Ok(path) => Ok((name, path)),
-        Err(error) => Err(BadInput::error(error.to_string(), format!("`{system}` declares this executable"))),
+        Err(error) => {
+            let help = help_to_install(system).unwrap_or(format!("`{}` declares this executable", system.name));
+            Err(BadInput::error(error.to_string(), help))
+        }
     };
-    declared.into_iter().map(prepare).collect()
+    let paths = declared.into_iter().map(prepare).collect::<Result<_>>()?;
+    // A bundle has its own copies.
+    if Executables::provided().root.is_none() {
+        systems.iter().try_for_each(check_mounts)?;
+    }
+    Ok(paths)
+}
+
+fn check_mounts(system: &Description) -> Result<()> {
+    let Some((path, error)) = system.mounts.iter().find_map(|path| Some((path, fs::metadata(path).err()?))) else {
+        return Ok(());
+    };
+    let help = help_to_install(system).unwrap_or("a relative path begins at the working directory".to_owned());
+    Err(BadInput::error(format!("cannot mount `{}`: {error}", path.display()), help))
+}
+
+/// What to do about a missing executable or mount, if the system names its packages.
+pub(crate) fn help_to_install(system: &Description) -> Option<String> {
+    (!system.packages.is_empty())
+        .then(|| format!("install the packages of the scenario: {}", system.packages.join(" ")))
 }
 
 /// Tells these executables from other builds of them.

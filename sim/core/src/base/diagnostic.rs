@@ -59,7 +59,7 @@ impl Diagnostic {
     }
 
     /// Puts the caret under the value of a key, such as `roles.server.args`. The path begins at the table that is being
-    /// validated, such as `[system]`.
+    /// validated, such as `[system]`. A number in it selects an element of an array, from 0.
     #[must_use]
     pub fn key(mut self, path: impl Into<Box<str>>) -> Diagnostic {
         self.key = Some(path.into());

@@ -71,7 +71,8 @@ impl From<ErrorKind> for ReadError {
 impl From<Diagnostic> for ReadError {
     fn from(mut diagnostic: Diagnostic) -> ReadError {
         let key = diagnostic.key.take();
-        let path = key.iter().flat_map(|path| path.split('.')).map(|key| Step::Key(key.into())).collect();
+        let step = |key: &str| key.parse().map_or_else(|_| Step::Key(key.into()), Step::Index);
+        let path = key.iter().flat_map(|path| path.split('.')).map(step).collect();
         ReadError { path, is_conflict: key.is_some(), ..ErrorKind::Custom(diagnostic).into() }
     }
 }

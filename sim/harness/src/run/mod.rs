@@ -118,6 +118,7 @@ impl Run<'_> {
     ) -> Result<(Report, Noted), RunError> {
         let RunOptions { checks, recorder, freeze, history, on_history, coverage, reseed, on_image, .. } = options;
         self.description.executables.iter().try_for_each(|executable| executable.prepare().map(drop))?;
+        let _held = self.before()?;
         let subscriber = recorder.is_some().then(world::log::subscriber);
         boundary::enter(Config { lossless: options.lossless, ..self.world(checks, recorder) }, || {
             let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);

@@ -50,6 +50,9 @@ impl<'a> Prepared<'a> {
     /// Runs the phases, up to the beginning of `end` if that is the main phase.
     pub(super) fn execute(self, end: Option<Phase>) -> Result<Ended<'a>, ScenarioError> {
         let healed_ns = self.phases(end)?;
+        if let Some(problem) = system::setup::take_refusal() {
+            return Err(self.run.refusal(problem));
+        }
         Ok(self.end(healed_ns))
     }
 
@@ -57,6 +60,7 @@ impl<'a> Prepared<'a> {
     fn phases(&self, end: Option<Phase>) -> Result<Option<u64>, ScenarioError> {
         let (table, injector) = (&self.run.plan.run, &self.injector);
         world::begin_phase(Phase::Setup);
+        system::setup::set_setup_end(Some(world::now() + table.setup.nanos()));
         let clients = self.boot()?;
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
@@ -67,6 +71,7 @@ impl<'a> Prepared<'a> {
             return Ok(None);
         }
 
+        system::setup::set_setup_end(None);
         record_phase("main", Payload::Phase(Phase::Main));
         world::with(|world| world.history.end_setup());
         if end == Some(Phase::Main) {

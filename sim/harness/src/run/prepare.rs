@@ -1,7 +1,9 @@
 //! The first stage of a run: from scenario and seed to a world whose nodes are ready to boot.
 
+use std::any::Any;
 use std::rc::Rc;
 
+use seedbed_core::base::Diagnostic;
 use seedbed_core::base::seed::Seed;
 use seedbed_core::fault::Fault;
 use seedbed_core::kernel::CpuModel;
@@ -64,6 +66,18 @@ impl<'a> Run<'a> {
         planted.sort_unstable();
         planted.dedup();
         Ok(Run { system, description, scenario, plan, seed, planted })
+    }
+
+    /// The error for a mistake in `[system]` that only this run has shown.
+    pub(super) fn refusal(&self, problem: Diagnostic) -> ScenarioError {
+        let problem = Diagnostic { title: format!("{} (seed {})", problem.title, self.seed), ..problem };
+        self.scenario.system_error(&self.plan, &problem.into())
+    }
+
+    /// Calls [`System::before_run`](crate::System::before_run).
+    pub(super) fn before(&self) -> Result<Box<dyn Any>, ScenarioError> {
+        let held = self.system.before_run(&|| self.plan.system_params(), self.plan.run.date);
+        held.map_err(|problem| self.scenario.system_error(&self.plan, &problem.into()))
     }
 
     /// The settings of the run's world.

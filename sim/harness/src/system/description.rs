@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use seedbed_core::api::probe::{PROBES, ProbeKind};
 use seedbed_core::base::Phase;
@@ -25,6 +26,12 @@ pub struct Description {
     /// The executables that its nodes run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub executables: Vec<Executable>,
+    /// The files and directories of the host that its programs mount or copy, as the system names them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub mounts: Vec<PathBuf>,
+    /// The packages that provide its executables and mounts. An error about a missing one names them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub packages: Vec<String>,
     /// The names of the selectors.
     pub selectors: Vec<String>,
     /// The names of the workloads.

@@ -1,9 +1,10 @@
 //! Type-erased systems, and their instances with the parameters of a run.
 
+use std::any::Any;
 use std::rc::Rc;
 
 use schemars::{Schema, SchemaGenerator};
-use seedbed_core::base::Diagnostic;
+use seedbed_core::base::{Date, Diagnostic};
 use seedbed_core::kernel::BoxFuture;
 use seedbed_core::world::RoleMain;
 
@@ -25,6 +26,10 @@ pub trait DynSystem: sealed::Sealed + Send + Sync {
     /// See [`System::for_scenario`].
     #[doc(hidden)]
     fn declared_by(&self, text: &str) -> Option<Box<dyn DynSystem>>;
+
+    /// See [`System::before_run`].
+    #[doc(hidden)]
+    fn before_run(&self, params: &dyn Fn() -> toml::Table, date: Date) -> Result<Box<dyn Any>, Diagnostic>;
 
     /// Reads parameters and builds the cluster.
     #[doc(hidden)]
@@ -116,6 +121,10 @@ impl<S: System> DynSystem for S {
 
     fn declared_by(&self, text: &str) -> Option<Box<dyn DynSystem>> {
         Some(Box::new(self.for_scenario(text)?))
+    }
+
+    fn before_run(&self, params: &dyn Fn() -> toml::Table, date: Date) -> Result<Box<dyn Any>, Diagnostic> {
+        System::before_run(self, &|| read(params()).ok(), date)
     }
 
     fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError> {

@@ -1,6 +1,7 @@
 //! The manifest: the declarations of a system.
 
 use std::future::Future;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -152,6 +153,19 @@ impl<S: System> Manifest<S> {
     /// before the first run.
     pub fn executable(&mut self, executable: Executable) -> &mut Self {
         self.shared.description.executables.push(executable);
+        self
+    }
+
+    /// Declares a file or a directory of the host that programs [mount](seedbed_linux::program::Program::mount). If it
+    /// does not exist, the tools report that before the first run.
+    pub fn mount(&mut self, path: impl Into<PathBuf>) -> &mut Self {
+        self.shared.description.mounts.push(path.into());
+        self
+    }
+
+    /// Names a package that provides executables or mounts of the system, for the error that one of them is missing.
+    pub fn package(&mut self, name: &str) -> &mut Self {
+        self.shared.description.packages.push(name.to_owned());
         self
     }
 

@@ -18,6 +18,7 @@ mod named;
 mod names;
 mod planted;
 mod read;
+pub(crate) mod setup;
 mod shared;
 pub(crate) mod traits;
 
@@ -35,6 +36,7 @@ pub use planted::{Planted, PlantedInfo, Search};
 pub use seedbed_core::base::NodeSpec;
 pub(crate) use seedbed_core::base::{OPERATOR, of_role};
 pub(crate) use seedbed_core::world::RoleMain;
+pub use setup::{refuse, run_on, setup_time_left};
 pub(crate) use shared::NamedSelector;
 pub use shared::PerGroup;
 pub(crate) use traits::Protected;

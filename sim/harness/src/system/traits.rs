@@ -1,8 +1,10 @@
 //! The traits that a system implements.
 
+use std::any::Any;
+
 use schemars::JsonSchema;
 use seedbed_core::api::event::On;
-use seedbed_core::base::NodeId;
+use seedbed_core::base::{Date, Diagnostic, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +30,17 @@ pub trait System: Send + Sync + Sized + 'static {
     /// in place of this one.
     fn for_scenario(&self, _text: &str) -> Option<Self> {
         None
+    }
+
+    /// Does work outside of the simulation before each run, such as building a
+    /// [`DiskImage`](seedbed_linux::program::DiskImage) that all seeds share. `params` reads the parameters of the run,
+    /// and gives `None` if they are invalid. The result is kept until the run has ended.
+    ///
+    /// # Errors
+    ///
+    /// A mistake in the scenario, as for [`Cluster::refuse`].
+    fn before_run(&self, _params: &dyn Fn() -> Option<Self::Params>, _date: Date) -> Result<Box<dyn Any>, Diagnostic> {
+        Ok(Box::new(()))
     }
 
     /// Adds the nodes to the cluster.

@@ -1,0 +1,61 @@
+//! What a system needs to set up a cluster of programs inside of a run.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use seedbed_core::api::sync::oneshot;
+use seedbed_core::base::{Diagnostic, Failure, NodeId};
+use seedbed_core::world;
+
+thread_local! {
+    // Each run has a thread of its own.
+    static SETUP_ENDS_NS: Cell<Option<u64>> = const { Cell::new(None) };
+    static REFUSAL: RefCell<Option<Diagnostic>> = const { RefCell::new(None) };
+}
+
+/// The virtual time that is left of the limit `setup` of the scenario, or `None` once the main phase has begun.
+pub fn setup_time_left() -> Option<Duration> {
+    SETUP_ENDS_NS.get().map(|ends| Duration::from_nanos(ends.saturating_sub(world::now())))
+}
+
+pub(crate) fn set_setup_end(ends_ns: Option<u64>) {
+    SETUP_ENDS_NS.set(ends_ns);
+}
+
+/// Ends the run because its scenario is wrong in a way that only a run can show, such as a step of the set-up that
+/// fails. The run then has no verdict, and [`run`](crate::run()) returns this diagnostic as an error of the scenario.
+/// Its [key](Diagnostic::key) begins at `[system]`.
+///
+/// If the run has failed before, the call has no effect, since the problem may be a consequence of that failure.
+pub fn refuse(problem: Diagnostic) {
+    if world::has_failed() || !world::with(|world| world.kernel.current.alive) {
+        return;
+    }
+    let failure = Failure::new("scenario", world::now(), problem.title.clone());
+    REFUSAL.set(Some(problem));
+    world::with(|world| world.fail(failure));
+}
+
+/// The diagnostic of [`refuse`], with what the programs of the run have asked for in vain.
+pub(crate) fn take_refusal() -> Option<Diagnostic> {
+    let mut problem = REFUSAL.take()?;
+    let declined = world::with(|world| Vec::from_iter(world.machine.declined.iter().cloned()));
+    if !declined.is_empty() {
+        let note = format!("programs have asked in vain for {}", declined.join(", "));
+        problem.help = Some(problem.help.map_or(note.clone(), |help| format!("{help}\n{note}")));
+    }
+    Some(problem)
+}
+
+/// Runs a future on another node, and waits for its result, as an administrator does who is logged in there. No fault
+/// of the network acts on that. The result is `None` if the node is down, or goes down before the future has ended.
+///
+/// This is for the steps of a set-up and for actions. The code under test must use the network.
+pub async fn run_on<T: 'static>(node: NodeId, work: impl Future<Output = T> + 'static) -> Option<T> {
+    if !world::with(|world| world.kernel.current.alive && world.kernel.is_up(node)) {
+        return None;
+    }
+    let (sender, receiver) = oneshot::channel();
+    world::spawn_on(node, Box::pin(async move { _ = sender.send(work.await) }));
+    receiver.await.ok()
+}
