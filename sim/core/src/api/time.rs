@@ -206,6 +206,11 @@ pub fn now() -> Instant {
     Instant(world::with(|world| world.kernel.clock_now()))
 }
 
+/// The date at which the run has begun. Unlike [`SystemTime::now`], it is the same on all nodes and at all times.
+pub fn date() -> crate::base::Date {
+    world::with(|world| world.date)
+}
+
 /// Waits for `duration`. Zero yields once.
 #[inline]
 pub fn sleep(duration: Duration) -> Sleep {
