@@ -2,39 +2,44 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `params`, `role`, `template` | the keys of `[system]`, and their placeholders |
+//! | `params`, `role`, `template`, `mistakes` | the keys of `[system]`, their placeholders and their validation |
 //! | `output`, `folds` | lines become events; the selectors, invariants and metrics over them |
-//! | `nodes` | what runs on a server, and the wait for it |
-//! | `client`, `history` | a program that prints its operations, and their check |
-//! | `redis`, `connect` | the built-in clients |
+//! | `requests` | a command, a message or an HTTP request, and the patterns for its reply |
+//! | `setup` | disks, steps and actions, and the wait for the servers |
+//! | `server`, `clients` | what runs on the nodes |
+//! | `complaints` | the failures that the system reports itself |
 
-mod client;
-mod connect;
+mod clients;
+mod complaints;
 mod folds;
-mod history;
-mod nodes;
+mod mistakes;
 mod output;
 mod params;
-mod redis;
+mod requests;
 mod role;
+mod server;
+mod setup;
 mod template;
 
-use std::collections::BTreeMap;
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
 
-use seedbed::check::Linearizable;
-use seedbed::models::{Kv, KvOp};
 use seedbed::program::Executable;
-use seedbed::scenario::{Diagnostic, suggest};
-use seedbed::{Cluster, Manifest, Phase, System};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
+use clients::history::{Judged, Printed};
+use clients::{connect, program, trial, workloads};
 use folds::{Candidates, Invariant, Metrics, Selector};
-use history::Judged;
 use output::{Event, READY, event_name};
-use params::{CLIENT, Params};
+use params::Params;
+use requests::{Requests, SHELL};
+use role::Mount;
 pub(crate) use role::Source;
+use template::CLIENT;
 
 pub(crate) const NAME: &str = "programs";
 
@@ -54,35 +59,69 @@ impl Programs {
         self.0.get("roles").and_then(Value::as_table).into_iter().flatten()
     }
 
-    fn executables(&self) -> impl Iterator<Item = Executable> {
+    fn actions(&self) -> impl Iterator<Item = (&String, &Value)> {
+        self.0.get("actions").and_then(Value::as_table).into_iter().flatten()
+    }
+
+    /// The files and directories of the host that the disks begin with.
+    fn copies(&self) -> impl Iterator<Item = &str> {
+        let entries = self.roles().filter_map(|(_, role)| role.get("disk")?.as_table()).flatten();
+        entries.filter_map(|(_, entry)| entry.get("copy")?.as_str())
+    }
+
+    /// The executables of the roles, and those of all commands.
+    fn executables(&self) -> Vec<Executable> {
         let versions = self.roles().filter_map(|(_, role)| role.get("versions")?.as_table()).flatten();
-        self.roles().chain(versions).filter_map(|(_, table)| Source::in_table(table).executable())
+        let of_roles = self.roles().chain(versions).filter_map(|(_, table)| Source::in_table(table).executable());
+        let mut commands = Vec::from_iter(self.copies().map(|_| SHELL));
+        let operations = self.roles().filter_map(|(_, role)| role.get("operations")?.as_table()).flatten();
+        let connects = self.roles().filter_map(|(_, role)| role.get("connect"));
+        (self.actions().chain(operations).map(|(_, requests)| requests).chain(self.0.get("setup")))
+            .chain(self.roles().filter_map(|(_, role)| role.get("init")))
+            .chain(connects.flat_map(|connect| connect.get("handshake").into_iter().chain([connect])))
+            .for_each(|requests| add_commands(requests, &mut commands));
+        let mut all = Vec::new();
+        for executable in of_roles.chain(commands.into_iter().map(installed)) {
+            all.extend((!all.contains(&executable)).then_some(executable));
+        }
+        all
+    }
+
+    fn declare_host(&self, m: &mut Manifest<Self>) {
+        self.executables().into_iter().for_each(|executable| _ = m.executable(executable));
+        let mounts = self.roles().filter_map(|(_, role)| role.get("mounts")?.as_array()).flatten();
+        let mounts = mounts.filter_map(|mount| Some(mount.clone().try_into::<Mount>().ok()?.host));
+        let paths: BTreeSet<_> = mounts.chain(self.copies().map(str::to_owned)).collect();
+        paths.into_iter().for_each(|path| _ = m.mount(path));
+        self.read::<Vec<String>>("packages").iter().for_each(|package| _ = m.package(package));
     }
 
     fn declare_clients(&self, m: &mut Manifest<Self>) {
         let client = self.roles().find(|(name, _)| *name == CLIENT).map(|(_, client)| client);
         // Without a file, all kinds are shown.
         let has = |key| client.is_none_or(|client| client.get(key).is_some());
-        if has("command") || has("bin") {
-            m.workload("program", client::run).ops::<history::Printed>();
-            m.check::<Judged<0>>().check::<Judged<1>>().check::<Judged<2>>();
-        } else if has("redis") {
-            m.ops::<KvOp>().check::<Linearizable<Kv>>();
+        let has_program = has("command") || has("bin");
+        if has_program {
+            m.workload("program", program::run);
         }
-        if has("redis") {
-            m.workload("mixed", redis::mixed).workload("read-all", redis::read_all);
+        if has("operations") {
+            m.workload("mixed", workloads::mixed).workload("read-all", workloads::read_all);
             m.suggest_on(Phase::Final, "read-all", "client-0");
         }
-        if has("connect") {
+        if has_program || has("operations") {
+            m.ops::<Printed>().check::<Judged<0>>().check::<Judged<1>>().check::<Judged<2>>();
+        }
+        if client.is_none() || !has_program && !has("operations") {
             m.workload("connect", connect::any).workload("connect-all", connect::all).ops::<connect::Connection>();
             m.suggest_on(Phase::Final, "connect-all", "client-0");
         }
-        m.client_role(CLIENT).workload("ready", nodes::await_ready);
-        let mut ready = self.roles().filter_map(|(_, role)| role.get("ready")).peekable();
-        if ready.peek().is_some() {
+        m.client_role(CLIENT).workload("ready", get_ready);
+        let needs_setup =
+            |role: &Value| ["ready", "disk", "init", "operations"].iter().any(|key| role.get(key).is_some());
+        if self.0.contains_key("setup") || self.roles().any(|(_, role)| needs_setup(role)) {
             m.suggest_on(Phase::Setup, "ready", "client-0");
         }
-        if ready.any(|ready| ready.get("port").is_none()) {
+        if self.roles().filter_map(|(_, role)| role.get("ready")).any(|ready| ready.get("port").is_none()) {
             m.named_event(&event_name(READY), &[], true);
         }
     }
@@ -104,6 +143,14 @@ impl Programs {
         consistency.into_iter().for_each(|events| _ = m.named_consistency(move |on| events.subscribe(on)));
     }
 
+    fn mistake(&self, params: &Params) -> Option<Diagnostic> {
+        let help =
+            "executables, events and what follows them can be neither drawn nor changed by a fault; see `versions`";
+        let changed =
+            |key: String| Diagnostic::error(format!("`{key}` is not the same in every run")).key(key).help(help);
+        params.mistake().or_else(|| self.changed(params).map(changed))
+    }
+
     /// The first key that a draw or a fault has changed, although it is declared once for all runs.
     fn changed(&self, params: &Params) -> Option<String> {
         fn differs<T: Serialize + DeserializeOwned + Default>(
@@ -113,17 +160,30 @@ impl Programs {
         ) -> Option<String> {
             (Value::try_from(system.read::<T>(key)).ok() != Value::try_from(used).ok()).then(|| key.to_owned())
         }
+        let declared = self.executables();
+        let is_declared = |requests: &Requests| {
+            requests.iter().filter_map(|it| it.run.as_ref()).all(|it| declared.contains(&installed(it.executable())))
+        };
         let of_role = |(name, role): (&String, &role::Role)| {
-            let mut used = role.versions.values().filter_map(role::Version::executable).chain(role.executable());
+            let versions = role.versions.values().filter_map(role::Version::executable);
+            let coprocess =
+                role.connect.iter().filter_map(|connect| Some(installed(connect.run.as_ref()?.executable())));
+            let mut lists =
+                role.operations.all().chain([&role.init]).chain(role.connect.iter().map(|it| &it.handshake));
             let written = self.roles().find(|(known, _)| *known == name).map(|(_, written)| written);
             let has = |key| written.is_some_and(|written| written.get(key).is_some());
             let is_same = written.is_some()
-                && used.all(|used| self.executables().any(|declared| declared == used))
-                && [role.redis.is_some(), role.connect.is_some(), role.ready.is_some()]
-                    == ["redis", "connect", "ready"].map(has);
+                && versions.chain(role.executable()).chain(coprocess).all(|used| declared.contains(&used))
+                && lists.all(is_declared)
+                && [!role.operations.is_empty(), role.ready.is_some()] == ["operations", "ready"].map(has);
             (!is_same).then(|| format!("roles.{name}"))
         };
+        let are_actions_declared =
+            params.actions.keys().eq(self.actions().map(|(name, _)| name).collect::<BTreeSet<_>>())
+                && params.actions.values().all(is_declared);
         (params.roles.iter().find_map(of_role))
+            .or_else(|| (!is_declared(&params.setup)).then(|| "setup".to_owned()))
+            .or_else(|| (!are_actions_declared).then(|| "actions".to_owned()))
             .or_else(|| differs(self, "events", &params.events))
             .or_else(|| differs(self, "selectors", &params.selectors))
             .or_else(|| differs(self, "invariants", &params.invariants))
@@ -131,40 +191,63 @@ impl Programs {
     }
 }
 
+/// An executable is named as it is written, so that two files of one name differ.
+fn installed(command: &str) -> Executable {
+    Executable::installed(command).named(command)
+}
+
+/// Adds the executables of a request or a list of requests that has not been validated.
+fn add_commands<'a>(requests: &'a Value, commands: &mut Vec<&'a str>) {
+    match (requests, requests.get("run")) {
+        (Value::String(_), _) => commands.push(SHELL),
+        (Value::Array(list), _) => list.iter().for_each(|request| add_commands(request, commands)),
+        (_, Some(run)) => commands.push(run.get(0).and_then(Value::as_str).unwrap_or(SHELL)),
+        _ => {}
+    }
+}
+
+/// The workload `ready`: it waits for the servers, runs the steps of `setup`, and tries the operations.
+async fn get_ready(cx: Client<Params>, _: NoArgs) {
+    if cx.index == 0 && setup::run(&cx.params).await && !cx.params.roles[CLIENT].operations.is_empty() {
+        trial::run(&cx.params).await;
+    }
+}
+
 impl System for Programs {
     type Params = Params;
 
     fn describe(m: &mut Manifest<Self>) {
-        m.name(NAME, "The executables that the scenario names").invariant::<nodes::Complaints>();
+        m.name(NAME, "The executables that the scenario names").invariant::<complaints::Complaints>();
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
-        for (name, _) in self.roles().filter(|(name, _)| *name != CLIENT) {
-            let role = name.clone();
-            m.role(name, move |params| nodes::serve(params, role.clone()));
-        }
-        self.executables().for_each(|executable| _ = m.executable(executable));
+        self.roles().filter(|(name, _)| *name != CLIENT).for_each(|(name, _)| _ = m.role(name, server::serve));
+        self.declare_host(m);
         self.declare_clients(m);
         self.declare_events(m);
+        for (name, _) in self.actions() {
+            let action = name.clone();
+            m.action(name, move |cx, NoArgs {}| setup::act(cx, action.clone()));
+            m.named_event(&setup::action_event(name), &[], false);
+        }
+    }
+
+    fn before_run(&self, params: &dyn Fn() -> Option<Params>, date: Date) -> Result<Box<dyn Any>, Diagnostic> {
+        let has_init = self.roles().any(|(_, role)| role.get("init").is_some());
+        // `build` reports a mistake.
+        match has_init.then(params).flatten().filter(|params| self.mistake(params).is_none()) {
+            Some(params) => setup::hold_images(&params, date),
+            None => Ok(Box::new(())),
+        }
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
-        let help =
-            "executables, events and what follows them can be neither drawn nor changed by a fault; see `versions`";
-        let changed =
-            |key: String| Diagnostic::error(format!("`{key}` is not the same in every run")).key(key).help(help);
-        if let Some(mistake) = params.mistake().or_else(|| self.changed(params).map(changed)) {
+        if let Some(mistake) = self.mistake(params) {
             cluster.refuse(mistake);
             return;
         }
-        let (clients, servers): (Vec<_>, Vec<_>) = params.roles.iter().partition(|(name, _)| *name == CLIENT);
-        servers.iter().chain(&clients).for_each(|(name, role)| _ = cluster.nodes(name, role.count));
-        let nodes = cluster.list().iter().filter(|node| node.role != CLIENT).map(|node| node.name.as_str());
-        let known: Vec<&str> = servers.iter().map(|(name, _)| name.as_str()).chain(nodes).collect();
-        if let Some((key, server)) = params.roles[CLIENT].servers().filter(|(_, server)| !known.contains(server)) {
-            let help = suggest(server, "servers", known);
-            let problem = Diagnostic::error(format!("expected a role or a node, found `{server}`"));
-            cluster.refuse(problem.key(format!("roles.client.{key}")).help(help));
+        for first in params.nodes().iter().filter(|node| node.index == 0) {
+            cluster.nodes(&first.role, params.roles[&first.role].count);
         }
     }
 }

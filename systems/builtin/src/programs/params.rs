@@ -1,24 +1,25 @@
-//! The keys of `[system]`, and the mistakes that involve several of them.
+//! The keys of `[system]`.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use schemars::JsonSchema;
-use seedbed::NodeId;
-use seedbed::scenario::{Diagnostic, suggest};
+use seedbed::program::Program;
+use seedbed::scenario::Diagnostic;
+use seedbed::system::{refuse, setup_time_left};
+use seedbed::{NodeId, node, rand};
 use serde::{Deserialize, Serialize};
 
-use super::folds::{Invariant, Metrics, Selector, Use};
-use super::history::Log;
-use super::output::{Event, READY};
-use super::role::Role;
-
-/// The role on which workloads run.
-pub(super) const CLIENT: &str = "client";
+use super::clients::history::Log;
+use super::folds::{Invariant, Metrics, Selector};
+use super::output::Event;
+use super::requests::{Connect, Requests};
+use super::role::{Role, Version};
+use super::template::{self, CLIENT, Node, Scope, Values};
 
 /// The version that a role's own keys describe.
-const BASE: &str = "base";
+pub(super) const BASE: &str = "base";
 
 /// The programs of a scenario.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +27,15 @@ const BASE: &str = "base";
 pub(crate) struct Params {
     /// What the nodes run, by role. Workloads run on the role `client`; all others are servers.
     pub(super) roles: BTreeMap<String, Role>,
+    /// The packages that provide the executables and mounts. The error about a missing one names them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) packages: Vec<String>,
+    /// The steps that run once, in order, when the servers are ready.
+    #[serde(default, skip_serializing_if = "Requests::is_empty")]
+    pub(super) setup: Requests,
+    /// The steps that the fault `action` runs, by its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) actions: BTreeMap<String, Requests>,
     /// Which of their `versions` the roles run. One that lacks it runs its own keys, which are the version "base".
     #[serde(default = "base")]
     pub(super) version: String,
@@ -43,9 +53,16 @@ pub(crate) struct Params {
     /// The nodes that have printed their `ready` line. The first incarnations of a run share its parameters.
     #[serde(skip)]
     pub(super) ready: Rc<RefCell<BTreeSet<NodeId>>>,
-    /// The history of the client programs. All workloads of a run share its parameters.
+    /// The history of the clients. All workloads of a run share its parameters.
     #[serde(skip)]
-    pub(super) log: OnceCell<Rc<Log>>,
+    log: OnceCell<Rc<Log>>,
+    /// Whether the workload `ready` has begun.
+    #[serde(skip)]
+    pub(super) has_set_up: Cell<bool>,
+    #[serde(skip)]
+    nodes: OnceCell<Vec<Node>>,
+    #[serde(skip)]
+    default_connect: Connect,
 }
 
 fn base() -> String {
@@ -53,83 +70,95 @@ fn base() -> String {
 }
 
 impl Params {
-    /// The first mistake.
-    pub(super) fn mistake(&self) -> Option<Diagnostic> {
-        (self.bad_name().or_else(|| self.bad_role()).or_else(|| self.bad_version()))
-            .or_else(|| self.bad_event())
-            .or_else(|| self.bad_fold())
-    }
-
-    fn bad_name(&self) -> Option<Diagnostic> {
-        let tables: [(_, Vec<_>); 4] = [
-            ("roles", self.roles.keys().collect()),
-            ("events", self.events.keys().collect()),
-            ("selectors", self.selectors.keys().collect()),
-            ("invariants", self.invariants.keys().collect()),
-        ];
-        let is_plain = |name: &str| {
-            name.starts_with(|c: char| c.is_ascii_alphabetic())
-                && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
-        };
-        tables.into_iter().find_map(|(table, names)| {
-            let name = names.into_iter().find(|name| !is_plain(name))?;
-            let title = format!("expected a name of letters, digits, `-` and `_`, found {name:?}");
-            Some(Diagnostic::error(title).key(format!("{table}.{name}")))
-        })
-    }
-
-    fn bad_role(&self) -> Option<Diagnostic> {
-        let mistake = self.roles.iter().find_map(|(name, role)| {
-            let (key, problem) = role.mistake(name == CLIENT)?;
-            Some(problem.key(format!("roles.{name}.{key}")))
-        });
-        let help = "add [system.roles.client] with `command`, `bin`, `redis` or `connect`";
-        let missing = || Diagnostic::error("expected the role `client`, found none").key("roles").help(help);
-        mistake.or_else(|| (!self.roles.contains_key(CLIENT)).then(missing))
-    }
-
-    fn bad_version(&self) -> Option<Diagnostic> {
-        let known = || self.roles.values().flat_map(|role| role.versions.keys().map(String::as_str)).chain([BASE]);
-        if known().any(|known| known == self.version) {
-            return None;
-        }
-        let problem = Diagnostic::error(format!("no role has the version `{}`", self.version));
-        Some(problem.key("version").help(suggest(&self.version, "versions", known())))
-    }
-
-    fn bad_event(&self) -> Option<Diagnostic> {
-        self.events.iter().find_map(|(name, event)| {
-            let problem = if name == READY {
-                Diagnostic::error("the event `ready` is built in").help("give a role the key `ready`")
-            } else if event.line.is_none() && event.json.is_none() {
-                Diagnostic::error("expected `line` or `json`, found neither")
-            } else {
-                return None;
+    /// The servers by the names of their roles, and then the clients. That is the order of their ids.
+    pub(super) fn nodes(&self) -> &[Node] {
+        self.nodes.get_or_init(|| {
+            let (clients, servers): (Vec<_>, Vec<_>) = self.roles.iter().partition(|(name, _)| *name == CLIENT);
+            let places =
+                servers.into_iter().chain(clients).flat_map(|(name, it)| (0..it.count).map(move |at| (name, at)));
+            let node = |(id, (role, index)): (u16, (&String, usize))| Node {
+                id: NodeId::new(id),
+                name: format!("{role}-{index}"),
+                role: role.clone(),
+                index,
             };
-            Some(problem.key(format!("events.{name}")))
+            (0..).zip(places).map(node).collect()
         })
     }
 
-    fn bad_fold(&self) -> Option<Diagnostic> {
-        let selectors = self.selectors.iter().map(|(name, it)| (format!("selectors.{name}"), it.uses(), None));
-        let invariants =
-            self.invariants.iter().map(|(name, it)| (format!("invariants.{name}"), it.uses(), it.mistake()));
-        let metrics = self.metrics.iter().map(|it| ("metrics".to_owned(), it.uses(), None));
-        selectors.chain(invariants).chain(metrics).find_map(|(table, uses, mistake)| {
-            let unknown = |used: &Use<'_>| Some(self.unknown(used)?.key(format!("{table}.{}", used.key)));
-            mistake.map(|title| Diagnostic::error(title).key(table.as_str())).or_else(|| uses.iter().find_map(unknown))
-        })
+    /// The running node, which must be a server or a client.
+    pub(super) fn this(&self) -> &Node {
+        let this = node::this();
+        self.nodes().iter().find(|node| node.id == this).expect("an operator leaves its steps to other nodes")
     }
 
-    /// The error for an event or a field that is not declared.
-    fn unknown(&self, &Use { event, field, .. }: &Use<'_>) -> Option<Diagnostic> {
-        let Some(declared) = self.events.get(event) else {
-            let help = suggest(event, "those of [system.events]", self.events.keys().map(String::as_str));
-            return Some(Diagnostic::error(format!("unknown event `{event}`")).help(help));
-        };
-        let fields = declared.field_names();
-        let field = field.filter(|field| fields.iter().all(|known| known != field))?;
-        let help = suggest(field, "its fields", fields.iter().map(String::as_str));
-        Some(Diagnostic::error(format!("the event `{event}` has no field `{field}`")).help(help))
+    /// The nodes of a name or a role that has been validated.
+    pub(super) fn named(&self, name: &str) -> Vec<&Node> {
+        template::named(self.nodes(), name).expect("the name has been validated")
+    }
+
+    pub(super) fn scope<'a>(&'a self, this: &'a Node, values: &'a Values) -> Scope<'a> {
+        Scope { nodes: self.nodes(), this, values }
+    }
+
+    pub(super) fn connect(&self) -> &Connect {
+        self.roles[CLIENT].connect.as_ref().unwrap_or(&self.default_connect)
+    }
+
+    /// The nodes with which the built-in clients connect.
+    pub(super) fn servers(&self) -> Vec<&Node> {
+        self.connect().servers(self.nodes()).expect("the name has been validated")
+    }
+
+    pub(super) fn draw_server(&self) -> &Node {
+        let servers = self.servers();
+        servers[rand::below(servers.len() as u64) as usize]
+    }
+
+    /// The number of objects on which the built-in client operates.
+    pub(super) fn keys(&self) -> u64 {
+        let client = &self.roles[CLIENT];
+        client.keys.unwrap_or(if client.operations.has_keys() { 3 } else { 1 })
+    }
+
+    pub(super) fn log(&self) -> &Rc<Log> {
+        self.log.get_or_init(|| Rc::new(Log::new(self.roles[CLIENT].history.clone().unwrap_or_default())))
+    }
+
+    /// Whether a workload may begin. If the scenario has left out its set-up, the run ends with that error.
+    pub(super) fn is_set_up(&self) -> bool {
+        let is_needed = !self.setup.is_empty() || !self.roles[CLIENT].operations.is_empty();
+        let is_skipped = is_needed && !self.has_set_up.get() && setup_time_left().is_none();
+        if is_skipped {
+            let help = "list it too: [[workload]] with name = \"ready\", phase = \"setup\" and on = \"client-0\"";
+            refuse(Diagnostic::error("the workload `ready`, which sets the cluster up, has not run").help(help));
+        }
+        !is_skipped
+    }
+
+    /// Gives a program the variables, files and mounts of a node's role.
+    pub(super) fn equip(&self, program: Program, node: &Node) -> Program {
+        let (role, values) = (&self.roles[&node.role], Values::new());
+        let scope = self.scope(node, &values);
+        let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill(scope)));
+        let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill(scope)));
+        let program = role.mounts.iter().fold(program, |program, mount| program.mount(&mount.host, &mount.at));
+        role.terminal.into_iter().fold(program, Program::terminal)
+    }
+
+    /// The program of the running node's role.
+    pub(super) fn program(&self) -> Program {
+        let (this, values) = (self.this(), Values::new());
+        let role = &self.roles[&this.role];
+        let version = role.versions.get(&self.version);
+        let executable = version.and_then(Version::executable).or(role.executable());
+        let executable = executable.expect("only a built-in client has no executable");
+        let args = version.and_then(|version| version.args.as_ref()).unwrap_or(&role.args);
+        let program = Program::new(executable.name()).args(args.iter().map(|arg| arg.fill(self.scope(this, &values))));
+        let program = self.equip(program.terminal(true), this);
+        let program = role.exit_causes.iter().fold(program, |program, (cause, text)| program.exit_cause(cause, text));
+        let program = if role.allow_panics { program.allow_panics() } else { program };
+        let program = if role.restart_on_exit { program.restart_on_exit() } else { program };
+        role.publish.iter().copied().fold(program, Program::publish)
     }
 }

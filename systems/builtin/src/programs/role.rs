@@ -7,10 +7,11 @@ use seedbed::program::Executable;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use super::connect::Connect;
-use super::history::CheckSettings;
+use super::clients::history::CheckSettings;
+use super::clients::operations::Operations;
 use super::output::Pattern;
-use super::redis::Redis;
+use super::requests::{Connect, Requests};
+use super::setup::Entry;
 use super::template::Template;
 
 /// The nodes of a role, and their program.
@@ -36,6 +37,12 @@ pub(super) struct Role {
     /// Read-only files: the text of each, by its absolute path.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, Template>,
+    /// The files and directories with which the disk of a server begins, by their absolute paths.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disk: BTreeMap<String, Entry>,
+    /// The commands that run on a server before its first start, and again after its disk is wiped.
+    #[serde(default, skip_serializing_if = "Requests::is_empty")]
+    pub init: Requests,
     /// Directories or files of the host that the program can read: `"PATH"`, or `"PATH:AT"` to show one at another
     /// absolute path.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -61,12 +68,17 @@ pub(super) struct Role {
     /// Other releases of a server, by the name that the fault `restart_as` gives.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub versions: BTreeMap<String, Version>,
-    /// For a program of the role `client`: how its standard output is judged.
+    /// For the role `client`: the model by which its operations are judged.
     pub history: Option<CheckSettings>,
-    /// For the role `client`, in place of a program: the built-in client for Redis' protocol.
-    pub redis: Option<Redis>,
-    /// For the role `client`, in place of a program: the built-in client that only connects.
+    /// For the role `client`: how the built-in client and the steps reach the servers. Without `operations` and without
+    /// a program, the client only connects.
     pub connect: Option<Connect>,
+    /// For the role `client`, in place of a program: the requests of each operation of the model.
+    #[serde(default, skip_serializing_if = "Operations::is_empty")]
+    pub operations: Operations,
+    /// The number of keys from which `operations` draw, 3 by default.
+    #[schemars(range(min = 1, max = 1000))]
+    pub keys: Option<u64>,
 }
 
 fn one() -> usize {
@@ -139,10 +151,9 @@ impl<'a> Source<'a> {
         Source { command: text("command"), bin: text("bin"), workspace: text("workspace") }
     }
 
-    /// An executable is named as it is written, so that two files of one name differ.
     pub(crate) fn executable(self) -> Option<Executable> {
         match self {
-            Source { command: Some(command), .. } => Some(Executable::installed(command).named(command)),
+            Source { command: Some(command), .. } => Some(super::installed(command)),
             Source { bin: Some(bin), workspace: Some(folder), .. } => {
                 Some(Executable::cargo(folder, bin).named(&format!("{folder}/{bin}")))
             }
@@ -179,13 +190,12 @@ impl Role {
         self.source().executable()
     }
 
-    /// The servers of a built-in client, with the key that names them.
-    pub(super) fn servers(&self) -> Option<(&'static str, &str)> {
-        let redis = self.redis.as_ref().map(|redis| ("redis.server", &*redis.server));
-        redis.or(self.connect.as_ref().map(|connect| ("connect.server", &*connect.server)))
+    /// Whether something happens on its nodes before their first start.
+    pub(super) fn needs_preparation(&self) -> bool {
+        !self.disk.is_empty() || !self.init.is_empty()
     }
 
-    /// The first wrong key, with its error.
+    /// The first wrong key, with its error. Placeholders and requests are left to [`Params`](super::params::Params).
     pub(super) fn mistake(&self, is_client: bool) -> Option<(String, Diagnostic)> {
         let in_vain = |(key, why): (&str, &str)| {
             (key.to_owned(), Diagnostic::error(format!("`{key}` has no effect here")).help(why))
@@ -196,13 +206,19 @@ impl Role {
             }
             mistake => mistake.map(|(key, problem)| (format!("versions.{name}.{key}"), problem)),
         };
-        let relative = self.files.keys().find(|path| !path.starts_with('/'));
-        let nothing_runs = self.executable().is_none() && self.servers().is_none();
+        let relative = |(key, path): (&str, &String)| {
+            let problem = || Diagnostic::error(format!("expected an absolute path, found `{path}`"));
+            (!path.starts_with('/')).then(|| (key.to_owned(), problem()))
+        };
+        let mut paths =
+            self.files.keys().map(|path| ("files", path)).chain(self.disk.keys().map(|path| ("disk", path)));
+        let has_port = self.connect.as_ref().is_some_and(|connect| connect.port.is_some());
+        let nothing_runs = self.executable().is_none() && self.operations.is_empty() && !has_port;
+        let expected =
+            if is_client { "`operations`, `connect.port`, `command` or `bin`" } else { "`command` or `bin`" };
         (self.key_in_vain(is_client).or(self.source().mistake()).map(in_vain))
-            .or(nothing_runs.then(|| (String::new(), Diagnostic::error("expected `command` or `bin`, found neither"))))
-            .or(relative.map(|path| {
-                ("files".to_owned(), Diagnostic::error(format!("expected an absolute path, found `{path}`")))
-            }))
+            .or(nothing_runs.then(|| (String::new(), Diagnostic::error(format!("expected {expected}, found none")))))
+            .or_else(|| paths.find_map(relative))
             .or_else(|| self.versions.iter().find_map(in_version))
             .or_else(|| Some(("history".to_owned(), self.history.as_ref()?.mistake()?)))
     }
@@ -210,31 +226,33 @@ impl Role {
     /// The first key that would have no effect, and why.
     fn key_in_vain(&self, is_client: bool) -> Option<(&'static str, &'static str)> {
         let of_program = [
-            ("command", self.command.is_some()),
-            ("bin", self.bin.is_some()),
             ("args", !self.args.is_empty()),
-            ("env", !self.env.is_empty()),
-            ("files", !self.files.is_empty()),
-            ("mounts", !self.mounts.is_empty()),
             ("publish", !self.publish.is_empty()),
             ("allow_panics", self.allow_panics),
-            ("terminal", self.terminal.is_some()),
-            ("history", self.history.is_some()),
         ];
         let of_server = [
-            ("ready", self.ready.is_some()),
             ("exit_causes", !self.exit_causes.is_empty()),
+            ("ready", self.ready.is_some()),
             ("restart_on_exit", self.restart_on_exit),
             ("versions", !self.versions.is_empty()),
+            ("disk", !self.disk.is_empty()),
+            ("init", !self.init.is_empty()),
         ];
-        let of_client =
-            [("connect", self.connect.is_some()), ("redis", self.redis.is_some()), ("history", self.history.is_some())];
-        let rules: [(_, &[_], _); 5] = [
-            (!is_client, &of_client, "only the role `client` can have it"),
+        let [history, operations, connect, keys] = [
+            ("history", self.history.is_some()),
+            ("operations", !self.operations.is_empty()),
+            ("connect", self.connect.is_some()),
+            ("keys", self.keys.is_some()),
+        ];
+        let has_program = self.executable().is_some();
+        let rules: [(_, &[_], _); 7] = [
+            (!is_client, &[history, operations, connect, keys], "only the role `client` can have it"),
             (is_client, &of_server, "only a server can have it"),
-            (self.redis.is_some(), &of_client[..1], "there is either `redis` or `connect`"),
-            (self.servers().is_some(), &of_program, "a built-in client runs no program"),
-            (self.restart_on_exit, &of_server[1..2], "with `restart_on_exit` no exit is a failure"),
+            (has_program, &[operations], "a client has either a program or `operations`"),
+            (is_client && !has_program, &of_program, "it needs `command` or `bin`"),
+            (!has_program && !operations.1, &[history], "it needs `operations` or a program"),
+            (!self.operations.has_keys(), &[keys], "it needs operations with `{key}`"),
+            (self.restart_on_exit, &of_server[..1], "with `restart_on_exit` no exit is a failure"),
         ];
         let mut applying = rules.into_iter().filter(|(applies, ..)| *applies);
         applying.find_map(|(_, keys, why)| Some((keys.iter().find(|(_, is_set)| *is_set)?.0, why)))

@@ -1,92 +1,254 @@
-//! Texts with placeholders for a node.
+//! Texts with placeholders.
+
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
+use seedbed::NodeId;
 use seedbed::scenario::{Diagnostic, suggest};
-use seedbed::{NodeId, group, node};
 use serde::{Deserialize, Deserializer, Serialize};
 use toml::Value;
 
-use super::params::{CLIENT, Params};
+/// The role on which workloads run.
+pub(super) const CLIENT: &str = "client";
 
-const PLACEHOLDERS: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
+/// The placeholders that each node has. The last three are lists.
+const OF_NODE: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
 
-/// A text in which {index}, {name}, {ip}, {nodes} and {peers} stand for the node and its role, and {servers} for all
-/// nodes but the clients. {peers:7000} adds a port to each name, and {{ is a brace. A number or a boolean stands for
-/// its text, so that it can be drawn.
+/// A node as placeholders see it. It is known before the run begins.
+#[derive(Clone)]
+pub(super) struct Node {
+    pub id: NodeId,
+    pub name: String,
+    pub role: String,
+    /// Its place within its role, from 0.
+    pub index: usize,
+}
+
+/// The values of further placeholders, such as `{key}`, by their names.
+pub(super) type Values = BTreeMap<String, String>;
+
+/// What the placeholders of a text stand for.
+#[derive(Clone, Copy)]
+pub(super) struct Scope<'a> {
+    pub nodes: &'a [Node],
+    pub this: &'a Node,
+    pub values: &'a Values,
+}
+
+/// A text with placeholders such as {name}, {server-0.ip}, {peers:7000} and {nodes:{name}=http://{ip}}. {{ is a brace.
+/// A number or a boolean stands for its text, so that it can be drawn.
 #[derive(Clone, Serialize, JsonSchema)]
-#[schemars(extend("type" = ["string", "number", "boolean"]))]
-pub(super) struct Template(String);
+#[serde(into = "String")]
+#[schemars(with = "String", extend("type" = ["string", "number", "boolean"]))]
+pub(super) struct Template {
+    text: String,
+    parts: Vec<Part>,
+}
+
+#[derive(Clone)]
+enum Part {
+    Text(String),
+    Placeholder(Placeholder),
+}
+
+/// `{owner.word:each}`.
+#[derive(Clone)]
+struct Placeholder {
+    owner: Option<String>,
+    word: String,
+    /// The text for each node of a list, or a port.
+    each: Option<Template>,
+}
 
 impl<'de> Deserialize<'de> for Template {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Template, D::Error> {
-        Template::try_from(Value::deserialize(deserializer)?).map_err(Diagnostic::into_serde)
+        match Value::deserialize(deserializer)? {
+            Value::String(text) => Ok(Template::new(&text)),
+            value @ (Value::Integer(_) | Value::Float(_) | Value::Boolean(_)) => Ok(Template::new(&value.to_string())),
+            value => {
+                Err(Diagnostic::error(format!("expected a string, a number or a boolean, found {value}")).into_serde())
+            }
+        }
     }
 }
 
-impl TryFrom<Value> for Template {
-    type Error = Diagnostic;
-
-    fn try_from(value: Value) -> Result<Template, Diagnostic> {
-        let text = match value {
-            Value::String(text) => text,
-            Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => value.to_string(),
-            _ => return Err(Diagnostic::error(format!("expected a string, a number or a boolean, found {value}"))),
-        };
-        let mut unknown = None;
-        replace(&text, |word, _| {
-            unknown = unknown.take().or((!PLACEHOLDERS.contains(&word)).then(|| word.to_owned()));
-            Vec::new()
-        });
-        let Some(word) = unknown else { return Ok(Template(text)) };
-        let help = suggest(&word, "placeholders", PLACEHOLDERS);
-        Err(Diagnostic::error(format!("unknown placeholder `{word}`"))
-            .label("a plain brace before a word is `{{`")
-            .help(help))
+impl From<Template> for String {
+    fn from(template: Template) -> String {
+        template.text
     }
 }
 
 impl Template {
-    /// The text for the running node.
-    pub(super) fn fill(&self, params: &Params) -> String {
-        let (this, nodes) = (node::this(), group::home().nodes());
-        let names = |is_wanted: &dyn Fn(NodeId) -> bool| -> Vec<String> {
-            nodes.iter().filter(|node| is_wanted(**node)).map(|node| node.name()).collect()
-        };
-        replace(&self.0, |word, port| {
-            let values = match word {
-                "index" => vec![nodes.iter().take_while(|node| **node != this).count().to_string()],
-                "ip" => vec![this.ip().to_string()],
-                "name" => vec![this.name()],
-                "peers" => names(&|node| node != this),
-                "servers" => {
-                    let roles = params.roles.keys().filter(|role| *role != CLIENT);
-                    roles.flat_map(|role| node::of_role(role)).map(NodeId::name).collect()
-                }
-                _ => names(&|_| true),
+    /// Braces that begin no placeholder, such as those of JSON, are text.
+    pub(super) fn new(text: &str) -> Template {
+        let (mut parts, mut rest) = (Vec::new(), text);
+        while let Some((before, after)) = rest.split_once('{') {
+            let (part, after) = match Placeholder::parse(after) {
+                Some((placeholder, after)) => (Part::Placeholder(placeholder), after),
+                None => (Part::Text("{".to_owned()), after.strip_prefix('{').unwrap_or(after)),
             };
-            values.into_iter().map(|value| value + port).collect()
-        })
+            parts.extend([Part::Text(before.to_owned()), part]);
+            rest = after;
+        }
+        parts.push(Part::Text(rest.to_owned()));
+        Template { text: text.to_owned(), parts }
+    }
+
+    /// The text as the scenario has it.
+    pub(super) fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
+        self.parts.iter().filter_map(|part| if let Part::Placeholder(it) = part { Some(it) } else { None })
+    }
+
+    pub(super) fn is_constant(&self) -> bool {
+        self.placeholders().next().is_none()
+    }
+
+    pub(super) fn uses(&self, word: &str) -> bool {
+        self.placeholders().any(|it| it.word == word || it.each.as_ref().is_some_and(|each| each.uses(word)))
+    }
+
+    /// The error for a placeholder that no node has. Unlike [`Template::try_fill`], it needs no cluster.
+    pub(super) fn unknown_word(&self) -> Option<Diagnostic> {
+        let unknown = self.placeholders().find(|it| !OF_NODE.contains(&it.word.as_str()))?;
+        Some(unknown.unknown(&Values::new()))
+    }
+
+    /// The text in a scope in which it has been validated.
+    pub(super) fn fill(&self, scope: Scope<'_>) -> String {
+        self.try_fill(scope, str::to_owned).unwrap_or_else(|mistake| panic!("{} in `{}`", mistake.title, self.text))
+    }
+
+    /// The text in a scope, with `escape` applied to the value of each placeholder.
+    pub(super) fn try_fill(&self, scope: Scope<'_>, escape: fn(&str) -> String) -> Result<String, Diagnostic> {
+        let fill = |part: &Part| match part {
+            Part::Text(text) => Ok(text.clone()),
+            Part::Placeholder(placeholder) => Ok(escape(&placeholder.value(scope)?)),
+        };
+        self.parts.iter().map(fill).collect()
+    }
+
+    fn is_port(&self) -> bool {
+        self.text.bytes().all(|byte| byte.is_ascii_digit())
     }
 }
 
-/// Replaces each `{word}` and `{word:digits}` by a list with commas. Other braces, such as those of JSON, stay.
-fn replace(mut text: &str, mut values: impl FnMut(&str, &str) -> Vec<String>) -> String {
-    let mut done = String::new();
-    while let Some((before, after)) = text.split_once('{') {
-        done += before;
-        let port = after.trim_start_matches(|c: char| c.is_ascii_lowercase());
-        let end = port.strip_prefix(':').map_or(port, |port| port.trim_start_matches(|c: char| c.is_ascii_digit()));
-        let (word, port) = (&after[..after.len() - port.len()], &port[..port.len() - end.len()]);
-        text = match end.strip_prefix('}').filter(|_| !word.is_empty()) {
-            Some(rest) => {
-                done += &values(word, port).join(",");
-                rest
-            }
-            None => {
-                done.push('{');
-                after.strip_prefix('{').unwrap_or(after)
-            }
-        };
+impl Placeholder {
+    /// Reads what follows an opening brace, and returns the text after the closing one.
+    fn parse(text: &str) -> Option<(Placeholder, &str)> {
+        let (name, rest) = text.split_at(text.find(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c))?);
+        let (owner, word) = name.rsplit_once('.').map_or((None, name), |(owner, word)| (Some(owner), word));
+        let is_word = word.starts_with(|c: char| c.is_ascii_lowercase())
+            && word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
+        if !is_word || owner.is_some_and(|owner| !owner.starts_with(|c: char| c.is_ascii_alphabetic())) {
+            return None;
+        }
+        let placeholder = |each| Placeholder { owner: owner.map(str::to_owned), word: word.to_owned(), each };
+        let Some(rest) = rest.strip_prefix(':') else { return Some((placeholder(None), rest.strip_prefix('}')?)) };
+        let mut depth = 1;
+        let (each, rest) = rest.split_once(|c| {
+            depth += i32::from(c == '{') - i32::from(c == '}');
+            depth == 0
+        })?;
+        let each = Template::new(each);
+        (each.is_port() || OF_NODE[3..].contains(&word)).then(|| (placeholder(Some(each)), rest))
     }
-    done + text
+
+    fn value(&self, scope: Scope<'_>) -> Result<String, Diagnostic> {
+        let port = self.each.as_ref().filter(|each| each.is_port());
+        let with_port = |value: String| port.map_or(value.clone(), |port| format!("{value}:{}", port.text));
+        if let (None, Some(value)) = (&self.owner, scope.values.get(&self.word)) {
+            return Ok(with_port(value.clone()));
+        }
+        let owner = self.owner(scope)?;
+        let is_listed: &dyn Fn(&&Node) -> bool = match self.word.as_str() {
+            "index" => return Ok(with_port(owner.index.to_string())),
+            "name" => return Ok(with_port(owner.name.clone())),
+            "ip" => return Ok(with_port(owner.id.ip().to_string())),
+            "nodes" => &|node| node.role == owner.role,
+            "peers" => &|node| node.role == owner.role && node.id != owner.id,
+            "servers" => &|node| node.role != CLIENT,
+            _ => return Err(self.unknown(scope.values)),
+        };
+        let each = self.each.as_ref().filter(|each| !each.is_port());
+        let item = |this: &Node| match each {
+            Some(each) => each.try_fill(Scope { this, ..scope }, str::to_owned),
+            None => Ok(with_port(this.name.clone())),
+        };
+        let items = scope.nodes.iter().filter(is_listed).map(item).collect::<Result<Vec<_>, _>>()?;
+        let has_separator = each.is_some_and(|each| each.text.ends_with([' ', '\n', ';']));
+        Ok(items.join(if has_separator { "" } else { "," }))
+    }
+
+    /// The node that it is about. A role stands for its first node.
+    fn owner<'a>(&self, scope: Scope<'a>) -> Result<&'a Node, Diagnostic> {
+        self.owner.as_ref().map_or(Ok(scope.this), |owner| Ok(named(scope.nodes, owner)?[0]))
+    }
+
+    fn unknown(&self, values: &Values) -> Diagnostic {
+        let known = values.keys().map(String::as_str).filter(|_| self.owner.is_none()).chain(OF_NODE);
+        Diagnostic::error(format!("unknown placeholder `{}`", self.word))
+            .label("a plain brace before a word is `{{`")
+            .help(suggest(&self.word, "placeholders", known))
+    }
+}
+
+/// The node of this name, or the nodes of this role. The list is not empty.
+pub(super) fn named<'a>(nodes: &'a [Node], name: &str) -> Result<Vec<&'a Node>, Diagnostic> {
+    let found: Vec<_> = nodes.iter().filter(|node| node.name == name || node.role == name).collect();
+    if found.is_empty() {
+        let roles = nodes.iter().filter(|node| node.index == 0).map(|node| node.role.as_str());
+        let help = suggest(name, "roles and nodes", roles.chain(nodes.iter().map(|node| node.name.as_str())));
+        return Err(Diagnostic::error(format!("expected a role or a node, found `{name}`")).help(help));
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fill(text: &str) -> Result<String, String> {
+        let roles = [("a", 0), ("a", 1), ("b", 0), (CLIENT, 0)];
+        let node = |(id, (role, index)): (u16, (&str, usize))| Node {
+            id: NodeId::new(id),
+            name: format!("{role}-{index}"),
+            role: role.to_owned(),
+            index,
+        };
+        let nodes: Vec<_> = (0..).zip(roles).map(node).collect();
+        let scope = Scope { nodes: &nodes, this: &nodes[1], values: &[("key".into(), "k".into())].into() };
+        Template::new(text).try_fill(scope, str::to_owned).map_err(|mistake| mistake.title)
+    }
+
+    #[test]
+    fn placeholders_stand_for_nodes_lists_and_values() {
+        for (text, expected) in [
+            ("{index} {name} {ip:80} {key}", "1 a-1 10.0.0.2:80 k"),
+            ("{nodes} {peers:7} {servers}", "a-0,a-1 a-0:7 a-0,a-1,b-0"),
+            ("{b-0.ip} {b.name} {client.nodes} {a-0.peers}", "10.0.0.3 b-0 client-0 a-1"),
+            ("{nodes:{name}=http://{ip}/{key}}", "a-0=http://10.0.0.1/k,a-1=http://10.0.0.2/k"),
+            ("{nodes:server.{index}\n}{b.nodes:{ip} }", "server.0\nserver.1\n10.0.0.3 "),
+        ] {
+            assert_eq!(fill(text).as_deref(), Ok(expected));
+        }
+    }
+
+    #[test]
+    fn other_braces_are_text() {
+        for text in [r#"{"a":{"b":[{}]}}"#, r"\d{8} ${HOME} {a: 1} {1.x} {", "{nodes:{name"] {
+            assert_eq!(fill(text).as_deref(), Ok(text));
+        }
+        assert_eq!(fill(r#"{{name} {{{name}} {"a":{key}}"#).as_deref(), Ok(r#"{name} {a-1} {"a":k}"#));
+    }
+
+    #[test]
+    fn an_unknown_word_or_owner_is_an_error() {
+        assert_eq!(fill("{nodes:{nam}}").unwrap_err(), "unknown placeholder `nam`");
+        assert_eq!(fill("{a.key}").unwrap_err(), "unknown placeholder `key`");
+        assert_eq!(fill("{a-2.ip}").unwrap_err(), "expected a role or a node, found `a-2`");
+    }
 }

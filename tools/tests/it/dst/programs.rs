@@ -16,7 +16,11 @@ pub(super) const CACHE: &str = concat!(
     "/../sim/tests/programs'\nargs = [\"cache\"]\npublish = [6379]\n"
 );
 
-pub(super) const REDIS: &str = "[system.roles.client]\nredis = { server = \"server-0\" }\n";
+pub(super) const REDIS: &str = r#"[system.roles.client]
+connect = { server = "server-0", port = 6379 }
+operations.get = { send = "*2\r\n$3\r\nGET\r\n$4\r\n{key}\r\n", ok = '^\$(-1|\d+\r\n\w*)\r\n' }
+operations.put = { send = "*3\r\n$3\r\nSET\r\n$4\r\n{key}\r\n$8\r\n{value}\r\n", ok = '^\+OK\r\n' }
+"#;
 
 /// Runs a command on a scenario, which is `FILE` in it.
 pub(super) fn on(scenario: &str, line: &str) -> Ended {

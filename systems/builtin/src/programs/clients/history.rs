@@ -1,6 +1,7 @@
-//! The history that client programs print, and its check.
+//! The history of the clients, and its check.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
@@ -9,18 +10,19 @@ use check::jepsen::{self, Model, Options, Recorder, Rejected, Value};
 use check::transactions::Level;
 use schemars::JsonSchema;
 use seedbed::check::{Check, Finished, Verdict};
-use seedbed::history::{Op, OpClass};
+use seedbed::history::{self, Call, Op, OpClass};
 use seedbed::scenario::{Diagnostic, suggest};
 use seedbed::trace::Data;
+use seedbed::{OpError, node};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// The model of a client whose lines are no history.
 const NONE: &str = "none";
 
-/// How the output of client programs is judged: as by the flags of `dst check-history`.
+/// How the history of the clients is judged: as by the flags of `dst check-history`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct CheckSettings {
+pub(in crate::programs) struct CheckSettings {
     /// The data that the operations read and write. With "none", each line is an operation that nothing judges.
     model: String,
     /// An isolation level of Elle, or for some objects "eventual" or "bounds". By default the strongest.
@@ -46,6 +48,14 @@ impl Default for CheckSettings {
 }
 
 impl CheckSettings {
+    pub(in crate::programs) fn model(&self) -> Option<Model> {
+        Model::named(&self.model)
+    }
+
+    pub(super) fn is_eventual(&self) -> bool {
+        self.level.as_deref() == Some("eventual")
+    }
+
     fn options(&self) -> Options {
         let CheckSettings { level, independent, allow_negative_balances, .. } = self.clone();
         let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
@@ -54,7 +64,7 @@ impl CheckSettings {
     }
 
     /// What is wrong with its keys.
-    pub(super) fn mistake(&self) -> Option<Diagnostic> {
+    pub(in crate::programs) fn mistake(&self) -> Option<Diagnostic> {
         let options = self.options();
         if self.model == NONE {
             return (options != Options::default()).then(|| Diagnostic::error("the model none has no settings"));
@@ -79,34 +89,102 @@ impl CheckSettings {
     }
 }
 
-/// What all client programs of a run have printed, in order.
-pub(super) struct Log {
-    settings: CheckSettings,
+/// The events of all clients of a run, in order.
+pub(in crate::programs) struct Log {
+    pub settings: CheckSettings,
     recorder: RefCell<Recorder>,
     sessions: Cell<i64>,
+    numbers: Cell<u64>,
+    /// The keys and owners of the locks that their clients will never release.
+    pub abandoned: RefCell<Vec<(String, String)>>,
 }
 
 impl Log {
-    pub(super) fn new(settings: CheckSettings) -> Log {
-        Log { settings, recorder: RefCell::default(), sessions: Cell::new(0) }
+    pub(in crate::programs) fn new(settings: CheckSettings) -> Log {
+        Log {
+            settings,
+            recorder: RefCell::default(),
+            sessions: Cell::new(0),
+            numbers: Cell::new(0),
+            abandoned: RefCell::default(),
+        }
     }
 
-    pub(super) fn has_model(&self) -> bool {
+    pub(in crate::programs) fn has_model(&self) -> bool {
         self.settings.model != NONE
     }
 
-    pub(super) fn begin_session(&self) -> i64 {
+    pub(in crate::programs) fn begin_session(&self) -> i64 {
         self.sessions.replace(self.sessions.get() + 1)
     }
 
-    pub(super) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
-        self.recorder.borrow_mut().add(client, session, seedbed::history::now_ns(), event)
+    pub(in crate::programs) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
+        self.recorder.borrow_mut().add(client, session, history::now_ns(), event)
+    }
+
+    /// A number that no client of the run has got before.
+    pub(super) fn next_number(&self) -> u64 {
+        self.numbers.replace(self.numbers.get() + 1) + 1
+    }
+
+    /// Records an invocation of the built-in client on the running node.
+    pub(super) fn invoke(
+        self: &Rc<Log>,
+        by: Process,
+        f: &'static str,
+        key: Option<&str>,
+        value: Value,
+        is_final: bool,
+    ) -> Open {
+        let key = key.map(|key| ("key", Value::String(key.into())));
+        let fields = [("f", Value::Keyword(f.into())), ("process", Value::Int(by.number))].into_iter().chain(key);
+        let fields: Vec<_> = fields.chain(is_final.then_some(("final?", Value::Bool(true)))).collect();
+        let call = history::invoke(Printed::of(self, &self.add_own(by, &fields, "invoke", value)));
+        Open { log: self.clone(), by, fields, call }
+    }
+
+    fn add_own(&self, by: Process, fields: &[(&'static str, Value)], what: &str, value: Value) -> Value {
+        let fields = fields.iter().cloned().chain([("type", Value::Keyword(what.into())), ("value", value)]);
+        let fields: BTreeMap<_, _> = fields.map(|(name, value)| (Value::Keyword(name.into()), value)).collect();
+        let event = Value::Map(fields.into_iter().collect());
+        self.add(&node::this().name(), by.session, event.clone()).expect("the built-in client pairs its events");
+        event
     }
 }
 
-/// An operation of a client program. The checker reads the log, and this stands for it in traces and reports.
+/// A process of the history, which has one open operation at most.
+#[derive(Clone, Copy)]
+pub(super) struct Process {
+    pub session: i64,
+    pub number: i64,
+}
+
+/// An operation of the built-in client that has been invoked. If it is dropped, its outcome is unknown.
+pub(super) struct Open {
+    log: Rc<Log>,
+    by: Process,
+    /// What its completion repeats.
+    fields: Vec<(&'static str, Value)>,
+    call: Call<Printed>,
+}
+
+impl Open {
+    /// Records the result, which a write does not have, or the outcome with its cause.
+    pub(super) fn end(self, result: Result<Option<Value>, (OpError, String)>) {
+        let (what, value) = match &result {
+            Ok(value) => ("ok", value.clone().unwrap_or_default()),
+            Err((OpError::Failed, _)) => ("fail", Value::Nil),
+            Err((OpError::Unknown, _)) => ("info", Value::Nil),
+        };
+        self.log.add_own(self.by, &self.fields, what, value);
+        let result = result.map(Answer).inspect_err(|(_, why)| self.call.note_error(why));
+        self.call.end_with(result.map_err(|(outcome, _)| outcome));
+    }
+}
+
+/// An operation of a client. The checker reads the log, and this stands for it in traces and reports.
 #[derive(Clone)]
-pub(super) struct Printed {
+pub(in crate::programs) struct Printed {
     kind: &'static str,
     /// The fields `key` and `value` of the invocation, unless they are nil.
     fields: Rc<[(&'static str, Value)]>,
@@ -116,7 +194,7 @@ pub(super) struct Printed {
 }
 
 impl Printed {
-    pub(super) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
+    pub(in crate::programs) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
         let f = invocation.field("f").and_then(Value::name).unwrap_or("txn");
         let kind = Printed::KINDS.iter().find(|kind| **kind == f).unwrap_or(&"other");
         let field = |name| Some((name, invocation.field(name).filter(|value| **value != Value::Nil)?.clone()));
@@ -126,7 +204,7 @@ impl Printed {
         Printed { kind, fields, text, class: class(f, invocation), log: log.clone() }
     }
 
-    pub(super) fn line(log: &Rc<Log>, line: &str) -> Printed {
+    pub(in crate::programs) fn line(log: &Rc<Log>, line: &str) -> Printed {
         let fields = Rc::new([("value", Value::String(line.into()))]);
         Printed { kind: "line", fields, text: format!("{line:?}"), class: OpClass::Other, log: log.clone() }
     }
@@ -194,7 +272,7 @@ impl Op for Printed {
 
 /// The `value` of an `ok`, if it has one.
 #[derive(Clone, Hash)]
-pub(super) struct Answer(pub Option<Value>);
+pub(in crate::programs) struct Answer(pub Option<Value>);
 
 impl Serialize for Answer {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -229,7 +307,7 @@ impl Debug for AsRust<'_> {
 const CHECKS: [&str; 3] = ["linearizable", "isolation", "history"];
 
 /// The check of the log, if its settings ask for the one with this index in [`CHECKS`].
-pub(super) struct Judged<const CHECK: usize>;
+pub(in crate::programs) struct Judged<const CHECK: usize>;
 
 impl<const CHECK: usize> Check for Judged<CHECK> {
     const NAME: &'static str = CHECKS[CHECK];

@@ -7,29 +7,50 @@ use std::rc::Rc;
 use check::jepsen::Value;
 use schemars::JsonSchema;
 use seedbed::history::{self, Call};
+use seedbed::system::refuse;
 use seedbed::trace::OutputStream;
 use seedbed::{Client, node};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::history::{Answer, Log, Printed};
-use super::nodes::{self, complain};
-use super::output;
-use super::params::{CLIENT, Params};
-use super::template::Template;
+use crate::programs::complaints::complain;
+use crate::programs::output;
+use crate::programs::params::Params;
+use crate::programs::template::{Template, Values};
 
 /// Arguments of `program`.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct ClientArgs {
+pub(in crate::programs) struct ClientArgs {
     /// Arguments after those of the role.
-    args: Vec<Template>,
+    args: Vec<Argument>,
+}
+
+/// A template whose placeholders are checked when it is read, since a workload's arguments never meet the cluster.
+#[derive(Serialize, JsonSchema)]
+#[serde(transparent)]
+struct Argument(Template);
+
+impl<'de> Deserialize<'de> for Argument {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Argument, D::Error> {
+        let template = Template::deserialize(deserializer)?;
+        template.unknown_word().map_or(Ok(Argument(template)), |mistake| Err(mistake.into_serde()))
+    }
 }
 
 /// Runs the program of the role `client` until it exits, or prints a line after the end of its phase.
-pub(super) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
+pub(in crate::programs) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     let params = cx.params.clone();
-    let mut child = nodes::program(&params, CLIENT).args(args.iter().map(|arg| arg.fill(&params))).spawn();
-    let log = params.log.get_or_init(|| Rc::new(Log::new(params.roles[CLIENT].history.clone().unwrap_or_default())));
+    if !params.is_set_up() {
+        return;
+    }
+    let values = Values::new();
+    let args = args.iter().map(|arg| arg.0.try_fill(params.scope(params.this(), &values), str::to_owned));
+    let mut child = match args.collect::<Result<Vec<_>, _>>() {
+        Ok(args) => params.program().args(args).spawn(),
+        Err(mistake) => return refuse(mistake.label("in the arguments of the workload `program`")),
+    };
+    let log = params.log();
     let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), open: BTreeMap::new() });
     child.close_stdin();
     child.watch(move |line, stream| {

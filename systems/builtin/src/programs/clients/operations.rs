@@ -1,0 +1,216 @@
+//! The table `operations`: the requests for each operation of a model.
+
+use std::collections::BTreeMap;
+
+use check::jepsen::Model;
+use schemars::JsonSchema;
+use seedbed::scenario::Diagnostic;
+use serde::{Deserialize, Serialize};
+
+use crate::programs::requests::{Connect, Place, Requests};
+use crate::programs::template::{Scope, Values};
+
+const TABLE: &str = "roles.client.operations";
+
+/// An operation of a model, or a part of a transaction.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(in crate::programs) enum Kind {
+    Read,
+    Write,
+    Cas,
+    Get,
+    Put,
+    Append,
+    Add,
+    Enqueue,
+    Dequeue,
+    Acquire,
+    Release,
+    Begin,
+    Commit,
+}
+
+/// The operations of a model.
+pub(super) struct Repertoire {
+    pub model: Model,
+    /// The operation that returns the state, or for a lock the one that ends a write.
+    pub read: Kind,
+    /// A scenario needs at least one of these.
+    pub writes: &'static [Kind],
+    others: &'static [Kind],
+}
+
+const REPERTOIRES: [Repertoire; 7] = {
+    use Kind::*;
+    [
+        Repertoire { model: Model::Kv, read: Get, writes: &[Put, Append], others: &[] },
+        Repertoire { model: Model::Register, read: Read, writes: &[Write], others: &[Cas] },
+        Repertoire { model: Model::Set, read: Read, writes: &[Add], others: &[] },
+        Repertoire { model: Model::Counter, read: Read, writes: &[Add], others: &[] },
+        Repertoire { model: Model::Queue, read: Dequeue, writes: &[Enqueue], others: &[] },
+        Repertoire { model: Model::Lock, read: Release, writes: &[Acquire], others: &[] },
+        Repertoire { model: Model::ListAppend, read: Read, writes: &[Append], others: &[Begin, Commit] },
+    ]
+};
+
+impl Kind {
+    /// Its key in the scenario, and its function in the history.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Kind::Read => "read",
+            Kind::Write => "write",
+            Kind::Cas => "cas",
+            Kind::Get => "get",
+            Kind::Put => "put",
+            Kind::Append => "append",
+            Kind::Add => "add",
+            Kind::Enqueue => "enqueue",
+            Kind::Dequeue => "dequeue",
+            Kind::Acquire => "acquire",
+            Kind::Release => "release",
+            Kind::Begin => "begin",
+            Kind::Commit => "commit",
+        }
+    }
+
+    pub(super) fn key(self) -> String {
+        format!("{TABLE}.{}", self.name())
+    }
+
+    fn returns_a_value(self) -> bool {
+        matches!(self, Kind::Read | Kind::Get | Kind::Dequeue)
+    }
+
+    /// The placeholders of its arguments.
+    fn arguments(self) -> &'static [&'static str] {
+        match self {
+            Kind::Begin | Kind::Commit => &[],
+            Kind::Read | Kind::Get | Kind::Dequeue => &["key"],
+            Kind::Cas => &["key", "value", "old"],
+            _ => &["key", "value"],
+        }
+    }
+}
+
+impl Repertoire {
+    pub(super) fn of(model: Option<Model>) -> Option<&'static Repertoire> {
+        REPERTOIRES.iter().find(|known| Some(known.model) == model)
+    }
+
+    fn kinds(&self) -> impl Iterator<Item = Kind> {
+        [self.read].into_iter().chain(self.writes.iter().chain(self.others).copied())
+    }
+
+    fn describe(&self) -> String {
+        format!("{} has {}", self.model.names()[0], self.kinds().map(Kind::name).collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// The requests of each operation.
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub(in crate::programs) struct Operations(BTreeMap<Kind, Requests>);
+
+impl Operations {
+    pub(in crate::programs) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(in crate::programs) fn all(&self) -> impl Iterator<Item = &Requests> {
+        self.0.values()
+    }
+
+    pub(super) fn get(&self, kind: Kind) -> Option<&Requests> {
+        self.0.get(&kind)
+    }
+
+    pub(super) fn has(&self, kind: Kind) -> bool {
+        self.0.contains_key(&kind)
+    }
+
+    /// Whether there is an object for each key, and not just one.
+    pub(in crate::programs) fn has_keys(&self) -> bool {
+        self.all().any(|requests| requests.uses("key"))
+    }
+
+    /// Checks the table against a model. The scope has the placeholders of a connection.
+    pub(in crate::programs) fn validate(
+        &self,
+        model: Option<Model>,
+        connect: &Connect,
+        scope: Scope<'_>,
+    ) -> Result<(), Diagnostic> {
+        let repertoire = self.repertoire(model)?;
+        // These two pass their groups on to the operations that follow them.
+        let opening = [Kind::Acquire, Kind::Begin].into_iter().filter(|kind| self.has(*kind));
+        let mut inherited = scope.values.clone();
+        for kind in opening.clone().chain(self.0.keys().copied().filter(|kind| !opening.clone().any(|it| it == *kind)))
+        {
+            let arguments = kind.arguments().iter().chain(&["id"]).map(|word| ((*word).to_owned(), "1".to_owned()));
+            let values: Values = inherited.clone().into_iter().chain(arguments).collect();
+            let place = if kind.returns_a_value() { Place::Read } else { Place::Write };
+            let after = self.0[&kind].validate(&kind.key(), place, connect, Scope { values: &values, ..scope })?;
+            self.check_effect(kind, repertoire.model, &after).map_err(|mistake| mistake.key(kind.key()))?;
+            if matches!(kind, Kind::Acquire | Kind::Begin) {
+                inherited = after;
+            }
+        }
+        Ok(())
+    }
+
+    /// The repertoire of the model, if the table has enough of its operations and no others.
+    fn repertoire(&self, model: Option<Model>) -> Result<&'static Repertoire, Diagnostic> {
+        let help = REPERTOIRES.iter().map(Repertoire::describe).collect::<Vec<_>>().join("\n");
+        let help = format!("`history.model` chooses the operations, and is \"kv\" by default:\n{help}");
+        let Some(repertoire) = Repertoire::of(model) else {
+            let error = Diagnostic::error("the built-in client has no operations for this model");
+            return Err(error.key("roles.client.history.model").help(help));
+        };
+        let name = repertoire.model.names()[0];
+        if let Some(kind) = self.0.keys().find(|kind| repertoire.kinds().all(|known| known != **kind)) {
+            let title = format!("the model {name} has no operation `{}`", kind.name());
+            return Err(Diagnostic::error(title).key(kind.key()).help(help));
+        }
+        let needs = [
+            (!self.has(repertoire.read), repertoire.read),
+            (!repertoire.writes.iter().any(|kind| self.has(*kind)), repertoire.writes[0]),
+            (self.has(Kind::Begin) && !self.has(Kind::Commit), Kind::Commit),
+            (self.has(Kind::Commit) && !self.has(Kind::Begin), Kind::Begin),
+        ];
+        match needs.into_iter().find(|(is_missing, _)| *is_missing) {
+            Some((_, kind)) => {
+                let title = format!("expected the operation `{}`, found none", kind.name());
+                Err(Diagnostic::error(title).key(TABLE).help(repertoire.describe()))
+            }
+            None => Ok(repertoire),
+        }
+    }
+
+    /// Rejects an operation that cannot do what the history will claim. `after` has the groups of its replies.
+    fn check_effect(&self, kind: Kind, model: Model, after: &Values) -> Result<(), Diagnostic> {
+        let requests = &self.0[&kind];
+        let is_needed = |word: &&&str| match **word {
+            // A release may name its lock by a group of the acquire.
+            "key" => self.has_keys() && kind != Kind::Release,
+            // A counter may be raised by one, and a lock need not know its owner.
+            _ => !matches!(model, Model::Counter | Model::Lock),
+        };
+        let (title, help) = match kind.arguments().iter().filter(is_needed).find(|word| !requests.uses(word)) {
+            Some(word) => (
+                format!("expected `{{{word}}}` in this operation, found none"),
+                "without it, the server would not do what the history says",
+            ),
+            None if requests.iter().last().is_none_or(|last| last.send.is_some() && last.ok.is_none()) => (
+                "expected a last request with `ok`, found none".to_owned(),
+                "`ok` is a regular expression that matches the reply of a success, up to its end",
+            ),
+            None if model == Model::Counter && kind == Kind::Read && !after.contains_key("value") => (
+                "expected a group `value` in `ok`, found none".to_owned(),
+                r"the count is read from a group such as `(?<value>\d+)`",
+            ),
+            None => return Ok(()),
+        };
+        Err(Diagnostic::error(title).help(help))
+    }
+}

@@ -1,0 +1,321 @@
+//! One operation of the built-in client: its requests, its result and its events in the history.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use check::jepsen::{Model, Value};
+use seedbed::{OpError, rand};
+
+use super::history::{Log, Open, Process};
+use super::operations::{Kind, Operations, Repertoire};
+use crate::programs::params::Params;
+use crate::programs::requests::{Problem, Reply, Session, quoted};
+use crate::programs::template::{CLIENT, Values};
+
+/// The number of digits of a value. With its letter, a value has 8 bytes and a key has 4. Both are therefore valid
+/// Base64, and the length of a request is a constant.
+const DIGITS: usize = 7;
+
+/// An operation that has not succeeded.
+pub(super) struct Unsuccessful {
+    /// The part that has failed.
+    pub kind: Kind,
+    pub problem: Problem,
+    pub outcome: OpError,
+}
+
+/// The result of a read, with the reply that it comes from.
+pub(super) struct Found {
+    pub value: Value,
+    pub reply: String,
+}
+
+/// A lock that this client holds, or may hold.
+pub(super) struct Hold {
+    /// The arguments and groups of the acquire.
+    values: Values,
+    log: Rc<Log>,
+}
+
+/// A client that crashes never releases its lock, and the servers may then rightly give it to another.
+impl Drop for Hold {
+    fn drop(&mut self) {
+        if let (Some(key), Some(owner)) = (self.values.remove("key"), self.values.remove("value")) {
+            self.log.abandoned.borrow_mut().push((key, owner));
+        }
+    }
+}
+
+/// The operations of one client, one after another.
+pub(super) struct Performer<'a> {
+    pub operations: &'a Operations,
+    pub repertoire: &'static Repertoire,
+    pub session: Session<'a>,
+    /// Whether its reads are the final ones, which the level `eventual` judges.
+    pub is_final: bool,
+    log: Rc<Log>,
+    process: Process,
+}
+
+pub(super) fn key(index: u64) -> String {
+    format!("k{index:03}")
+}
+
+pub(super) fn text(value: &str) -> Value {
+    Value::String(value.into())
+}
+
+/// The values in a reply, which are recognized by their shape.
+fn values_in(reply: &str) -> impl Iterator<Item = &str> {
+    let candidates = reply.match_indices('v').filter_map(|(at, _)| reply.get(at..=at + DIGITS));
+    candidates.filter(|value| value.bytes().skip(1).all(|byte| byte.is_ascii_digit()))
+}
+
+impl<'a> Performer<'a> {
+    pub(super) fn new(params: &'a Params) -> Performer<'a> {
+        let log = params.log().clone();
+        Performer {
+            operations: &params.roles[CLIENT].operations,
+            repertoire: Repertoire::of(log.settings.model()).expect("the model has been validated"),
+            session: Session::new(params, None),
+            is_final: false,
+            process: Process { session: log.begin_session(), number: 0 },
+            log,
+        }
+    }
+
+    pub(super) fn is_eventual(&self) -> bool {
+        self.log.settings.is_eventual()
+    }
+
+    /// A value that no client of the run has used.
+    pub(super) fn new_value(&self) -> String {
+        format!("v{:0DIGITS$}", self.log.next_number())
+    }
+
+    /// The placeholders of an operation.
+    fn arguments(&self, given: &[(&str, &str)]) -> Values {
+        let id = ("id".to_owned(), format!("1{:0DIGITS$}", self.log.next_number()));
+        given.iter().map(|(word, value)| ((*word).to_owned(), (*value).to_owned())).chain([id]).collect()
+    }
+
+    fn invoke(&self, f: &'static str, key: Option<&str>, value: Value) -> Open {
+        self.log.invoke(self.process, f, key, value, self.is_final)
+    }
+
+    /// Sends the requests of an operation, or of a part of a transaction. Returns the last reply that has a result.
+    async fn send(&mut self, kind: Kind, values: &mut Values, is_first: bool) -> Result<Reply, Unsuccessful> {
+        let requests = self.operations.get(kind).expect("only the given operations are drawn");
+        let mut result = Reply::default();
+        for (index, request) in requests.iter().enumerate() {
+            let is_first = is_first && index == 0;
+            let problem = match self.session.request(request, values, is_first).await {
+                Ok(reply) if reply.is_empty => return Ok(reply),
+                Ok(reply) => {
+                    if self.parse(&reply.result) != self.parse("") || self.parse(&result.result) == self.parse("") {
+                        result = reply;
+                    }
+                    continue;
+                }
+                Err(problem) => problem,
+            };
+            let has_failed = matches!(problem, Problem::Failed(_));
+            // These two fail in the normal course of things, and leave the server as it was.
+            let is_routine =
+                has_failed && matches!(kind, Kind::Cas | Kind::Acquire) && requests.iter().len() == index + 1;
+            if !is_routine {
+                self.session.close();
+            }
+            let is_certain = has_failed || is_first && matches!(problem, Problem::NotSent(_));
+            return Err(Unsuccessful {
+                kind,
+                problem,
+                outcome: if is_certain { OpError::Failed } else { OpError::Unknown },
+            });
+        }
+        Ok(result)
+    }
+
+    /// What a text says about the object, or `None` if it cannot be a state of the model.
+    fn parse(&self, result: &str) -> Option<Value> {
+        let distinct = || values_in(result).collect::<BTreeSet<_>>().into_iter().map(text);
+        match self.repertoire.model {
+            Model::Counter if result.is_empty() => Some(Value::Int(0)),
+            Model::Counter => result.trim().parse().ok().map(Value::Int),
+            Model::Kv => Some(text(&values_in(result).collect::<String>())),
+            Model::ListAppend => Some(Value::Seq(values_in(result).map(text).collect())),
+            Model::Set => Some(Value::Seq(distinct().collect())),
+            _ => (distinct().count() <= 1).then(|| distinct().next().unwrap_or_default()),
+        }
+    }
+
+    /// Sends the requests of a read, and interprets the reply.
+    async fn fetch(&mut self, values: &mut Values, is_first: bool) -> Result<Found, Unsuccessful> {
+        let kind = self.repertoire.read;
+        let Reply { result, extremes, text: reply, .. } = self.send(kind, values, is_first).await?;
+        let why = match (self.parse(&result), extremes) {
+            (_, Some([first, whole])) if self.parse(&first) != self.parse(&whole) => {
+                "`ok` must match the reply up to its end, but it matches before the last value of"
+            }
+            (Some(value), _) => return Ok(Found { value, reply }),
+            (None, _) if self.repertoire.model == Model::Counter => "expected an integer as the group `value` of",
+            (None, _) => "expected one value, which a group `(?<value>..)` can select, but found several in",
+        };
+        self.session.close();
+        let problem = Problem::Unexpected(format!("{why} {}", quoted(&reply)));
+        Err(Unsuccessful { kind, problem, outcome: OpError::Unknown })
+    }
+
+    /// Reads a key, or dequeues from it.
+    pub(super) async fn read(&mut self, key: &str) -> Result<Found, Unsuccessful> {
+        if self.repertoire.model == Model::ListAppend {
+            return Ok(self.transaction(&[(key.to_owned(), None)]).await?.remove(0));
+        }
+        let open = self.invoke(self.repertoire.read.name(), Some(key), Value::Nil);
+        let found = self.fetch(&mut self.arguments(&[("key", key)]), true).await;
+        open.end(found.as_ref().map(|found| Some(found.value.clone())).map_err(Unsuccessful::cause));
+        found
+    }
+
+    /// Records that a queue has just been found empty.
+    pub(super) fn note_drained(&self, key: &str) {
+        self.invoke("drain", Some(key), Value::Nil).end(Ok(Some(Value::Seq([].into()))));
+    }
+
+    /// Writes a new value, and returns it. For a counter that is the amount.
+    pub(super) async fn write(&mut self, kind: Kind, key: &str) -> Result<Value, Unsuccessful> {
+        let (written, value) = match self.repertoire.model {
+            Model::ListAppend => {
+                let value = self.new_value();
+                return self.transaction(&[(key.to_owned(), Some(value.clone()))]).await.map(|_| text(&value));
+            }
+            Model::Counter => {
+                let is_free = self.operations.get(kind).is_some_and(|add| add.uses("value"));
+                let amount = if is_free { 1 + rand::below(9) as i64 } else { 1 };
+                (amount.to_string(), Value::Int(amount))
+            }
+            _ => {
+                let value = self.new_value();
+                (value.clone(), text(&value))
+            }
+        };
+        let mut values = self.arguments(&[("key", key), ("value", &written)]);
+        self.change(kind, key, value.clone(), &mut values).await.map(|_| value)
+    }
+
+    /// Replaces `old` by a new value. Returns that with the reply.
+    pub(super) async fn cas(&mut self, key: &str, old: &str) -> Result<Found, Unsuccessful> {
+        let new = self.new_value();
+        let mut values = self.arguments(&[("key", key), ("value", &new), ("old", old)]);
+        let reply = self.change(Kind::Cas, key, Value::Seq([text(old), text(&new)].into()), &mut values).await?;
+        Ok(Found { value: text(&new), reply: reply.text })
+    }
+
+    async fn change(
+        &mut self,
+        kind: Kind,
+        key: &str,
+        argument: Value,
+        values: &mut Values,
+    ) -> Result<Reply, Unsuccessful> {
+        let open = self.invoke(kind.name(), Some(key), argument);
+        let reply = self.send(kind, values, true).await;
+        open.end(reply.as_ref().map(|_| None).map_err(Unsuccessful::cause));
+        reply
+    }
+
+    /// Runs a transaction, in which a step with a value is an append and one without is a read. Returns the reads.
+    pub(super) async fn transaction(&mut self, steps: &[(String, Option<String>)]) -> Result<Vec<Found>, Unsuccessful> {
+        let describe = |reads: &[Found]| {
+            let mut reads = reads.iter().map(|found| found.value.clone());
+            let step = |(key, value): &(String, Option<String>)| match value {
+                Some(value) => Value::Seq([Value::Keyword("append".into()), text(key), text(value)].into()),
+                None => Value::Seq([Value::Keyword("r".into()), text(key), reads.next().unwrap_or_default()].into()),
+            };
+            Value::Seq(steps.iter().map(step).collect())
+        };
+        let open = self.invoke("txn", None, describe(&[]));
+        let reads = self.run_transaction(steps).await;
+        open.end(reads.as_ref().map(|reads| Some(describe(reads))).map_err(Unsuccessful::cause));
+        reads
+    }
+
+    async fn run_transaction(&mut self, steps: &[(String, Option<String>)]) -> Result<Vec<Found>, Unsuccessful> {
+        let (mut values, mut reads) = (self.arguments(&[]), Vec::new());
+        let has_begin = self.operations.has(Kind::Begin);
+        assert!(has_begin || steps.len() == 1, "without `begin`, each request is a transaction");
+        if has_begin {
+            self.send(Kind::Begin, &mut values, true).await?;
+        }
+        for (key, value) in steps {
+            let mut values = values.clone();
+            values.insert("key".to_owned(), key.clone());
+            if let Some(value) = value {
+                values.insert("value".to_owned(), value.clone());
+                self.send(Kind::Append, &mut values, !has_begin).await?;
+            } else {
+                reads.push(self.fetch(&mut values, !has_begin).await?);
+            }
+        }
+        if has_begin {
+            self.send(Kind::Commit, &mut values, false).await?;
+        }
+        Ok(reads)
+    }
+
+    /// Tries to take a lock. The first result is what [`Performer::release`] needs, if there may be something to release.
+    pub(super) async fn acquire(&mut self, key: &str) -> (Option<Hold>, Result<(), Unsuccessful>) {
+        let owner = self.new_value();
+        let mut hold = Hold { values: self.arguments(&[("key", key), ("value", &owner)]), log: self.log.clone() };
+        let open = self.invoke(Kind::Acquire.name(), Some(key), text(&owner));
+        let result = self.send(Kind::Acquire, &mut hold.values, true).await.map(drop);
+        for (key, owner) in self.log.abandoned.take() {
+            let release = self.log.invoke(
+                Process { number: 1, ..self.process },
+                Kind::Release.name(),
+                Some(&key),
+                text(&owner),
+                false,
+            );
+            release.end(Err((OpError::Unknown, "its client has given the lock up".to_owned())));
+        }
+        open.end(result.as_ref().map(|()| None).map_err(Unsuccessful::cause));
+        if result.as_ref().is_err_and(|it| it.outcome == OpError::Failed) {
+            hold.values.clear();
+            return (None, result);
+        }
+        (Some(hold), result)
+    }
+
+    /// Releases a lock, with a few attempts. `is_held` says whether its acquire is known to have succeeded.
+    pub(super) async fn release(&mut self, mut hold: Hold, is_held: bool) -> Result<(), Unsuccessful> {
+        const ATTEMPTS: usize = 5;
+        let release = self.operations.get(Kind::Release).expect("the model needs it");
+        if !is_held && !self.session.can_send(release, &hold.values) {
+            // It needs a group of the acquire's reply, which has not come.
+            return Ok(());
+        }
+        let mut values = std::mem::take(&mut hold.values);
+        let open = self.invoke(Kind::Release.name(), Some(&values["key"]), text(&values["value"]));
+        let mut result = self.send(Kind::Release, &mut values, true).await;
+        for _ in 1..ATTEMPTS {
+            if result.as_ref().is_err_and(|it| !matches!(it.problem, Problem::Failed(_))) {
+                seedbed::time::sleep(crate::programs::setup::PAUSE).await;
+                result = self.send(Kind::Release, &mut values, true).await;
+            }
+        }
+        // Once its holder lets go, the servers may free a lock at any time, as when its lease expires.
+        open.end(match &result {
+            Ok(_) if is_held => Ok(None),
+            Ok(_) => Err((OpError::Unknown, "the lock may not have been held".to_owned())),
+            Err(unsuccessful) => Err((OpError::Unknown, unsuccessful.problem.to_string())),
+        });
+        result.map(drop)
+    }
+}
+
+impl Unsuccessful {
+    fn cause(&self) -> (OpError, String) {
+        (self.outcome, self.problem.to_string())
+    }
+}

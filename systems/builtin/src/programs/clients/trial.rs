@@ -1,0 +1,144 @@
+//! The trial of the templates at the end of the set-up.
+//!
+//! Under faults, a reply that no pattern matches is only an unknown outcome, and a reply without a value is a lost
+//! write. A wrong template would thus test nothing, or report a bug. So each operation must first work without faults.
+
+use check::jepsen::{Model, Value};
+use seedbed::OpError;
+use seedbed::scenario::Diagnostic;
+use seedbed::system::refuse;
+use seedbed::time::{self, Instant};
+
+use super::operations::Kind;
+use super::performer::{Found, Performer, Unsuccessful, key};
+use crate::programs::params::Params;
+use crate::programs::requests::{Problem, quoted};
+use crate::programs::setup::{self, MORE_TIME, PAUSE};
+
+/// How often a read is repeated before a write counts as invisible. A replica may lag.
+const READS: usize = 10;
+
+/// Tries each operation until it works. If one does not by the end of the phase, that is an error in the scenario.
+pub(in crate::programs) async fn run(params: &Params) {
+    let (mut client, key, deadline) = (Performer::new(params), key(0), setup::deadline());
+    client.session.is_trial = true;
+    let trial = async {
+        if client.repertoire.model == Model::Lock {
+            // The second acquire shows that the release has worked.
+            persist(deadline, Kind::Acquire, async || lock(&mut client, &key).await).await?;
+            return persist(deadline, Kind::Acquire, async || lock(&mut client, &key).await).await;
+        }
+        // An object that does not exist yet often has a reply of its own.
+        persist(deadline, client.repertoire.read, async || client.read(&key).await.map(drop)).await?;
+        for kind in client.repertoire.writes.iter().filter(|kind| client.operations.has(**kind)) {
+            persist(deadline, *kind, async || write(&mut client, *kind, &key).await).await?;
+        }
+        if client.operations.has(Kind::Cas) {
+            persist(deadline, Kind::Cas, async || cas(&mut client, &key).await).await?;
+        }
+        Ok(())
+    };
+    if let Err(Unsuccessful { kind, problem, .. }) = trial.await {
+        let help = match problem {
+            Problem::Unexpected(_) => "`replay --kind log` shows each request and each reply".to_owned(),
+            _ => format!("`replay --kind log` shows each request and what the servers have printed\n{MORE_TIME}"),
+        };
+        let title = format!("`{}` does not work, although no fault has been injected yet", kind.name());
+        refuse(Diagnostic::error(title).key(kind.key()).help(format!("{problem}\n{help}")));
+    }
+}
+
+/// Repeats an attempt until it succeeds. At the deadline, the last answer of a server says more than a silence.
+async fn persist(
+    deadline: Instant,
+    kind: Kind,
+    mut attempt: impl AsyncFnMut() -> Result<(), Unsuccessful>,
+) -> Result<(), Unsuccessful> {
+    let mut last = None;
+    let attempts = async {
+        while let Err(unsuccessful) = attempt().await {
+            if unsuccessful.problem.is_an_answer()
+                || !last.as_ref().is_some_and(|it: &Unsuccessful| it.problem.is_an_answer())
+            {
+                last = Some(unsuccessful);
+            }
+            time::sleep(PAUSE).await;
+        }
+    };
+    match time::timeout_at(deadline, attempts).await {
+        Ok(()) => Ok(()),
+        Err(_) => Err(last.unwrap_or_else(|| Unsuccessful {
+            kind,
+            problem: Problem::NoReply("the setup phase has ended during its first attempt".to_owned()),
+            outcome: OpError::Unknown,
+        })),
+    }
+}
+
+fn wrong(kind: Kind, why: String) -> Unsuccessful {
+    Unsuccessful { kind, problem: Problem::Unexpected(why), outcome: OpError::Unknown }
+}
+
+/// Writes twice, and reads until the writes show. A pattern may stop at the first of several values.
+async fn write(client: &mut Performer<'_>, kind: Kind, key: &str) -> Result<(), Unsuccessful> {
+    let before = if client.repertoire.model == Model::Counter { client.read(key).await?.value } else { Value::Nil };
+    let written = [client.write(kind, key).await?, client.write(kind, key).await?];
+    let expected = match (kind, before, &written) {
+        (_, Value::Int(before), [Value::Int(one), Value::Int(other)]) => vec![Value::Int(before + one + other)],
+        (Kind::Put | Kind::Write, ..) => written[1..].to_vec(),
+        _ => written.to_vec(),
+    };
+    see(client, kind, key, expected).await
+}
+
+/// Reads until the results have had each of the values.
+async fn see(client: &mut Performer<'_>, after: Kind, key: &str, mut missing: Vec<Value>) -> Result<(), Unsuccessful> {
+    let (kind, mut attempts) = (client.repertoire.read, 0);
+    loop {
+        let Found { value: found, reply } = client.read(key).await?;
+        let unseen = |value: &Value| match (&found, value) {
+            (Value::Seq(all), _) => !all.contains(value),
+            (Value::String(all), Value::String(one)) => !all.contains(&**one),
+            _ => found != *value,
+        };
+        // A queue returns one value at a time, and any other object must have all at once.
+        if kind == Kind::Dequeue {
+            missing.retain(unseen);
+        }
+        let Some(value) = missing.iter().find(|value| kind == Kind::Dequeue || unseen(value)) else { return Ok(()) };
+        attempts += usize::from(kind != Kind::Dequeue || found == Value::Nil);
+        if attempts == READS {
+            let value = value.name().map_or_else(|| value.to_string(), str::to_owned);
+            let why =
+                format!("expected {value} after `{}` has succeeded, found the reply {}", after.name(), quoted(&reply));
+            return Err(wrong(kind, why));
+        } else if attempts > 0 {
+            time::sleep(PAUSE / 4).await;
+        }
+    }
+}
+
+/// A compare-and-set must succeed with the current value, and then certainly fail with the same one.
+async fn cas(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> {
+    let written = client.write(Kind::Write, key).await?;
+    let old = written.name().expect("a value is a string");
+    let new = client.cas(key, old).await?.value;
+    see(client, Kind::Cas, key, vec![new]).await?;
+    match client.cas(key, old).await {
+        Err(Unsuccessful { problem: Problem::Failed(_), .. }) => Ok(()),
+        Err(Unsuccessful { problem: Problem::Unexpected(why), .. }) => {
+            Err(wrong(Kind::Cas, format!("`fail` must match the reply to a wrong old value: {why}")))
+        }
+        Err(unsuccessful) => Err(unsuccessful),
+        Ok(Found { reply, .. }) => {
+            Err(wrong(Kind::Cas, format!("with a wrong old value, `ok` still matches the reply {}", quoted(&reply))))
+        }
+    }
+}
+
+async fn lock(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> {
+    let (hold, acquired) = client.acquire(key).await;
+    let Some(hold) = hold else { return acquired };
+    let released = client.release(hold, acquired.is_ok()).await;
+    acquired.and(released)
+}

@@ -1,0 +1,131 @@
+//! The workloads of the built-in client.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use check::jepsen::{Model, Value};
+use schemars::JsonSchema;
+use seedbed::{Client, OpError, Time, rand, time};
+use serde::{Deserialize, Serialize};
+
+use super::operations::Kind;
+use super::performer::{Performer, key};
+use crate::programs::params::Params;
+use crate::programs::setup::PAUSE;
+
+/// The most steps of a transaction.
+const STEPS: u64 = 4;
+
+/// Arguments of `mixed`.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::programs) struct Mixed {
+    /// The share of reads or dequeues, 0 to 1.
+    #[schemars(range(min = 0, max = 1))]
+    reads: f64,
+    /// The longest think time between operations, which is also the longest time for which a lock is held.
+    think: Time,
+    /// The most operations of a client; 0 is no limit.
+    ops: u64,
+}
+
+impl Default for Mixed {
+    fn default() -> Mixed {
+        Mixed { reads: 0.4, think: Time::new(Duration::from_millis(100)), ops: 0 }
+    }
+}
+
+impl Mixed {
+    async fn think(&self) {
+        time::sleep(rand::duration(Duration::ZERO, self.think.duration())).await;
+    }
+}
+
+/// Draws operations, keys and pauses. No two values are the same.
+pub(in crate::programs) async fn mixed(cx: Client<Params>, args: Mixed) {
+    if !cx.params.is_set_up() {
+        return;
+    }
+    let mut client = Performer::new(&cx.params);
+    let draw_key = || key(rand::below(cx.params.keys()));
+    // The value that it has last seen in each register, for a compare-and-set that can succeed.
+    let mut seen = BTreeMap::new();
+    for _ in (0..).take_while(|number| cx.running() && (args.ops == 0 || *number < args.ops)) {
+        match client.repertoire.model {
+            Model::Lock => {
+                if let (Some(hold), result) = client.acquire(&draw_key()).await {
+                    args.think().await;
+                    _ = client.release(hold, result.is_ok()).await;
+                }
+            }
+            Model::ListAppend if client.operations.has(Kind::Begin) => {
+                let step = |_| (draw_key(), (!rand::chance(args.reads)).then(|| client.new_value()));
+                let steps: Vec<_> = (0..=rand::below(STEPS)).map(step).collect();
+                _ = client.transaction(&steps).await;
+            }
+            _ => {
+                let key = draw_key();
+                if let Some(Value::String(value)) = access(&mut client, &key, seen.get(&key), args.reads).await {
+                    seen.insert(key, value.into());
+                }
+            }
+        }
+        args.think().await;
+    }
+}
+
+/// One read or write of a key. Returns the value that it has read or written.
+async fn access(client: &mut Performer<'_>, key: &str, seen: Option<&String>, reads: f64) -> Option<Value> {
+    if rand::chance(reads) {
+        return client.read(key).await.ok().map(|found| found.value);
+    } else if let Some(old) = seen.filter(|_| client.operations.has(Kind::Cas) && rand::chance(0.5)) {
+        return client.cas(key, old).await.ok().map(|found| found.value);
+    }
+    let writes: Vec<_> = client.repertoire.writes.iter().filter(|kind| client.operations.has(**kind)).collect();
+    // The second kind is an append. Most writes are, so that a read shows many earlier ones.
+    let kind = *writes[usize::from(writes.len() > 1 && rand::chance(0.8))];
+    client.write(kind, key).await.ok()
+}
+
+/// Arguments of `read-all`.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::programs) struct ReadAll {
+    /// How long the replicas get to converge first. By default 5 s at the level `eventual`, and otherwise nothing.
+    settle: Option<Time>,
+}
+
+/// Reads each key until that succeeds. It empties each queue, and asks for each lock until it gets an answer.
+pub(in crate::programs) async fn read_all(cx: Client<Params>, ReadAll { settle }: ReadAll) {
+    let mut client = Performer::new(&cx.params);
+    let default = Duration::from_secs(if client.is_eventual() { 5 } else { 0 });
+    time::sleep(settle.map_or(default, Time::duration)).await;
+    client.is_final = client.is_eventual() && client.repertoire.model != Model::Queue;
+    for key in (0..cx.params.keys()).map(key) {
+        while !read_to_the_end(&mut client, &key).await {
+            time::sleep(PAUSE).await;
+        }
+    }
+}
+
+async fn read_to_the_end(client: &mut Performer<'_>, key: &str) -> bool {
+    match client.repertoire.model {
+        Model::Lock => match client.acquire(key).await {
+            (Some(hold), result) => client.release(hold, result.is_ok()).await.is_ok() && result.is_ok(),
+            (None, result) => result.is_err_and(|it| it.outcome == OpError::Failed && it.problem.is_an_answer()),
+        },
+        Model::Queue => loop {
+            match client.read(key).await {
+                Ok(found) if found.value == Value::Nil => {
+                    if client.is_eventual() {
+                        client.note_drained(key);
+                    }
+                    return true;
+                }
+                Ok(_) => {}
+                Err(_) => return false,
+            }
+        },
+        _ => client.read(key).await.is_ok(),
+    }
+}

@@ -1,0 +1,89 @@
+//! A command as a request: its output is the reply.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::slice;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use seedbed::program::Program;
+use seedbed::scenario::Diagnostic;
+use seedbed::time;
+use serde::{Deserialize, Serialize};
+
+use super::{Problem, quoted};
+use crate::programs::template::{Scope, Template};
+
+/// The name of the executable that runs shell lines.
+pub(in crate::programs) const SHELL: &str = "sh";
+
+/// A line for `sh -c`, or an executable with its arguments.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "expected a shell line, or a list of an executable and its arguments")]
+pub(in crate::programs) enum Command {
+    Shell(Template),
+    Direct(Vec<Template>),
+}
+
+impl Command {
+    pub(super) fn words(&self) -> &[Template] {
+        match self {
+            Command::Shell(line) => slice::from_ref(line),
+            Command::Direct(words) => words,
+        }
+    }
+
+    /// The executable, as the scenario names it.
+    pub(in crate::programs) fn executable(&self) -> &str {
+        match self {
+            Command::Shell(_) => SHELL,
+            Command::Direct(words) => words.first().map_or("", Template::as_str),
+        }
+    }
+
+    pub(super) fn validate(&self, scope: Scope<'_>) -> Result<(), Diagnostic> {
+        if matches!(self, Command::Direct(words) if !words.first().is_some_and(Template::is_constant)) {
+            return Err(Diagnostic::error("expected an executable without placeholders as the first element"));
+        }
+        self.words().iter().try_for_each(|word| word.try_fill(scope, str::to_owned).map(drop))
+    }
+
+    /// The command line, for traces and messages.
+    pub(in crate::programs) fn line(&self, scope: Scope<'_>) -> String {
+        self.words().iter().map(|word| word.fill(scope)).collect::<Vec<_>>().join(" ")
+    }
+
+    /// The program, without the environment of a role. It is a tool, so its crash is no failure of the node.
+    pub(in crate::programs) fn program(&self, scope: Scope<'_>) -> Program {
+        let program = Program::new(self.executable()).allow_crashes();
+        match self {
+            Command::Shell(line) => program.arg("-c").arg(line.fill(scope)),
+            Command::Direct(words) => program.args(words[1..].iter().map(|word| word.fill(scope))),
+        }
+    }
+}
+
+/// Runs a program on the calling node. Returns its exit code and the lines of both its streams. The code is `None` if
+/// the program was killed at the timeout.
+pub(in crate::programs) async fn execute(program: Program, timeout: Duration) -> (Option<i32>, String) {
+    let (mut child, output) = (program.spawn(), Rc::new(RefCell::new(String::new())));
+    let lines = output.clone();
+    child.watch(move |line, _| lines.borrow_mut().extend([line, "\n"]));
+    child.close_stdin();
+    let end = async {
+        while child.next_line().await.is_some() {}
+        child.wait().await
+    };
+    let code = time::timeout(timeout, end).await.ok();
+    (code, output.take())
+}
+
+/// Accepts only the exit code 0.
+pub(in crate::programs) fn judge_exit(code: Option<i32>, output: &str) -> Result<(), Problem> {
+    let output = if output.is_empty() { "no output".to_owned() } else { format!("the output {}", quoted(output)) };
+    match code {
+        Some(0) => Ok(()),
+        Some(code) => Err(Problem::Unexpected(format!("the command has exited with code {code} and {output}"))),
+        None => Err(Problem::NoReply(format!("the command has not ended in time, and has {output}"))),
+    }
+}

@@ -1,0 +1,82 @@
+//! Requests and their replies, of which the steps of a set-up and the operations of the built-in client consist.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `request`, `pattern` | the keys of a request, and the patterns that judge its reply |
+//! | `session` | the server of a client: its choice, the handshake and redirects |
+//! | `stream`, `http`, `command` | the three ways to exchange a request and a reply |
+
+mod command;
+mod http;
+mod pattern;
+mod request;
+mod session;
+mod stream;
+
+use std::fmt;
+
+pub(super) use command::{Command, SHELL, execute, judge_exit};
+pub(super) use request::{Place, Request, Requests};
+pub(super) use session::{Connect, Session};
+pub(super) use stream::connect;
+
+/// A reply that `ok` or `empty` has accepted.
+#[derive(Default)]
+pub(super) struct Reply {
+    /// The part that has the result: the group `value`, or else all that was judged.
+    pub result: String,
+    /// Whether `empty` has accepted it.
+    pub is_empty: bool,
+    /// In a trial, two other results: if the reply had arrived byte by byte, and if it had arrived all at once.
+    pub extremes: Option<[String; 2]>,
+    /// The whole reply, for messages.
+    pub text: String,
+}
+
+/// Why a request has not succeeded. Each text is a whole clause, or a reply.
+pub(super) enum Problem {
+    /// It has reached no server.
+    NotSent(String),
+    /// `fail` has matched the reply.
+    Failed(String),
+    /// It was sent, and nothing came back.
+    NoReply(String),
+    /// No pattern has matched the reply, or the command has exited with an error.
+    Unexpected(String),
+}
+
+impl Problem {
+    /// Whether a server has said anything.
+    pub(super) fn is_an_answer(&self) -> bool {
+        matches!(self, Problem::Failed(_) | Problem::Unexpected(_))
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Problem::NotSent(why) | Problem::NoReply(why) | Problem::Unexpected(why) => f.write_str(why),
+            Problem::Failed(reply) => write!(f, "`fail` matches the reply {}", quoted(reply)),
+        }
+    }
+}
+
+/// A request or a reply in one line, with the escapes of a TOML string. The middle of a long one is left out.
+pub(super) fn readable(text: &str) -> String {
+    const HALF: usize = 300;
+    let escape = |c: char| match c {
+        '\r' | '\n' | '\t' => c.escape_default().to_string(),
+        _ if c.is_control() => format!("\\u{:04x}", u32::from(c)),
+        _ => c.to_string(),
+    };
+    let (count, mut shown) = (text.chars().count(), text.chars().map(escape));
+    if count <= 2 * HALF {
+        return shown.collect();
+    }
+    let head: String = shown.by_ref().take(HALF).collect();
+    format!("{head} … {}", shown.skip(count - 2 * HALF).collect::<String>())
+}
+
+pub(super) fn quoted(text: &str) -> String {
+    format!("`{}`", readable(text))
+}

@@ -1,0 +1,81 @@
+//! Regular expressions for replies.
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+
+use regex_lite::{Regex, RegexBuilder};
+use schemars::JsonSchema;
+use seedbed::scenario::Diagnostic;
+use serde::{Deserialize, Serialize};
+
+use crate::programs::template::{Scope, Template, Values};
+
+/// A regular expression that is searched in a reply. It may have placeholders, and its `.` also matches a line break.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub(in crate::programs) struct ReplyPattern {
+    template: Template,
+    /// The compiled form of a pattern without placeholders.
+    #[serde(skip)]
+    constant: OnceCell<Regex>,
+}
+
+/// A match of a pattern.
+pub(super) struct Match {
+    /// The offset at which it ends.
+    pub end: usize,
+    /// The named groups. One that has not taken part in the match is empty.
+    pub groups: Values,
+}
+
+impl Match {
+    /// The match of a request without a pattern.
+    pub(super) fn whole(text: &str) -> Match {
+        Match { end: text.len(), groups: Values::new() }
+    }
+
+    /// The part of the reply that has the result.
+    pub(super) fn result(&self, judged: &str) -> String {
+        self.groups.get("value").map_or(judged, String::as_str).to_owned()
+    }
+}
+
+impl ReplyPattern {
+    pub(super) fn as_str(&self) -> &str {
+        self.template.as_str()
+    }
+
+    pub(super) fn compile(&self, scope: Scope<'_>) -> Result<Cow<'_, Regex>, Diagnostic> {
+        if let Some(regex) = self.constant.get() {
+            return Ok(Cow::Borrowed(regex));
+        }
+        let regex = RegexBuilder::new(&self.template.try_fill(scope, regex_lite::escape)?)
+            .dot_matches_new_line(true)
+            .build()
+            .map_err(|error| Diagnostic::error("expected a regular expression").label(error.to_string()))?;
+        Ok(if self.template.is_constant() {
+            Cow::Borrowed(self.constant.get_or_init(|| regex))
+        } else {
+            Cow::Owned(regex)
+        })
+    }
+
+    /// The first match. A pattern that the values of its placeholders make invalid matches nothing.
+    pub(super) fn find(&self, text: &str, scope: Scope<'_>) -> Option<Match> {
+        let regex = self.compile(scope).ok()?;
+        let captures = regex.captures(text)?;
+        let group = |name: &str| (name.to_owned(), captures.name(name).map_or("", |found| found.as_str()).to_owned());
+        Some(Match { end: captures.get(0)?.end(), groups: regex.capture_names().flatten().map(group).collect() })
+    }
+
+    /// The results of a complete reply on a stream: if it is cut where the pattern first matches, and if it is not cut.
+    /// They must agree, since a stream can be split anywhere, or with `by_lines` after any line.
+    pub(super) fn extremes(&self, reply: &str, by_lines: bool, scope: Scope<'_>) -> Option<[String; 2]> {
+        // The cost of trying each offset grows with the square of the length.
+        let by_lines = by_lines || reply.len() > 256;
+        let ends = reply.char_indices().filter(|(_, c)| !by_lines || *c == '\n').map(|(at, c)| at + c.len_utf8());
+        let first = ends.chain([reply.len()]).find_map(|end| self.find(&reply[..end], scope))?;
+        let whole = self.find(reply, scope).map_or(reply.to_owned(), |found| found.result(reply));
+        Some([first.result(&reply[..first.end]), whole])
+    }
+}

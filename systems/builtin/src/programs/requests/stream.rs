@@ -1,0 +1,85 @@
+//! A stream of bytes to a server: a TCP connection, or the standard input and output of a client program.
+
+use std::time::Duration;
+
+use seedbed::net::TcpStream;
+use seedbed::program::{Child, Program};
+use seedbed::sync::mpsc;
+use seedbed::{NodeId, select, time};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+pub(super) enum Stream {
+    Tcp(TcpStream),
+    /// The receiver has the lines of standard output and standard error.
+    Process(Child, mpsc::UnboundedReceiver<String>),
+}
+
+/// Opens a TCP connection, or says why that has failed.
+pub(in crate::programs) async fn connect(node: NodeId, port: u16, timeout: Duration) -> Result<TcpStream, String> {
+    match time::timeout(timeout, TcpStream::connect(node.port(port))).await {
+        Ok(connected) => connected.map_err(|error| format!("cannot connect to {}:{port}: {error}", node.name())),
+        Err(_) => Err(format!("cannot connect to {}:{port}: timed out", node.name())),
+    }
+}
+
+/// The bytes of a request. A character up to U+00FF is one byte, so that a template can spell a binary protocol.
+pub(super) fn encode(text: &str) -> Vec<u8> {
+    text.chars().flat_map(|c| u8::try_from(c).map_or_else(|_| c.to_string().into_bytes(), |byte| vec![byte])).collect()
+}
+
+impl Stream {
+    pub(super) fn spawn(program: Program) -> Stream {
+        let (mut child, (sender, lines)) = (program.spawn(), mpsc::unbounded_channel());
+        child.watch(move |line, _| _ = sender.send(format!("{line}\n")));
+        Stream::Process(child, lines)
+    }
+
+    /// Writes a request. A program gets it with a final line break.
+    pub(super) async fn send(&mut self, text: &str) -> Result<(), String> {
+        match self {
+            Stream::Tcp(stream) => stream.write_all(&encode(text)).await.map_err(|error| error.to_string()),
+            Stream::Process(child, _) => {
+                if !text.is_empty() {
+                    child.write_line(text.strip_suffix('\n').unwrap_or(text));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// The next part of the reply, with one character for each byte of a connection. An error says how the stream has
+    /// ended. Cancel-safe.
+    pub(super) async fn receive(&mut self) -> Result<String, String> {
+        match self {
+            Stream::Tcp(stream) => {
+                let mut bytes = Vec::with_capacity(1 << 16);
+                match stream.read_buf(&mut bytes).await {
+                    Ok(0) => Err("the server has closed the connection".to_owned()),
+                    Ok(_) => Ok(bytes.into_iter().map(char::from).collect()),
+                    Err(error) => Err(error.to_string()),
+                }
+            }
+            Stream::Process(child, lines) => {
+                let end = async {
+                    while child.next_line().await.is_some() {}
+                    child.wait().await
+                };
+                select! {
+                    Some(line) = lines.recv() => Ok(line),
+                    code = end => Err(format!("the client program has exited with code {code}")),
+                }
+            }
+        }
+    }
+
+    /// Receives until nothing has come for a time. Returns the text, and whether the stream is still open.
+    pub(super) async fn receive_rest(&mut self, silence: Duration) -> (String, bool) {
+        let mut rest = String::new();
+        loop {
+            match time::timeout(silence, self.receive()).await {
+                Ok(Ok(text)) => rest += &text,
+                ended => return (rest, ended.is_err()),
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! The wait for the servers.
+
+use std::time::Duration;
+
+use seedbed::time;
+
+use super::{MORE_TIME, init};
+use crate::programs::clients::connect;
+use crate::programs::complaints::complain;
+use crate::programs::params::Params;
+use crate::programs::role::Ready;
+use crate::programs::template::{CLIENT, Node};
+
+/// Waits until each server has been prepared, and is ready if its role says what that means. If one is not, the run
+/// fails and the result is `false`.
+pub(super) async fn wait(params: &Params) -> bool {
+    let deadline = super::deadline();
+    for node in params.nodes().iter().filter(|node| node.role != CLIENT) {
+        let mut lack = "has not begun".to_owned();
+        let wait = async {
+            while let Err(why) = check(params, node).await {
+                lack = why;
+                time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        if time::timeout_at(deadline, wait).await.is_err() {
+            let help = format!("`replay --kind log` shows what it has printed; {MORE_TIME}");
+            complain("not-ready", format!("at the end of the setup phase, {} {lack}\n  {help}", node.name));
+            return false;
+        }
+    }
+    true
+}
+
+/// An error says what the node lacks.
+async fn check(params: &Params, node: &Node) -> Result<(), String> {
+    let role = &params.roles[&node.role];
+    match &role.ready {
+        _ if role.needs_preparation() && !init::is_prepared(node.id) => Err("is still preparing its disk".to_owned()),
+        Some(Ready::Line(pattern)) if !params.ready.borrow().contains(&node.id) => {
+            Err(format!("has printed no line that matches `{}`", pattern.0))
+        }
+        Some(Ready::Port(port)) => connect::get_accepted(node.id, *port, Duration::from_secs(1)).await.map_err(|why| {
+            format!("has accepted no connection on port {port}: {why}\n  a port on loopback needs `publish`")
+        }),
+        _ => Ok(()),
+    }
+}
