@@ -60,8 +60,7 @@ pub(crate) struct NewSystemArgs {
 /// `dst new scenario`
 #[derive(Debug, Args)]
 pub(crate) struct NewScenarioArgs {
-    /// The system under test; `cargo dst list` shows all systems
-    #[arg(value_name = "SYSTEM")]
+    #[arg(value_name = "SYSTEM", help = system_help())]
     pub system: String,
     /// The name of the file, without `.toml`
     #[arg(value_name = "NAME")]
@@ -74,12 +73,19 @@ pub(crate) struct NewScenarioArgs {
     pub server: programs::ServerArgs,
 }
 
+fn system_help() -> String {
+    let presets = programs::presets().collect::<Vec<_>>().join(", ");
+    format!("A system that `cargo dst list` shows, or a preset for installed servers: {presets}")
+}
+
 const EXAMPLES: &str = "\
 Examples:
   # write scenarios/kv/slow-leader.toml, check it and run it
   cargo dst new scenario kv slow-leader
   cargo dst check scenarios/kv/slow-leader.toml
   cargo dst replay scenarios/kv/slow-leader.toml 1
+  # write scenarios/etcd/cluster.toml: three installed servers with their clients and faults
+  cargo dst new scenario etcd cluster
   # write scenarios/programs/cache.toml: a server as it ships, under crashes and partitions
   cargo dst new scenario programs cache --port 6379 --client redis -- mini-redis-server
   # write the crate my_lock beside this workspace; its README has the two commands to begin with
@@ -101,14 +107,18 @@ pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) ->
 
 fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let entry = registry.get(&args.system);
+    let preset = programs::preset(&args.system).filter(|_| entry.is_none());
     if entry.is_none() && args.system == "maelstrom" {
         let help = "`cargo dst maelstrom --output FILE` writes one from Maelstrom's flags";
         return Err(BadInput::error("the system `maelstrom` has no scenario to start from", help));
-    } else if entry.is_none() && args.system != programs::SYSTEM {
-        let help = help_for_omitted(&args.system)
-            .unwrap_or_else(|| suggest(&args.system, "systems", registry.names().chain([programs::SYSTEM])));
+    } else if entry.is_none() && preset.is_none() && args.system != programs::SYSTEM {
+        let known = registry.names().chain([programs::SYSTEM]).chain(programs::presets().map(|name| name as &str));
+        let help =
+            help_for_omitted(&args.system).unwrap_or_else(|| suggest(&args.system, "systems and presets", known));
         return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
-    } else if entry.is_some() && !args.server.command.is_empty() {
+    } else if preset.is_some() && args.swarm {
+        return Err(BadInput::error("a preset has faults of its own", "leave out --swarm"));
+    } else if args.system != programs::SYSTEM && !args.server.command.is_empty() {
         return Err(BadInput::error(format!("`{}` runs no given command", args.system), "name the system `programs`"));
     }
     let name = args.name.strip_suffix(".toml").unwrap_or(&args.name);
@@ -119,9 +129,10 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     }
     let file = scenarios::of(&args.system, name);
     let path = file.display().to_string();
-    let text = match entry {
-        Some(entry) => scenario::text(entry, name, if args.swarm { Faults::Swarm } else { Faults::Crashes })?,
-        None => programs::text(&args.server)?,
+    let text = match (entry, preset) {
+        (Some(entry), _) => scenario::text(entry, name, if args.swarm { Faults::Swarm } else { Faults::Crashes })?,
+        (None, Some(preset)) => preset,
+        (None, None) => programs::text(&args.server)?,
     };
     let cannot = || format!("cannot write `{path}`");
     fs::create_dir_all(files::folder(&file)).with_context(cannot)?;

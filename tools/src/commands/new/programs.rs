@@ -1,13 +1,22 @@
-//! The swarm that `dst new scenario programs` writes for the command line of a server.
+//! The scenarios of the system `programs` that `dst new scenario` writes: a preset, or a swarm for a command line.
+
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use clap::Args;
+use include_dir::{Dir, include_dir};
 use toml::Value;
 
 use crate::base::exit::BadInput;
 
 /// The name of the system that needs a command.
 pub(super) const SYSTEM: &str = "programs";
+
+/// Complete scenarios for well-known servers.
+static PRESETS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/template/presets");
+
+/// The keys of the role `client` for well-known protocols.
+static CLIENTS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/template/clients");
 
 /// The arguments for the system `programs`.
 #[derive(Debug, Args)]
@@ -16,8 +25,8 @@ pub(crate) struct ServerArgs {
     /// The TCP port on which the server listens
     #[arg(long, requires = "command", value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
-    /// `redis` for a server that speaks Redis' protocol, `connect` to check only that it comes back, or a program that
-    /// prints a history, which gets HOST:PORT and its name [default: connect]
+    /// `redis` or `http` for templates of that protocol, `connect` to check only that the server comes back, or a
+    /// program that prints a history, which gets HOST:PORT and its name [default: connect]
     #[arg(long, requires = "command")]
     client: Option<String>,
     /// The server with its arguments
@@ -25,7 +34,32 @@ pub(crate) struct ServerArgs {
     pub command: Vec<String>,
 }
 
-/// The text of the scenario.
+fn file(directory: &Dir<'static>, name: &str) -> Option<&'static str> {
+    directory.files().find(|file| file.path().file_stem().is_some_and(|stem| stem == name))?.contents_utf8()
+}
+
+/// The names of the presets.
+pub(super) fn presets() -> impl Iterator<Item = &'static str> {
+    PRESETS.files().filter_map(|file| file.path().file_stem()?.to_str())
+}
+
+/// The text of a preset, if there is one of this name.
+pub(super) fn preset(name: &str) -> Option<String> {
+    file(&PRESETS, name).map(with_date)
+}
+
+/// Lets the runs begin tomorrow, when a certificate that is made today is valid.
+fn with_date(scenario: &str) -> String {
+    let tomorrow = humantime::format_rfc3339(SystemTime::now() + Duration::from_secs(24 * 3600)).to_string();
+    let (day, _) = tomorrow.split_once('T').expect("RFC 3339 has a time");
+    scenario.replacen(
+        "\n[run]\n",
+        &format!("\n[run]\ndate = \"{day}\" # TLS certificates must be valid on this day.\n"),
+        1,
+    )
+}
+
+/// The text of the scenario for a command line.
 ///
 /// # Errors
 ///
@@ -37,14 +71,12 @@ pub(super) fn text(server: &ServerArgs) -> Result<String> {
     };
     let quoted = |text: &str| Value::from(text).to_string();
     let args: Vec<String> = args.iter().map(|arg| quoted(arg)).collect();
-    let client = match server.client.as_deref().unwrap_or("connect") {
-        built_in @ ("redis" | "connect") => format!("{built_in}.port = {port}"),
-        program => {
-            format!("command = {}\nargs = [\"server-0:{port}\", \"{{name}}\"]\nhistory.model = \"kv\"", quoted(program))
-        }
-    };
-    let text = include_str!("../../../template/programs.toml.in")
-        .replace("$PORT", &port.to_string())
-        .replace("$CLIENT", &client);
+    let client = server.client.as_deref().unwrap_or("connect");
+    let program =
+        || format!("command = {}\nargs = [\"server-0:{port}\", \"{{name}}\"]\nhistory.model = \"kv\"", quoted(client));
+    let client = file(&CLIENTS, client).map_or_else(program, |keys| keys.trim_end().to_owned());
+    let text = with_date(include_str!("../../../template/programs.toml.in"))
+        .replace("$CLIENT", &client)
+        .replace("$PORT", &port.to_string());
     Ok(text.replace("$COMMAND", &format!("command = {}\nargs = [{}]", quoted(command), args.join(", "))))
 }
