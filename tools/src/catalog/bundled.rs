@@ -8,9 +8,9 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
 
 use anyhow::{Context, Result, ensure};
 use seedbed::program::Executables;
@@ -29,19 +29,40 @@ pub(crate) const MANIFEST: &str = "programs.json";
 pub(crate) const ROOT: &str = "root";
 
 /// The content of [`MANIFEST`].
-#[derive(Serialize, Deserialize)]
-struct Manifest {
-    executables: BTreeMap<String, PathBuf>,
-    files: BTreeMap<PathBuf, String>,
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub executables: BTreeMap<String, PathBuf>,
+    pub files: BTreeMap<PathBuf, String>,
     #[serde(default)]
-    unread: BTreeMap<PathBuf, u64>,
+    pub unread: BTreeMap<PathBuf, u64>,
     #[serde(default)]
-    modified: BTreeMap<PathBuf, i64>,
+    pub modified: BTreeMap<PathBuf, i64>,
     /// The symbolic links and the executable bits are listed here, since the archives of CI systems lose both.
     #[serde(default)]
-    links: BTreeMap<PathBuf, PathBuf>,
+    pub links: BTreeMap<PathBuf, PathBuf>,
     #[serde(default)]
-    runnable: BTreeSet<PathBuf>,
+    pub runnable: BTreeSet<PathBuf>,
+}
+
+impl Manifest {
+    /// Reads the list in a folder.
+    pub(super) fn read(folder: &Path) -> io::Result<Manifest> {
+        Ok(serde_json::from_slice(&fs::read(folder.join(MANIFEST))?)?)
+    }
+
+    /// What makes runs use the copies in a folder.
+    pub(super) fn into_executables(self, folder: &Path) -> io::Result<Executables> {
+        Ok(Executables {
+            paths: self.executables,
+            // The second process of a comparison has another working directory.
+            root: Some(std::path::absolute(folder.join(ROOT))?),
+            unread: self.unread.into(),
+            modified: self.modified.into(),
+            links: self.links.into(),
+            runnable: self.runnable.into(),
+            ..Default::default()
+        })
+    }
 }
 
 /// Keeps the files of a run in a bundle, if it has read any. A file that one of the `others` has is a hard link to that
@@ -83,12 +104,13 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
 }
 
-fn copy_in(bundle: &Path, path: &Path) -> PathBuf {
+/// Where a folder has its copy of a file.
+pub(super) fn copy_in(bundle: &Path, path: &Path) -> PathBuf {
     bundle.join(ROOT).join(path.strip_prefix("/").unwrap_or(path))
 }
 
 /// Whether no `..` leads above the beginning of the path.
-fn stays_below(path: &Path) -> bool {
+pub(super) fn stays_below(path: &Path) -> bool {
     let step = |depth: usize, component| match component {
         Component::ParentDir => depth.checked_sub(1),
         Component::Normal(_) => Some(depth + 1),
@@ -113,14 +135,11 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
         let title = format!("the bundle `{}` is damaged: `{}`: {why}", bundle.display(), file.display());
         BadInput::error(title, "copy all of its folder, or run with --current-build")
     };
-    let list = bundle.join(MANIFEST);
-    let text = fs::read(&list).map_err(|error| damaged(&list, &error))?;
-    let Manifest { executables: paths, files, unread, modified, links, runnable } =
-        serde_json::from_slice(&text).map_err(|error| damaged(&list, &error))?;
+    let manifest = Manifest::read(bundle).map_err(|error| damaged(&bundle.join(MANIFEST), &error))?;
     let current = is_current.then(|| executables::prepare([system], observer)).transpose()?;
     let mut changed = String::new();
-    for (path, expected) in &files {
-        let name = paths.iter().find(|(_, of)| *of == path).map(|(name, _)| name);
+    for (path, expected) in &manifest.files {
+        let name = manifest.executables.iter().find(|(_, of)| *of == path).map(|(name, _)| name);
         let file = match &current {
             Some(current) => name.and_then(|name| current.get(name)).unwrap_or(path).clone(),
             None => copy_in(bundle, path),
@@ -133,10 +152,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     }
     if !is_current {
         observer.say(&format!("with the programs that `{}` keeps; --current-build tests a fix\n", bundle.display()));
-        // The second process of a comparison has another working directory.
-        let root = Some(std::path::absolute(bundle.join(ROOT))?);
-        let (unread, modified, links) = (unread.into(), modified.into(), links.into());
-        Executables { paths, root, unread, modified, links, runnable: runnable.into(), ..Default::default() }.provide();
+        manifest.into_executables(bundle)?.provide();
     }
     if !changed.is_empty() {
         observer.say(&format!(

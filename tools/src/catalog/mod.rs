@@ -7,9 +7,11 @@
 //! | `kept_run` | the files of runs that are kept as regression tests |
 //! | `executables` | the current builds of the programs that systems run |
 //! | `bundled` | the copies of those programs that the bundle of a failure keeps |
+//! | `snapshot` | the copies that the shards of a sweep run on a cluster |
 
 pub(crate) mod bundled;
 pub(crate) mod executables;
 pub(crate) mod kept_run;
 pub(crate) mod registry;
 pub(crate) mod scenarios;
+pub(crate) mod snapshot;

@@ -143,7 +143,9 @@ fn walk(folder: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result<()
         let path = entry.path();
         // A link to a folder is not followed: it may lead back here.
         if entry.file_type().with_context(cannot)?.is_dir() {
-            if scope == Scope::All || path.file_name().is_none_or(|name| name != LARGE) {
+            // The copies of mounted files may end in `.toml`, too.
+            let has_copies = path.ends_with(bundled::ROOT) && path.with_file_name(bundled::MANIFEST).exists();
+            if !has_copies && (scope == Scope::All || path.file_name().is_none_or(|name| name != LARGE)) {
                 walk(&path, scope, found)?;
             }
         } else if path.extension().is_some_and(|extension| extension == "toml") && path.is_file() {

@@ -141,7 +141,7 @@ impl SweepArgs {
 /// If there is nothing to run, a scenario is wrong, or the output cannot be written.
 pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     if args.cluster.print {
-        let job = Sweep::new(args.options()?, registry, console)?.job_file()?;
+        let job = Sweep::new(args.options()?, registry, console)?.job_file(&args.parallel.batch(workers, console))?;
         console.print_verbatim(&job.text)?;
         console.say(&format!("submit this file: {} FILE\n", job.submit_command));
         console.say(&format!("when the job has ended: {}\n", job.merge_command));

@@ -7,9 +7,10 @@ use anyhow::Result;
 
 use super::follow::follow;
 use super::listener::Listener;
+use super::programs::Programs;
 use crate::base::exit::BadInput;
 use crate::base::text;
-use crate::exec::batch::Batch;
+use crate::catalog::snapshot::Snapshot;
 use crate::exec::pool::shard::Shard;
 use crate::sweep::cluster::kubernetes::Kubernetes;
 use crate::sweep::cluster::slurm::Slurm;
@@ -83,12 +84,15 @@ impl JobOptions {
     /// # Errors
     ///
     /// If the folder cannot be prepared, or no shard is left.
-    pub(super) fn file(&self, folder: &SweepFolder) -> Result<JobFile> {
+    pub(super) fn file(&self, programs: &Programs<'_>) -> Result<JobFile> {
+        let folder = programs.folder;
+        Snapshot::open(&folder.path)?.check_originals()?;
         let (shards, merge_command) = (unfinished(folder)?, format!("cargo dst merge {}", folder.quoted()));
         if shards.is_empty() {
             let help = format!("for the summary: {merge_command}");
             return Err(BadInput::error("there is no job: all shards have ended", help));
         }
+        programs.ship()?;
         let engine = self.engine(folder, &shards, Submitter::User)?;
         Ok(JobFile { text: engine.job_file(), submit_command: engine.submit_command(), merge_command })
     }
@@ -97,13 +101,40 @@ impl JobOptions {
     ///
     /// # Errors
     ///
-    /// If the job is refused, or fails before any shard has begun.
-    pub(super) fn run(&self, folder: &SweepFolder, batch: &Batch, listener: &dyn Listener) -> Result<Summary> {
+    /// If the programs cannot be copied, or the job is refused, or fails before any shard has begun.
+    pub(super) fn run(&self, programs: &Programs<'_>, listener: &dyn Listener) -> Result<Summary> {
+        let Programs { folder, batch, .. } = *programs;
+        loop {
+            Snapshot::open(&folder.path)?.check_originals()?;
+            let mut summary = self.run_once(programs, listener)?;
+            if batch.stop.is_interrupted() {
+                return Ok(summary);
+            }
+            // Each round copies at least one more of the listed files, so the rounds end.
+            match folder.missed().first().filter(|_| !summary.unfinished_shards.is_empty()) {
+                Some(missed) => batch.observer.say(&format!("a shard also needs `{}`\n", missed.file.display())),
+                None => {
+                    programs.confirm(&mut summary);
+                    return Ok(summary);
+                }
+            }
+        }
+    }
+
+    /// Submits one job, and waits for it.
+    fn run_once(&self, programs: &Programs<'_>, listener: &dyn Listener) -> Result<Summary> {
+        let Programs { folder, batch, .. } = *programs;
         let (shards, of) = (unfinished(folder)?, folder.definition.request.shards);
         if shards.is_empty() {
             batch.observer.say(&format!("results in {}: all shards have ended before\n", folder.quoted()));
             return folder.merge();
         }
+        let shipped = programs.ship();
+        // An interruption also ends the trial runs, whose error then says nothing.
+        if batch.stop.is_interrupted() {
+            return Ok(Summary { interrupted: true, ..folder.merge()? });
+        }
+        shipped?;
         let mut engine = self.engine(folder, &shards, Submitter::ThisProcess)?;
         let name = engine.submit()?;
         let submitted = format!("{} of {}", shards.len(), text::count(of, "shard"));

@@ -10,9 +10,11 @@ use super::checkpoint::Checkpoints;
 use super::listener::{Listener, Novelty};
 use super::meter::Meter;
 use super::progress::Progress;
+use crate::base::exit::BadInput;
 use crate::base::observer::OnlyProgress;
 use crate::base::text;
 use crate::catalog::registry::Registry;
+use crate::catalog::snapshot;
 use crate::exec::batch::Batch;
 use crate::exec::pool::lane::Lane;
 use crate::exec::pool::plan::Plan;
@@ -26,6 +28,7 @@ use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult};
 use crate::sweep::definition::Definition;
 use crate::sweep::results::SweepFolder;
+use crate::sweep::results::missed::Missed;
 use crate::sweep::results::shards::State;
 use crate::sweep::summary::{Minimums, Summary};
 use crate::sweep::tally::Tally;
@@ -128,6 +131,7 @@ impl Local<'_> {
             checkpoints,
             progress: Progress::new(listener, &plan),
             taken: 0,
+            missed: None,
             written: Ok(()),
         };
         let lane = || match definition.request.verify {
@@ -135,8 +139,12 @@ impl Local<'_> {
             false => Lane::new(&runners, stop),
         };
         pool::in_order(batch.jobs, lane, collector.tally.schedule(&plan), stop, &mut collector);
-        let Collector { mut tally, mut checkpoints, written, progress, .. } = collector;
+        let Collector { mut tally, mut checkpoints, written, progress, missed, .. } = collector;
         drop(progress);
+        if let (Some(missed), Some(folder)) = (missed, self.folder) {
+            checkpoints.save_partial(&tally.totals)?;
+            return Err(self.stop_for(&missed, folder));
+        }
 
         // A machine without workers has failed, and another attempt must not inherit that.
         let is_saved = !tally.has_no_worker;
@@ -165,6 +173,14 @@ impl Local<'_> {
         };
         let errors = [written, saved, tried].into_iter().filter_map(Result::err).collect();
         Ok(Attempt { totals: checkpoints.current(&tally.totals), is_interrupted, errors })
+    }
+
+    /// Asks for a file that the snapshot lacks, and returns the error with which the shard stops.
+    fn stop_for(&self, missed: &Missed, folder: &SweepFolder) -> anyhow::Error {
+        let (scenario, file) = (&self.definition.scenarios[missed.scenario].path, missed.file.display());
+        let title = format!("seed {} of `{scenario}` reads `{file}`, which was not copied for the shards", missed.seed);
+        let help = "repeat the `cargo dst sweep`: it copies the file, and the shard resumes";
+        folder.save_missed(self.part().index, missed).err().unwrap_or_else(|| BadInput::error(title, help))
     }
 
     /// Says the verdict if the summary will take longer, and reruns the bugs under other file systems.
@@ -216,6 +232,8 @@ struct Collector<'a> {
     progress: Progress<'a>,
     /// The number of jobs that were taken.
     taken: u64,
+    /// The run at which the shard has stopped for lack of a file.
+    missed: Option<Missed>,
     written: Result<()>,
 }
 
@@ -223,6 +241,12 @@ impl pool::Consumer<RunResult> for Collector<'_> {
     fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
         // An interruption may leave a gap, and a shard resumes after the number of its runs.
         if self.local.folder.is_some() && done.job.index != self.taken {
+            return ControlFlow::Break(());
+        }
+        if let RunResult::NoWorker(why) = &done.result
+            && let Some(file) = snapshot::uncopied_file(why)
+        {
+            self.missed = Some(Missed { scenario: done.job.run.scenario, seed: done.job.run.seed, file });
             return ControlFlow::Break(());
         }
         self.taken += 1;

@@ -1,8 +1,8 @@
 //! Carries out a sweep, from its [`Options`] to its judged summary.
 //!
 //! `subjects` loads the scenarios. `local` makes the runs on this host, with `progress`, a `meter` of their cost, and a
-//! `checkpoint` for each new bug. `job` submits the shards to a cluster instead, and `follow` waits for them. All that
-//! the user sees meanwhile goes to a `listener`.
+//! `checkpoint` for each new bug. `job` submits the shards to a cluster instead, with their `programs`, and `follow`
+//! waits for them. All that the user sees meanwhile goes to a `listener`.
 
 mod checkpoint;
 mod follow;
@@ -10,6 +10,7 @@ pub(crate) mod job;
 pub(crate) mod listener;
 mod local;
 mod meter;
+mod programs;
 mod progress;
 mod subjects;
 
@@ -20,6 +21,7 @@ use anyhow::Result;
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
 use crate::catalog::registry::Registry;
+use crate::catalog::snapshot::Snapshot;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
 use crate::exec::subject::Subject;
@@ -29,6 +31,8 @@ use crate::sweep::summary::{Minimums, Summary};
 use job::{JobFile, JobOptions};
 use listener::Listener;
 use local::Local;
+use programs::Programs;
+use subjects::Files;
 
 /// What a sweep runs, and where.
 pub(crate) struct Options {
@@ -107,7 +111,7 @@ impl<'a> Sweep<'a> {
             }
             Place::Cluster(job) => {
                 let folder = self.folder_in(&job.results)?;
-                let mut summary = job.run(&folder, batch, listener)?;
+                let mut summary = job.run(&Programs { folder: &folder, subjects, batch }, listener)?;
                 summary.judge(minimums);
                 listener.write_bundles(&mut summary, subjects, &batch.renewed());
                 folder.add_to_trends(&mut summary);
@@ -121,11 +125,11 @@ impl<'a> Sweep<'a> {
     /// # Errors
     ///
     /// If the sweep is not for a cluster, the directory cannot be prepared, or no shard is left.
-    pub(crate) fn job_file(&self) -> Result<JobFile> {
+    pub(crate) fn job_file(&self, batch: &Batch) -> Result<JobFile> {
         let Place::Cluster(job) = &self.options.place else {
             return Err(BadInput::error("a sweep on this host has no job file", "add --on"));
         };
-        job.file(&self.folder_in(&job.results)?)
+        job.file(&Programs { folder: &self.folder_in(&job.results)?, subjects: &self.subjects, batch })
     }
 
     fn folder_in(&self, results: &Path) -> Result<SweepFolder> {
@@ -150,7 +154,8 @@ pub(crate) fn resume(
         let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
         return Err(BadInput::error(title, "`cargo dst merge` names the shards that have not ended"));
     }
-    let subjects = subjects::of(folder, registry, &*batch.observer)?;
+    let files = if Snapshot::exists(&folder.path) { Files::Snapshot } else { Files::Host };
+    let subjects = subjects::of(folder, files, registry, &*batch.observer)?;
     let local = Local {
         definition: &folder.definition,
         subjects: &subjects,
@@ -177,8 +182,11 @@ pub(crate) fn merge(
     listener: &dyn Listener,
 ) -> Result<Summary> {
     // Only bundles repeat runs. Without them, a merge needs neither the scenarios nor the build of the sweep.
-    let subjects =
-        if listener.wants_bundles() { subjects::of(folder, registry, &*batch.observer)? } else { Vec::new() };
+    let subjects = if listener.wants_bundles() {
+        subjects::of(folder, Files::Host, registry, &*batch.observer)?
+    } else {
+        Vec::new()
+    };
     batch.observer.say(&format!("merging {}\n", folder.quoted()));
     let mut summary = folder.merge()?;
     summary.judge(minimums);

@@ -12,6 +12,7 @@ use crate::base::text;
 use crate::catalog::executables::{self, Built};
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded, Scope};
+use crate::catalog::snapshot::Snapshot;
 use crate::exec::subject::Subject;
 use crate::sweep::canary;
 use crate::sweep::definition::{Definition, Request};
@@ -61,6 +62,15 @@ pub(super) fn named<'a>(
     Ok(subjects)
 }
 
+/// Whose files the programs of another process's sweep use.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Files {
+    /// Those of this host.
+    Host,
+    /// The copies in the folder of the sweep.
+    Snapshot,
+}
+
 /// The scenarios of a sweep that another process has defined.
 ///
 /// # Errors
@@ -68,6 +78,7 @@ pub(super) fn named<'a>(
 /// If this program, an executable or a scenario is not the one of the sweep.
 pub(super) fn of<'a>(
     folder: &SweepFolder,
+    files: Files,
     registry: &'a Registry<'_>,
     observer: &dyn Observer,
 ) -> Result<Vec<Subject<'a>>> {
@@ -87,6 +98,12 @@ pub(super) fn of<'a>(
             help,
         ));
     }
+    // This comes first, because loading a scenario looks for its commands.
+    if files == Files::Snapshot {
+        let snapshot = Snapshot::open(&folder.path)?;
+        snapshot.check_copies()?;
+        snapshot.into_executables()?.provide();
+    }
     let subjects = load(&paths, request, registry)?;
     if let Some((swept, subject)) =
         swept.iter().zip(&subjects).find(|(swept, subject)| swept.hash != subject.loaded.hash())
@@ -95,6 +112,9 @@ pub(super) fn of<'a>(
         return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
     }
 
+    if files == Files::Snapshot {
+        return Ok(subjects);
+    }
     executables::adopt(expected);
     for (name, found) in executables(&subjects, observer)? {
         if let Some(Built { hash, .. }) = expected.get(&name).filter(|built| built.hash != found.hash) {

@@ -7,6 +7,8 @@
 //!     1.done                         the totals of a shard that has ended
 //!     2.part                         the totals so far of a shard that is running, or was cut
 //!     logs/, dst                     on Slurm: the output of the tasks, and the program that they run
+//!     programs.json, root/           on a cluster: the snapshot of the files that the scenarios' programs need
+//!     3.missed                       the note of a shard that needs a further file there
 //!   records/
 //!     2b74dca8-1f3a9c0e55d2.json     the record of a whole or merged sweep, which outlives its folder
 //! ```
@@ -15,6 +17,7 @@
 //! folder on any machine, so shards need no coordinator, and their folders can be copied into each other.
 
 pub(crate) mod find;
+pub(crate) mod missed;
 pub(crate) mod records;
 pub(crate) mod shards;
 

@@ -15,7 +15,7 @@ const SLURM: &str = "sweep a.toml --seeds 12 --on slurm --tasks 3 --results resu
 const KUBERNETES: &str = "sweep a.toml --seeds 12 --on kubernetes --image dst:1 --tasks 3 --results results";
 
 /// An `sbatch` that runs the tasks of `$TASKS`, or else all, before it returns.
-const SBATCH: &str = r#"cat >job; echo "$2 $4" >>submitted
+pub(super) const SBATCH: &str = r#"cat >job; echo "$2 $4" >>submitted
 for index in ${TASKS-$(seq 0 "${2#*=0-}")}; do SLURM_ARRAY_JOB_ID=7 SLURM_ARRAY_TASK_ID=$index sh job "$4"; done
 echo 7"#;
 
@@ -24,7 +24,7 @@ fn folder() -> TempDir {
 }
 
 /// Starts `dst` with these clients, each a name and a script.
-fn with(folder: &TempDir, line: &str, clients: &[(&str, &str)]) -> Sweep {
+pub(super) fn with(folder: &TempDir, line: &str, clients: &[(&str, &str)]) -> Sweep {
     let bin = tempfile::tempdir_in(folder).unwrap().keep();
     for (name, script) in clients {
         // Another thread's child could inherit a file that this process writes, which then could not be executed.
@@ -38,7 +38,7 @@ fn with(folder: &TempDir, line: &str, clients: &[(&str, &str)]) -> Sweep {
     launch(command, folder, line, "")
 }
 
-fn sweep_folder(folder: &TempDir) -> PathBuf {
+pub(super) fn sweep_folder(folder: &TempDir) -> PathBuf {
     fs::read_dir(folder.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path()
 }
 
@@ -47,7 +47,7 @@ fn read(folder: &TempDir, file: &str) -> String {
 }
 
 #[track_caller]
-fn says_once(ended: &Ended, text: &str) {
+pub(super) fn says_once(ended: &Ended, text: &str) {
     let said = ended.err.join("\n");
     assert_eq!(said.matches(text).count(), 1, "`{text}` in:\n{said}");
 }

@@ -18,6 +18,8 @@ mod panics;
 mod programs;
 mod resumption;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod shipping;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test;
 mod throughput;
 mod trends;

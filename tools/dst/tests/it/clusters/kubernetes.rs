@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 
-use super::{FAILING, PASSING, Project, RESULTS, cluster, shell, until};
+use super::{FAILING, PASSING, PROGRAMS, Project, RESULTS, cluster, shell, until};
 
 fn project() -> Project {
     Project::new("--on kubernetes --image local.test/dst:1")
@@ -26,6 +26,16 @@ fn eight_shards_add_up_and_none_is_retried() {
     for (flags, code) in [(PASSING, 0), (FAILING, 1)] {
         assert_eq!(pods(&project().adds_up(flags, code)).len(), 8);
     }
+}
+
+/// The image has the scenario, but no shell, no command and no mount.
+#[test]
+#[ignore = "needs a cluster"]
+fn programs_reach_pods_that_have_none_of_their_files() {
+    let project = project().with_programs();
+    let mut sweep = project.submit(&format!("{PROGRAMS} --tasks 2"));
+    project.assert_as_alone(&sweep.summary(0), PROGRAMS);
+    assert!(sweep.read("err").contains("a shard also needs"));
 }
 
 #[test]

@@ -23,6 +23,9 @@ const LONG: &str = "scenarios/kv/crash.toml --seeds 28..228 --planted rsm.execut
 /// The same without an end.
 const ENDLESS: &str = "scenarios/kv/crash.toml --seeds 28..1000000 --for 1h --planted rsm.executes-again";
 
+/// A sweep of the scenario that [`Project::with_programs`] writes.
+const PROGRAMS: &str = "scenarios/programs.toml --seeds 12";
+
 /// The folder of results, with all that a shell, Slurm or YAML could mistake.
 const RESULTS: &str = r#"it's 100%j "$(HOME)" \#"#;
 
@@ -44,6 +47,13 @@ impl Project {
     fn new(on: &'static str) -> Project {
         cluster();
         Project { folder: scratch(), on }
+    }
+
+    /// Adds a scenario whose server is a copy of the shell, and reads a mount.
+    fn with_programs(self) -> Project {
+        fs::write(self.folder.path().join("scenarios/programs.toml"), include_str!("programs.toml")).unwrap();
+        shell(&format!("cd {}; cp /bin/sh server; mkdir app; echo good >app/word", self.folder.path().display()));
+        self
     }
 
     fn start<'a>(&self, args: impl IntoIterator<Item = &'a str>) -> Running {

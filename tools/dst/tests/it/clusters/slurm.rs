@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{FAILING, PASSING, Project, RESULTS, cluster, shell, until};
+use super::{FAILING, PASSING, PROGRAMS, Project, RESULTS, cluster, shell, until};
 
 fn project() -> Project {
     Project::new("--on slurm")
@@ -34,6 +34,22 @@ fn eight_shards_add_up_and_none_is_retried() {
         let job = project().adds_up(flags, code);
         assert_eq!(field(&job, "RestartCnt"), ["0"; 8]);
     }
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn programs_reach_nodes_that_have_other_files() {
+    let project = project().with_programs();
+    // Each task sees another server and an empty mount.
+    let tasks = "exec unshare --mount sh -ec 'mount --bind /bin/false server; mount -t tmpfs none app; exec \"$@\"' -";
+    let mut print = project.submit(&format!("{PROGRAMS} --tasks 2 --print"));
+    print.end(0);
+    let file = print.output.path().join("job");
+    fs::write(&file, print.read("out").replace("\n\"$sweep/", &format!("\n{tasks} \"$sweep/"))).unwrap();
+    shell(&format!("sbatch --wait {}", file.display()));
+    let runs = project.start(["merge", RESULTS, "--json"]).summary(3)["passed"].as_u64().unwrap();
+    assert!(runs > 0, "the shards have run until they needed `tac`");
+    project.assert_as_alone(&project.submit(&format!("{PROGRAMS} --tasks 2")).summary(0), PROGRAMS);
 }
 
 #[test]

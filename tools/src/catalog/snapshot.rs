@@ -1,0 +1,221 @@
+//! The snapshot of a sweep: copies of the files of the host that its programs need on other machines.
+//!
+//! It has the layout of a [bundle's programs](super::bundled). A bundle serves one known run, but a snapshot serves
+//! runs that nobody has made yet. So it also lists the files that these are likely to look for. A run that reads one of
+//! those is void, whereas a file that is not even listed would seem not to exist.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use seedbed::Report;
+use seedbed::program::Executables;
+
+use super::bundled::{MANIFEST, Manifest, copy_in, stays_below};
+use super::executables::{Built, DIRECTORY, hash_of};
+use crate::base::exit::BadInput;
+use crate::base::files;
+
+/// A mount of up to so many bytes is copied whole. Larger ones, such as `/usr/lib`, are mostly never read.
+const WHOLE_MOUNT: u64 = 256 << 20;
+
+/// The directories whose commands programs find without a mount.
+const COMMANDS: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+
+/// The snapshot in the folder of a sweep.
+pub(crate) struct Snapshot {
+    folder: PathBuf,
+    manifest: Manifest,
+}
+
+impl Snapshot {
+    /// Whether the folder has a snapshot.
+    pub(crate) fn exists(folder: &Path) -> bool {
+        folder.join(MANIFEST).exists()
+    }
+
+    /// The snapshot of a folder, which is empty if there is none yet.
+    ///
+    /// # Errors
+    ///
+    /// If its list cannot be read.
+    pub(crate) fn open(folder: &Path) -> Result<Snapshot> {
+        let manifest = match Snapshot::exists(folder) {
+            true => Manifest::read(folder).map_err(|error| damaged(&folder.join(MANIFEST), &error.to_string()))?,
+            false => Manifest::default(),
+        };
+        Ok(Snapshot { folder: folder.to_owned(), manifest })
+    }
+
+    /// Checks that this host still has the files that were copied.
+    ///
+    /// # Errors
+    ///
+    /// If one has changed, so that the results of the sweep are about other programs.
+    pub(crate) fn check_originals(&self) -> Result<()> {
+        let Some((path, how)) = self.first_difference(Path::to_owned) else { return Ok(()) };
+        let sweep = self.folder.display();
+        let title = format!("`{}` has changed since the sweep `{sweep}` began: {how}", path.display());
+        Err(BadInput::error(title, "restore the file, or remove the folder of the sweep to begin again"))
+    }
+
+    /// Checks the copies.
+    ///
+    /// # Errors
+    ///
+    /// If one is missing, or has other contents.
+    pub(crate) fn check_copies(&self) -> Result<()> {
+        self.first_difference(|path| copy_in(&self.folder, path))
+            .map_or(Ok(()), |(copy, how)| Err(damaged(&copy, &how)))
+    }
+
+    fn first_difference(&self, place: impl Fn(&Path) -> PathBuf) -> Option<(PathBuf, String)> {
+        self.manifest.files.iter().filter(|(_, hash)| *hash != DIRECTORY).find_map(|(path, expected)| {
+            let file = place(path);
+            let found = hash_of(&file).unwrap_or_else(|error| format!("none: {error}"));
+            (found != *expected).then(|| (file, format!("expected the hash {expected}, found {found}")))
+        })
+    }
+
+    /// What makes runs use the copies, and no file of their machine.
+    ///
+    /// # Errors
+    ///
+    /// If the working directory is gone.
+    pub(crate) fn into_executables(self) -> Result<Executables> {
+        Ok(self.manifest.into_executables(&self.folder)?)
+    }
+
+    /// Adds an executable.
+    pub(crate) fn add_executable(&mut self, name: &str, Built { path, hash }: &Built) {
+        self.manifest.executables.insert(name.to_owned(), path.clone());
+        self.manifest.files.insert(path.clone(), hash.clone());
+    }
+
+    /// Adds the contents of a file, unless it cannot be read.
+    pub(crate) fn add_file(&mut self, path: &Path) {
+        if !self.manifest.files.contains_key(path) {
+            self.manifest.files.extend(hash_of(path).map(|hash| (path.to_owned(), hash)));
+        }
+    }
+
+    /// Whether the contents of a file were added.
+    pub(crate) fn has(&self, path: &Path) -> bool {
+        self.manifest.files.contains_key(path)
+    }
+
+    /// Adds what a run has read and found.
+    pub(crate) fn add_run(&mut self, report: &Report) {
+        self.manifest.files.extend(report.machine_files.clone());
+        self.manifest.unread.extend(report.unread_files.clone());
+        self.manifest.modified.extend(report.file_times.clone());
+    }
+
+    /// Lists the commands, and the neighbours of the files so far, among which are the other libraries.
+    pub(crate) fn list_neighbours(&mut self) {
+        let files = self.manifest.files.iter().filter(|(_, hash)| *hash != DIRECTORY).map(|(path, _)| path);
+        let parents = files.filter(|path| path.is_absolute()).filter_map(|path| path.parent());
+        let directories: BTreeSet<PathBuf> = parents.chain(COMMANDS.map(Path::new)).map(Path::to_owned).collect();
+        for path in directories.iter().flat_map(|directory| entries(directory)) {
+            if let Some(file) = fs::metadata(&path).ok().filter(fs::Metadata::is_file) {
+                self.manifest.unread.insert(path, file.len());
+            }
+        }
+    }
+
+    /// Lists all that is in a mount, and adds the contents unless it is large.
+    pub(crate) fn add_mount(&mut self, mount: &Path) {
+        // A mount may contain the snapshot, which must not be copied into itself.
+        let mut excluded = Vec::from_iter(fs::metadata(&self.folder).map(|own| (own.dev(), own.ino())));
+        let mut found = Vec::new();
+        walk(mount.iter().collect(), &mut excluded, &mut found);
+        let is_whole = found.iter().map(|(_, file)| file.len()).sum::<u64>() <= WHOLE_MOUNT;
+        for (path, file) in found {
+            if is_whole || file.is_dir() {
+                self.add_file(&path);
+            }
+            if file.is_file() {
+                self.manifest.unread.insert(path.clone(), file.len());
+            }
+            let modified = file.mtime().saturating_mul(1_000_000_000).saturating_add(file.mtime_nsec());
+            self.manifest.modified.entry(path).or_insert(modified);
+        }
+    }
+
+    /// Copies what was added, and then replaces the list. Shards that use the earlier list are not disturbed.
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be copied, or has changed meanwhile.
+    pub(crate) fn write(&mut self) -> Result<()> {
+        let Manifest { files, unread, modified, links, runnable, .. } = &mut self.manifest;
+        for (path, hash) in &*files {
+            copy(path, hash, &self.folder)?;
+        }
+        let link = |path: &PathBuf| Some((path.clone(), path.canonicalize().ok().filter(|target| target != path)?));
+        let absolute = files.keys().chain(unread.keys()).filter(|path| path.is_absolute() && path.is_file());
+        *links = absolute.filter_map(link).collect();
+        unread.extend(links.values().filter_map(|target| Some((target.clone(), target.metadata().ok()?.len()))));
+        unread.retain(|path, _| !files.contains_key(path));
+        let is_runnable =
+            |path: &&PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0);
+        *runnable = modified.keys().filter(is_runnable).cloned().collect();
+        Ok(files::replace(&self.folder.join(MANIFEST), serde_json::to_string(&self.manifest)? + "\n")?)
+    }
+}
+
+/// The listed file that a run has read, if that is why the run is void.
+pub(crate) fn uncopied_file(why: &str) -> Option<PathBuf> {
+    let is_named = |path: &&PathBuf| why.contains(&format!("reads {}, which", path.display()));
+    Executables::provided().unread.keys().find(is_named).cloned()
+}
+
+fn damaged(file: &Path, how: &str) -> anyhow::Error {
+    let title = format!("the sweep's copy of its programs is damaged: `{}`: {how}", file.display());
+    BadInput::error(title, "remove that file, and repeat the `cargo dst sweep` that wrote it")
+}
+
+fn copy(path: &Path, hash: &str, folder: &Path) -> Result<()> {
+    let (copy, shown) = (copy_in(folder, path), path.display());
+    if !stays_below(path) {
+        let title = format!("expected a mount within the working directory, found `{shown}`");
+        return Err(BadInput::error(title, "mount it by its absolute path, so that it can be copied for the shards"));
+    }
+    let is_copied = || hash_of(&copy).is_ok_and(|found| found == hash);
+    if is_copied() {
+        return Ok(());
+    }
+    let written = match hash {
+        DIRECTORY => fs::create_dir_all(&copy),
+        _ => fs::create_dir_all(files::folder(&copy)).and_then(|()| files::replace(&copy, fs::read(path)?)),
+    };
+    if let Err(error) = written {
+        let title = format!("cannot copy `{shown}` to `{}`: {error}", copy.display());
+        return Err(BadInput::error(title, "the shards need this file: make room in --results, or mount less"));
+    }
+    if !is_copied() {
+        let help = "repeat the command when no build, upgrade or editor writes to it";
+        return Err(BadInput::error(format!("`{shown}` has changed while it was copied for the shards"), help));
+    }
+    Ok(())
+}
+
+/// The paths in a directory. JSON cannot hold a name that is not UTF-8.
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).filter(|path| path.to_str().is_some())
+}
+
+/// Finds the files and directories at and below a path. It follows links, as programs do, but enters no directory whose
+/// device and inode are `excluded`, nor one that it is already in.
+fn walk(path: PathBuf, excluded: &mut Vec<(u64, u64)>, found: &mut Vec<(PathBuf, fs::Metadata)>) {
+    let Some(file) = fs::metadata(&path).ok().filter(|file| file.is_file() || file.is_dir()) else { return };
+    if file.is_dir() && !excluded.contains(&(file.dev(), file.ino())) {
+        excluded.push((file.dev(), file.ino()));
+        entries(&path).for_each(|entry| walk(entry, excluded, found));
+        excluded.pop();
+    }
+    found.push((path, file));
+}

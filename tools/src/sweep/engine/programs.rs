@@ -1,0 +1,170 @@
+//! Gives the shards on a cluster the programs of this host, and checks that their runs are those of this host.
+//!
+//! Only a run shows which libraries and commands a program uses. So a few trial runs on this host choose the files of
+//! the [snapshot](crate::catalog::snapshot), and a shard that needs another one leaves a note for the next submission.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+use anyhow::Result;
+use seedbed::Report;
+use seedbed::program::Executables;
+
+use crate::base::exit::BadInput;
+use crate::catalog::snapshot::Snapshot;
+use crate::exec::batch::Batch;
+use crate::exec::pool::shard::Shard;
+use crate::exec::subject::Subject;
+use crate::exec::worker::Run;
+use crate::exec::worker::task::Task;
+use crate::sweep::results::SweepFolder;
+use crate::sweep::summary::Summary;
+
+/// The number of trial runs of each scenario.
+const TRIALS: u64 = 4;
+
+/// The programs of a sweep, which may have none.
+pub(super) struct Programs<'a> {
+    pub folder: &'a SweepFolder,
+    pub subjects: &'a [Subject<'a>],
+    pub batch: &'a Batch,
+}
+
+impl Programs<'_> {
+    /// The indices of the scenarios that have programs.
+    fn scenarios(&self) -> impl Iterator<Item = usize> {
+        (0..self.subjects.len()).filter(|index| !self.subjects[*index].loaded.entry.description.executables.is_empty())
+    }
+
+    fn tasks(&self) -> Vec<Task<'_>> {
+        self.subjects.iter().map(Subject::task).collect()
+    }
+
+    fn name(&self, Run { scenario, seed }: Run) -> String {
+        format!("seed {seed} of `{}`", self.folder.definition.scenarios[scenario].path)
+    }
+
+    /// Writes the snapshot, or adds what shards have missed in it.
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be copied, a scenario cannot be run, or its run with the copies is another one.
+    pub(super) fn ship(&self) -> Result<()> {
+        if self.scenarios().next().is_none() {
+            return Ok(());
+        }
+        let folder = self.folder;
+        self.batch.observer.say("copying the programs for the shards, after trial runs\n");
+        let mut snapshot = Snapshot::open(&folder.path)?;
+        folder.definition.executables.iter().for_each(|(name, built)| snapshot.add_executable(name, built));
+        let samples = self.try_scenarios(&mut snapshot)?;
+        self.add_missed(&mut snapshot)?;
+        snapshot.list_neighbours();
+        let mounts = self.scenarios().flat_map(|index| &self.subjects[index].loaded.entry.description.mounts);
+        mounts.collect::<BTreeSet<&PathBuf>>().into_iter().for_each(|mount| snapshot.add_mount(mount));
+        snapshot.write()?;
+        folder.forget_missed();
+
+        let originals = Executables::provided();
+        snapshot.into_executables()?.provide();
+        let checked = self.check_samples(&samples);
+        originals.provide();
+        checked
+    }
+
+    /// Adds the files of the first runs of each scenario. Returns one of the runs of each.
+    fn try_scenarios(&self, snapshot: &mut Snapshot) -> Result<Vec<(Run, Box<Report>)>> {
+        let plan = self.folder.definition.plan(Shard::WHOLE);
+        self.batch.with_runner(&self.tasks(), |runner| {
+            let sample = |scenario| {
+                let (mut sample, mut problem) = (None, String::new());
+                for run in (0..TRIALS).filter_map(|nth| plan.run(scenario, nth)) {
+                    // Unlike a plain run, this one also reports the files that it has only found.
+                    match runner.freeze(run) {
+                        Ok(report) => {
+                            snapshot.add_run(&report);
+                            sample.get_or_insert((run, report));
+                        }
+                        Err(why) => problem = format!("{}: {why}", self.name(run)),
+                    }
+                }
+                let title =
+                    format!("expected a trial run that shows the files of the programs, but none has ended: {problem}");
+                sample.ok_or_else(|| BadInput::error(title, "sweep this scenario without --on first"))
+            };
+            self.scenarios().map(sample).collect()
+        })
+    }
+
+    /// Adds the files that shards have missed, and all others of those runs, such as the libraries of a command.
+    fn add_missed(&self, snapshot: &mut Snapshot) -> Result<()> {
+        self.batch.with_runner(&self.tasks(), |runner| {
+            for missed in self.folder.missed() {
+                if snapshot.has(&missed.file) {
+                    continue;
+                }
+                let run = Run { scenario: missed.scenario, seed: missed.seed };
+                // A run that ends its process has no report, and gets its files one at a time.
+                runner.freeze(run).iter().for_each(|report| snapshot.add_run(report));
+                snapshot.add_file(&missed.file);
+                if !snapshot.has(&missed.file) {
+                    let title = format!("{} needs `{}`, which cannot be read", self.name(run), missed.file.display());
+                    return Err(BadInput::error(title, "make it readable on this machine"));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Repeats runs with the copies.
+    fn check_samples(&self, samples: &[(Run, Box<Report>)]) -> Result<()> {
+        self.batch.with_runner(&self.tasks(), |runner| {
+            for (run, report) in samples {
+                let found = match runner.freeze(*run) {
+                    Ok(again) if again.digest == report.digest => continue,
+                    Ok(again) => again.digest,
+                    Err(why) => format!("none: {why}"),
+                };
+                let how = format!("expected the digest {}, found {found}", report.digest);
+                let title = format!("{} is another run with the copies of its programs: {how}", self.name(*run));
+                let help = "keep --results and other files that change out of the mounts, and sweep with --verify";
+                return Err(BadInput::error(title, help));
+            }
+            Ok(())
+        })
+    }
+
+    /// Repeats the run of each bug with the files of this host. One that differs is an error of the sweep.
+    pub(super) fn confirm(&self, summary: &mut Summary) {
+        let Summary { failures, errors, .. } = summary;
+        let swept = &self.folder.definition.scenarios;
+        // A run that has ended its process has nothing to compare.
+        let comparable = failures.iter_mut().filter(|failure| failure.repeats && failure.at_ns.is_some());
+        let (runs, mut failures): (Vec<Run>, Vec<_>) = comparable
+            .filter_map(|failure| {
+                let scenario = self.scenarios().find(|index| swept[*index].path == failure.scenario)?;
+                Some((Run { scenario, seed: failure.seed }, failure))
+            })
+            .unzip();
+        if runs.is_empty() {
+            return;
+        }
+        let repeated = self.batch.run(&self.tasks(), &runs, |index, report| {
+            let failure = &mut *failures[index];
+            failure.repeats = report.is_some_and(|report| {
+                report.events == failure.events && report.violations().any(|it| it.identity == failure.identity)
+            });
+            if !failure.repeats {
+                errors.push(format!(
+                    "{} failed with {} on its shard, but is another run on this machine: the shard has another \
+                     processor, or the run uses a file that is in no mount",
+                    self.name(runs[index]),
+                    failure.identity
+                ));
+            }
+            ControlFlow::Continue(())
+        });
+        errors.extend(repeated.err().map(|error| format!("cannot repeat the bugs on this machine: {error:#}")));
+    }
+}
