@@ -63,19 +63,29 @@ pub(crate) fn prepare<'a>(
         }
     };
     let paths = declared.into_iter().map(prepare).collect::<Result<_>>()?;
-    // A bundle has its own copies.
-    if Executables::provided().root.is_none() {
-        systems.iter().try_for_each(check_mounts)?;
+    match systems.iter().find_map(missing_mount) {
+        Some(MissingMount { title, help, .. }) => Err(BadInput::error(title, help)),
+        None => Ok(paths),
     }
-    Ok(paths)
 }
 
-fn check_mounts(system: &Description) -> Result<()> {
-    let Some((path, error)) = system.mounts.iter().find_map(|path| Some((path, fs::metadata(path).err()?))) else {
-        return Ok(());
-    };
-    let help = help_to_install(system).unwrap_or("a relative path begins at the working directory".to_owned());
-    Err(BadInput::error(format!("cannot mount `{}`: {error}", path.display()), help))
+/// A mount that this machine does not have, and the texts of the error.
+pub(crate) struct MissingMount<'a> {
+    pub path: &'a Path,
+    pub title: String,
+    pub help: String,
+}
+
+/// The first mount of a system that the runs of this process would not find.
+pub(crate) fn missing_mount(system: &Description) -> Option<MissingMount<'_>> {
+    // A bundle and a shard have their own copies.
+    if Executables::provided().root.is_some() {
+        return None;
+    }
+    let (path, error) = system.mounts.iter().find_map(|path| Some((path, fs::metadata(path).err()?)))?;
+    let help = "name a file or a directory of this machine; a relative path begins at the working directory";
+    let help = help_to_install(system).unwrap_or(help.to_owned());
+    Some(MissingMount { path, title: format!("cannot mount `{}`: {error}", path.display()), help })
 }
 
 /// What to do about a missing executable or mount, if the system names its packages.

@@ -9,10 +9,12 @@ use seedbed::Scenario;
 use seedbed::program::Executable;
 use seedbed::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
 use seedbed::scenario::{Frozen, Replay};
+use seedbed::system::Description;
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::catalog::bundled;
+use crate::catalog::executables::{MissingMount, help_to_install, missing_mount};
 use crate::catalog::registry::{Entry, Registry, help_for_omitted};
 
 /// The default folder of scenarios.
@@ -222,14 +224,25 @@ pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'
     examine_draft(&Draft::load(path), registry)
 }
 
-/// An error for each command of a scenario that this machine cannot run. Nothing is built.
-fn unusable(draft: &Draft, entry: &Entry<'_>) -> Vec<Diagnostic> {
-    let problem = |executable: &Executable| {
-        let problem = Diagnostic::error(executable.prepare().err()?.to_string());
-        let place = draft.place_of(executable.name()).or(draft.system().map(|(_, place)| place))?;
-        Some(problem.at(place).label("cannot run").help("give a name in PATH, or a path from the working directory"))
+/// An error for each command of a scenario that this machine cannot run, or else for its first missing mount: a package
+/// that is not installed would give both. Nothing is built.
+fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
+    let place_of = |text: &str| {
+        // A mount may be written as "PATH:AT".
+        let as_prefix = || draft.source().text().find(&format!("\"{text}:")).map(|at| at + 1..at + 1 + text.len());
+        draft.place_of(text).or_else(as_prefix).or(draft.system().map(|(_, place)| place))
     };
-    entry.description.executables.iter().filter(|executable| !executable.is_built()).filter_map(problem).collect()
+    let command = |executable: &Executable| {
+        let problem = Diagnostic::error(executable.prepare().err()?.to_string());
+        let help = "give a name in PATH, or a path from the working directory";
+        let help = help_to_install(system).unwrap_or(help.to_owned());
+        Some(problem.at(place_of(executable.name())?).label("cannot run").help(help))
+    };
+    let mount = |MissingMount { path, title, help }| {
+        Some(Diagnostic::error(title).at(place_of(&path.to_string_lossy())?).label("not found").help(help))
+    };
+    let commands: Vec<_> = system.executables.iter().filter(|it| !it.is_built()).filter_map(command).collect();
+    if commands.is_empty() { Vec::from_iter(missing_mount(system).and_then(mount)) } else { commands }
 }
 
 fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
@@ -242,7 +255,7 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
     if let Some(entry) = entry.filter(|entry| registry.is_built_in(&entry.description.name))
         && !findings.has_errors()
         && !is_kept()
-        && let unusable @ [_, ..] = &unusable(draft, entry)[..]
+        && let unusable @ [_, ..] = &unusable(draft, &entry.description)[..]
     {
         findings = ScenarioError::new(draft.source().clone(), unusable.to_vec());
     }
@@ -276,5 +289,20 @@ mod tests {
         assert_eq!(find("", Scope::Ordinary), [at("kv/crash.toml")]);
         assert_eq!(find("large", Scope::Ordinary), [at("large/kv/many.toml")]);
         assert_eq!(find("large/kv/many.toml", Scope::Ordinary), [at("large/kv/many.toml")]);
+    }
+
+    #[test]
+    fn a_missing_command_or_mount_is_one_error_that_names_the_packages() {
+        let draft = Draft::new(Source::new("s.toml", "[system]\nname = \"programs\"\n"));
+        let mut system = Registry::new(&[]).of(&draft).unwrap().description.clone();
+        system.packages = vec!["one".to_owned(), "two".to_owned()];
+        system.mounts = vec!["/no/such/folder".into(), "/no/other/folder".into()];
+        for (command, title) in [(None, "cannot mount `/no/such/folder`"), (Some("no-such-command"), "no-such-command")]
+        {
+            system.executables.extend(command.map(Executable::installed));
+            let error = ScenarioError::new(draft.source().clone(), unusable(&draft, &system)).to_string();
+            assert!(error.contains(title), "{error}");
+            assert_eq!(error.matches("install the packages of the scenario: one two").count(), 1, "{error}");
+        }
     }
 }
