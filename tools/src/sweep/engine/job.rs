@@ -111,13 +111,13 @@ impl JobOptions {
                 return Ok(summary);
             }
             // Each round copies at least one more of the listed files, so the rounds end.
-            match folder.missed().first().filter(|_| !summary.unfinished_shards.is_empty()) {
-                Some(missed) => batch.observer.say(&format!("a shard also needs `{}`\n", missed.file.display())),
-                None => {
-                    programs.confirm(&mut summary);
-                    return Ok(summary);
-                }
-            }
+            let snapshot = Snapshot::open(&folder.path)?;
+            let missed = folder.missed().into_iter().find(|missed| !snapshot.has(&missed.file));
+            let Some(missed) = missed.filter(|_| !summary.unfinished_shards.is_empty()) else {
+                programs.confirm(&mut summary);
+                return Ok(summary);
+            };
+            batch.observer.say(&format!("a shard also needs `{}`\n", missed.file.display()));
         }
     }
 

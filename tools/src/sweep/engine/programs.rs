@@ -128,7 +128,7 @@ impl Programs<'_> {
                 };
                 let how = format!("expected the digest {}, found {found}", report.digest);
                 let title = format!("{} is another run with the copies of its programs: {how}", self.name(*run));
-                let help = "keep --results and other files that change out of the mounts, and sweep with --verify";
+                let help = "mount by absolute paths, keep files that change out of the mounts, and sweep with --verify";
                 return Err(BadInput::error(title, help));
             }
             Ok(())

@@ -94,8 +94,8 @@ fn a_bug_of_a_shard_must_repeat_on_this_machine() {
     assert_eq!(summary["failures"][0]["repeats"], true);
     assert!(folder.path().join(summary["failures"][0]["bundle"].as_str().unwrap()).join("root/app/word").exists());
 
-    let folder = project("grep -q good /app/word && exit 3; exec sleep 99", "app");
-    let summary = on_slurm(&folder, SLURM, "", "echo bad >app/word").expect(3).summary();
+    let folder = project("[ -e /app/late ] || exit 3; exec sleep 99", "app");
+    let summary = on_slurm(&folder, SLURM, "", "touch app/late").expect(3).summary();
     assert_eq!(summary["failures"][0]["repeats"], false);
     assert!(summary["errors"][0].as_str().unwrap().contains("is another run on this machine"), "{summary}");
 }
@@ -114,10 +114,11 @@ fn nothing_is_submitted_if_the_programs_cannot_reach_the_shards() {
     for (script, mount, error) in [
         (GREPS, "none", "cannot mount `none`"),
         (GREPS, "app/../..", "expected a mount within the working directory"),
-        ("ls /app/sweeps/*; exec sleep 99", "results", "is another run with the copies"),
+        // The copy of this mount is in the same directory as those of the libraries.
+        ("ls /app; exec sleep 99", "lib", "is another run with the copies"),
     ] {
         let folder = project(script, mount);
-        fs::create_dir(folder.path().join("results")).unwrap();
+        fs::create_dir(folder.path().join("lib")).unwrap();
         says_once(&on_slurm(&folder, SLURM, "", "").expect(2), error);
         assert_eq!(submissions(&folder), 0);
     }
