@@ -217,7 +217,9 @@ pub(crate) fn list(root: &Root, path: &Path) -> io::Result<Vec<String>> {
     let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
     let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
     let mut names: Vec<String> = names.inspect_err(|error| blame_machine(&real, error))?;
-    let left_out = root.unread.keys().filter(|file| file.parent() == Some(path)).filter_map(|file| file.file_name());
+    // A shard may know all of `/usr/lib`. The paths below a directory follow it in the map.
+    let below = root.unread.range(path.to_owned()..).map(|(file, _)| file).take_while(|file| file.starts_with(path));
+    let left_out = below.filter(|file| file.parent() == Some(path)).filter_map(|file| file.file_name());
     names.extend(left_out.map(|name| to_text(name.as_ref())));
     names.sort_unstable();
     names.dedup();

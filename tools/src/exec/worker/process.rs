@@ -101,7 +101,7 @@ impl Launch {
             let executables = Executables::provided();
             let tasks = tasks.iter().map(text).collect();
             let setup = Setup { memory, timeout, is_second, executables, variables: builtin::variables(), tasks };
-            frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
+            frame(&Request::Setup(setup)).context("too many scenarios or mounted files for one sweep")
         };
         let setups = [setup(false)?, setup(true)?];
         let files = Watched::new(&Executables::provided());

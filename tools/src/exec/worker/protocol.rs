@@ -1,4 +1,4 @@
-//! The protocol between a worker and its parent: length-prefixed frames in the simulator's encoding.
+//! The protocol between a worker and its parent: length-prefixed frames of bincode.
 //!
 //! The parent sends the texts of the scenarios once, so editing a file during a sweep has no effect. The worker then
 //! answers requests in order. Both are the same executable, so the protocol has no versions.
@@ -8,6 +8,7 @@ use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::time::Duration;
 
+use bincode::Options;
 use seedbed::fs::FileSystem;
 use seedbed::program::Executables;
 use seedbed::scenario::Diagnostic;
@@ -17,6 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use super::line::TraceLine;
 use super::watchdog::Overrun;
+
+/// The most bytes of a value. The setup of a shard lists all files of its mounts, in about 200 bytes each.
+const LIMIT: u64 = 256 << 20;
 
 /// The configuration of a worker.
 #[derive(Debug, Serialize, Deserialize)]
@@ -143,14 +147,18 @@ pub(crate) enum End {
     Denied(String),
 }
 
+fn encoding() -> impl Options {
+    bincode::options().with_fixint_encoding().with_limit(LIMIT)
+}
+
 /// A value as a frame: four bytes of length, little endian, and the encoding.
 ///
 /// # Errors
 ///
-/// If the value exceeds the codec's limit.
+/// If the value exceeds [`LIMIT`].
 pub(crate) fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; 4];
-    seedbed::codec::encode_into(&mut bytes, value).map_err(io::Error::other)?;
+    encoding().serialize_into(&mut bytes, value).map_err(io::Error::other)?;
     let length = u32::try_from(bytes.len() - 4).map_err(io::Error::other)?;
     bytes[..4].copy_from_slice(&length.to_le_bytes());
     Ok(bytes)
@@ -183,11 +191,11 @@ impl Inbox {
     pub(crate) fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
         let Some((length, rest)) = self.bytes.split_first_chunk::<4>() else { return Ok(None) };
         let length = u32::from_le_bytes(*length) as usize;
-        if length as u64 > seedbed::codec::LIMIT {
+        if length as u64 > LIMIT {
             return Err(format!("an answer of {length} bytes"));
         }
         let Some(value) = rest.get(..length) else { return Ok(None) };
-        let value = seedbed::codec::decode(value).map_err(|error| error.to_string())?;
+        let value = encoding().deserialize(value).map_err(|error| error.to_string())?;
         self.bytes.drain(..4 + length);
         Ok(Some(value))
     }

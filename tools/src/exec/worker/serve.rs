@@ -84,7 +84,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
         watchdog.end();
         let stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = send(&*stream, &reply) {
-            // Too large for the codec: nothing was written yet.
+            // Too large for a frame: nothing was written yet.
             send(&*stream, &too_large(&reply, &error.to_string()))?;
         }
         if matches!(reply, Reply::Ran { is_last: true, .. }) {

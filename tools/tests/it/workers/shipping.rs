@@ -87,6 +87,19 @@ fn a_command_that_no_trial_run_has_used_is_copied_when_a_shard_needs_it() {
     assert_eq!((&ended.summary()["passed"], submissions(&folder)), (&12.into(), 2));
 }
 
+/// The paths take as much room as those of a real `/usr/lib`.
+#[test]
+fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
+    let folder = project("ls /app | grep -q large && grep -q good /app/word && exec sleep 99", "app");
+    fs::File::create(folder.path().join("app/large")).unwrap().set_len(1 << 30).unwrap();
+    let deep = folder.path().join("app").join(format!("{}/", "d".repeat(250)).repeat(14));
+    fs::create_dir_all(&deep).unwrap();
+    (0..3000).for_each(|name| fs::write(deep.join(name.to_string()), "").unwrap());
+    assert_eq!(on_slurm(&folder, SLURM, "rm -r app", "").expect(0).summary()["passed"], 12);
+    let copies = sweep_folder(&folder).join("root/app");
+    assert_eq!(["word", "large"].map(|name| copies.join(name).exists()), [true, false]);
+}
+
 #[test]
 fn a_bug_of_a_shard_must_repeat_on_this_machine() {
     let folder = project("grep -q good /app/word && exit 3; exec sleep 99", "app");
