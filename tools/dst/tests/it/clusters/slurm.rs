@@ -45,7 +45,9 @@ fn programs_reach_nodes_that_have_other_files() {
     let mut print = project.submit(&format!("{PROGRAMS} --tasks 2 --print"));
     print.end(0);
     let file = print.output.path().join("job");
-    fs::write(&file, print.read("out").replace("\n\"$sweep/", &format!("\n{tasks} \"$sweep/"))).unwrap();
+    let job = print.read("out");
+    let (start, arguments) = job.split_once("\n\"$sweep/").unwrap();
+    fs::write(&file, format!("{start}\n{tasks} \"$sweep/{arguments}")).unwrap();
     shell(&format!("sbatch --wait {}", file.display()));
     let runs = project.start(["merge", RESULTS, "--json"]).summary(3)["passed"].as_u64().unwrap();
     assert!(runs > 0, "the shards have run until they needed `tac`");
