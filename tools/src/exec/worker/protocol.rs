@@ -19,8 +19,9 @@ use serde::{Deserialize, Serialize};
 use super::line::TraceLine;
 use super::watchdog::Overrun;
 
-/// The most bytes of a value. The setup of a shard lists all files of its mounts, in about 200 bytes each.
-const LIMIT: u64 = 256 << 20;
+/// The most bytes of a value. It is small enough to expose a length that is nonsense, and large enough for the setup of
+/// a shard, which lists all files of its mounts in about 200 bytes each.
+const LIMIT: u64 = 64 << 20;
 
 /// The configuration of a worker.
 #[derive(Debug, Serialize, Deserialize)]
