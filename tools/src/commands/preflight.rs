@@ -12,6 +12,7 @@ use anyhow::{Context, Result};
 use seedbed::Report;
 use seedbed::program::Executables;
 
+use crate::base::exit::BadScenarios;
 use crate::base::observer::Silent;
 use crate::base::stop::Stop;
 use crate::commands::console::Console;
@@ -55,8 +56,12 @@ pub(crate) fn death(task: Task<'_>, seed: u64, workers: Workers, limits: Limits)
     // The repetition in this process shows the run's output.
     let runners = Runners::new(workers, &tasks, limits, Arc::new(Silent))?;
     let stop = Stop::default();
-    let report = worker::report(&mut *runners.runner(&stop), Run { scenario: 0, seed })?;
-    Ok(death::is_death(&report).then_some(*report))
+    match worker::report(&mut *runners.runner(&stop), Run { scenario: 0, seed }) {
+        Ok(report) => Ok(death::is_death(&report).then_some(*report)),
+        // The repetition gives the same error, after the trace that leads to it.
+        Err(error) if error.is::<BadScenarios>() => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Prints the trace until the run ends its process or times out.

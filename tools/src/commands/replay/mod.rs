@@ -206,11 +206,12 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         model: args.file_system,
         ..RunOptions::default()
     };
-    let report = seedbed::run(loaded.entry.system, &loaded.scenario, seed, options).map_err(|error| match error {
+    let report = seedbed::run(loaded.entry.system, &loaded.scenario, seed, options);
+    tracer.finish()?;
+    let report = report.map_err(|error| match error {
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
     })?;
-    tracer.finish()?;
     report_end(args, &report, &loaded, &task, console, workers)
 }
 
