@@ -71,9 +71,10 @@ impl ReplyPattern {
     /// The results of a complete reply on a stream: if it is cut where the pattern first matches, and if it is not cut.
     /// They must agree, since a stream can be split anywhere, or with `by_lines` after any line.
     pub(super) fn extremes(&self, reply: &str, by_lines: bool, scope: Scope<'_>) -> Option<[String; 2]> {
-        // The cost of trying each offset grows with the square of the length.
-        let by_lines = by_lines || reply.len() > 256;
-        let ends = reply.char_indices().filter(|(_, c)| !by_lines || *c == '\n').map(|(at, c)| at + c.len_utf8());
+        // The cost of trying each offset would grow with the square of the length.
+        let is_near_an_end = |at: usize| !by_lines && (at < 256 || at + 32 > reply.len());
+        let ends = reply.char_indices().filter(|(at, c)| *c == '\n' || is_near_an_end(*at));
+        let ends = ends.map(|(at, c)| at + c.len_utf8());
         let first = ends.chain([reply.len()]).find_map(|end| self.find(&reply[..end], scope))?;
         let whole = self.find(reply, scope).map_or(reply.to_owned(), |found| found.result(reply));
         Some([first.result(&reply[..first.end]), whole])

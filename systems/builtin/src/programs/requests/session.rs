@@ -12,6 +12,7 @@ use super::http::Message;
 use super::pattern::{Match, ReplyPattern};
 use super::stream::{self, Stream};
 use super::{Command, Place, Problem, Reply, Request, Requests, execute, judge_exit, quoted, readable};
+use crate::programs::output;
 use crate::programs::params::Params;
 use crate::programs::template::{self, CLIENT, Node, Scope, Values};
 
@@ -269,7 +270,7 @@ impl<'a> Session<'a> {
     ) -> Result<Answer<'a>, Problem> {
         note_request(request.uses("host").then_some(&self.link().address.node.name), || readable(&command.line(scope)));
         let (code, output) = execute(self.params.equip(command.program(scope), self.this), timeout).await;
-        note_reply(|| readable(&output));
+        self.observe(&output);
         self.judge(request, scope, &output, &output, judge_exit(code, &output))
     }
 
@@ -297,7 +298,7 @@ impl<'a> Session<'a> {
             let response =
                 time::timeout(timeout, message.exchange(&mut stream, &format!("{}:{port}", node.name))).await;
             let response = response.unwrap_or_else(|_| Err(silence(timeout))).map_err(Problem::NoReply)?;
-            note_reply(|| readable(response.summary().trim_end()));
+            self.observe(&response.summary());
             if address.is_none() && response.keeps_alive {
                 self.link().stream = Some(Stream::Tcp(stream));
             }
@@ -367,7 +368,7 @@ impl<'a> Session<'a> {
         };
         let found = time::timeout(timeout, talk).await.unwrap_or_else(|_| Err(silence(timeout)));
         if !reply.is_empty() {
-            note_reply(|| readable(reply.trim_end()));
+            self.observe(&reply);
         }
         let (meaning, found) = found.map_err(|why| match &request.ok {
             Some(ok) if !reply.is_empty() => mismatch(ok, &reply),
@@ -384,6 +385,14 @@ impl<'a> Session<'a> {
             Answer::Accepted(reply, groups) => Answer::Accepted(Reply { extremes, ..reply }, groups),
             redirected => redirected,
         })
+    }
+
+    /// Shows a reply to the trace, and to the events of the scenario.
+    fn observe(&self, reply: &str) {
+        note_reply(|| readable(reply.trim_end()));
+        if !self.params.events.is_empty() {
+            output::observe(&self.params.events, &readable(reply.trim_end()));
+        }
     }
 
     /// The patterns that match, in the order of their meanings.

@@ -59,7 +59,8 @@ impl Recipe {
     }
 
     fn key(&self, date: Date) -> String {
-        format!("{date:?} {:?} {self:?}", Executables::provided())
+        let Executables { paths, directory, root, .. } = Executables::provided();
+        format!("{date:?} {paths:?} {directory:?} {root:?} {self:?}")
     }
 
     /// The image that [`hold_images`] has provided for the current run, or `None` if no step is cached.
