@@ -68,6 +68,8 @@ kill = 1
 "antithesis.passed" = { min = 5, max = 5 }
 "#;
     let scenario = writing(&lines(&[r#""Sometimes""#, r#""Reachable""#]), rest);
+    // The server loses its data in the faults.
+    let scenario = scenario.replace(REDIS, "[system.roles.client]\nconnect.port = 6379\n");
     on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
     let events = [
         r#"antithesis.setup_complete { with: '{"port":80}' }"#,

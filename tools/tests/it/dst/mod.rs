@@ -18,12 +18,14 @@ mod pages;
 mod programs;
 mod replay;
 mod screen;
+mod setup;
 mod shrink;
 #[path = "../../../../sim/tests/it/scenario/store.rs"]
 mod store;
 mod sweep;
 mod system;
 mod tcp;
+mod templates;
 mod trends;
 mod usage;
 mod vacuous;

@@ -1,6 +1,7 @@
 //! The system `programs`, which is only a scenario.
 
 use std::fs;
+use std::process::Command;
 
 use serde_json::Value;
 use tools::Exit;
@@ -45,8 +46,8 @@ pub(super) fn assert_has(text: &str, parts: &[&str]) {
 #[test]
 fn a_published_port_is_reached_and_no_other() {
     on(&format!("{CACHE}{REDIS}"), "replay FILE 1").expect(Exit::Passed);
-    assert_has(&failure(&format!("{}{REDIS}", CACHE.replace("6379", "6380"))), &["liveness:final"]);
-    assert_has(&failure(&format!("{CACHE}[system.roles.client]\nredis.append = true")), &["program:bad-reply"]);
+    let unreached = on(&format!("{}{REDIS}", CACHE.replace("6379", "6380")), "replay FILE 1").expect(Exit::BadInput);
+    assert_has(&unreached.err, &["cannot connect to server-0:6379"]);
 }
 
 #[test]
@@ -372,8 +373,10 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     let sweep = format!("sweep {} --seeds 1 --json --no-shrink --bundles {}", path.display(), bugs.display());
     let bundle = dst(&sweep).expect(Exit::BugFound).last()["failures"][0]["bundle"].take();
     fs::remove_dir_all(app).unwrap();
-    let replayed = dst(&format!("replay {}/frozen.toml", bundle.as_str().unwrap())).expect(Exit::BugFound);
-    assert_has(&replayed.out, &["    1893456000\n", "    Ok(1234)\n"]);
+    // The programs of a bundle replace those of the whole process, which the other tests are using.
+    let frozen = format!("{}/frozen.toml", bundle.as_str().unwrap());
+    let replayed = Command::new(crate::workers::program()).args(["replay", &frozen]).output().unwrap();
+    assert_has(&String::from_utf8_lossy(&replayed.stdout), &["    1893456000\n", "    Ok(1234)\n"]);
 
     let relative = on(&format!("{CACHE}mounts = ['app']\n{REDIS}"), "check FILE").expect(Exit::BadInput);
     assert_has(&format!("{}{}", relative.out, relative.err), &["expected an absolute path", "\"app:/app\""]);

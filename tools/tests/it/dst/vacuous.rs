@@ -38,8 +38,8 @@ fn an_occasional_run_that_tested_nothing_is_reported_and_is_no_bug() {
 #[test]
 fn a_server_that_rejects_every_write_does_not_pass() {
     let scenario = format!("{CACHE}env.REPLICA = 'yes'\n{REDIS}");
-    let screen = on(&scenario, "sweep FILE --seeds 3").expect(Exit::BugFound).out;
-    assert_has(&screen, &["no write succeeded", "-READONLY"]);
+    let error = on(&scenario, "sweep FILE --seeds 3").expect(Exit::BadInput).err;
+    assert_has(&error, &["`put` does not work", "-READONLY"]);
 }
 
 #[test]

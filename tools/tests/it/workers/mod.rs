@@ -86,7 +86,7 @@ fn start(folder: &TempDir, line: &str, workers: &str) -> Sweep {
 }
 
 /// What `misbehaving.rs` was built to.
-fn program() -> PathBuf {
+pub(crate) fn program() -> PathBuf {
     example("misbehaving")
 }
 

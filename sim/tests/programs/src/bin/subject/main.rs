@@ -7,6 +7,7 @@ mod failures;
 mod files;
 mod fuzz;
 mod library;
+mod lists;
 mod maelstrom;
 mod mappings;
 mod node;
@@ -37,6 +38,7 @@ fn main() {
         "pointers" => pointers(),
         "echo" => echo(),
         "cache" => cache(),
+        "lists" => lists::lists(),
         "server" => servers::server(&args[1]),
         "writer" => writer(),
         "ask" => ask(&args[1]),

@@ -1,0 +1,141 @@
+//! The set-up of a cluster of programs: disks, `init`, `setup` and actions.
+
+use std::fs;
+
+use tools::Exit;
+
+use super::programs::{assert_has, failure, on};
+use super::templates::refusal;
+
+/// Two servers that run a shell line and then sleep, with further keys of `[system]` and of their role.
+fn servers(system: &str, line: &str, role: &str) -> String {
+    format!(
+        "{system}\n[system.roles.server]\ncount = 2\ncommand = 'sh'\nargs = ['-c', '''{line}; exec sleep 99''']\n{role}\n\
+         [system.roles.client]\ncommand = 'echo'\nhistory.model = 'none'\n[[workload]]\nname = 'program'\nphase = 'final'\n"
+    )
+}
+
+#[track_caller]
+fn log(scenario: &str, seed: u64) -> String {
+    on(scenario, &format!("replay FILE {seed} --kind log")).expect(Exit::Passed).out
+}
+
+#[test]
+fn a_disk_begins_with_files_directories_and_copies_that_survive_a_power_loss() {
+    let host = tempfile::tempdir().unwrap();
+    fs::create_dir(host.path().join("inner")).unwrap();
+    fs::write(host.path().join("inner/file"), "copied").unwrap();
+    let disk = format!(
+        "disk = {{ '/a/id' = '{{index}} of {{nodes}}', '/b/c' = {{}}, '/bytes'.base64 = 'AP8=', '/d'.copy = '{}' }}",
+        host.path().display()
+    );
+    let line = "echo $(cat /a/id /d/inner/file; od -An -tx1 /bytes; ls /b; touch /a/id /d/inner/file /d/new 2>&1).";
+    let crash = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.crash = 'server-1'\n";
+    let log = log(&(servers("", line, &disk) + crash), 1);
+    assert_has(log.lines().rfind(|line| line.contains("copied")).unwrap(), &["1 of server-0,server-1copied 00 ff c."]);
+}
+
+#[test]
+fn init_runs_in_order_before_the_first_start_and_again_only_after_a_wipe() {
+    let init = "disk.'/log' = 'disk '\ninit = ['printf \"one \" >>/log', { run = ['sh', '-c', 'echo {name} >>/log'] }]";
+    let scenario = |fault: &str| {
+        servers("", "echo $(cat /log) started; echo again >>/log; sync", init)
+            + &format!("[[fault]]\nat = '100ms'\nfor = '1ms'\ndo.{fault} = 'server-1'\n")
+    };
+    assert_has(&log(&scenario("crash"), 1), &["disk one server-1 started", "disk one server-1 again started"]);
+    assert_eq!(log(&scenario("wipe"), 1).matches("disk one server-1 started").count(), 2);
+}
+
+#[test]
+fn an_init_that_a_fault_interrupts_begins_again_on_an_empty_disk() {
+    let faults = "[[fault]]\nat = '10ms'\nfor = '1ms'\ndo.wipe = 'server-1'\n\
+                  [[fault]]\nat = '50ms'\nfor = '1ms'\ndo.kill = 'server-1'\n";
+    let log = log(&(servers("", "echo started", "init = ['mkdir /data', 'sleep 0.1']") + faults), 1);
+    assert_eq!(log.lines().filter(|line| line.contains("server-1") && line.ends_with("started")).count(), 2, "{log}");
+}
+
+#[test]
+fn a_cached_step_gives_all_seeds_one_disk_and_each_seed_one_digest() {
+    let scenario = |cached: bool| {
+        let step = "od -An -N8 -tx8 /dev/urandom >/id; ln -s id /link; chmod 750 /id";
+        servers("", "echo id $(cat /link; stat -c %a /id)", &format!("init = {{ run = '{step}', cached = {cached} }}"))
+    };
+    let ids = |cached| [1, 2].map(|seed| log(&scenario(cached), seed).rsplit_once(" id ").unwrap().1[..20].to_owned());
+    let ([one, other], [first, second]) = (ids(true), ids(false));
+    assert!(one == other && one.ends_with(" 750") && first != second, "{one} {other} {first} {second}");
+    on(&scenario(true), "sweep FILE --seeds 4 --verify").expect(Exit::Passed);
+}
+
+#[test]
+fn setup_runs_in_order_on_the_named_nodes_when_the_servers_are_ready() {
+    let setup = r"setup = [
+  { on = 'server', run = 'cat /up >/joined' },
+  { on = 'server-1', run = 'cat /late', ok = 'token (?<token>\w+)', retry = true },
+  'echo {name} has {token} >&2',
+  { on = 'server-0', run = 'echo joined $(cat /joined) >&2' },
+]";
+    let line = "sleep 1; echo {name} >/up; echo up; sleep 1; echo token t{index} >/late";
+    assert_has(&log(&servers(setup, line, "ready.line = '^up'"), 1), &["client-0 has t1", "joined server-0"]);
+}
+
+#[test]
+fn a_step_that_fails_is_an_error_in_the_scenario_with_its_output() {
+    let step = "echo no such; echo table >&2; exit 3";
+    let output = r"exited with code 3 and the output `no such\ntable\n`";
+    for (system, role, place) in [
+        (format!("setup = ['true', '{step}']"), String::new(), "on client-0"),
+        (format!("setup = {{ on = 'server-1', run = '{step}', retry = true }}"), String::new(), "on server-1"),
+        (String::new(), format!("init = '{step}'"), "on server-"),
+        (String::new(), format!("init = {{ run = '{step}', retry = true }}"), "on server-"),
+        (String::new(), format!("init = {{ run = '{step}', cached = true }}"), "a cached step"),
+    ] {
+        let scenario = servers(&system, "true", &role);
+        assert_has(&refusal(&scenario), &["this step has failed", place, output, step]);
+        on(&scenario, "sweep FILE --seeds 2").expect(Exit::BadInput);
+    }
+    assert_has(&refusal(&servers("setup = 'echo begun; sleep 99'", "true", "")), &["not ended in time", "begun"]);
+    assert_has(&refusal(&servers("setup = 'kill -SEGV $$'", "true", "")), &["exited with code 139"]);
+    // The failure of a server stays a failure, although a step then fails too.
+    assert_has(&failure(&servers("setup = 'sleep 2; false'", "sleep 1; exit 4", "")), &["program:sh:exit-4"]);
+}
+
+#[test]
+fn a_scenario_cannot_leave_out_its_setup() {
+    let other = "[[workload]]\nname = 'program'\nphase = 'setup'\n";
+    assert_has(&refusal(&(servers("setup = 'true'", "true", "") + other)), &["the workload `ready`"]);
+}
+
+#[test]
+fn an_action_runs_its_steps_and_only_a_wrong_answer_is_an_error() {
+    let scenario = |step: &str, before: &str, successes: u32| {
+        servers(&format!("actions.promote = {{ on = 'server-1', {step} }}"), "true", "")
+            + &format!("{before}[[fault]]\nat = '100ms'\ndo.action.name = 'promote'\n")
+            + &format!("[expect.run]\n'action.promote' = {{ min = {successes}, max = {successes} }}\n")
+    };
+    let down = "[[fault]]\nat = '50ms'\nfor = '100ms'\ndo.kill = 'server-1'\n";
+    assert_has(&log(&scenario("run = 'echo {name} is promoted >&2'", "", 1), 1), &["server-1 is promoted"]);
+    log(&scenario("run = 'true'", down, 0), 1);
+    log(&scenario("run = 'true', retry = true", down, 1), 1);
+    log(&scenario("run = 'echo busy; false', fail = 'busy'", "", 0), 1);
+    assert_has(&refusal(&scenario("run = 'echo busy; false'", "", 0)), &["has failed on server-1", "busy"]);
+}
+
+#[test]
+fn a_mistake_in_the_setup_is_found_without_a_run() {
+    for (system, role, expected) in [
+        ("setup = { on = 'sever', run = 'true' }", "", "expected a role or a node, found `sever`"),
+        ("setup = 'echo {server-2.ip}'", "", "found `server-2`"),
+        ("setup = { run = 'true', cached = true }", "", "only a step of `init`"),
+        ("setup.run = { one_of = [['true'], ['false']] }", "", "`setup` is not the same in every run"),
+        ("packages = ['tools']\nsetup.run = ['no-such-tool']", "", "install the packages of the scenario: tools"),
+        ("", "init = ['true', { run = 'true', cached = true }]", "follows one that is not cached"),
+        ("", "init.send = 'hello'", "a step of `init` is a command"),
+        ("", "disk.data = {}", "expected an absolute path"),
+        ("", "disk.'/x'.base64 = '!'", "expected Base64"),
+        ("", "disk.'/x'.cpy = '/etc'", "expected a text, `{}` for a directory"),
+        ("", "disk.'/x'.copy = '/no/such/directory'", "/no/such/directory"),
+    ] {
+        let error = on(&servers(system, "true", role), "check FILE").expect(Exit::BadInput).out;
+        assert_has(&error, &[expected, "1 error in 1"]);
+    }
+}

@@ -1,0 +1,197 @@
+//! The built-in client of the system `programs`, which templates drive.
+
+use tools::Exit;
+
+use super::programs::{CACHE, assert_has, failure, on};
+
+const GET: &str = r#"{ send = "get {key}\n", ok = 'END\n' }"#;
+const PUT: &str = r#"{ send = "put {key} {value}\n", ok = '^OK\n' }"#;
+const PUSH: &str = r#"{ send = "push {key} {value}\n", ok = '^OK\n' }"#;
+const CAS: &str = r#"{ send = "cas {key} {old} {value}\n", ok = '^OK\n', fail = '^NO\n' }"#;
+const POP: &str = r#"{ send = "pop {key}\n", ok = 'END\n', empty = '^EMPTY\n' }"#;
+const LOCK: &str = r#"acquire = { send = "lock {key} {value}\n", ok = '^OK\n', fail = '^NO\n' }
+release = { send = "unlock {key} {value}\n", ok = '^OK\n', fail = '^NO\n' }"#;
+const TRANSACTION: &str = r#"begin = { send = "begin\n", ok = 'OK\n' }
+commit = { send = "commit\n", ok = 'OK\n' }"#;
+
+/// The server loses all its data.
+const KILL: &str = "[[fault]]\nat = '150ms'\nfor = '1ms'\ndo.kill = 'server'\n";
+
+/// A server of lists with further keys, and three clients with further keys and these operations.
+pub(super) fn lists(server: &str, client: &str, operations: &str) -> String {
+    let port =
+        if client.contains("connect.port") || client.contains("connect.run") { "" } else { "connect.port = 7000" };
+    let count = if client.contains("count") { "" } else { "count = 3" };
+    format!(
+        "{}{server}\n[system.roles.client]\n{count}\n{port}\n{client}\n[system.roles.client.operations]\n{operations}\n\
+         [[workload]]\nname = 'mixed'\nargs.think = '20ms'\n",
+        CACHE.replace("\"cache\"", "\"lists\"")
+    )
+}
+
+#[track_caller]
+fn assert_passes(scenario: &str) {
+    let run = on(scenario, "replay FILE 1 --json").expect(Exit::Passed).last();
+    assert!(run["counters"]["ops_ok"].as_u64().unwrap() >= 10, "{run}");
+}
+
+/// The error of a scenario that only a run shows to be wrong.
+#[track_caller]
+pub(super) fn refusal(scenario: &str) -> String {
+    on(scenario, "check FILE").expect(Exit::Passed);
+    on(scenario, "replay FILE 1").expect(Exit::BadInput).err
+}
+
+#[test]
+fn each_model_accepts_a_correct_server_and_rejects_one_that_forgets() {
+    let sum = r#"{ send = "sum {key}\n", ok = 'SUM (?<value>\d+)\n' }"#;
+    for (history, operations, signature) in [
+        ("model = 'kv'", format!("get = {GET}\nput = {PUT}\nappend = {PUSH}"), "linearizable"),
+        ("model = 'register'", format!("read = {GET}\nwrite = {PUT}\ncas = {CAS}"), "linearizable"),
+        ("model = 'set'", format!("read = {GET}\nadd = {PUSH}"), "linearizable"),
+        ("model = 'set', level = 'eventual'", format!("read = {GET}\nadd = {PUSH}"), "history"),
+        ("model = 'counter'", format!("read = {sum}\nadd = {PUSH}"), "linearizable"),
+        ("model = 'counter', level = 'eventual'", format!("read = {sum}\nadd = {PUSH}"), "history"),
+        ("model = 'queue'", format!("dequeue = {POP}\nenqueue = {PUSH}"), "linearizable"),
+        ("model = 'queue', level = 'eventual'", format!("dequeue = {POP}\nenqueue = {PUSH}"), "history"),
+        ("model = 'mutex'", LOCK.to_owned(), "linearizable"),
+        ("model = 'list-append'", format!("read = {GET}\nappend = {PUSH}"), "isolation"),
+        ("model = 'list-append'", format!("read = {GET}\nappend = {PUSH}\n{TRANSACTION}"), "isolation"),
+    ] {
+        let scenario = lists("", &format!("keys = 1\nhistory = {{ {history} }}"), &operations);
+        on(&scenario, "sweep FILE --seeds 4 --strict --verify").expect(Exit::Passed);
+        let found = on(&(scenario + KILL), "sweep FILE --seeds 20 --fail-fast --json").expect(Exit::BugFound).last();
+        assert!(found["failures"][0]["signature"].as_str().unwrap().starts_with(signature), "{history}: {found}");
+    }
+}
+
+#[test]
+fn transactions_that_are_not_isolated_are_found_without_a_fault() {
+    let operations = format!("read = {GET}\nappend = {PUSH}\n{TRANSACTION}");
+    let scenario = lists("env.UNISOLATED = 1", "history.model = 'list-append'", &operations).replace("20ms", "1ms");
+    assert_has(&failure(&scenario), &["isolation:"]);
+}
+
+#[test]
+fn the_lock_of_a_client_that_has_crashed_may_go_to_another() {
+    let expire = "[[fault]]\nat = '102ms'\ndo.action = { name = 'expire' }\n";
+    let crash = "[[fault]]\nat = '100ms'\nfor = '100ms'\ndo.kill = 'client-1'\n";
+    let action = r#"[system.actions]
+expire = [{ send = "get k000\n", ok = ' (?<owner>\w*) END' }, { send = "unlock k000 {owner}\n", ok = '\n' }]"#;
+    // Client 1 takes the lock, and keeps it. At the end client 0 asks for it.
+    let scenario = lists(action, "keys = 1\nhistory.model = 'mutex'", LOCK).replace("'20ms'", "'10s'\non = 'client-1'");
+    on(&format!("{scenario}{crash}{expire}[expect.run]\n'action.expire' = 1"), "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
+fn http_follows_redirects_and_judges_statuses() {
+    let operations = "read.http = 'GET /get/{key}'\nwrite = { http = 'PUT /put/{key}', body = '{value}' }\n\
+                      cas = { http = 'POST /cas/{key}', body = '{old} {value}', fail = '^409' }";
+    let client = "connect.port = 80\nhistory.model = 'register'";
+    assert_passes(&lists("count = 3\nfiles.'/leader' = 'server-1'", client, operations));
+    // Without a leader, each server has data of its own.
+    on(&lists("count = 3", client, operations), "sweep FILE --seeds 3").expect(Exit::BugFound);
+    let error = refusal(&lists("", client, &operations.replace("/put/", "/set/")));
+    assert_has(&error, &["`write` does not work", "409 Conflict ERROR unknown command set"]);
+}
+
+#[test]
+fn a_redirect_or_a_handshake_leads_to_the_leader() {
+    let (servers, operations) = ("count = 3\nfiles.'/leader' = '{server-1.name}'", format!("get = {GET}\nput = {PUT}"));
+    assert_passes(&lists(servers, r"connect.redirect = '^MOVED (?<host>\S+)\n'", &operations));
+    let handshake = r#"connect.handshake = { send = "leader\n", ok = 'LEADER (?<host>\S+)\n' }"#;
+    assert_passes(&lists(servers, handshake, &operations));
+    assert_has(&refusal(&lists(servers, "connect.server = 'server-0'", &operations)), &["MOVED server-1"]);
+}
+
+#[test]
+fn later_requests_use_the_groups_of_the_handshake_and_of_earlier_replies() {
+    let handshake = r#"connect.handshake = { send = "open\n", ok = 'WELCOME (?<session>\S+)\n' }"#;
+    // It appends by a read and a write, which is right only for one client.
+    let append = r#"[
+  { send = "get {session}{key}\n", ok = 'VALUES (?<seen>\w*) END\n' },
+  { send = "put {session}{key} {body}\n", body = "{seen}{value}", ok = 'OK\n' },
+]"#;
+    let operations = format!("get = {}\nappend = {append}", GET.replace("{key}", "{session}{key}"));
+    let scenario =
+        |count| lists("env.PASSWORD = 'open'", &format!("count = {count}\nkeys = 1\n{handshake}"), &operations);
+    assert_passes(&scenario(1));
+    assert_has(&on(&scenario(1), "replay FILE 1 --kind log").out, &["request to server-0: get session-7k000"]);
+    assert_has(&failure(&scenario(4).replace("20ms", "1ms")), &["linearizable"]);
+    assert_has(&refusal(&scenario(1).replace("\"open", "\"shut")), &["in the handshake", "ERROR no password"]);
+}
+
+#[test]
+fn a_command_or_a_program_that_stays_running_takes_the_place_of_a_connection() {
+    let commands =
+        "get = { run = 'cat /{key}', empty = 'No such file' }\nput.run = ['sh', '-c', 'echo $0 >/{key}', '{value}']";
+    assert_passes(&lists("", "count = 1", commands));
+    let lines = "get = { send = 'cat /{key}; echo end', ok = 'end' }\nput = { send = 'echo {value} >/{key}; echo end', ok = 'end' }";
+    assert_passes(&lists("", "count = 1\nconnect.run = ['sh']", lines));
+    // Each client has a disk of its own.
+    assert_has(&failure(&lists("", "connect.run = ['sh']", lines)), &["linearizable"]);
+    let error = refusal(&lists("", "count = 1", &commands.replace("cat /", "cta /")));
+    assert_has(&error, &["`get` does not work", "exited with code 127", "cta: not found"]);
+}
+
+#[test]
+fn a_reply_is_a_line_for_events() {
+    let fault = "[system.events]\nempty.line = '^VALUES  END$'\n[expect.run]\n'program.empty' = 1\n";
+    assert_passes(&(lists("", "", &format!("get = {GET}\nput = {PUT}")) + fault));
+}
+
+#[test]
+fn a_wrong_template_is_an_error_that_shows_the_reply() {
+    let (register, set) = ("history.model = 'register'", "history.model = 'set'");
+    let errors = [
+        (register, format!("read = {GET}\nwrite = {}", PUT.replace("put", "set"))),
+        (register, format!("read = {GET}\nwrite = {}", PUT.replace("OK", "STORED"))),
+        (register, format!("read = {}\nwrite = {PUT}", GET.replace("get ", "get x"))),
+        (register, format!("read = {}\nwrite = {PUT}", GET.replace("END", r"\d END"))),
+        (register, format!("read = {GET}\nwrite = {PUSH}")),
+        (register, format!("read = {GET}\nwrite = {PUT}\ncas = {}", CAS.replace("^OK", "^(OK|NO)"))),
+        (register, format!("read = {GET}\nwrite = {PUT}\ncas = {}", CAS.replace("^NO", "^DENIED"))),
+        (set, format!("read = {}\nadd = {PUSH}", GET.replace(r"END\n", r"VALUES( \w*)*"))),
+        (set, format!("read = {GET}\nadd = {PUT}")),
+        ("history.model = 'mutex'", LOCK.replace("\"unlock {key} {value}", "\"put x {value}")),
+        ("connect.port = 7001", format!("get = {GET}\nput = {PUT}")),
+    ];
+    // The lines that quote the scenario have the path of this checkout.
+    let is_message = |line: &&str| line.starts_with("error") || line.contains("help");
+    let messages = errors.map(|(client, operations)| {
+        refusal(&lists("", client, &operations)).lines().filter(is_message).collect::<Vec<_>>().join("\n")
+    });
+    insta::assert_snapshot!(messages.join("\n"));
+}
+
+#[test]
+fn the_trace_of_a_wrong_template_is_shown() {
+    let scenario = lists("", "", &format!("get = {GET}\nput = {}", PUT.replace("put", "set")));
+    let trace = on(&scenario, "replay FILE 1 --kind log").expect(Exit::BadInput).out;
+    assert_has(&trace, &["request to server-0: set k000 v", "reply: ERROR unknown command set"]);
+}
+
+#[test]
+fn a_mistake_in_a_template_is_found_without_a_run() {
+    let with = |client: &str, put: &str| lists("", client, &format!("get = {GET}\nput = {put}"));
+    for (scenario, expected) in [
+        (with("", &PUT.replace("{value}", "{valeu}")), "unknown placeholder `valeu`"),
+        (with("", &PUT.replace("{value}", "x")), "expected `{value}` in this operation"),
+        (with("", &PUT.replace("{key}", "x")), "expected `{key}` in this operation"),
+        (with("", &PUT.replace("^OK", "(")), "expected a regular expression"),
+        (with("", &PUT.replace("ok", "empty")), "`empty` has no effect here"),
+        (with("", "{ send = '{key} {value}' }"), "expected a last request with `ok`"),
+        (with("", "{ http = '/{key}/{value}' }"), "expected a method and a path"),
+        (with("", "{ ok = '{key} {value}' }"), "expected `run`, `send` or `http`"),
+        (with("", "[['echo', '{key} {value}']]"), "expected a request, found a list"),
+        (with("", "{ run = ['no-such-client', '{key} {value}'] }"), "no-such-client"),
+        (with("history.model = 'set'", PUT), "the model set has no operation `get`"),
+        (with("history.model = 'bank'", PUT), "no operations for this model"),
+        (with("connect.redirect = 'MOVED'", PUT), "expected a group `host`"),
+        (with("", PUT).replace("connect.port = 7000", ""), "`send` needs a connection"),
+        (lists("", "", &format!("put = {PUT}")), "expected the operation `get`"),
+        (lists("", "history.model = 'counter'", &format!("read = {GET}\nadd = {PUSH}")), "expected a group `value`"),
+    ] {
+        assert_has(&on(&scenario, "check FILE").expect(Exit::BadInput).out, &[expected, "1 error in 1"]);
+    }
+}
