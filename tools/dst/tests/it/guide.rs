@@ -81,6 +81,12 @@ fn check_page(text: &str) -> usize {
             }
             // A small scenario, which `examples` sweeps.
             ("toml", body) if body.starts_with("# cargo dst ") => {}
+            // A part of a scenario for installed servers, which `.ci/programs` sweeps.
+            ("toml", body) if body.starts_with("# systems/") || body.starts_with("# tools/") => {
+                let (file, shown) = body["# ".len()..].split_once('\n').unwrap();
+                let real = fs::read_to_string(root().join(file)).unwrap();
+                assert_shows(file, &real, shown, str::to_owned);
+            }
             ("toml", body) => {
                 let file = body.lines().next().unwrap().strip_prefix("# ").expect("the name of the file");
                 let is_used = |line: &str| line.starts_with("$ cargo dst sweep ") && line.contains(file);

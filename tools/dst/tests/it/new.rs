@@ -33,16 +33,33 @@ fn systems() -> Vec<String> {
 fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    for client in ["connect", "redis", "cat"] {
+    for client in ["connect", "redis", "http", "cat"] {
         ended(folder, &format!("new scenario programs {client} --port 80 --client {client} -- sleep 5"), 0);
         let text = fs::read_to_string(folder.join(format!("scenarios/programs/{client}.toml"))).unwrap();
         assert!(text.lines().count() <= 30, "{text}");
     }
-    assert_eq!(ended(folder, "check --deny-warnings", 0), "3 scenarios: all right\n");
+    assert_eq!(ended(folder, "check --deny-warnings", 0), "4 scenarios: all right\n");
     let replayed = ended(folder, "replay scenarios/programs/redis.toml 1", 1);
     assert!(replayed.contains("FAIL program:sleep:exit-0 at 5.0"), "{replayed}");
     assert!(ended(folder, "new scenario programs none", 2).contains("expected the command of a server"));
     assert!(ended(folder, "new scenario kv one --port 80 -- sleep", 2).contains("runs no given command"));
+}
+
+#[test]
+fn a_preset_is_short_and_names_its_packages_if_the_server_is_missing() {
+    let folder = tempfile::tempdir().unwrap();
+    for preset in ["etcd", "nats", "zookeeper", "postgres", "redis-sentinel", "redis-cluster"] {
+        assert!(ended(folder.path(), "new scenario --help", 0).contains(preset));
+        ended(folder.path(), &format!("new scenario {preset} first"), 0);
+        let path = folder.path().join(format!("scenarios/{preset}/first.toml"));
+        let text = fs::read_to_string(&path).unwrap();
+        assert!(text.lines().count() <= 60 && text.contains("\ndate = "), "{text}");
+        // Commands and mounts are looked for only in a scenario that has no other error.
+        fs::write(&path, text.replace("\ncommand = \"", "\ncommand = \"/missing/")).unwrap();
+        let error = ended(folder.path(), &format!("check scenarios/{preset}"), 2);
+        assert!(error.contains("install the packages of the scenario: "), "{error}");
+    }
+    assert!(ended(folder.path(), "new scenario etdc first", 2).contains("`etcd`"));
 }
 
 #[test]
