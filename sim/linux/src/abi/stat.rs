@@ -13,8 +13,11 @@ pub(crate) const BLOCK: u64 = 4096;
 /// The unit of `O_DIRECT`, for offsets, lengths and addresses.
 pub(crate) const SECTOR: u64 = 512;
 
-/// The minor device number of all files.
-const DEVICE: u32 = 1;
+// The inodes of the disk are numbered from 0. These bits set the others apart, and keep them below 2⁶³.
+pub(crate) const ANONYMOUS_INODES: u64 = 1 << 40;
+pub(crate) const DEVICE_INODES: u64 = 1 << 41;
+pub(crate) const TMPFS_INODES: u64 = 1 << 42;
+pub(crate) const HASHED_INODES: u64 = 1 << 62;
 
 /// The times of the disk are in nanoseconds.
 pub(crate) const SECOND: i64 = 1_000_000_000;
@@ -87,6 +90,18 @@ pub(crate) fn inode_number(metadata: &Metadata) -> u64 {
     metadata.inode.wrapping_add(1)
 }
 
+/// The minor device number of a file's file system. What lies over the disk, such as a mount, counts as a part of it.
+///
+/// InnoDB (MariaDB 10.11) takes a log on the device of `/dev/shm` for persistent memory, and never syncs it.
+fn device(metadata: &Metadata) -> u32 {
+    match metadata.inode {
+        ..ANONYMOUS_INODES | HASHED_INODES.. => 1,
+        ANONYMOUS_INODES..DEVICE_INODES => 2,
+        DEVICE_INODES..TMPFS_INODES => 3,
+        _ => 4,
+    }
+}
+
 /// The major and the minor number of a character device, which are the two low bytes of its inode.
 fn special_device(metadata: &Metadata) -> [u32; 2] {
     let [minor, major, ..] = metadata.inode.to_le_bytes();
@@ -103,7 +118,7 @@ impl From<&Metadata> for Stat {
         let Attributes { mode, atime, mtime, ctime, .. } = metadata.attributes;
         let [major, minor] = special_device(metadata);
         Stat {
-            device: libc::makedev(0, DEVICE),
+            device: libc::makedev(0, device(metadata)),
             inode: inode_number(metadata),
             links: metadata.links.into(),
             mode,
@@ -139,7 +154,7 @@ impl From<&Metadata> for Statx {
             ctime: split(ctime),
             mtime: split(mtime),
             special_device: special_device(metadata),
-            device: [0, DEVICE],
+            device: [0, device(metadata)],
             direct_memory_alignment: SECTOR as u32,
             direct_offset_alignment: SECTOR as u32,
             ..Statx::new_zeroed()

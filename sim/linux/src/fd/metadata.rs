@@ -8,12 +8,7 @@ use seedbed_core::devices::disk::Attributes;
 use seedbed_core::trace::digest::hash_bytes;
 
 use super::stream::StreamKind;
-
-// The inodes of the disk are numbered from 0. These bits set the others apart, and keep them below 2⁶³.
-const ANONYMOUS_INODES: u64 = 1 << 40;
-const DEVICE_INODES: u64 = 1 << 41;
-pub(super) const TMPFS_INODES: u64 = 1 << 42;
-const HASHED_INODES: u64 = 1 << 62;
+use crate::abi::stat::{ANONYMOUS_INODES, DEVICE_INODES, HASHED_INODES, TMPFS_INODES};
 
 seedbed_core::node_local! {
     static LAST_ANONYMOUS_INODE: Cell<u64> = Cell::new(ANONYMOUS_INODES);
@@ -37,6 +32,11 @@ pub(crate) fn new(mode: u32, len: u64, inode: u64, time: i64) -> Metadata {
 /// As [`new`], for a file that is known by its path.
 pub(crate) fn at_path(path: &str, mode: u32, len: u64, time: i64) -> Metadata {
     new(mode, len, hashed_inode(hash_bytes(path.as_bytes())), time)
+}
+
+/// The status of `/dev/shm`. Its inode is the last of that file system.
+pub(crate) fn of_tmpfs_root() -> Metadata {
+    new(libc::S_IFDIR | 0o1777, 0, 2 * TMPFS_INODES - 1, 0)
 }
 
 /// A device has the same status wherever it is open. Any other stream has the inode of its open file.

@@ -18,8 +18,8 @@ use seedbed_core::base::Errno;
 use seedbed_core::devices::disk::Attributes;
 use seedbed_core::world;
 
-use super::metadata::TMPFS_INODES;
 use crate::abi::errno::*;
+use crate::abi::stat::TMPFS_INODES;
 use crate::abi::types::SegmentStatus;
 use crate::abi::{Result, require};
 use crate::machine::files::memory_file;

@@ -79,7 +79,7 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
     if !is_of_kernel(path) && !path.starts_with("etc/") {
         return None;
     }
-    let directory = |mode| Directory::over_disk(path.to_owned(), metadata::at_path(path, libc::S_IFDIR | mode, 0, 0));
+    let directory = |status| Resolved::Directory(Directory::over_disk(path.to_owned(), status));
     Some(Ok(if let Some(text) = text_at(thread, path) {
         Resolved::File(ReadOnly::generated(path, text))
     } else if !is_of_kernel(path) {
@@ -89,9 +89,9 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
     } else if let Some(target) = link_at(thread, path) {
         Resolved::Link { path: path.to_owned(), target }
     } else if let Some(name) = below(path, SHARED_MEMORY).filter(|name| !name.contains('/')) {
-        if name.is_empty() { Resolved::Directory(directory(0o1777)) } else { Resolved::SharedMemory(name.to_owned()) }
+        if name.is_empty() { directory(metadata::of_tmpfs_root()) } else { Resolved::SharedMemory(name.to_owned()) }
     } else if !names(thread, path).is_empty() {
-        Resolved::Directory(directory(0o555))
+        directory(metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0))
     } else {
         return Some(Err(missing(thread, path)));
     }))
