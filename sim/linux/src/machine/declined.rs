@@ -44,5 +44,9 @@ pub(crate) fn note_early_date(line: &str) {
     if (line.contains(" yet") || line.contains("Yet")) && COMPLAINTS.iter().any(|words| line.contains(words)) {
         let date = world::with(|world| world.date);
         note(format!("a later date than {date} (a certificate is not yet valid: set `date` in [run])"));
+    } else if line.contains("certificate verify failed") {
+        // Most users of OpenSSL print no reason.
+        let date = world::with(|world| world.date);
+        note(format!("a certificate that is valid on {date} (if that is too early, set `date` in [run])"));
     }
 }

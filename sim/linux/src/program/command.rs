@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libc::{SIGKILL, SIGTERM};
 use platform::loader::LoadError;
-use seedbed_core::api::{node, time};
+use seedbed_core::api::{event, node, time};
 use seedbed_core::base::Failure;
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world::{self, Crash};
@@ -24,6 +24,11 @@ use crate::process::{ExitStatus, Process, Spawn};
 
 /// The time after which a server that `kill_process` has ended is started again, as with the default of systemd.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
+
+/// A [note](seedbed_core::api::event::note) that the fault `kill_process` has ended the server of a node. The node stays
+/// up, but the next server begins without what this one had in its memory.
+#[derive(Clone, Copy, Debug)]
+pub struct MainProcessKilled;
 
 /// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
 #[derive(Clone, Debug)]
@@ -327,6 +332,7 @@ impl Child {
                 let why = format!("{} was killed", main.name());
                 return world::with(|world| world.restart_later(world.kernel.here(), why));
             }
+            event::note(MainProcessKilled);
             time::sleep(RESTART_DELAY).await;
             self.0 = exec::start_main(tree).map_err(|why| fail_to_load(&tree.program.name, why)).ok();
             self.close_stdin();

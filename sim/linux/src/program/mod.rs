@@ -216,7 +216,7 @@ mod image;
 mod test_target;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub use command::{Child, Program};
+pub use command::{Child, MainProcessKilled, Program};
 pub use debugger::{RunningThread, running_thread, stop_debugger};
 pub use executable::{Executable, ExecutableError, Executables};
 pub use image::DiskImage;

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use seedbed::check::Violation;
 use seedbed::event::{Crashed, Moment, On};
 use seedbed::metric::Watch;
+use seedbed::program::MainProcessKilled;
 use seedbed::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
@@ -56,6 +57,10 @@ impl Selector {
 
     pub(super) fn subscribe(&self, on: &mut On<Candidates>) {
         on.fold::<Crashed>(|this, moment, _| _ = this.0.remove(&moment.node));
+        on.note(|this, moment, _: &MainProcessKilled| {
+            this.0.remove(&moment.node);
+            Ok(())
+        });
         if let Some(until) = &self.until {
             on.named(&event_name(until), |this, moment, _| {
                 this.0.remove(&moment.node);
@@ -135,6 +140,12 @@ impl Invariant {
                 if is_volatile || crash.wiped {
                     seen.numbers.remove(&moment.node);
                 }
+            });
+        }
+        if is_volatile {
+            on.note(|seen, moment, _: &MainProcessKilled| {
+                seen.numbers.remove(&moment.node);
+                Ok(())
             });
         }
     }

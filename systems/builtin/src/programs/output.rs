@@ -75,7 +75,11 @@ impl Event {
             if self.json.iter().flatten().any(|(key, wanted)| at(key) != Some(wanted)) {
                 return None;
             }
-            let field = |(name, key): (&String, &String)| Some((name.clone(), Value::try_from(at(key)?).ok()?));
+            let field = |(name, key): (&String, &String)| {
+                // TOML has no integers above 2^63, which hashes and ids often are.
+                let value = at(key).filter(|value| !value.is_null())?;
+                Some((name.clone(), Value::try_from(value).unwrap_or_else(|_| value.to_string().into())))
+            };
             fields.extend(self.fields.iter().filter_map(field));
         }
         Some(fields)

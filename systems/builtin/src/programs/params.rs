@@ -1,7 +1,7 @@
 //! The keys of `[system]`.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use schemars::JsonSchema;
@@ -50,9 +50,9 @@ pub(crate) struct Params {
     pub(super) invariants: BTreeMap<String, Invariant>,
     /// The events behind load balance and consistency latency.
     pub(super) metrics: Option<Metrics>,
-    /// The nodes that have printed their `ready` line. The first incarnations of a run share its parameters.
+    /// What the servers have printed during the set-up. The first incarnations of a run share its parameters.
     #[serde(skip)]
-    pub(super) ready: Rc<RefCell<BTreeSet<NodeId>>>,
+    pub(super) starts: RefCell<BTreeMap<NodeId, Start>>,
     /// The history of the clients. All workloads of a run share its parameters.
     #[serde(skip)]
     log: OnceCell<Rc<Log>>,
@@ -63,6 +63,14 @@ pub(crate) struct Params {
     nodes: OnceCell<Vec<Node>>,
     #[serde(skip)]
     default_connect: Connect,
+}
+
+/// The output of a server before the main phase.
+#[derive(Clone, Default)]
+pub(super) struct Start {
+    /// Whether a line has matched `ready.line`.
+    pub is_ready: bool,
+    pub last_lines: VecDeque<String>,
 }
 
 fn base() -> String {

@@ -245,7 +245,15 @@ impl Role {
             ("keys", self.keys.is_some()),
         ];
         let has_program = self.executable().is_some();
-        let rules: [(_, &[_], _); 7] = [
+        let of_output = self.history.as_ref().and_then(CheckSettings::key_of_programs);
+        let is_hidden = self.disk.keys().any(|path| self.files.contains_key(path));
+        let rules: [(_, &[_], _); 9] = [
+            (
+                operations.1,
+                &[(of_output.unwrap_or_default(), of_output.is_some())],
+                "the built-in client sets that itself",
+            ),
+            (is_hidden, &[("disk", true)], "`files` has one of its paths too, and hides it"),
             (!is_client, &[history, operations, connect, keys], "only the role `client` can have it"),
             (is_client, &of_server, "only a server can have it"),
             (has_program, &[operations], "a client has either a program or `operations`"),

@@ -107,7 +107,8 @@ fn a_fault_at_an_event_ends_on_time_although_no_timer_is_pending() {
 
 #[test]
 fn a_line_that_never_comes_is_a_failure() {
-    assert_has(&failure(&format!("{CACHE}ready.line = 'up'\n{REDIS}")), &["program:not-ready: ", "server-0", "`up`"]);
+    let unready = failure(&format!("{CACHE}ready.line = 'up'\nfiles.'/etc/banner' = \"waiting\\n\"\n{REDIS}"));
+    assert_has(&unready, &["program:not-ready: ", "server-0", "`up`", "    waiting"]);
     assert_has(&failure(&format!("{CACHE}ready.port = 1\n{REDIS}")), &["program:not-ready: ", "port 1"]);
     assert_has(&failure(&format!("{CACHE}{REDIS}[system.events]\nup.line = 'up'")), &["expect:program.up"]);
 }
@@ -130,6 +131,8 @@ fn a_selector_follows_events_and_crashes() {
     assert_has(&struck("", ""), &["server-0 server-1 server-2"]);
     assert!(struck("leader.highest = 'term'", "").starts_with("server-2"));
     assert!(struck("leader.highest = 'term'", down).starts_with("server-1"));
+    let killed = "[[fault]]\nat = '50ms'\ndo.kill_process.nodes = 'server-2'";
+    assert!(struck("leader.highest = 'term'", killed).starts_with("server-1"));
     assert!(struck("leader.highest = 'term'\nleader.until = 'lost'", "").starts_with("server-1"));
 }
 
@@ -164,6 +167,8 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
     ] {
         assert_has(&failure(&with(text, rule)), &["invariant:it", expected]);
     }
+    let volatile = with("at 1\\nat 2", "never_decreases = 'n', volatile = true");
+    on(&volatile.replace("do.power_cycle", "do.kill_process.nodes"), "replay FILE 1").expect(Exit::Passed);
     let story = on(&with("at 7", "one_node_per = 'n'"), "explain FILE 1 --text").out;
     assert_has(&story, &["reports program.at { n: 7 }"]);
 }
@@ -177,6 +182,13 @@ fn a_client_gets_drawn_numbers_and_the_names_of_the_servers() {
     let last = "[[workload]]\nname = 'program'\nphase = 'final'\n";
     let scenario = format!("{server}[system.roles.client]\n{client}{events}{last}");
     on(&scenario, "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
+fn shared_memory_is_not_on_the_device_of_the_disk() {
+    let line = "touch /f /dev/shm/f; [ $(stat -c %d / /f /dev/shm /dev/shm/f | uniq | wc -l) = 2 ] && echo apart";
+    let client = format!("[system.roles.client]\ncommand = 'sh'\nargs = ['-c', '{line}']\nhistory.model = 'none'\n");
+    on(&format!("{client}[[workload]]\nname = 'program'\nphase = 'final'\n"), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]

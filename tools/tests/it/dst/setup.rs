@@ -47,6 +47,13 @@ fn init_runs_in_order_before_the_first_start_and_again_only_after_a_wipe() {
 }
 
 #[test]
+fn an_init_that_leaves_nothing_on_the_disk_runs_only_once() {
+    let crash = "[[fault]]\nat = '10ms'\nfor = '1ms'\ndo.crash = 'server-1'\n";
+    let log = log(&(servers("", "true", "init = 'echo {name} joins >&2'") + crash), 1);
+    assert_eq!(log.matches("request: echo server-1 joins").count(), 1, "{log}");
+}
+
+#[test]
 fn an_init_that_a_fault_interrupts_begins_again_on_an_empty_disk() {
     let faults = "[[fault]]\nat = '10ms'\nfor = '1ms'\ndo.wipe = 'server-1'\n\
                   [[fault]]\nat = '50ms'\nfor = '1ms'\ndo.kill = 'server-1'\n";

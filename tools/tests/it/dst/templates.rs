@@ -84,6 +84,36 @@ expire = [{ send = "get k000\n", ok = ' (?<owner>\w*) END' }, { send = "unlock k
 }
 
 #[test]
+fn a_release_that_names_no_owner_never_frees_the_lock_of_another() {
+    let acquire = LOCK.lines().next().unwrap();
+    let operations = format!("{acquire}\nrelease = {{ send = \"pop {{key}}\\n\", ok = '\\n' }}");
+    let pauses = "[[fault]]\nevery = '60ms'\nfor = '30ms'\ndo.pause = 'server'\n";
+    let scenario = lists("", "keys = 1\nhistory.model = 'mutex'\nconnect.timeout = '25ms'", &operations) + pauses;
+    on(&scenario, "sweep FILE --seeds 10").expect(Exit::Passed);
+}
+
+#[test]
+fn a_rejection_of_a_later_request_leaves_the_outcome_unknown() {
+    // The second request is rejected for one key in three.
+    let put = format!("[{PUT}, {{ run = 'test {{key}} != k001 || echo busy' }}]");
+    let scenario = lists("", "connect.fail = 'busy'", &format!("get = {GET}\nput = {put}"));
+    on(&(scenario + "[expect.run]\nops_unknown = 1"), "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
+fn a_read_that_is_no_state_of_the_model_is_a_failure() {
+    let action = r#"[system.actions]
+spoil = { send = "push k000 v9999999\n", ok = 'OK' }
+"#;
+    let scenario = lists(action, "keys = 1\nhistory.model = 'register'", &format!("read = {GET}\nwrite = {PUT}"));
+    let scenario = scenario.replace("args.think", "args.reads = 1.0\nargs.think");
+    assert_has(
+        &failure(&(scenario + "[[fault]]\nat = '9ms'\ndo.action.name = 'spoil'")),
+        &["program:bad-reply", "v9999999"],
+    );
+}
+
+#[test]
 fn http_follows_redirects_and_judges_statuses() {
     let operations = "read.http = 'GET /get/{key}'\nwrite = { http = 'PUT /put/{key}', body = '{value}' }\n\
                       cas = { http = 'POST /cas/{key}', body = '{old} {value}', fail = '^409' }";
@@ -101,7 +131,10 @@ fn a_redirect_or_a_handshake_leads_to_the_leader() {
     assert_passes(&lists(servers, r"connect.redirect = '^MOVED (?<host>\S+)\n'", &operations));
     let handshake = r#"connect.handshake = { send = "leader\n", ok = 'LEADER (?<host>\S+)\n' }"#;
     assert_passes(&lists(servers, handshake, &operations));
-    assert_has(&refusal(&lists(servers, "connect.server = 'server-0'", &operations)), &["MOVED server-1"]);
+    assert_has(
+        &refusal(&lists(servers, "connect.server = ['server-0', 'server-2']", &operations)),
+        &["MOVED server-1"],
+    );
 }
 
 #[test]
@@ -154,6 +187,14 @@ fn a_wrong_template_is_an_error_that_shows_the_reply() {
         (set, format!("read = {}\nadd = {PUSH}", GET.replace(r"END\n", r"VALUES( \w*)*"))),
         (set, format!("read = {GET}\nadd = {PUT}")),
         ("history.model = 'mutex'", LOCK.replace("\"unlock {key} {value}", "\"put x {value}")),
+        ("history.model = 'mutex'", LOCK.replacen("^OK", "^(OK|NO)", 1)),
+        (
+            "",
+            format!(
+                "get = {}\nput = {PUT}",
+                GET.replace("get {key}", r"get {key}\nget {key}").replace("END", "END.*END")
+            ),
+        ),
         ("connect.port = 7001", format!("get = {GET}\nput = {PUT}")),
     ];
     // The lines that quote the scenario have the path of this checkout.
@@ -187,6 +228,7 @@ fn a_mistake_in_a_template_is_found_without_a_run() {
         (with("", "{ run = ['no-such-client', '{key} {value}'] }"), "no-such-client"),
         (with("history.model = 'set'", PUT), "the model set has no operation `get`"),
         (with("history.model = 'bank'", PUT), "no operations for this model"),
+        (with("history.initial = 'x'", PUT), "`history.initial` has no effect here"),
         (with("connect.redirect = 'MOVED'", PUT), "expected a group `host`"),
         (with("", PUT).replace("connect.port = 7000", ""), "`send` needs a connection"),
         (lists("", "", &format!("put = {PUT}")), "expected the operation `get`"),

@@ -52,6 +52,12 @@ impl CheckSettings {
         Model::named(&self.model)
     }
 
+    /// A key that describes only the output of a program.
+    pub(in crate::programs) fn key_of_programs(&self) -> Option<&'static str> {
+        let keys = [("history.initial", self.initial.is_some()), ("history.independent", self.independent.is_some())];
+        keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
+    }
+
     pub(super) fn is_eventual(&self) -> bool {
         self.level.as_deref() == Some("eventual")
     }

@@ -5,11 +5,12 @@
 //! | `history` | the history of all clients, and its check |
 //! | `program` | a program that prints its operations |
 //! | `connect` | the built-in client that only connects |
-//! | `operations`, `performer` | the built-in client with templates: its keys, and one operation |
+//! | `operations`, `performer`, `locks` | the built-in client with templates: its keys, and single operations |
 //! | `workloads`, `trial` | the operations that it draws, and those that try its templates |
 
 pub(super) mod connect;
 pub(super) mod history;
+mod locks;
 pub(super) mod operations;
 mod performer;
 pub(super) mod program;

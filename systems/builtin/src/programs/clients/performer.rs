@@ -8,6 +8,7 @@ use seedbed::{OpError, rand};
 
 use super::history::{Log, Open, Process};
 use super::operations::{Kind, Operations, Repertoire};
+use crate::programs::complaints::complain;
 use crate::programs::params::Params;
 use crate::programs::requests::{Problem, Reply, Session, quoted};
 use crate::programs::template::{CLIENT, Values};
@@ -30,22 +31,6 @@ pub(super) struct Found {
     pub reply: String,
 }
 
-/// A lock that this client holds, or may hold.
-pub(super) struct Hold {
-    /// The arguments and groups of the acquire.
-    values: Values,
-    log: Rc<Log>,
-}
-
-/// A client that crashes never releases its lock, and the servers may then rightly give it to another.
-impl Drop for Hold {
-    fn drop(&mut self) {
-        if let (Some(key), Some(owner)) = (self.values.remove("key"), self.values.remove("value")) {
-            self.log.abandoned.borrow_mut().push((key, owner));
-        }
-    }
-}
-
 /// The operations of one client, one after another.
 pub(super) struct Performer<'a> {
     pub operations: &'a Operations,
@@ -53,8 +38,8 @@ pub(super) struct Performer<'a> {
     pub session: Session<'a>,
     /// Whether its reads are the final ones, which the level `eventual` judges.
     pub is_final: bool,
-    log: Rc<Log>,
-    process: Process,
+    pub log: Rc<Log>,
+    pub process: Process,
 }
 
 pub(super) fn key(index: u64) -> String {
@@ -94,46 +79,59 @@ impl<'a> Performer<'a> {
     }
 
     /// The placeholders of an operation.
-    fn arguments(&self, given: &[(&str, &str)]) -> Values {
+    pub(super) fn arguments(&self, given: &[(&str, &str)]) -> Values {
         let id = ("id".to_owned(), format!("1{:0DIGITS$}", self.log.next_number()));
         given.iter().map(|(word, value)| ((*word).to_owned(), (*value).to_owned())).chain([id]).collect()
     }
 
-    fn invoke(&self, f: &'static str, key: Option<&str>, value: Value) -> Open {
+    pub(super) fn invoke(&self, f: &'static str, key: Option<&str>, value: Value) -> Open {
         self.log.invoke(self.process, f, key, value, self.is_final)
     }
 
     /// Sends the requests of an operation, or of a part of a transaction. Returns the last reply that has a result.
-    async fn send(&mut self, kind: Kind, values: &mut Values, is_first: bool) -> Result<Reply, Unsuccessful> {
+    pub(super) async fn send(
+        &mut self,
+        kind: Kind,
+        values: &mut Values,
+        is_first: bool,
+    ) -> Result<Reply, Unsuccessful> {
         let requests = self.operations.get(kind).expect("only the given operations are drawn");
         let mut result = Reply::default();
         for (index, request) in requests.iter().enumerate() {
             let is_first = is_first && index == 0;
-            let problem = match self.session.request(request, values, is_first).await {
+            match self.session.request(request, values, is_first).await {
                 Ok(reply) if reply.is_empty => return Ok(reply),
-                Ok(reply) => {
-                    if self.parse(&reply.result) != self.parse("") || self.parse(&result.result) == self.parse("") {
-                        result = reply;
+                Ok(reply) if self.has_result(&reply) || !self.has_result(&result) => result = reply,
+                Ok(_) => {}
+                Err(problem) => {
+                    // These two fail in the normal course of things, and leave the connection as it was.
+                    let is_routine = matches!((kind, &problem), (Kind::Cas | Kind::Acquire, Problem::Failed(_)));
+                    if !is_routine || index + 1 < requests.iter().len() {
+                        self.session.close();
                     }
-                    continue;
+                    return Err(Unsuccessful { kind, outcome: self.outcome(&problem, is_first), problem });
                 }
-                Err(problem) => problem,
-            };
-            let has_failed = matches!(problem, Problem::Failed(_));
-            // These two fail in the normal course of things, and leave the server as it was.
-            let is_routine =
-                has_failed && matches!(kind, Kind::Cas | Kind::Acquire) && requests.iter().len() == index + 1;
-            if !is_routine {
-                self.session.close();
             }
-            let is_certain = has_failed || is_first && matches!(problem, Problem::NotSent(_));
-            return Err(Unsuccessful {
-                kind,
-                problem,
-                outcome: if is_certain { OpError::Failed } else { OpError::Unknown },
-            });
         }
         Ok(result)
+    }
+
+    fn outcome(&self, problem: &Problem, is_first: bool) -> OpError {
+        match problem {
+            Problem::Failed(_) => OpError::Failed,
+            // An earlier request may have had its effect, unless both belong to a transaction.
+            Problem::Rejected(_) if is_first || self.operations.has(Kind::Begin) => OpError::Failed,
+            Problem::NotSent(_) if is_first => OpError::Failed,
+            _ => OpError::Unknown,
+        }
+    }
+
+    fn has_result(&self, reply: &Reply) -> bool {
+        if self.repertoire.model == Model::Counter {
+            reply.has_group
+        } else {
+            values_in(&reply.result).next().is_some()
+        }
     }
 
     /// What a text says about the object, or `None` if it cannot be a state of the model.
@@ -152,18 +150,40 @@ impl<'a> Performer<'a> {
     /// Sends the requests of a read, and interprets the reply.
     async fn fetch(&mut self, values: &mut Values, is_first: bool) -> Result<Found, Unsuccessful> {
         let kind = self.repertoire.read;
-        let Reply { result, extremes, text: reply, .. } = self.send(kind, values, is_first).await?;
-        let why = match (self.parse(&result), extremes) {
-            (_, Some([first, whole])) if self.parse(&first) != self.parse(&whole) => {
-                "`ok` must match the reply up to its end, but it matches before the last value of"
+        let reply = self.send(kind, values, is_first).await?;
+        let why = match (self.flaw(&reply), self.parse(&reply.result)) {
+            (None, Some(value)) => return Ok(Found { value, reply: reply.text }),
+            (Some(flaw), _) => format!("{flaw} {}", quoted(&reply.text)),
+            (None, None) => {
+                let expected = match self.repertoire.model {
+                    Model::Counter => "an integer as the group `value` of",
+                    _ => "one value, which a group `(?<value>..)` can select, but found several in",
+                };
+                let why = format!("expected {expected} {}", quoted(&reply.text));
+                // The trial has shown that the template is right, so the server is wrong.
+                if !self.session.is_trial {
+                    complain("bad-reply", why.clone());
+                }
+                why
             }
-            (Some(value), _) => return Ok(Found { value, reply }),
-            (None, _) if self.repertoire.model == Model::Counter => "expected an integer as the group `value` of",
-            (None, _) => "expected one value, which a group `(?<value>..)` can select, but found several in",
         };
         self.session.close();
-        let problem = Problem::Unexpected(format!("{why} {}", quoted(&reply)));
-        Err(Unsuccessful { kind, problem, outcome: OpError::Unknown })
+        Err(Unsuccessful { kind, problem: Problem::Unexpected(why), outcome: OpError::Unknown })
+    }
+
+    /// Why the result of a read could be incomplete or too large, although the server is right.
+    fn flaw(&self, reply: &Reply) -> Option<&'static str> {
+        let is_list = matches!(self.repertoire.model, Model::Kv | Model::ListAppend);
+        let has_repeats = || values_in(&reply.result).count() > values_in(&reply.result).collect::<BTreeSet<_>>().len();
+        if reply.may_be_cut {
+            Some("a response without a length can be cut short, so `ok` must match the end of")
+        } else if reply.extremes.as_ref().is_some_and(|[first, whole]| self.parse(first) != self.parse(whole)) {
+            Some("`ok` must match the reply up to its end, but it matches before the last value of")
+        } else if self.session.is_trial && is_list && has_repeats() {
+            Some("expected each value once, which a group `(?<value>..)` can select, but found one twice in")
+        } else {
+            None
+        }
     }
 
     /// Reads a key, or dequeues from it.
@@ -262,60 +282,10 @@ impl<'a> Performer<'a> {
         }
         Ok(reads)
     }
-
-    /// Tries to take a lock. The first result is what [`Performer::release`] needs, if there may be something to release.
-    pub(super) async fn acquire(&mut self, key: &str) -> (Option<Hold>, Result<(), Unsuccessful>) {
-        let owner = self.new_value();
-        let mut hold = Hold { values: self.arguments(&[("key", key), ("value", &owner)]), log: self.log.clone() };
-        let open = self.invoke(Kind::Acquire.name(), Some(key), text(&owner));
-        let result = self.send(Kind::Acquire, &mut hold.values, true).await.map(drop);
-        for (key, owner) in self.log.abandoned.take() {
-            let release = self.log.invoke(
-                Process { number: 1, ..self.process },
-                Kind::Release.name(),
-                Some(&key),
-                text(&owner),
-                false,
-            );
-            release.end(Err((OpError::Unknown, "its client has given the lock up".to_owned())));
-        }
-        open.end(result.as_ref().map(|()| None).map_err(Unsuccessful::cause));
-        if result.as_ref().is_err_and(|it| it.outcome == OpError::Failed) {
-            hold.values.clear();
-            return (None, result);
-        }
-        (Some(hold), result)
-    }
-
-    /// Releases a lock, with a few attempts. `is_held` says whether its acquire is known to have succeeded.
-    pub(super) async fn release(&mut self, mut hold: Hold, is_held: bool) -> Result<(), Unsuccessful> {
-        const ATTEMPTS: usize = 5;
-        let release = self.operations.get(Kind::Release).expect("the model needs it");
-        if !is_held && !self.session.can_send(release, &hold.values) {
-            // It needs a group of the acquire's reply, which has not come.
-            return Ok(());
-        }
-        let mut values = std::mem::take(&mut hold.values);
-        let open = self.invoke(Kind::Release.name(), Some(&values["key"]), text(&values["value"]));
-        let mut result = self.send(Kind::Release, &mut values, true).await;
-        for _ in 1..ATTEMPTS {
-            if result.as_ref().is_err_and(|it| !matches!(it.problem, Problem::Failed(_))) {
-                seedbed::time::sleep(crate::programs::setup::PAUSE).await;
-                result = self.send(Kind::Release, &mut values, true).await;
-            }
-        }
-        // Once its holder lets go, the servers may free a lock at any time, as when its lease expires.
-        open.end(match &result {
-            Ok(_) if is_held => Ok(None),
-            Ok(_) => Err((OpError::Unknown, "the lock may not have been held".to_owned())),
-            Err(unsuccessful) => Err((OpError::Unknown, unsuccessful.problem.to_string())),
-        });
-        result.map(drop)
-    }
 }
 
 impl Unsuccessful {
-    fn cause(&self) -> (OpError, String) {
+    pub(super) fn cause(&self) -> (OpError, String) {
         (self.outcome, self.problem.to_string())
     }
 }

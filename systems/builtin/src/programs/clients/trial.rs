@@ -24,9 +24,14 @@ pub(in crate::programs) async fn run(params: &Params) {
     client.session.is_trial = true;
     let trial = async {
         if client.repertoire.model == Model::Lock {
-            // The second acquire shows that the release has worked.
-            persist(deadline, Kind::Acquire, async || lock(&mut client, &key).await).await?;
-            return persist(deadline, Kind::Acquire, async || lock(&mut client, &key).await).await;
+            let mut clients = [client, Performer::new(params)];
+            persist(deadline, Kind::Acquire, async || lock(&mut clients, &key).await).await?;
+            // This shows that the release has worked.
+            let again = async || match clients[1].acquire(&key).await {
+                (Some(hold), acquired) => acquired.and(clients[1].release(hold).await),
+                (None, acquired) => acquired,
+            };
+            return persist(deadline, Kind::Release, again).await;
         }
         // An object that does not exist yet often has a reply of its own.
         persist(deadline, client.repertoire.read, async || client.read(&key).await.map(drop)).await?;
@@ -125,7 +130,7 @@ async fn cas(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> 
     let new = client.cas(key, old).await?.value;
     see(client, Kind::Cas, key, vec![new]).await?;
     match client.cas(key, old).await {
-        Err(Unsuccessful { problem: Problem::Failed(_), .. }) => Ok(()),
+        Err(Unsuccessful { problem: Problem::Failed(_) | Problem::Rejected(_), .. }) => Ok(()),
         Err(Unsuccessful { problem: Problem::Unexpected(why), .. }) => {
             Err(wrong(Kind::Cas, format!("`fail` must match the reply to a wrong old value: {why}")))
         }
@@ -136,9 +141,21 @@ async fn cas(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> 
     }
 }
 
-async fn lock(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> {
-    let (hold, acquired) = client.acquire(key).await;
+/// While one client holds the lock, another must not get it.
+async fn lock(clients: &mut [Performer<'_>; 2], key: &str) -> Result<(), Unsuccessful> {
+    let [holder, rival] = clients;
+    let (hold, acquired) = holder.acquire(key).await;
     let Some(hold) = hold else { return acquired };
-    let released = client.release(hold, acquired.is_ok()).await;
-    acquired.and(released)
+    let mut excluded = Ok(());
+    if acquired.is_ok()
+        && let (Some(second), result) = rival.acquire(key).await
+    {
+        excluded = match result {
+            Ok(()) => Err(wrong(Kind::Acquire, "`ok` matches although another client holds the lock".to_owned())),
+            Err(_) => Ok(()),
+        };
+        _ = rival.release(second).await;
+    }
+    let released = holder.release(hold).await;
+    acquired.and(excluded).and(released)
 }

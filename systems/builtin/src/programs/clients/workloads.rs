@@ -53,9 +53,9 @@ pub(in crate::programs) async fn mixed(cx: Client<Params>, args: Mixed) {
     for _ in (0..).take_while(|number| cx.running() && (args.ops == 0 || *number < args.ops)) {
         match client.repertoire.model {
             Model::Lock => {
-                if let (Some(hold), result) = client.acquire(&draw_key()).await {
+                if let (Some(hold), _) = client.acquire(&draw_key()).await {
                     args.think().await;
-                    _ = client.release(hold, result.is_ok()).await;
+                    _ = client.release(hold).await;
                 }
             }
             Model::ListAppend if client.operations.has(Kind::Begin) => {
@@ -111,7 +111,7 @@ pub(in crate::programs) async fn read_all(cx: Client<Params>, ReadAll { settle }
 async fn read_to_the_end(client: &mut Performer<'_>, key: &str) -> bool {
     match client.repertoire.model {
         Model::Lock => match client.acquire(key).await {
-            (Some(hold), result) => client.release(hold, result.is_ok()).await.is_ok() && result.is_ok(),
+            (Some(hold), result) => client.release(hold).await.is_ok() && result.is_ok(),
             (None, result) => result.is_err_and(|it| it.outcome == OpError::Failed && it.problem.is_an_answer()),
         },
         Model::Queue => loop {

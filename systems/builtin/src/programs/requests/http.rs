@@ -25,6 +25,8 @@ pub(super) struct Response {
     status_line: String,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
+    /// Whether only the end of the connection has ended the body.
+    pub lacks_length: bool,
     /// Whether the connection can take another request.
     pub keeps_alive: bool,
 }
@@ -108,6 +110,7 @@ impl Response {
             status_line: format!("{status} {}", head.reason.unwrap_or_default()),
             headers: head.headers.iter().map(header).collect(),
             body: Vec::new(),
+            lacks_length: false,
             keeps_alive: head.version == Some(1) && !is_closed,
         };
         let has = |name, value| response.header(name).is_some_and(|found| found.eq_ignore_ascii_case(value));
@@ -119,6 +122,7 @@ impl Response {
         } else if let Some(len) = response.header("content-length") {
             rest.get(..len.parse().map_err(drop)?).map(<[u8]>::to_vec)
         } else {
+            response.lacks_length = true;
             is_closed.then(|| rest.to_vec())
         };
         response.keeps_alive &= !is_last;
@@ -129,9 +133,11 @@ impl Response {
         self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
-    /// Where to repeat the request. The status 303 is no such redirect, since its request has been performed.
-    pub(super) fn redirect(&self) -> Option<Target> {
-        Target::parse(self.header("location").filter(|_| [301, 302, 307, 308].contains(&self.status))?)
+    /// Where to repeat the request. Servers also answer 301 to 303 when they have performed a write.
+    pub(super) fn redirect(&self, request: &Message) -> Option<Target> {
+        let is_redirect =
+            matches!((self.status, request.method.as_str()), (307 | 308, _) | (301..=303, "GET" | "HEAD"));
+        Target::parse(self.header("location").filter(|_| is_redirect)?)
     }
 
     /// What the patterns see: the status, the headers, an empty line and the body.

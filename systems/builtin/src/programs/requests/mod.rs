@@ -3,10 +3,11 @@
 //! | file | contents |
 //! |---|---|
 //! | `request`, `pattern` | the keys of a request, and the patterns that judge its reply |
-//! | `session` | the server of a client: its choice, the handshake and redirects |
+//! | `connect`, `session` | the server of a client: its choice, the handshake and redirects |
 //! | `stream`, `http`, `command` | the three ways to exchange a request and a reply |
 
 mod command;
+mod connect;
 mod http;
 mod pattern;
 mod request;
@@ -16,8 +17,9 @@ mod stream;
 use std::fmt;
 
 pub(super) use command::{Command, SHELL, execute, judge_exit};
+pub(super) use connect::Connect;
 pub(super) use request::{Place, Request, Requests};
-pub(super) use session::{Connect, Session};
+pub(super) use session::Session;
 pub(super) use stream::connect;
 
 /// A reply that `ok` or `empty` has accepted.
@@ -25,6 +27,10 @@ pub(super) use stream::connect;
 pub(super) struct Reply {
     /// The part that has the result: the group `value`, or else all that was judged.
     pub result: String,
+    /// Whether that is the group `value`.
+    pub has_group: bool,
+    /// Whether nothing shows that it is complete, since only the end of the connection has ended it.
+    pub may_be_cut: bool,
     /// Whether `empty` has accepted it.
     pub is_empty: bool,
     /// In a trial, two other results: if the reply had arrived byte by byte, and if it had arrived all at once.
@@ -37,8 +43,10 @@ pub(super) struct Reply {
 pub(super) enum Problem {
     /// It has reached no server.
     NotSent(String),
-    /// `fail` has matched the reply.
+    /// `fail` of the request has matched the reply.
     Failed(String),
+    /// `fail` of `connect` has matched it.
+    Rejected(String),
     /// It was sent, and nothing came back.
     NoReply(String),
     /// No pattern has matched the reply, or the command has exited with an error.
@@ -48,7 +56,7 @@ pub(super) enum Problem {
 impl Problem {
     /// Whether a server has said anything.
     pub(super) fn is_an_answer(&self) -> bool {
-        matches!(self, Problem::Failed(_) | Problem::Unexpected(_))
+        matches!(self, Problem::Failed(_) | Problem::Rejected(_) | Problem::Unexpected(_))
     }
 }
 
@@ -56,7 +64,9 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Problem::NotSent(why) | Problem::NoReply(why) | Problem::Unexpected(why) => f.write_str(why),
-            Problem::Failed(reply) => write!(f, "`fail` matches the reply {}", quoted(reply)),
+            Problem::Failed(reply) | Problem::Rejected(reply) => {
+                write!(f, "`fail` matches the reply {}", quoted(reply))
+            }
         }
     }
 }

@@ -2,109 +2,23 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use seedbed::history::{note_reply, note_request};
-use seedbed::scenario::Diagnostic;
 use seedbed::{Time, time};
-use serde::{Deserialize, Serialize};
 
+use super::connect::{Address, Connect};
 use super::http::Message;
 use super::pattern::{Match, ReplyPattern};
 use super::stream::{self, Stream};
 use super::{Command, Place, Problem, Reply, Request, Requests, execute, judge_exit, quoted, readable};
 use crate::programs::output;
 use crate::programs::params::Params;
-use crate::programs::template::{self, CLIENT, Node, Scope, Values};
+use crate::programs::template::{Node, Scope, Values};
 
 /// How many redirects a request follows.
 const REDIRECTS: usize = 5;
 
 /// In a trial, a reply counts as complete after this much silence.
 const SILENCE: Duration = Duration::from_millis(20);
-
-/// How the built-in client reaches the servers.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct Connect {
-    /// A node, or a role of which each connection draws a node. That is the placeholder {host}. By default it is the role
-    /// `server`, or if there is none, any server.
-    server: Option<String>,
-    /// Its TCP port, which is the placeholder {port}.
-    #[schemars(range(min = 1))]
-    pub port: Option<u16>,
-    /// In place of a TCP connection: a client program that stays running. `send` writes to its standard input, and the
-    /// lines that it prints are the reply.
-    pub run: Option<Command>,
-    /// The requests with which each connection begins. If a reply has the group `host`, the connection moves there.
-    #[serde(skip_serializing_if = "Requests::is_empty")]
-    pub handshake: Requests,
-    /// The reply that names another server for the request, in its groups `host` and `port`.
-    redirect: Option<ReplyPattern>,
-    /// As `fail` of a request, for all requests.
-    fail: Option<ReplyPattern>,
-    /// How long to wait for a connection, and by default for a reply.
-    pub timeout: Time,
-}
-
-impl Default for Connect {
-    fn default() -> Connect {
-        let (handshake, timeout) = (Requests::default(), Time::new(Duration::from_secs(1)));
-        Connect { server: None, port: None, run: None, handshake, redirect: None, fail: None, timeout }
-    }
-}
-
-impl Connect {
-    /// The nodes that `server` names. The list is not empty.
-    pub(in crate::programs) fn servers<'a>(&self, nodes: &'a [Node]) -> Result<Vec<&'a Node>, Diagnostic> {
-        let all: Vec<_> = nodes.iter().filter(|node| node.role != CLIENT).collect();
-        match template::named(nodes, self.server.as_deref().unwrap_or("server")) {
-            Err(_) if self.server.is_none() && !all.is_empty() => Ok(all),
-            named => named,
-        }
-    }
-
-    /// Checks its keys, which are below `table`. Returns the placeholders that a request on a connection has.
-    pub(in crate::programs) fn validate(&self, table: &str, scope: Scope<'_>) -> Result<Values, Diagnostic> {
-        let at = |key: &'static str| move |mistake: Diagnostic| mistake.key(format!("{table}.{key}"));
-        let server = self.servers(scope.nodes).map_err(at("server"))?[0];
-        let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
-        self.run.iter().try_for_each(|command| command.validate(scope)).map_err(at("run"))?;
-        self.fail.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at("fail"))?;
-        if let Some(redirect) = &self.redirect
-            && !redirect.compile(scope).map_err(at("redirect"))?.capture_names().any(|name| name == Some("host"))
-        {
-            let help = "name the other server by `(?<host>..)`, and perhaps its port by `(?<port>..)`";
-            return Err(at("redirect")(Diagnostic::error("expected a group `host`, found none").help(help)));
-        }
-        self.handshake.validate(&format!("{table}.handshake"), Place::Handshake, self, scope)
-    }
-
-    /// Whether the request can be sent with these settings. An error comes with the request's key.
-    pub(super) fn check_transport(&self, request: &Request) -> Result<(), (&'static str, Diagnostic)> {
-        let has_url = request.http.as_ref().is_some_and(|http| http.as_str().contains(" http://"));
-        let (key, help) = if request.send.is_some() && self.port.is_none() && self.run.is_none() {
-            ("send", "give the role `client` the key `connect.port` or `connect.run`")
-        } else if request.http.is_some() && (self.run.is_some() || self.port.is_none() && !has_url) {
-            ("http", "give the role `client` the key `connect.port`, and no `connect.run`")
-        } else {
-            return Ok(());
-        };
-        Err((key, Diagnostic::error(format!("`{key}` needs a connection, found none")).help(help)))
-    }
-}
-
-#[derive(Clone, Copy)]
-struct Address<'a> {
-    node: &'a Node,
-    port: Option<u16>,
-}
-
-impl Address<'_> {
-    fn values(self) -> Values {
-        let port = self.port.map(|port| ("port".to_owned(), port.to_string()));
-        [("host".to_owned(), self.node.name.clone())].into_iter().chain(port).collect()
-    }
-}
 
 struct Link<'a> {
     address: Address<'a>,
@@ -128,6 +42,7 @@ enum Meaning {
     Empty,
     Ok,
     Fail,
+    Reject,
 }
 
 /// The requests of one client, one after another.
@@ -137,6 +52,8 @@ pub(in crate::programs) struct Session<'a> {
     /// The only server, in place of those of `connect`.
     server: Option<&'a Node>,
     link: Option<Link<'a>>,
+    /// Whether the request has nothing to do with `connect`.
+    is_local: bool,
     /// Whether a reply on a stream is read to its end, for [`Reply::extremes`].
     pub is_trial: bool,
 }
@@ -144,7 +61,7 @@ pub(in crate::programs) struct Session<'a> {
 impl<'a> Session<'a> {
     /// A session of the running node with one server, or by default with those of `connect`.
     pub(in crate::programs) fn new(params: &'a Params, server: Option<&'a Node>) -> Session<'a> {
-        Session { params, this: params.this(), server, link: None, is_trial: false }
+        Session { params, this: params.this(), server, link: None, is_local: false, is_trial: false }
     }
 
     /// Closes the link. Otherwise a late reply, or an open transaction, would be taken for that of the next operation.
@@ -181,10 +98,10 @@ impl<'a> Session<'a> {
     /// Sends a step. A command, or a URL without a table `connect`, needs neither a server nor a handshake.
     pub(in crate::programs) async fn step(&mut self, step: &Request, values: &mut Values) -> Result<Reply, Problem> {
         let Connect { port, run, .. } = self.params.connect();
-        let needs_link = step.run.is_none() && (port.is_some() || run.is_some());
+        self.is_local = step.run.is_some() || port.is_none() && run.is_none();
         let address = Address { node: self.this, port: None };
-        self.link = (!needs_link).then(|| Link { address, stream: None, groups: Values::new() });
-        self.request(step, values, needs_link).await
+        self.link = self.is_local.then(|| Link { address, stream: None, groups: Values::new() });
+        self.request(step, values, !self.is_local).await
     }
 
     /// Whether the requests have no placeholder that `values` and a link lack.
@@ -302,11 +219,15 @@ impl<'a> Session<'a> {
             if address.is_none() && response.keeps_alive {
                 self.link().stream = Some(Stream::Tcp(stream));
             }
-            let Some(mut target) = response.redirect() else {
+            let Some(mut target) = response.redirect(&message) else {
                 let (is_success, shown) = ((200..300).contains(&response.status), response.summary());
                 let default = || Problem::Unexpected(format!("the response is {}", quoted(&shown)));
                 let default = if is_success || request.ok.is_some() { Ok(()) } else { Err(default()) };
-                return self.judge(request, scope, &response.text(), &shown, default);
+                let mut answer = self.judge(request, scope, &response.text(), &shown, default)?;
+                if let Answer::Accepted(reply, _) = &mut answer {
+                    reply.may_be_cut = response.lacks_length && request.ok.is_none() && !reply.is_empty;
+                }
+                return Ok(answer);
             };
             target.authority = target.authority.or(message.target.authority);
             message.target = target;
@@ -398,12 +319,13 @@ impl<'a> Session<'a> {
     /// The patterns that match, in the order of their meanings.
     fn matches(&self, request: &Request, text: &str, scope: Scope<'_>) -> Vec<(Meaning, Match)> {
         let Connect { redirect, fail, .. } = self.params.connect();
+        let (redirect, fail) = if self.is_local { (&None, &None) } else { (redirect, fail) };
         let patterns = [
             (Meaning::Redirect, redirect),
             (Meaning::Empty, &request.empty),
             (Meaning::Ok, &request.ok),
             (Meaning::Fail, &request.fail),
-            (Meaning::Fail, fail),
+            (Meaning::Reject, fail),
         ];
         let find = |(meaning, it): (_, &Option<ReplyPattern>)| Some((meaning, it.as_ref()?.find(text, scope)?));
         patterns.into_iter().filter_map(find).collect()
@@ -414,8 +336,12 @@ impl<'a> Session<'a> {
         match meaning {
             Meaning::Redirect => self.address_in(&found.groups).map(Answer::Redirected),
             Meaning::Empty => Ok(Answer::Accepted(Reply { is_empty: true, ..reply }, Values::new())),
-            Meaning::Ok => Ok(Answer::Accepted(Reply { result: found.result(judged), ..reply }, found.groups)),
+            Meaning::Ok => {
+                let (result, has_group) = (found.result(judged), found.groups.contains_key("value"));
+                Ok(Answer::Accepted(Reply { result, has_group, ..reply }, found.groups))
+            }
             Meaning::Fail => Err(Problem::Failed(reply.text)),
+            Meaning::Reject => Err(Problem::Rejected(reply.text)),
         }
     }
 }

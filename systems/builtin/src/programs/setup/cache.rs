@@ -96,7 +96,8 @@ pub(in crate::programs) fn hold_images(params: &Params, date: Date) -> Result<Bo
         let found = images().iter().find(|(known, _)| *known == key).map(|(_, image)| image.clone());
         let image = found.map_or_else(|| recipe.make(date).map(Arc::new), Ok).map_err(|(step, why)| {
             let (init, table) = (&params.roles[&node.role].init, format!("roles.{}.init", node.role));
-            let help = "a cached step runs on a node of its own, which reaches no other";
+            let help = "a cached step reaches no other node, and sees only the `mounts` of the host\n\
+                        without `cached`, this error lists the files that the step has looked for in vain";
             let error = Diagnostic::error("this step has failed").help(format!("{why}\n{help}"));
             error.key(init.key(&table, step.unwrap_or(0)))
         })?;

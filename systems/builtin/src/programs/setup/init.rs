@@ -64,5 +64,7 @@ async fn attempt(params: &Rc<Params>, is_first: bool) -> Result<(), Diagnostic> 
     let deadline = is_first.then(|| super::deadline().checked_sub(MARGIN)).flatten();
     let steps = Steps { params, table: format!("roles.{}.init", this.role), deadline };
     steps.run(&params.roles[&this.role].init, done).await.map_err(|failed| failed.error)?;
+    // Only a wipe may leave the disk empty. Programs find this directory in any case.
+    fs::create_dir_all("/tmp").await.map_err(|error| of_disk(error.to_string()))?;
     fs::names::syncfs().await.map_err(|error| of_disk(error.to_string()))
 }

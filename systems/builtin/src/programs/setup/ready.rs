@@ -24,7 +24,11 @@ pub(super) async fn wait(params: &Params) -> bool {
             }
         };
         if time::timeout_at(deadline, wait).await.is_err() {
-            let help = format!("`replay --kind log` shows what it has printed; {MORE_TIME}");
+            let start = params.starts.borrow().get(&node.id).cloned().unwrap_or_default();
+            let lines: String = start.last_lines.iter().map(|line| format!("\n    {line}")).collect();
+            let output =
+                if lines.is_empty() { "it has printed nothing".to_owned() } else { format!("its last lines:{lines}") };
+            let help = format!("{output}\n  {MORE_TIME}");
             complain("not-ready", format!("at the end of the setup phase, {} {lack}\n  {help}", node.name));
             return false;
         }
@@ -37,7 +41,7 @@ async fn check(params: &Params, node: &Node) -> Result<(), String> {
     let role = &params.roles[&node.role];
     match &role.ready {
         _ if role.needs_preparation() && !init::is_prepared(node.id) => Err("is still preparing its disk".to_owned()),
-        Some(Ready::Line(pattern)) if !params.ready.borrow().contains(&node.id) => {
+        Some(Ready::Line(pattern)) if !params.starts.borrow().get(&node.id).is_some_and(|start| start.is_ready) => {
             Err(format!("has printed no line that matches `{}`", pattern.0))
         }
         Some(Ready::Port(port)) => connect::get_accepted(node.id, *port, Duration::from_secs(1)).await.map_err(|why| {

@@ -1,0 +1,113 @@
+//! The table `connect` of the role `client`.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use seedbed::Time;
+use seedbed::scenario::Diagnostic;
+use serde::{Deserialize, Serialize};
+
+use super::pattern::ReplyPattern;
+use super::{Command, Place, Request, Requests};
+use crate::programs::template::{self, CLIENT, Node, Scope, Values};
+
+/// How the built-in client reaches the servers.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::programs) struct Connect {
+    /// The nodes and roles from which each connection draws a node, which is the placeholder {host}. By default that is
+    /// the role `server`, or if there is none, any server.
+    server: Option<Names>,
+    /// Its TCP port, which is the placeholder {port}.
+    #[schemars(range(min = 1))]
+    pub port: Option<u16>,
+    /// In place of a TCP connection: a client program that stays running. `send` writes to its standard input, and the
+    /// lines that it prints are the reply.
+    pub run: Option<Command>,
+    /// The requests with which each connection begins. If a reply has the group `host`, the connection moves there.
+    #[serde(skip_serializing_if = "Requests::is_empty")]
+    pub handshake: Requests,
+    /// The reply that names another server for the request, in its groups `host` and `port`.
+    pub(super) redirect: Option<ReplyPattern>,
+    /// A reply that says that a request has had no effect. An operation fails by it only if that is its first request,
+    /// or if it is a transaction.
+    pub(super) fail: Option<ReplyPattern>,
+    /// How long to wait for a connection, and by default for a reply.
+    pub timeout: Time,
+}
+
+/// A node or a role, or a list of them.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "expected a node or a role, or a list of them")]
+enum Names {
+    One(String),
+    Many(Vec<String>),
+}
+
+impl Default for Connect {
+    fn default() -> Connect {
+        let (handshake, timeout) = (Requests::default(), Time::new(Duration::from_secs(1)));
+        Connect { server: None, port: None, run: None, handshake, redirect: None, fail: None, timeout }
+    }
+}
+
+impl Connect {
+    /// The nodes that `server` names. The list is not empty.
+    pub(in crate::programs) fn servers<'a>(&self, nodes: &'a [Node]) -> Result<Vec<&'a Node>, Diagnostic> {
+        let all: Vec<_> = nodes.iter().filter(|node| node.role != CLIENT).collect();
+        match &self.server {
+            None => template::named(nodes, "server").or_else(|error| if all.is_empty() { Err(error) } else { Ok(all) }),
+            Some(Names::One(name)) => template::named(nodes, name),
+            Some(Names::Many(names)) if names.is_empty() => Err(Diagnostic::error("expected a server, found none")),
+            Some(Names::Many(names)) => {
+                Ok(names.iter().map(|name| template::named(nodes, name)).collect::<Result<Vec<_>, _>>()?.concat())
+            }
+        }
+    }
+
+    /// Checks its keys, which are below `table`. Returns the placeholders that a request on a connection has.
+    pub(in crate::programs) fn validate(&self, table: &str, scope: Scope<'_>) -> Result<Values, Diagnostic> {
+        let at = |key: &'static str| move |mistake: Diagnostic| mistake.key(format!("{table}.{key}"));
+        let server = self.servers(scope.nodes).map_err(at("server"))?[0];
+        let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
+        self.run.iter().try_for_each(|command| command.validate(scope)).map_err(at("run"))?;
+        self.fail.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at("fail"))?;
+        if let Some(redirect) = &self.redirect
+            && !redirect.compile(scope).map_err(at("redirect"))?.capture_names().any(|name| name == Some("host"))
+        {
+            let help = "name the other server by `(?<host>..)`, and perhaps its port by `(?<port>..)`";
+            return Err(at("redirect")(Diagnostic::error("expected a group `host`, found none").help(help)));
+        }
+        self.handshake.validate(&format!("{table}.handshake"), Place::Handshake, self, scope)
+    }
+
+    /// Whether the request can be sent with these settings. An error comes with the request's key.
+    pub(super) fn check_transport(&self, request: &Request) -> Result<(), (&'static str, Diagnostic)> {
+        let has_url = request
+            .http
+            .as_ref()
+            .is_some_and(|http| http.as_str().split(' ').nth(1).is_some_and(|it| it.starts_with("http://")));
+        let (key, help) = if request.send.is_some() && self.port.is_none() && self.run.is_none() {
+            ("send", "give the role `client` the key `connect.port` or `connect.run`")
+        } else if request.http.is_some() && (self.run.is_some() || self.port.is_none() && !has_url) {
+            ("http", "give the role `client` the key `connect.port`, and no `connect.run`")
+        } else {
+            return Ok(());
+        };
+        Err((key, Diagnostic::error(format!("`{key}` needs a connection, found none")).help(help)))
+    }
+}
+
+/// A server, and its port if the client has one.
+#[derive(Clone, Copy)]
+pub(super) struct Address<'a> {
+    pub node: &'a Node,
+    pub port: Option<u16>,
+}
+
+impl Address<'_> {
+    pub(super) fn values(self) -> Values {
+        let port = self.port.map(|port| ("port".to_owned(), port.to_string()));
+        [("host".to_owned(), self.node.name.clone())].into_iter().chain(port).collect()
+    }
+}
