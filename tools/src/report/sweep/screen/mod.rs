@@ -90,8 +90,12 @@ fn verdict(summary: &Summary) -> String {
     let Summary { counts, virtual_seconds, wall_seconds: wall, cpu_seconds: cpu, jobs, .. } = summary;
     let runs = counts.runs as f64;
     let jobs_text = count(*jobs as u64, "job");
-    let speed = format!("{wall:.1}s with {jobs_text}: {:.0} runs/s", runs / wall.max(f64::MIN_POSITIVE));
-    let virtual_time = format!("{:.0} virtual seconds per CPU-second", virtual_seconds / cpu.max(f64::MIN_POSITIVE));
+    let rate = |amount: f64, seconds: f64| {
+        let rate = amount / seconds.max(f64::MIN_POSITIVE);
+        format!("{rate:.0$}", if rate < 10.0 { 2 } else { 0 })
+    };
+    let speed = format!("{wall:.1}s with {jobs_text}: {} runs/s", rate(runs, *wall));
+    let virtual_time = format!("{} virtual seconds per CPU-second", rate(*virtual_seconds, *cpu));
     let verdict = summary.conclusion();
     let verdict = match summary.verdict().exit() {
         Exit::Passed => verdict.green().bold().to_string(),
