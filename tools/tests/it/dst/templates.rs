@@ -73,6 +73,23 @@ fn transactions_that_are_not_isolated_are_found_without_a_fault() {
 }
 
 #[test]
+fn a_rollback_takes_the_place_of_a_new_connection() {
+    // Each read of the second key fails.
+    let read = format!("[{GET}, {{ run = 'echo {{key}}', ok = 'k000', fail = 'k001' }}]");
+    let operations = format!("read = {read}\nappend = {PUSH}\n{TRANSACTION}");
+    let connections = |rollback: &str| {
+        let scenario =
+            lists("", "count = 1\nkeys = 2\nhistory.model = 'list-append'", &format!("{operations}\n{rollback}"));
+        let only_reads = "args.reads = 1.0\n[[workload]]\nname = 'mixed'\nphase = 'final'\nargs.ops = 1\n";
+        let counters = &on(&(scenario + only_reads), "replay FILE 1 --json").last()["counters"];
+        assert!(counters["ops_failed"].as_u64() > Some(5), "{counters}");
+        counters["tcp.connections"].as_u64().unwrap()
+    };
+    assert_eq!(connections(r#"rollback = { send = "commit\n", ok = 'OK\n' }"#), 3);
+    assert!(connections("") > 6);
+}
+
+#[test]
 fn the_lock_of_a_client_that_has_crashed_may_go_to_another() {
     let expire = "[[fault]]\nat = '102ms'\ndo.action = { name = 'expire' }\n";
     let crash = "[[fault]]\nat = '100ms'\nfor = '100ms'\ndo.kill = 'client-1'\n";
@@ -89,7 +106,9 @@ fn a_release_that_names_no_owner_never_frees_the_lock_of_another() {
     let operations = format!("{acquire}\nrelease = {{ send = \"pop {{key}}\\n\", ok = '\\n' }}");
     let pauses = "[[fault]]\nevery = '60ms'\nfor = '30ms'\ndo.pause = 'server'\n";
     let scenario = lists("", "keys = 1\nhistory.model = 'mutex'\nconnect.timeout = '25ms'", &operations) + pauses;
-    on(&scenario, "sweep FILE --seeds 10").expect(Exit::Passed);
+    // A lock whose acquire has timed out stays taken, so many of these runs test nothing after the heal.
+    let summary = on(&scenario, "sweep FILE --seeds 10 --json").last();
+    assert!(summary["failures"][0].is_null() && summary["counters"]["ops_unknown"].as_u64() > Some(5), "{summary}");
 }
 
 #[test]

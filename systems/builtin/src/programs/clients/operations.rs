@@ -29,6 +29,7 @@ pub(in crate::programs) enum Kind {
     Release,
     Begin,
     Commit,
+    Rollback,
 }
 
 /// The operations of a model.
@@ -50,7 +51,7 @@ const REPERTOIRES: [Repertoire; 7] = {
         Repertoire { model: Model::Counter, read: Read, writes: &[Add], others: &[] },
         Repertoire { model: Model::Queue, read: Dequeue, writes: &[Enqueue], others: &[] },
         Repertoire { model: Model::Lock, read: Release, writes: &[Acquire], others: &[] },
-        Repertoire { model: Model::ListAppend, read: Read, writes: &[Append], others: &[Begin, Commit] },
+        Repertoire { model: Model::ListAppend, read: Read, writes: &[Append], others: &[Begin, Commit, Rollback] },
     ]
 };
 
@@ -71,6 +72,7 @@ impl Kind {
             Kind::Release => "release",
             Kind::Begin => "begin",
             Kind::Commit => "commit",
+            Kind::Rollback => "rollback",
         }
     }
 
@@ -85,7 +87,7 @@ impl Kind {
     /// The placeholders of its arguments.
     fn arguments(self) -> &'static [&'static str] {
         match self {
-            Kind::Begin | Kind::Commit => &[],
+            Kind::Begin | Kind::Commit | Kind::Rollback => &[],
             Kind::Read | Kind::Get | Kind::Dequeue => &["key"],
             Kind::Cas => &["key", "value", "old"],
             _ => &["key", "value"],
@@ -176,7 +178,7 @@ impl Operations {
             (!self.has(repertoire.read), repertoire.read),
             (!repertoire.writes.iter().any(|kind| self.has(*kind)), repertoire.writes[0]),
             (self.has(Kind::Begin) && !self.has(Kind::Commit), Kind::Commit),
-            (self.has(Kind::Commit) && !self.has(Kind::Begin), Kind::Begin),
+            ((self.has(Kind::Commit) || self.has(Kind::Rollback)) && !self.has(Kind::Begin), Kind::Begin),
         ];
         match needs.into_iter().find(|(is_missing, _)| *is_missing) {
             Some((_, kind)) => {

@@ -104,9 +104,7 @@ impl<'a> Performer<'a> {
                 Ok(reply) if self.has_result(&reply) || !self.has_result(&result) => result = reply,
                 Ok(_) => {}
                 Err(problem) => {
-                    // These two fail in the normal course of things, and leave the connection as it was.
-                    let is_routine = matches!((kind, &problem), (Kind::Cas | Kind::Acquire, Problem::Failed(_)));
-                    if !is_routine || index + 1 < requests.iter().len() {
+                    if !self.keeps_connection(kind, &problem, index + 1 == requests.iter().len()) {
                         self.session.close();
                     }
                     return Err(Unsuccessful { kind, outcome: self.outcome(&problem, is_first), problem });
@@ -114,6 +112,17 @@ impl<'a> Performer<'a> {
             }
         }
         Ok(result)
+    }
+
+    /// Whether the server is ready for the next request after a problem.
+    fn keeps_connection(&self, kind: Kind, problem: &Problem, is_last: bool) -> bool {
+        match (kind, problem) {
+            // These two fail in the normal course of things.
+            (Kind::Cas | Kind::Acquire, Problem::Failed(_)) => is_last,
+            (Kind::Begin | Kind::Rollback, _) => false,
+            (_, Problem::Failed(_) | Problem::Rejected(_)) => self.operations.has(Kind::Rollback),
+            _ => false,
+        }
     }
 
     fn outcome(&self, problem: &Problem, is_first: bool) -> OpError {
@@ -255,17 +264,25 @@ impl<'a> Performer<'a> {
             Value::Seq(steps.iter().map(step).collect())
         };
         let open = self.invoke("txn", None, describe(&[]));
-        let reads = self.run_transaction(steps).await;
+        let mut values = self.arguments(&[]);
+        let reads = self.run_transaction(steps, &mut values).await;
         open.end(reads.as_ref().map(|reads| Some(describe(reads))).map_err(Unsuccessful::cause));
+        if reads.as_ref().is_err_and(|it| self.keeps_connection(it.kind, &it.problem, false)) {
+            _ = self.send(Kind::Rollback, &mut values, false).await;
+        }
         reads
     }
 
-    async fn run_transaction(&mut self, steps: &[(String, Option<String>)]) -> Result<Vec<Found>, Unsuccessful> {
-        let (mut values, mut reads) = (self.arguments(&[]), Vec::new());
+    async fn run_transaction(
+        &mut self,
+        steps: &[(String, Option<String>)],
+        values: &mut Values,
+    ) -> Result<Vec<Found>, Unsuccessful> {
+        let mut reads = Vec::new();
         let has_begin = self.operations.has(Kind::Begin);
         assert!(has_begin || steps.len() == 1, "without `begin`, each request is a transaction");
         if has_begin {
-            self.send(Kind::Begin, &mut values, true).await?;
+            self.send(Kind::Begin, values, true).await?;
         }
         for (key, value) in steps {
             let mut values = values.clone();
@@ -278,7 +295,7 @@ impl<'a> Performer<'a> {
             }
         }
         if has_begin {
-            self.send(Kind::Commit, &mut values, false).await?;
+            self.send(Kind::Commit, values, false).await?;
         }
         Ok(reads)
     }
