@@ -1,4 +1,4 @@
-//! The checks of echo, unique-ids, broadcast and g-counter, and the latency of broadcasts.
+//! The checks of echo, unique-ids, the sets and the counters, and the latency of broadcasts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -14,6 +14,9 @@ use super::wire::{self, Wire, complain, excerpt};
 /// The codes of errors after which an operation has certainly not happened. All others are indefinite.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
+/// Between two attempts of the final phase.
+pub(super) const RETRY: Duration = Duration::from_millis(100);
+
 seedbed::node_local! {
     /// The last `msg_id`. A late reply to an earlier incarnation must not fit.
     static MSG_ID: Cell<u64> = Cell::new(u64::from(node::incarnation() - 1) * 10_000_000);
@@ -38,9 +41,10 @@ impl Connection {
 
     /// Makes a request, and records it. `None` unless it succeeds.
     pub(super) async fn perform<R: Request>(&mut self, op: R) -> Option<R::Ret> {
-        let (call, mut request) = (history::invoke(op.clone()), op.body());
+        let workload = self.params.workload;
+        let (call, mut request) = (history::invoke(op.clone()), op.body(workload));
         let reply = self.exchange(&mut request).await;
-        let outcome = reply.as_ref().map_or(Ok(Err(OpError::Unknown)), |reply| outcome(&op, &request, reply));
+        let outcome = reply.as_ref().map_or(Ok(Err(OpError::Unknown)), |reply| outcome(&op, workload, &request, reply));
         let (node, found) = (self.node, || reply.as_ref().map_or("nothing in time".to_owned(), excerpt));
         let outcome = outcome.unwrap_or_else(|expected| {
             complain(
@@ -56,6 +60,12 @@ impl Connection {
         self.params.shared.borrow_mut().has_changed |=
             reply.is_some_and(|reply| is_ok(&request, &reply)) && !op.is_read();
         outcome.ok()
+    }
+
+    /// Pauses, and chooses another node for the next attempt.
+    pub(super) async fn turn_to_the_next_node(&mut self) {
+        self.node = (self.node + 1) % self.params.nodes;
+        time::sleep(RETRY).await;
     }
 
     /// Returns the body of the reply, which may come from any node.
@@ -82,14 +92,19 @@ fn is_ok(request: &Json, reply: &Json) -> bool {
 }
 
 /// What a reply says of its operation. An error says what was expected of it.
-fn outcome<R: Request>(op: &R, request: &Json, reply: &Json) -> Result<Result<R::Ret, OpError>, &'static str> {
+fn outcome<R: Request>(
+    op: &R,
+    workload: Workload,
+    request: &Json,
+    reply: &Json,
+) -> Result<Result<R::Ret, OpError>, &'static str> {
     if !reply["in_reply_to"].is_u64() {
         Err("an integer as `in_reply_to`")
     } else if reply["type"] == "error" {
         let code = reply["code"].as_i64().ok_or("an integer as `code`")?;
         Ok(op.result_of_error(code).ok_or(if DEFINITE.contains(&code) { OpError::Failed } else { OpError::Unknown }))
     } else if is_ok(request, reply) {
-        op.result(reply).map(Ok)
+        op.result(workload, reply).map(Ok)
     } else {
         Err("the `type` of the request with `_ok`, or `error`,")
     }
@@ -99,7 +114,14 @@ fn outcome<R: Request>(op: &R, request: &Json, reply: &Json) -> Result<Result<R:
 fn an_error_is_definite_or_not_by_its_code() {
     use serde_json::json;
     let op = seedbed::models::CounterOp::Add { by: 1 };
-    let of = |code: Json| outcome(&op, &op.body(), &json!({ "type": "error", "in_reply_to": 1, "code": code }));
+    let of = |code: Json| {
+        outcome(
+            &op,
+            Workload::GCounter,
+            &op.body(Workload::GCounter),
+            &json!({ "type": "error", "in_reply_to": 1, "code": code }),
+        )
+    };
     assert_eq!([11, 14, 30].map(|code| of(code.into())), [const { Ok(Err(OpError::Failed)) }; 3]);
     assert_eq!([0, 13, 1000].map(|code| of(code.into())), [const { Ok(Err(OpError::Unknown)) }; 3]);
     assert_eq!(of("11".into()), Err("an integer as `code`"));

@@ -9,10 +9,13 @@
 //! | `services` | the key/value stores and the timestamp oracle |
 //! | `requests` | the operations of histories as requests and replies |
 //! | `client`, `workloads` | one request, and which requests are made |
+//! | `kafka`, `consumer` | the operations and the check of that workload, and its clients |
 //! | `checks` | the verdicts that `seedbed::check` does not have, and the latency of broadcasts |
 
 mod checks;
 mod client;
+mod consumer;
+mod kafka;
 mod node;
 mod params;
 mod requests;
@@ -42,6 +45,7 @@ pub(crate) struct Maelstrom {
     bin: Option<Value>,
     workspace: Option<Value>,
     workload: Option<Value>,
+    mounts: Option<Value>,
 }
 
 fn text(value: &Option<Value>) -> Option<&str> {
@@ -69,6 +73,7 @@ impl System for Maelstrom {
         m.excludes("requests", &["requests"]);
         m.ops::<Echo>().check::<checks::Echoed>().ops::<Generate>().check::<checks::UniqueIds>();
         m.ops::<SetOp>().ops::<CounterOp>().check::<checks::Converged>();
+        m.ops::<kafka::LogOp>().check::<kafka::Logs>();
         m.ops::<StoreOp>().check::<Linearizable<Store>>().ops::<Txn>().check::<Isolated>();
     }
 
@@ -76,7 +81,10 @@ impl System for Maelstrom {
         if let Some(executable) = self.executable() {
             m.executable(executable);
         }
-        if self.workload.clone().and_then(|workload| workload.try_into().ok()) == Some(Workload::Broadcast) {
+        for path in self.mounts.iter().filter_map(Value::as_array).flatten().filter_map(Value::as_str) {
+            m.mount(path);
+        }
+        if let Some(Workload::Broadcast | Workload::GSet) = self.workload.clone().and_then(|it| it.try_into().ok()) {
             m.consistency::<checks::Stable>();
         }
     }

@@ -51,13 +51,13 @@ pub(crate) struct Params {
     pub(super) topology: Option<Topology>,
     /// For transactions: the isolation level, by its name in Elle; strict-serializable by default.
     consistency_model: Option<String>,
-    /// The number of keys in use at a time: 3 for lin-kv, and 10 for transactions.
+    /// The number of keys in use at a time: 3 for lin-kv, 4 for kafka, and 10 for transactions.
     #[schemars(range(min = 1, max = 1000))]
     key_count: Option<u64>,
     /// The most reads and writes of a transaction; 4 by default.
     #[schemars(range(min = 1, max = 1000))]
     max_txn_length: Option<u64>,
-    /// For transactions: the number of writes after which a new key takes the place of a key; 16 by default.
+    /// The number of writes after which a new key takes the place of a key: 16 for transactions, and 1024 for kafka.
     #[schemars(range(min = 1))]
     max_writes_per_key: Option<u64>,
     /// All nodes of a run share its parameters.
@@ -79,7 +79,10 @@ pub(super) enum Workload {
     Echo,
     UniqueIds,
     Broadcast,
+    GSet,
     GCounter,
+    PnCounter,
+    Kafka,
     LinKv,
     TxnListAppend,
     TxnRwRegister,
@@ -92,8 +95,10 @@ pub(super) struct Shared {
     pub unanswered: BTreeMap<NodeId, Option<&'static str>>,
     /// The number of values that clients have made up.
     pub values: u64,
-    /// For each place among the keys of transactions, the number of writes to all keys that have had it.
+    /// For each place among the keys in use, the number of writes to all keys that have had it.
     pub writes: BTreeMap<u64, u64>,
+    /// For kafka: the highest offset that each key has acknowledged.
+    pub ends: BTreeMap<String, i64>,
     /// The operations that have ended, and those that have succeeded.
     pub ended: u64,
     pub succeeded: u64,
@@ -116,7 +121,11 @@ impl Params {
     }
 
     pub(super) fn key_count(&self) -> u64 {
-        self.key_count.unwrap_or(if self.workload == Workload::LinKv { 3 } else { 10 })
+        self.key_count.unwrap_or(match self.workload {
+            Workload::LinKv => 3,
+            Workload::Kafka => 4,
+            _ => 10,
+        })
     }
 
     pub(super) fn max_txn_length(&self) -> u64 {
@@ -124,20 +133,29 @@ impl Params {
     }
 
     pub(super) fn max_writes_per_key(&self) -> u64 {
-        self.max_writes_per_key.unwrap_or(16)
+        self.max_writes_per_key.unwrap_or(if self.workload == Workload::Kafka { 1024 } else { 16 })
     }
 
     /// The first key that is wrong or has no effect, as a diagnostic.
     pub(super) fn mistake(&self) -> Option<Diagnostic> {
         let is_txn = matches!(self.workload, Workload::TxnListAppend | Workload::TxnRwRegister);
         let (is_kv, is_broadcast) = (self.workload == Workload::LinKv, self.workload == Workload::Broadcast);
+        let has_new_keys = is_txn || self.workload == Workload::Kafka;
         let txn = "it is for the workloads with transactions";
         let in_vain = [
             ("topology", self.topology.is_some() && !is_broadcast, "it is for the workload broadcast"),
-            ("key_count", self.key_count.is_some() && !is_txn && !is_kv, "it is for lin-kv and for transactions"),
+            (
+                "key_count",
+                self.key_count.is_some() && !has_new_keys && !is_kv,
+                "it is for lin-kv, kafka and transactions",
+            ),
             ("consistency_model", self.consistency_model.is_some() && !is_txn, txn),
             ("max_txn_length", self.max_txn_length.is_some() && !is_txn, txn),
-            ("max_writes_per_key", self.max_writes_per_key.is_some() && !is_txn, txn),
+            (
+                "max_writes_per_key",
+                self.max_writes_per_key.is_some() && !has_new_keys,
+                "it is for kafka and transactions",
+            ),
         ];
         let in_vain = in_vain.into_iter().find_map(|(key, is_in_vain, why)| is_in_vain.then_some((key, why)));
         if let Some((key, why)) = self.source().mistake().or(in_vain) {

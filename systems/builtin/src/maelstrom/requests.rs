@@ -6,13 +6,15 @@ use seedbed::models::{CounterOp, CounterRet, SetOp, SetRet, StoreOp, StoreRet};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
+use super::params::Workload;
+
 /// An operation that a node is asked for.
 pub(super) trait Request: Op {
     /// The body, without its `msg_id`.
-    fn body(&self) -> Json;
+    fn body(&self, workload: Workload) -> Json;
 
     /// The result in the body of a reply of the right type. An error says what was expected.
-    fn result(&self, reply: &Json) -> Result<Self::Ret, &'static str>;
+    fn result(&self, workload: Workload, reply: &Json) -> Result<Self::Ret, &'static str>;
 
     /// The result, if an error with this code says what the operation has found.
     fn result_of_error(&self, _code: i64) -> Option<Self::Ret> {
@@ -35,11 +37,11 @@ impl Op for Echo {
 }
 
 impl Request for Echo {
-    fn body(&self) -> Json {
+    fn body(&self, _: Workload) -> Json {
         json!({ "type": "echo", "echo": self.0 })
     }
 
-    fn result(&self, reply: &Json) -> Result<Any, &'static str> {
+    fn result(&self, _: Workload, reply: &Json) -> Result<Any, &'static str> {
         reply.get("echo").map(Any::of).ok_or("an `echo`")
     }
 }
@@ -54,11 +56,11 @@ impl Op for Generate {
 }
 
 impl Request for Generate {
-    fn body(&self) -> Json {
+    fn body(&self, _: Workload) -> Json {
         json!({ "type": "generate" })
     }
 
-    fn result(&self, reply: &Json) -> Result<Any, &'static str> {
+    fn result(&self, _: Workload, reply: &Json) -> Result<Any, &'static str> {
         reply.get("id").map(Any::of).ok_or("an `id`")
     }
 }
@@ -86,32 +88,33 @@ impl std::fmt::Debug for Any {
 }
 
 impl Request for SetOp {
-    fn body(&self) -> Json {
+    fn body(&self, workload: Workload) -> Json {
         match self {
+            SetOp::Add { value } if workload == Workload::GSet => json!({ "type": "add", "element": value }),
             SetOp::Add { value } => json!({ "type": "broadcast", "message": value }),
             _ => json!({ "type": "read" }),
         }
     }
 
-    fn result(&self, reply: &Json) -> Result<SetRet, &'static str> {
-        let values = || reply["messages"].as_array()?.iter().map(Json::as_i64).collect::<Option<_>>();
-        if self.is_read() {
-            values().map(SetRet::Values).ok_or("a list of integers as `messages`")
-        } else {
-            Ok(SetRet::Done)
-        }
+    fn result(&self, workload: Workload, reply: &Json) -> Result<SetRet, &'static str> {
+        let (field, expected) = match workload {
+            Workload::GSet => ("value", "a list of integers as `value`"),
+            _ => ("messages", "a list of integers as `messages`"),
+        };
+        let values = || reply[field].as_array()?.iter().map(Json::as_i64).collect::<Option<_>>();
+        if self.is_read() { values().map(SetRet::Values).ok_or(expected) } else { Ok(SetRet::Done) }
     }
 }
 
 impl Request for CounterOp {
-    fn body(&self) -> Json {
+    fn body(&self, _: Workload) -> Json {
         match self {
             CounterOp::Add { by } => json!({ "type": "add", "delta": by }),
             _ => json!({ "type": "read" }),
         }
     }
 
-    fn result(&self, reply: &Json) -> Result<CounterRet, &'static str> {
+    fn result(&self, _: Workload, reply: &Json) -> Result<CounterRet, &'static str> {
         let value = reply["value"].as_i64().map(CounterRet::Value);
         if self.is_read() { value.ok_or("an integer as `value`") } else { Ok(CounterRet::Done) }
     }
@@ -119,7 +122,7 @@ impl Request for CounterOp {
 
 /// The keys and the values of lin-kv are integers, which the model has as text.
 impl Request for StoreOp {
-    fn body(&self) -> Json {
+    fn body(&self, _: Workload) -> Json {
         let number = |text: &str| text.parse::<i64>().ok();
         match self {
             StoreOp::Get { key } => json!({ "type": "read", "key": number(key) }),
@@ -131,7 +134,7 @@ impl Request for StoreOp {
         }
     }
 
-    fn result(&self, reply: &Json) -> Result<StoreRet, &'static str> {
+    fn result(&self, _: Workload, reply: &Json) -> Result<StoreRet, &'static str> {
         match self {
             StoreOp::Get { .. } => {
                 let value = reply.get("value").and_then(|value| nullable(value, |it| Some(it.as_i64()?.to_string())));
@@ -153,11 +156,11 @@ impl Request for StoreOp {
 }
 
 impl Request for Txn {
-    fn body(&self) -> Json {
+    fn body(&self, _: Workload) -> Json {
         json!({ "type": "txn", "txn": self.accesses.iter().map(micro_op).collect::<Json>() })
     }
 
-    fn result(&self, reply: &Json) -> Result<Vec<Access>, &'static str> {
+    fn result(&self, _: Workload, reply: &Json) -> Result<Vec<Access>, &'static str> {
         let list = |list: &Json| list.as_array()?.iter().map(Json::as_u64).collect::<Option<Vec<_>>>();
         let completed = |(access, done): (&Access, &Json)| {
             let (asked, [f, key, value]) = (micro_op(access), &done.as_array()?[..]) else { return None };
@@ -198,7 +201,9 @@ fn nullable<T>(value: &Json, read: impl Fn(&Json) -> Option<T>) -> Option<Option
 fn a_reply_must_repeat_its_transaction() {
     let accesses = vec![Access::List { key: 1, found: None }, Access::Append { key: 2, value: 3 }];
     let txn = Txn { level: seedbed::check::transactions::Level::named("serializable").unwrap(), accesses };
-    let read = |reply: Json| txn.result(&json!({ "txn": reply })).map(|done| done[0].to_string()).ok();
+    let read = |reply: Json| {
+        txn.result(Workload::TxnListAppend, &json!({ "txn": reply })).map(|done| done[0].to_string()).ok()
+    };
     assert_eq!(read(json!([["r", 1, [7]], ["append", 2, 3]])).unwrap(), "read 1: [7]");
     assert_eq!(read(json!([["r", 1, null], ["append", 2, 3]])).unwrap(), "read 1: []");
     for wrong in [

@@ -10,16 +10,14 @@ use seedbed::{Client, NoArgs, event, node, rand, time};
 use serde::{Deserialize, Serialize};
 
 use super::checks::{CONVERGENCE, Spread};
-use super::client::Connection;
+use super::client::{Connection, RETRY};
+use super::consumer::{self, Consumer};
 use super::params::{Params, Workload};
 use super::requests::{Echo, Generate, Request};
 use super::wire::{NODE, complain};
 
 /// How long a node may take to initialize itself: a little less than the default of `setup` in `[run]`.
 const INITIALIZATION: Duration = Duration::from_secs(9);
-
-/// Between two attempts of the final phase.
-const RETRY: Duration = Duration::from_millis(100);
 
 /// Waits until each node has answered `init`, and `topology` if it gets one. The first client does it for all.
 pub(super) async fn init(cx: Client<Params>, _: NoArgs) {
@@ -96,12 +94,12 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
     // A node that refuses all but reads must not pass.
     while !params.shared.borrow().has_changed {
         client.any().await;
-        client.turn_to_the_next_node().await;
+        client.connection.turn_to_the_next_node().await;
     }
     match params.workload {
         Workload::Echo => client.insist(Echo("final".to_owned())).await,
         Workload::UniqueIds => client.insist(Generate).await,
-        Workload::Broadcast | Workload::GCounter => {
+        Workload::Broadcast | Workload::GSet | Workload::GCounter | Workload::PnCounter => {
             time::sleep(CONVERGENCE).await;
             for node in 0..params.nodes {
                 client.connection.node = node;
@@ -111,6 +109,7 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
             }
             event::note(Spread::Ended);
         }
+        Workload::Kafka => consumer::read_all(&mut client.connection).await,
         Workload::LinKv => {
             for key in 0..params.key_count() {
                 client.insist(StoreOp::Get { key: key.to_string() }).await;
@@ -134,11 +133,16 @@ struct Generator {
     connection: Connection,
     /// For lin-kv: the key and the value that it has seen last, so that many a compare-and-set succeeds.
     last: (String, String),
+    consumer: Consumer,
 }
 
 impl Generator {
     fn new(params: &Rc<Params>) -> Generator {
-        Generator { connection: Connection::open(params.clone()), last: ("0".to_owned(), "0".to_owned()) }
+        Generator {
+            connection: Connection::open(params.clone()),
+            last: ("0".to_owned(), "0".to_owned()),
+            consumer: Consumer::default(),
+        }
     }
 
     /// Performs an operation of the workload. Returns whether it has succeeded.
@@ -147,20 +151,26 @@ impl Generator {
         match params.workload {
             Workload::Echo => connection.perform(Echo(format!("echo {}", fresh(&params)))).await.is_some(),
             Workload::UniqueIds => connection.perform(Generate).await.is_some(),
-            Workload::Broadcast | Workload::GCounter if rand::chance(0.5) => self.read_replica().await,
-            Workload::Broadcast => {
+            Workload::Broadcast | Workload::GSet | Workload::GCounter | Workload::PnCounter if rand::chance(0.5) => {
+                self.read_replica().await
+            }
+            Workload::Broadcast | Workload::GSet => {
                 let value = fresh(&params) as i64;
                 event::note(Spread::Began(value));
                 connection.perform(SetOp::Add { value }).await.is_some()
             }
             Workload::GCounter => connection.perform(CounterOp::Add { by: rand::below(5) as i64 }).await.is_some(),
+            Workload::PnCounter => {
+                connection.perform(CounterOp::Add { by: rand::below(10) as i64 - 5 }).await.is_some()
+            }
+            Workload::Kafka => self.consumer.any(connection).await,
             Workload::LinKv => self.on_a_register(&params).await,
             Workload::TxnListAppend | Workload::TxnRwRegister => connection.perform(txn(&params)).await.is_some(),
         }
     }
 
     async fn read_replica(&mut self) -> bool {
-        if self.connection.params.workload == Workload::GCounter {
+        if matches!(self.connection.params.workload, Workload::GCounter | Workload::PnCounter) {
             return self.connection.perform(CounterOp::Read).await.is_some();
         }
         let began = time::now();
@@ -190,18 +200,13 @@ impl Generator {
     /// Asks one node after the other, since only a leader may be willing.
     async fn insist(&mut self, op: impl Request) {
         while self.connection.perform(op.clone()).await.is_none() {
-            self.turn_to_the_next_node().await;
+            self.connection.turn_to_the_next_node().await;
         }
-    }
-
-    async fn turn_to_the_next_node(&mut self) {
-        self.connection.node = (self.connection.node + 1) % self.connection.params.nodes;
-        time::sleep(RETRY).await;
     }
 }
 
 /// 0, 1, 2 and so on, over all clients.
-fn fresh(params: &Params) -> u64 {
+pub(super) fn fresh(params: &Params) -> u64 {
     let mut shared = params.shared.borrow_mut();
     shared.values += 1;
     shared.values - 1
@@ -219,9 +224,14 @@ fn txn(params: &Params) -> Txn {
     Txn { level: params.level(), accesses: (0..rand::between(1, params.max_txn_length())).map(draw).collect() }
 }
 
+/// The key that has a place after so many writes.
+pub(super) fn key_at(params: &Params, place: u64, writes: u64) -> u64 {
+    writes / params.max_writes_per_key() * params.key_count() + place
+}
+
 /// A read or a write of the key that has a place after so many writes.
 fn access(params: &Params, place: u64, writes: u64, value: Option<u64>) -> Access {
-    let key = writes / params.max_writes_per_key() * params.key_count() + place;
+    let key = key_at(params, place, writes);
     match (params.workload == Workload::TxnListAppend, value) {
         (true, Some(value)) => Access::Append { key, value },
         (true, None) => Access::List { key, found: None },

@@ -77,6 +77,9 @@ fn each_workload_accepts_one_node_and_rejects_another() {
         ("unique-ids", "central", "alone", "unique-ids: "),
         ("broadcast", "central", "alone", "eventual:lost: "),
         ("g-counter", "central", "alone", "eventual:count: "),
+        ("pn-counter", "central", "alone", "eventual:count: "),
+        ("g-set", "central set", "alone set", "eventual:lost: "),
+        ("kafka --max-writes-per-key 5", "central", "alone", "kafka:inconsistent-offsets: "),
         ("lin-kv", "lin-kv", "seq-kv", "linearizable: "),
         ("lin-kv", "lin-kv", "lww-kv", "linearizable: "),
         ("txn-list-append", "central", "alone", "isolation:"),
@@ -117,7 +120,7 @@ fn each_violation_of_the_protocol_is_one_failure() {
 fn a_partition_loses_messages_and_the_failure_is_shrunk_and_explained() {
     let test = Test::new();
     let swept = test.maelstrom("-w broadcast --topology line --nemesis partition -- central").expect(Exit::BugFound);
-    assert_has(&swept.out, &["eventual:lost", "cargo dst shrink /s.toml 0", "messages to nodes and services for each"]);
+    assert_has(&swept.out, &["eventual:lost", "cargo dst shrink /s.toml 0", "msgs-per-op "]);
     test.dst("shrink FILE 0 -o FILE.toml --shrink-runs 30").expect(Exit::Passed);
     let story = test.dst("explain FILE.toml --text").out;
     assert_has(
@@ -188,6 +191,34 @@ fn a_node_reads_what_is_mounted() {
 }
 
 #[test]
+fn a_log_that_a_kill_has_emptied_has_lost_its_messages() {
+    let test = Test::new();
+    test.maelstrom("-w kafka --node-count 1 --concurrency 1 -- central").expect(Exit::Passed);
+    let run = test.replay_with("[[fault]]\nat = '999ms'\nfor = '1ms'\ndo.kill = 'node'\n");
+    assert_has(&run.expect(Exit::BugFound).out, &["FAIL kafka:lost-write"]);
+}
+
+#[test]
+fn the_summary_has_what_the_challenges_grade() {
+    let flags = "-w broadcast --latency 100 --topology line --log-stderr --log-net-send -- central";
+    let swept = Test::new().maelstrom(flags).expect(Exit::Passed);
+    assert_has(&swept.out, &["msgs-per-op ", "; stable-latencies: median ", "ms, maximum "]);
+    assert_has(&swept.err, &["cargo dst replay /s.toml 0 --trace"]);
+}
+
+#[test]
+fn a_script_sees_the_files_beside_it() {
+    use std::os::unix::fs::PermissionsExt;
+    let test = Test::new();
+    let script = test.0.path().join("s.toml.sh");
+    fs::write(&script, "#!/usr/bin/env sh\nexec cat \"$(dirname \"$0\")/beside\"\n").unwrap();
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+    fs::write(test.0.path().join("beside"), "hello\n").unwrap();
+    test.maelstrom("--bin FILE.sh").expect(Exit::BugFound);
+    assert_has(&test.dst("replay FILE 0").out, &["maelstrom:bad-message", "found `hello`"]);
+}
+
+#[test]
 fn a_message_may_have_megabytes() {
     passes("-w broadcast --node-count 2 --rate 0.001 -- large");
 }
@@ -213,12 +244,11 @@ fn each_mistake_is_one_error() {
     fs::write(test.0.path().join("s.toml.sh"), "#!/no/sh\n").unwrap();
     let mistakes = [
         "--bin FILE.sh",
-        "-w kafka",
+        "-w kafk",
         "--topology line",
         "--latency-dist uniform",
         "--node-count 1 --nemesis partition",
         "--concurrency n",
-        "--log-stderr",
         "--nodes a,b",
         "--mount /no/such/folder",
         "-w txn-list-append --consistency-models repeatable-read,snapshot-isolation",

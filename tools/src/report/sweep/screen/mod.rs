@@ -9,7 +9,7 @@ use comfy_table::{Attribute, Cell, CellAlignment, Color, Table, presets};
 use owo_colors::OwoColorize;
 
 use crate::base::exit::Exit;
-use crate::base::text::{count, quoted};
+use crate::base::text::{count, quoted, short};
 use crate::catalog::registry::Registry;
 use crate::report::{metrics, table};
 use crate::sweep::summary::{ScenarioRow, Summary};
@@ -52,12 +52,17 @@ fn failed(row: &ScenarioRow) -> u64 {
     row.counts.runs - row.counts.passed - row.vacuous_runs()
 }
 
-/// Maelstrom's `msgs-per-op` of the servers.
+/// What the challenges of Gossip Glomers grade, under Maelstrom's names.
 fn messages(summary: &Summary) -> Option<String> {
     let rows = summary.scenarios.iter().filter(|row| row.system == "maelstrom");
     let operations: u64 = rows.map(ScenarioRow::operations).sum();
     let sent = summary.counters.get("maelstrom.sent").filter(|_| operations > 0)?;
-    Some(format!("{:.2} messages to nodes and services for each operation\n", *sent as f64 / operations as f64))
+    let mut text = format!("msgs-per-op {:.2} among the servers", *sent as f64 / operations as f64);
+    let consistency = summary.systems.get("maelstrom").and_then(|system| system.metrics.consistency.as_ref());
+    if let Some(latency) = consistency.map(|it| &it.latency_ns).filter(|latency| latency.count > 0) {
+        text += &format!("; stable-latencies: median {}, maximum {}", short(latency.p50), short(latency.max));
+    }
+    Some(text + "\n")
 }
 
 /// A count that has a colour unless it is zero.

@@ -8,7 +8,7 @@
 //! | `on:TYPE` | is as `central`, but answers that type with its further arguments; `ID` is the `msg_id` |
 //! | `large` | is as `central`, and sends 2 MiB with each broadcast |
 //!
-//! With a further argument, the keys of transactions are registers and not lists.
+//! With a further argument, the keys of transactions are registers and not lists, and a read is that of a set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -64,8 +64,23 @@ pub fn node(mode: &str, lines: &[String]) {
                 count += 1;
                 reply(&format!(r#","id":{count}"#));
             }
+            "add" if body.contains("element") => {
+                messages.insert(field(body, "element").to_owned());
+                reply("");
+            }
+            "read" if !lines.is_empty() => {
+                reply(&format!(r#","value":[{}]"#, Vec::from_iter(messages.iter().cloned()).join(",")));
+            }
+            "send" => {
+                let log = lists.entry(field(body, "key").to_owned()).or_default();
+                reply(&format!(r#","offset":{}"#, log.len()));
+                log.push(format!("[{},{}]", log.len(), field(body, "msg")));
+            }
+            "poll" => reply(&format!(r#","msgs":{{{}}}"#, poll(field(body, "offsets"), &lists))),
+            "commit_offsets" => reply(""),
+            "list_committed_offsets" => reply(r#","offsets":{}"#),
             "add" => {
-                count += field(body, "delta").parse::<u64>().unwrap();
+                count += field(body, "delta").parse::<i64>().unwrap();
                 reply("");
             }
             "read" => reply(&format!(r#","value":{count}"#)),
@@ -73,6 +88,21 @@ pub fn node(mode: &str, lines: &[String]) {
             _ => std::process::exit(7),
         }
     }
+}
+
+/// At most three messages of each log.
+fn poll(offsets: &str, logs: &BTreeMap<String, Vec<String>>) -> String {
+    let batch = |(key, from): (&str, &str)| {
+        let messages = logs.get(key).into_iter().flatten().skip(from.parse().unwrap()).take(3);
+        format!("{key}:[{}]", Vec::from_iter(messages.cloned()).join(","))
+    };
+    offsets
+        .trim_matches(['{', '}'])
+        .split(',')
+        .filter_map(|it| it.split_once(':'))
+        .map(batch)
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 /// A register is the last value of its list.

@@ -1,5 +1,7 @@
 //! `dst maelstrom`: turns Maelstrom's flags into a scenario of the system `maelstrom`, and sweeps it.
 
+mod script;
+
 use std::fmt::Write;
 use std::fs;
 use std::path::{self, Path, PathBuf};
@@ -13,6 +15,7 @@ use seedbed::check::transactions::Level;
 use toml::Value;
 use twox_hash::XxHash3_64;
 
+use self::script::Launch;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
 use crate::catalog::registry::Registry;
@@ -51,7 +54,7 @@ struct Test {
     /// The node's arguments
     #[arg(last = true)]
     args: Vec<String>,
-    /// The node's executable
+    /// The node's executable or script
     #[arg(long, value_name = "FILE")]
     bin: String,
     /// The requests of the clients, and their check
@@ -91,28 +94,38 @@ struct Test {
     /// For transactions: isolation levels by their names in Elle, with commas [default: strict-serializable]
     #[arg(long, value_name = "MODELS", value_parser = strongest)]
     consistency_models: Option<String>,
-    /// The number of keys in use at a time [default: 3 for lin-kv, 10 for transactions]
+    /// The number of keys in use at a time [default: 3 for lin-kv, 4 for kafka, 10 for transactions]
     #[arg(long, value_name = "N", value_parser = count())]
     key_count: Option<u32>,
     /// The most reads and writes of a transaction [default: 4]
     #[arg(long, value_name = "N", value_parser = count())]
     max_txn_length: Option<u32>,
-    /// For transactions: the writes after which a key is replaced by a new one [default: 16]
+    /// The writes after which a key is replaced by a new one [default: 16 for transactions, 1024 for kafka]
     #[arg(long, value_name = "N", value_parser = count())]
     max_writes_per_key: Option<u32>,
     /// Let the node read this file or folder, at its absolute path
     #[arg(long, value_name = "PATH")]
     mount: Vec<PathBuf>,
-    /// Maelstrom's flags for its log.
-    #[arg(long, aliases = ["log-net-send", "log-net-recv"], hide = true)]
-    log_stderr: bool,
+    /// Maelstrom's flags for its log. Each run can show all of that, so they only add a hint.
+    #[arg(long, aliases = ["log-net-send", "log-net-recv"], hide = true, action = clap::ArgAction::Count)]
+    log_stderr: u8,
     /// Maelstrom's flags that name nodes.
     #[arg(long, short = 'n', aliases = ["node", "nodes-file"], hide = true)]
     nodes: Vec<String>,
 }
 
-const WORKLOADS: [&str; 7] =
-    ["echo", "unique-ids", "broadcast", "g-counter", "lin-kv", "txn-list-append", "txn-rw-register"];
+const WORKLOADS: [&str; 10] = [
+    "echo",
+    "unique-ids",
+    "broadcast",
+    "g-set",
+    "g-counter",
+    "pn-counter",
+    "kafka",
+    "lin-kv",
+    "txn-list-append",
+    "txn-rw-register",
+];
 
 /// The number of clients.
 #[derive(Clone, Copy, Debug)]
@@ -187,12 +200,7 @@ fn strongest(text: &str) -> Result<String, String> {
 
 impl Test {
     fn check(&self) -> Result<()> {
-        let (mistake, help) = if self.log_stderr {
-            (
-                "a sweep has no log",
-                "leave out the flags --log-*: `dst replay --trace` shows a run's output and messages",
-            )
-        } else if !self.nodes.is_empty() {
+        let (mistake, help) = if !self.nodes.is_empty() {
             ("nodes cannot be named", "use --node-count: the nodes are n0, n1 and so on")
         } else if self.node_count == 1 && self.nemesis.contains(&Nemesis::Partition) {
             ("one node cannot be partitioned", "raise --node-count, or leave out `--nemesis partition`")
@@ -214,6 +222,9 @@ impl Test {
         let list = |items: Vec<String>| (!items.is_empty()).then(|| items.into());
         // Maelstrom takes a bare name as a file in the working directory, while a scenario searches PATH.
         let is_here = !self.bin.contains('/') && Path::new(&self.bin).is_file();
+        let command = format!("{}{}", if is_here { "./" } else { "" }, self.bin);
+        let Launch { command, args, mut mounts } = Launch::of(&command);
+        mounts.extend(self.mount.iter().map(mount).collect::<Result<Vec<_>>>()?);
         let clients = match self.concurrency {
             Concurrency::Total(clients) => clients,
             Concurrency::PerNode(clients) => clients.saturating_mul(self.node_count),
@@ -222,9 +233,9 @@ impl Test {
         let timeout = self.latency.filter(|ms| self.workload == "lin-kv" && *ms > 100);
         let keys: [(&str, Option<Value>); _] = [
             ("workload", Some(self.workload.as_str().into())),
-            ("command", Some(format!("{}{}", if is_here { "./" } else { "" }, self.bin).into())),
-            ("args", list(self.args.clone())),
-            ("mounts", list(self.mount.iter().map(mount).collect::<Result<_>>()?)),
+            ("command", Some(command.into())),
+            ("args", list([args, self.args.clone()].concat())),
+            ("mounts", list(mounts)),
             ("nodes", Some(self.node_count.into())),
             ("clients", Some(clients.into())),
             ("timeout", timeout.map(|ms| format!("{ms}0ms").into())),
@@ -304,6 +315,12 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
     fs::create_dir_all(folder).with_context(|| format!("cannot create `{}`", folder.display()))?;
     files::replace(&file, text).with_context(|| format!("cannot write `{}`", file.display()))?;
     console.say(&format!("the scenario is {}\n", file.display()));
+    if test.log_stderr > 0 {
+        console.say(&format!(
+            "to see the output and the messages of a run: cargo dst replay {} 0 --trace\n",
+            file.display()
+        ));
+    }
     sweep.scenarios = vec![file];
     sweep.parallel = parallel;
     sweep.reports = reports;
