@@ -19,9 +19,9 @@ type Project<M> =
 /// #   type State = bool;
 /// #   type Key = &'static str;
 /// #   const NAME: &'static str = "door";
-///     // An explanation then says why an operation cannot be linearized: "the door must be open".
+///     // An explanation then says why an operation cannot be linearized.
 ///     const HINTS: Hints<Self> =
-///         Hints::NONE.precondition(|(), open: &bool| open.then(|| "the door must be open".to_owned()));
+///         Hints::NONE.precondition(|(), open: &bool| open.then(|| "the door would have to be open".to_owned()));
 /// #   fn keys(_: &(), _: Option<&bool>) -> Keys<&'static str> { Keys::One("door") }
 /// #   fn init() -> bool { true }
 /// #   fn step(open: &bool, _: &(), ret: Option<&bool>) -> Option<bool> {
@@ -50,8 +50,8 @@ impl<M: Model> Hints<M> {
         search: |task| task.search(&Plain(task.calls)),
     };
 
-    /// Adds the precondition of an operation with its result, in words: `x must be 2`. `None` if it is legal in
-    /// every state.
+    /// Adds the precondition of an operation with its result, in words: `x would have to be 2`. `None` if it is
+    /// legal in every state.
     #[must_use]
     pub const fn precondition(self, precondition: fn(&M::Op, &M::Ret) -> Option<String>) -> Self {
         Hints { precondition, ..self }

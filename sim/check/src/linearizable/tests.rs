@@ -297,8 +297,8 @@ longest linearizable prefix: 9 of the 11 operations completed by then
   p2 get(x) -> "lost"  [0.000008200s .. 0.000009000s]
 state after the prefix: "lost"
 cannot be linearized after it:
-  p3 get(x) -> "01234567?"  [0.000008500s .. 0.000010000s]: not possible in this state; x must be "01234567?"
-  p3 get(x) -> "01234567"  [0.000009500s .. 0.000010000s]: not possible in this state; x must be "01234567""#
+  p3 get(x) -> "01234567?"  [0.000008500s .. 0.000010000s]: not possible in this state; x would have to be "01234567?"
+  p3 get(x) -> "01234567"  [0.000009500s .. 0.000010000s]: not possible in this state; x would have to be "01234567""#
     );
 }
 

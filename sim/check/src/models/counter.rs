@@ -110,7 +110,7 @@ impl Lookahead for Counter {
 
 fn precondition(_: &CounterOp, ret: &CounterRet) -> Option<String> {
     match ret {
-        CounterRet::Value(value) => Some(format!("the counter must be {value}")),
+        CounterRet::Value(value) => Some(format!("the counter would have to be {value}")),
         CounterRet::Done => None,
     }
 }

@@ -108,7 +108,7 @@ fn search_map(task: &Task<'_, KvMap>) -> (u64, Conclusion) {
 
 fn precondition(op: &KvOp, ret: &KvRet) -> Option<String> {
     match ret {
-        KvRet::Value(value) => Some(format!("{} must be {value:?}", op.key())),
+        KvRet::Value(value) => Some(format!("{} would have to be {value:?}", op.key())),
         KvRet::Done => None,
     }
 }

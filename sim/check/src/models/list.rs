@@ -114,9 +114,9 @@ fn search(task: &Task<'_, List>) -> (u64, Conclusion) {
 
 fn precondition(_: &ListOp, ret: &ListRet) -> Option<String> {
     match ret {
-        ListRet::Values(values) => Some(format!("the list must be {values:?}")),
-        ListRet::Popped(Some(value)) => Some(format!("{value} must be last in the list")),
-        ListRet::Popped(None) => Some("the list must be empty".to_owned()),
+        ListRet::Values(values) => Some(format!("the list would have to be {values:?}")),
+        ListRet::Popped(Some(value)) => Some(format!("{value} would have to be last in the list")),
+        ListRet::Popped(None) => Some("the list would have to be empty".to_owned()),
         ListRet::Done => None,
     }
 }

@@ -106,9 +106,11 @@ impl Model for Lock {
 }
 
 fn precondition(op: &LockOp, ret: &LockRet) -> Option<String> {
-    let (what, must) = match op {
-        LockOp::Acquire { .. } | LockOp::TryAcquire { .. } => ("be free".to_owned(), *ret != LockRet::Succeeded(false)),
-        LockOp::Release { owner } => (format!("be held by {owner}"), *ret != LockRet::Succeeded(false)),
+    let state = match (op, *ret != LockRet::Succeeded(false)) {
+        (LockOp::Acquire { .. } | LockOp::TryAcquire { .. }, true) => "free".to_owned(),
+        (LockOp::Acquire { .. } | LockOp::TryAcquire { .. }, false) => "held".to_owned(),
+        (LockOp::Release { owner }, true) => format!("held by {owner}"),
+        (LockOp::Release { owner }, false) => format!("free, or held by an owner other than {owner}"),
     };
-    Some(format!("the lock must {}{what}", if must { "" } else { "not " }))
+    Some(format!("the lock would have to be {state}"))
 }

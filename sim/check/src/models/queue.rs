@@ -92,8 +92,8 @@ fn search(task: &Task<'_, Queue>) -> (u64, Conclusion) {
 fn precondition(_: &QueueOp, ret: &QueueRet) -> Option<String> {
     match ret {
         QueueRet::Done => None,
-        QueueRet::Value(Some(value)) => Some(format!("{value} must be first in the queue")),
-        QueueRet::Value(None) => Some("the queue must be empty".to_owned()),
+        QueueRet::Value(Some(value)) => Some(format!("{value} would have to be first in the queue")),
+        QueueRet::Value(None) => Some("the queue would have to be empty".to_owned()),
     }
 }
 

@@ -140,13 +140,13 @@ impl Lookahead for Register {
 
 fn precondition(op: &RegisterOp, ret: &RegisterRet) -> Option<String> {
     match (op, ret) {
-        (_, RegisterRet::Value(Some(value))) => Some(format!("the register must be {value}")),
-        (_, RegisterRet::Value(None)) => Some("the register must be nil".to_owned()),
+        (_, RegisterRet::Value(Some(value))) => Some(format!("the register would have to be {value}")),
+        (_, RegisterRet::Value(None)) => Some("the register would have to be nil".to_owned()),
         (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(true)) => {
-            Some(format!("the register must be {expected}"))
+            Some(format!("the register would have to be {expected}"))
         }
         (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(false)) => {
-            Some(format!("the register must not be {expected}"))
+            Some(format!("the register would have to differ from {expected}"))
         }
         _ => None,
     }

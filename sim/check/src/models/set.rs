@@ -170,9 +170,9 @@ impl Lookahead for Set {
 
 fn precondition(op: &SetOp, ret: &SetRet) -> Option<String> {
     match (op.value(), ret) {
-        (Some(value), SetRet::WasPresent(true)) => Some(format!("{value} must be in the set")),
-        (Some(value), SetRet::WasPresent(false)) => Some(format!("{value} must not be in the set")),
-        (None, SetRet::Values(values)) => Some(format!("the set must be {values:?}")),
+        (Some(value), SetRet::WasPresent(true)) => Some(format!("{value} would have to be in the set")),
+        (Some(value), SetRet::WasPresent(false)) => Some(format!("{value} would have to be absent from the set")),
+        (None, SetRet::Values(values)) => Some(format!("the set would have to be {values:?}")),
         _ => None,
     }
 }

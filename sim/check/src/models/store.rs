@@ -180,26 +180,28 @@ fn search(task: &Task<'_, Store>) -> (u64, Conclusion) {
 
 fn precondition(op: &StoreOp, ret: &StoreRet) -> Option<String> {
     Some(match (op, ret) {
-        (StoreOp::Get { key }, StoreRet::Value(Some(value))) => format!("{key} must be {value:?}"),
-        (StoreOp::Get { key }, StoreRet::Value(None)) => format!("{key} must not be there"),
+        (StoreOp::Get { key }, StoreRet::Value(Some(value))) => format!("{key} would have to be {value:?}"),
+        (StoreOp::Get { key }, StoreRet::Value(None)) => format!("{key} would have to be absent"),
         (StoreOp::Cas { key, expected: Some(value), .. }, StoreRet::Swapped(true)) => {
-            format!("{key} must be {value:?}")
+            format!("{key} would have to be {value:?}")
         }
         (StoreOp::Cas { key, expected: Some(value), .. }, StoreRet::Swapped(false)) => {
-            format!("{key} must not be {value:?}")
+            format!("{key} would have to differ from {value:?}")
         }
         (StoreOp::Cas { key, expected: None, .. }, StoreRet::Swapped(true))
-        | (StoreOp::Delete { key }, StoreRet::Deleted(false)) => format!("{key} must not be there"),
+        | (StoreOp::Delete { key }, StoreRet::Deleted(false)) => format!("{key} would have to be absent"),
         (StoreOp::Cas { key, expected: None, .. }, StoreRet::Swapped(false))
-        | (StoreOp::Delete { key }, StoreRet::Deleted(true)) => format!("{key} must be there"),
+        | (StoreOp::Delete { key }, StoreRet::Deleted(true)) => format!("{key} would have to be present"),
         (StoreOp::Scan { from, to, limit }, StoreRet::Pairs(pairs)) => {
             let pairs_shown: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}: {value:?}")).collect();
             match (pairs.last(), is_truncated(pairs, *limit)) {
                 (Some((last, _)), true) => {
-                    format!("from {from} up to {last} there must be {{{}}}", pairs_shown.join(", "))
+                    format!("from {from} up to {last} there would have to be {{{}}}", pairs_shown.join(", "))
                 }
                 (None, true) => return None,
-                (_, false) => format!("from {from} to before {to} there must be {{{}}}", pairs_shown.join(", ")),
+                (_, false) => {
+                    format!("from {from} to before {to} there would have to be {{{}}}", pairs_shown.join(", "))
+                }
             }
         }
         _ => return None,
