@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::segment::Segment;
+use super::unsynced::Unsynced;
 use crate::base::data::Data;
 use crate::base::{Addr, Phase, Secrets};
 
@@ -36,6 +37,9 @@ pub enum Payload {
         /// All of it: `read failed: wal/1.log`.
         description: String,
     },
+    /// A crash lost data of a file, or a directory operation. Such records follow the
+    /// [`DiskFault`](Payload::DiskFault) that sums them up.
+    Unsynced(Box<Unsynced>),
     /// The system reported an event.
     Event(Box<Event>),
     /// A client invoked an operation.
@@ -205,6 +209,7 @@ impl Payload {
         match self {
             Payload::Fault(fault) | Payload::Undo(fault) => secrets.mask(&mut fault.description),
             Payload::DiskFault { description, .. } => secrets.mask(description),
+            Payload::Unsynced(lost) => lost.paths_mut().into_iter().for_each(|path| secrets.mask(path)),
             Payload::Output { line, .. } => secrets.mask(line),
             Payload::Request { text, .. } | Payload::Reply { text } => secrets.mask(text),
             Payload::Preemption(preemption) => secrets.mask(&mut preemption.thread),

@@ -54,6 +54,7 @@ impl World {
         if self.before_power_loss(node) {
             self.disks.first_loss_ns.get_or_insert(self.kernel.now);
         }
+        let losses = if self.kernel.shows(Kind::Disk) { self.disk_of(node).losses(state) } else { Vec::new() };
         let (counts, hash) = self.disk_of(node).crash(state);
         self.effects.unsynced_bytes += counts.bytes;
         self.effects.unsynced_dir_ops += counts.lost_dir_ops;
@@ -70,6 +71,10 @@ impl World {
                 let lost = format!("{bytes} unsynced bytes in {lost} sectors, and {lost_dir_ops} directory operations");
                 disk_fault("crash lost", format_args!(" {lost}; {kept}"))
             });
+        }
+        for lost in losses {
+            let text = format!("fault: crash lost {lost}");
+            self.record_with(node, Kind::Disk, |_| (text, Payload::Unsynced(Box::new(lost))));
         }
     }
 

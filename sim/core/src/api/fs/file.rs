@@ -242,7 +242,7 @@ impl File {
             let n = match &written {
                 Ok(n) => {
                     if *n > 0 {
-                        Attributes::modify(&inode.attributes, wall_clock(world));
+                        note_change(world, inode);
                     }
                     if *n < data.len() {
                         world.effects.short_writes += 1;
@@ -326,7 +326,7 @@ impl File {
     ) -> io::Result<()> {
         self.with(|world, inode| {
             let done = world.disk().begin_change().and_then(|stamp| change(&mut inode.content.borrow_mut(), stamp));
-            let done = done.inspect(|()| Attributes::modify(&inode.attributes, wall_clock(world)));
+            let done = done.inspect(|()| note_change(world, inode));
             let done = done.inspect_err(|error| world.record_refusal(op, &self.path, error));
             world.record_disk_op(op, inode.number, end ^ (end - start) << 32 ^ u64::from(done.is_err()) << 63, || {
                 if start == end { format!("{}: {end}", self.path) } else { format!("{}: {start} to {end}", self.path) }
@@ -373,15 +373,16 @@ impl File {
                 return answer.map(|()| None).inspect_err(|error| world.record_refusal("sync", &self.path, error));
             }
             let since = world.disk().written();
-            Ok(Some((since, inode.content.borrow_mut().begin_sync(since, range))))
+            Ok(Some((since, world.kernel.now, inode.content.borrow_mut().begin_sync(since, range))))
         });
-        let Some((since, bytes)) = begun.await? else { return Ok(()) };
+        let Some((since, began_ns, bytes)) = begun.await? else { return Ok(()) };
         let _running = RunningSync(&self.inode);
         let synced = request::sync(&self.path, Some(bytes)).await;
         self.with(|world, inode| {
             let what = self.end_sync(world, synced);
             if matches!(synced, Synced::Done(_)) {
                 world.disk().sync_name(inode, since, kind);
+                inode.synced_ns.set(Some(began_ns));
             }
             world.record_disk_op("sync", inode.number, what, || self.path.to_string());
             let has_failed = matches!(synced, Synced::Failed(_));
@@ -449,4 +450,11 @@ impl Drop for RunningSync<'_> {
     fn drop(&mut self) {
         self.0.content.borrow_mut().abandon_sync();
     }
+}
+
+/// The contents of a file have changed.
+#[inline]
+fn note_change(world: &mut World, inode: &Inode) {
+    Attributes::modify(&inode.attributes, wall_clock(world));
+    inode.written_ns.set(world.kernel.now);
 }

@@ -23,6 +23,10 @@ pub struct Inode {
     pub syncs: tokio::sync::Mutex<()>,
     /// The number of its names in the cached tree.
     pub links: Cell<u32>,
+    /// The true time of the last change of its contents, in nanoseconds. Only the trace reads it.
+    pub written_ns: Cell<u64>,
+    /// Likewise, the beginning of its last effective sync.
+    pub synced_ns: Cell<Option<u64>>,
     /// The number of open handles.
     handles: Cell<u32>,
     /// The number of failed syncs, as Linux's `errseq_t`.
@@ -68,6 +72,8 @@ impl Inode {
             is_linkable: Default::default(),
             syncs: Default::default(),
             links: Default::default(),
+            written_ns: Default::default(),
+            synced_ns: Default::default(),
             handles: Default::default(),
             errors: Default::default(),
         })

@@ -5,7 +5,8 @@
 //! `pages`, a `shadow` for each sector whose durable bytes differ from the cache, and the `lengths` since the last
 //! sync. `sync` removes shadows, `crash` resolves them by random `draws` (`tear` for each sector), and `damage`
 //! corrupts durable sectors on the `media`. `states` lists all outcomes of a crash, and `fork` turns one into a second
-//! disk. `space` counts the used sectors. The `model` says what each file system may do.
+//! disk. `space` counts the used sectors. The `model` says what each file system may do. `losses` tells the trace
+//! what a crash takes.
 
 mod changes;
 mod config;
@@ -18,6 +19,7 @@ pub(crate) mod error;
 mod fork;
 mod inode;
 mod lengths;
+mod losses;
 mod media;
 mod metadata;
 mod model;

@@ -1,9 +1,11 @@
 //! The namespace: the cached and the durable directory tree, and the changes between the two.
 //!
 //! `lookup` resolves paths, and `operations` creates, removes and moves names. `invariants` checks the result.
+//! `losses` describes what a crash takes.
 
 mod invariants;
 mod lookup;
+mod losses;
 mod operations;
 
 use std::cell::Cell;
