@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::history::completed;
 use crate::models::{CounterOp, CounterRet, SetOp, SetRet};
 use crate::violation::Stamp;
-use crate::{Operation, Outcome, Violation};
+use crate::{Details, Invocation, Missed, Operation, Outcome, Violation};
 
 /// Checks the additions and the reads of a set.
 ///
@@ -42,14 +42,24 @@ pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Result<(), Viola
             }
         }
     }
-    for (invoked, at, found) in set_reads(all).filter(|(_, at, _)| finals.contains(at)) {
-        let lost: Vec<_> = added.iter().filter(|(one, (_, known))| *known < invoked && !found.contains(one)).collect();
-        if let Some((first, (_, known))) = lost.first() {
+    for (read, at, ret) in completed(all).filter(|(_, at, _)| finals.contains(at)) {
+        let SetRet::Values(found) = ret else { continue };
+        let lost = added.iter().filter(|(one, (_, known))| *known < read.invoked && !found.contains(one));
+        let lost: BTreeMap<_, _> = lost.collect();
+        if let Some((first, (_, known))) = lost.first_key_value() {
+            let is_lost = |one: &&Operation<SetOp, SetRet>| match (&one.op, &one.outcome) {
+                (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) => {
+                    lost.contains_key(value) && one.invoked < read.invoked
+                }
+                _ => false,
+            };
+            let writes = all.iter().filter(is_lost).map(Invocation::of).collect();
+            let details = Some(Box::new(Details::Lost(Missed { writes, by: Invocation::of(read) })));
             let (read, known, count) = (Stamp(at), Stamp(*known), lost.len());
             let text = format!(
                 "set: the final read of {read} lacks {first}, which was in the set at {known}; {count} lost in all"
             );
-            return Err(Violation::about("lost", text).at(at));
+            return Err(Violation { details, ..Violation::about("lost", text).at(at) });
         }
     }
     Ok(())

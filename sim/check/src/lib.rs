@@ -15,7 +15,7 @@ mod violation;
 
 pub use error::ParseError;
 pub use history::{Operation, Outcome};
-pub use violation::{Details, Violation};
+pub use violation::{Details, Invocation, Missed, Violation};
 
 /// A budget of steps for most histories. A search that exhausts it takes about ten seconds.
 pub const BUDGET: u64 = 10_000_000;

@@ -5,6 +5,8 @@ use std::panic::Location;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Operation;
+
 /// A property that an oracle found violated.
 #[derive(Clone, Debug, Eq)]
 pub struct Violation {
@@ -75,6 +77,9 @@ pub struct Explanation {
     pub operations: Vec<Step>,
     /// The state after the prefix.
     pub state: String,
+    /// The writes of the prefix without which the first unplaced operation would be legal, if there are such writes.
+    #[serde(default)]
+    pub missed: Option<Missed>,
 }
 
 /// One operation of an [`Explanation`].
@@ -109,6 +114,9 @@ pub struct Cycle {
     pub title: String,
     /// The transactions in cycle order, or the transactions of an anomaly without a cycle.
     pub transactions: Vec<Involved>,
+    /// The writes that one of the transactions did not see, if the anomaly has such a transaction.
+    #[serde(default)]
+    pub missed: Option<Missed>,
 }
 
 /// One transaction of a [`Cycle`].
@@ -128,6 +136,30 @@ pub struct Involved {
     pub why: Option<String>,
 }
 
+/// Writes that took effect, and an operation whose result does not reflect them: they were lost, or it is stale.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missed {
+    /// The writes; never empty.
+    pub writes: Vec<Invocation>,
+    /// The operation that misses them.
+    pub by: Invocation,
+}
+
+/// Identifies an operation of a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invocation {
+    /// The invoking process.
+    pub process: u32,
+    /// The invocation time, in nanoseconds.
+    pub invoked_ns: u64,
+}
+
+impl Invocation {
+    pub(crate) fn of<O, R>(operation: &Operation<O, R>) -> Invocation {
+        Invocation { process: operation.process, invoked_ns: operation.invoked }
+    }
+}
+
 /// A violation as data, for diagrams.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -136,6 +168,20 @@ pub enum Details {
     Linearization(Explanation),
     /// Transactions that are not isolated.
     Cycle(Cycle),
+    /// Elements that a set or a queue lacks in the end.
+    Lost(Missed),
+}
+
+impl Details {
+    /// The writes that an operation has missed, if that is the violation.
+    pub fn missed(&self) -> Option<&Missed> {
+        match self {
+            Details::Linearization(Explanation { missed, .. }) | Details::Cycle(Cycle { missed, .. }) => {
+                missed.as_ref()
+            }
+            Details::Lost(missed) => Some(missed),
+        }
+    }
 }
 
 /// A time in nanoseconds, shown as seconds with nine digits: `6.725263284s`.

@@ -75,7 +75,7 @@ impl<'h> Legend<'h> {
                     texts.extend(&mut one.why);
                 }
             }
-            None => {}
+            Some(Details::Lost(_)) | None => {}
         }
         for text in texts {
             *text = self.restored(text);

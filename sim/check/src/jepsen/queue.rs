@@ -8,7 +8,7 @@ use super::objects::{Finding, Object};
 use crate::history::completed;
 use crate::models::{Queue, QueueOp, QueueRet};
 use crate::violation::Stamp;
-use crate::{Operation, Outcome};
+use crate::{Details, Invocation, Missed, Operation, Outcome, Violation};
 
 type Operations = Vec<Operation<QueueOp, QueueRet>>;
 
@@ -93,20 +93,23 @@ impl<'h> Object<'_, 'h> {
             if let QueueOp::Enqueue { value } = one.op {
                 let left = left.entry(value).or_default();
                 *left -= 1;
-                missing.extend((*left < 0).then_some((value, at)));
+                missing.extend((*left < 0).then_some((value, at, Invocation::of(one))));
             }
         }
         let unknown = all.iter().filter(|one| one.op == QueueOp::Dequeue && one.outcome == Outcome::Unknown).count();
-        let later = missing.extract_if(.., |(_, at)| *at > until).count();
+        let later = missing.extract_if(.., |(_, at, _)| *at > until).count();
         let count = missing.len();
-        Ok(match (missing.first(), drained.and_then(Call::ok)) {
-            (Some((value, since)), Some(at)) if count > unknown => {
+        Ok(match (missing.first(), drained.zip(drained.and_then(Call::ok))) {
+            (Some((value, since, _)), Some((drain, at))) if count > unknown => {
+                let by = Invocation { process: drain.pair.process, invoked_ns: drain.pair.invoked };
+                let writes = missing.iter().map(|(.., enqueue)| *enqueue).collect();
+                let details = Some(Box::new(Details::Lost(Missed { writes, by })));
                 let (since, drain) = (Stamp(*since), Stamp(at));
                 let text = format!(
                     "queue: {value}, enqueued at {since}, is missing after the drain of {drain}; {count} missing in all, \
                      with {unknown} unknown dequeues"
                 );
-                Finding::fail(at, text)
+                Finding::Fail(Violation { details, ..Violation::new(text).at(at) })
             }
             (Some(_), None) => {
                 Finding::Unknown(format!("the queue was never drained, and may still have {count} elements"))

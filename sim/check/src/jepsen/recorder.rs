@@ -3,7 +3,7 @@
 use super::history::Pairing;
 use super::syntax::Place;
 use super::{Error, Options, Validity, Value};
-use crate::{Details, Violation};
+use crate::{Details, Missed, Violation};
 
 /// Collects events as clients report them. Its explanations name clients and times, in place of lines of a file.
 ///
@@ -78,17 +78,23 @@ impl Recorder {
             (*invoked, *ended) = (time(*invoked), ended.map(time));
         };
         let mut details = judgement.details;
-        match details.as_deref_mut() {
+        let missed = match details.as_deref_mut() {
             Some(Details::Linearization(data)) => {
                 data.at_ns = time(data.at_ns);
                 let steps = data.operations.iter_mut();
                 steps.for_each(|step| convert(&mut step.process, &mut step.invoked_ns, &mut step.ended_ns));
+                data.missed.as_mut()
             }
             Some(Details::Cycle(cycle)) => {
                 let all = cycle.transactions.iter_mut();
                 all.for_each(|one| convert(&mut one.process, &mut one.invoked_ns, &mut one.ended_ns));
+                cycle.missed.as_mut()
             }
-            None => {}
+            Some(Details::Lost(missed)) => Some(missed),
+            None => None,
+        };
+        if let Some(Missed { writes, by }) = missed {
+            writes.iter_mut().chain([by]).for_each(|one| convert(&mut one.process, &mut one.invoked_ns, &mut None));
         }
         Err(Rejected::Violated(Violation { at_ns: violation.at_ns.map(time), details, ..violation }))
     }

@@ -7,9 +7,9 @@
 use super::cut::IllegalPrefix;
 use super::partition::{self, Entry, Part};
 use super::typed::{DynHistory, KeyId};
-use super::{Operation, Outcome};
+use super::{Operation, Outcome, missed};
 use crate::sort;
-use crate::violation::{Explanation, Stamp, Step};
+use crate::violation::{Explanation, Invocation, Missed, Stamp, Step};
 
 /// An explanation keeps this many operations from the end of the longest prefix, and from the start of the unplaced
 /// operations.
@@ -79,6 +79,7 @@ pub(super) struct Illegal {
     needs: Vec<Option<String>>,
     /// The indexes of the relevant operations, ascending.
     concerned: Vec<usize>,
+    missed: Option<Missed>,
 }
 
 struct Placed {
@@ -149,7 +150,11 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
     };
     let mut concerned: Vec<usize> = entries.iter().filter(is_of_interest).map(|entry| entry.index).collect();
     sort::ascending(&mut concerned);
+    let invocation = |entry: &Entry| Invocation::of(&history.timing(entry.index));
+    let writes: Vec<_> =
+        missed::writes(history, &order, first).into_iter().filter(is_of_interest).map(invocation).collect();
     Illegal {
+        missed: (!writes.is_empty()).then(|| Missed { writes, by: invocation(first) }),
         part: partition::name(history, &keys),
         keys: keys.len(),
         at: prefix.at,
@@ -235,6 +240,7 @@ impl Illegal {
             before: self.before.clone(),
             operations: shown.chain(kept_out).collect(),
             state: shorten(&self.state),
+            missed: self.missed.clone(),
         }
     }
 }
@@ -330,7 +336,10 @@ mod tests {
         let expected = [(2, Reason::Illegal), (1, Reason::Illegal), (0, Reason::After(1))];
         assert_eq!(violation.unplaced, expected.map(unplaced));
         let needs: Vec<_> = violation.data.operations.iter().map(|step| step.needs.as_deref()).collect();
-        assert_eq!(needs, [None, Some("the register must not be 1"), Some("the register must be 2"), None]);
+        assert_eq!(
+            needs,
+            [None, Some("the register would have to differ from 1"), Some("the register would have to be 2"), None]
+        );
         assert!(
             violation
                 .explanation

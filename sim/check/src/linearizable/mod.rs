@@ -31,6 +31,7 @@ mod cut;
 mod explain;
 pub(crate) mod hints;
 pub(crate) mod memo;
+mod missed;
 pub(crate) mod object;
 pub(crate) mod partition;
 mod projected;

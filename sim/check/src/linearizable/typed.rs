@@ -48,6 +48,8 @@ pub(super) trait DynHistory {
 
     fn precondition(&self, entry: &Entry) -> Option<String>;
 
+    fn is_read_only(&self, entry: &Entry) -> bool;
+
     /// Projects completed reads onto one key each, for [`Entry::projection`]. Replaces the earlier projections. Returns
     /// `false` if some read has no projection.
     fn project(&mut self, reads: &[(usize, KeyId)]) -> bool;
@@ -63,6 +65,9 @@ pub(super) trait DynHistory {
 pub(super) trait Execution {
     /// Applies the operation, if it is legal in the current state.
     fn apply(&mut self, entry: &Entry) -> bool;
+
+    /// Whether these operations would be legal now, one after another.
+    fn allows(&self, entries: &[&Entry]) -> bool;
 
     /// The current state, as `Debug` shows it.
     fn state(&self) -> String;
@@ -144,6 +149,11 @@ impl<M: Model> DynHistory for Typed<'_, M> {
         (M::HINTS.precondition)(op, ret?)
     }
 
+    fn is_read_only(&self, entry: &Entry) -> bool {
+        let Call { op, ret, .. } = self.call(entry);
+        M::is_read_only(op, ret)
+    }
+
     fn project(&mut self, reads: &[(usize, KeyId)]) -> bool {
         self.projections.clear();
         for &(index, key) in reads {
@@ -180,6 +190,11 @@ impl<M: Model> Execution for TypedExecution<'_, M> {
         let Some(next) = M::step(&self.state, op, ret) else { return false };
         self.state = next;
         true
+    }
+
+    fn allows(&self, entries: &[&Entry]) -> bool {
+        let mut copy = TypedExecution { history: self.history, state: self.state.clone() };
+        entries.iter().all(|entry| copy.apply(entry))
     }
 
     fn state(&self) -> String {

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::graph::{Kind, Node};
 use super::index::Index;
 use super::level::{Isolation, Level, Order};
-use super::{Access, Key, Status, Value};
+use super::{Access, Key, Status, Value, missed};
 use crate::violation::{Cycle, Involved, Stamp};
 
 /// The anomalies, from the most severe to the least.
@@ -293,7 +293,11 @@ impl Explainer<'_> {
             }
         };
         let transactions = steps.iter().enumerate().take(SHOWN).map(involved).collect();
-        Cycle { title: self.found.phenomenon.title().to_owned(), transactions }
+        Cycle {
+            title: self.found.phenomenon.title().to_owned(),
+            transactions,
+            missed: missed::of(self.found, self.index),
+        }
     }
 
     /// `read 3: [1, 2], append 4 to 7`.

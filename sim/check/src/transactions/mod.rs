@@ -58,6 +58,7 @@ mod explain;
 mod graph;
 mod index;
 mod level;
+mod missed;
 mod pairs;
 #[cfg(test)]
 mod reference;

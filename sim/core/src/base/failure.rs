@@ -92,6 +92,11 @@ impl Failure {
         }
     }
 
+    /// The writes that an operation has missed, if that is the failure.
+    pub fn missed(&self) -> Option<&check::Missed> {
+        self.details.as_deref()?.missed()
+    }
+
     /// Whether the signature or the identity is `name`, or the signature begins with `name` and a colon. A `name` with
     /// `*` is a pattern for the whole signature.
     pub fn matches(&self, name: &str) -> bool {

@@ -14,7 +14,7 @@ pub mod transactions;
 use std::any::{TypeId, type_name};
 use std::marker::PhantomData;
 
-pub use ::check::{Details, Violation, linearizable, ordered, sessions};
+pub use ::check::{Details, Invocation, Missed, Violation, linearizable, ordered, sessions};
 
 use crate::api::event::On;
 use crate::api::history::{History, Op};

@@ -68,9 +68,10 @@ pub(crate) fn of_history(file: &str, said: &str, details: Option<&Details>, cloc
         ("replay", String::new()),
         ("style", format!("{STYLE}.pane {{ height: auto; flex: none; resize: none }}\n")),
     ];
-    let picture = details.map(|details| match details {
-        Details::Linearization(explanation) => linearization::html(explanation, clock),
-        Details::Cycle(found) => cycle::html(found, clock),
+    let picture = details.and_then(|details| match details {
+        Details::Linearization(explanation) => Some(linearization::html(explanation, clock)),
+        Details::Cycle(found) => Some(cycle::html(found, clock)),
+        Details::Lost(_) => None,
     });
     let picture = picture.map_or(String::new(), |picture| format!("<div class=\"pane history\">{picture}</div>\n"));
     format!(
