@@ -5,11 +5,12 @@
 //! | `worker` | the processes that make the runs |
 //! | `subject` | a scenario with its planted bugs, as a task for workers |
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
-//! | `recording`, `divergence` | the events of a run, and the first difference between two runs |
+//! | `recording`, `window`, `divergence` | the events of a run, those that are kept of a long one, and the first difference between two runs |
 
 pub(crate) mod batch;
 pub(crate) mod divergence;
 pub(crate) mod pool;
 pub(crate) mod recording;
 pub(crate) mod subject;
+mod window;
 pub(crate) mod worker;

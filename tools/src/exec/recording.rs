@@ -1,6 +1,5 @@
 //! The full record of a run: the input of pages, stories and exports.
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Result, anyhow};
@@ -9,6 +8,7 @@ use seedbed::trace::{Kind, Payload, Record, Recorder};
 use seedbed::{DynSystem, Failure, Report, RunOptions};
 
 use crate::base::exit::BadScenarios;
+use crate::exec::window::Window;
 use crate::exec::worker::task::{self, Task};
 
 /// A run, event by event.
@@ -31,7 +31,7 @@ pub(crate) type Listener = Box<dyn FnMut(&Record) + Send>;
 /// The options of a recording.
 #[derive(Default)]
 pub(crate) struct RecordOptions {
-    /// Keeps only this many records, the last ones: a large run has millions.
+    /// Keeps only this many records, the last ones, and the main ones before them: a large run has millions.
     pub last: Option<usize>,
     /// Receives every record, including the discarded ones.
     pub listener: Option<Listener>,
@@ -51,34 +51,19 @@ impl Recording {
         let plan = task.scenario.plan(seed).map_err(BadScenarios::from)?;
         let nodes = nodes(task.system, &plan)?;
         let RecordOptions { last, mut listener, payloads, frozen: freeze } = options;
-        let kept = Arc::new(Mutex::new((VecDeque::new(), 0)));
+        let kept = Arc::new(Mutex::new(Window::new(last)));
         let sink = kept.clone();
         let keep = move |record| {
             if let Some(listener) = &mut listener {
                 listener(&record);
             }
-            let (records, dropped) = &mut *sink.lock().unwrap_or_else(PoisonError::into_inner);
-            records.push_back(record);
-            if last.is_some_and(|last| records.len() > last) {
-                records.pop_front();
-                *dropped += 1;
-            }
+            sink.lock().unwrap_or_else(PoisonError::into_inner).push(record);
         };
         let recorder = Recorder::new(Box::new(keep)).with_causes();
         let recorder = if payloads { recorder.with_payloads() } else { recorder.without_acks() };
         let options = RunOptions { recorder: Some(recorder), freeze, history: true, ..RunOptions::default() };
         let report = *task::run(task, seed, options).into_report()?;
-        let (records, dropped) = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut records = Vec::from(records);
-        // A cause is an index into the records, so it shifts when the first records are dropped.
-        if dropped > 0 {
-            for record in &mut records {
-                record.causes.retain(|cause| *cause >= dropped as u64);
-                for cause in &mut record.causes {
-                    *cause -= dropped as u64;
-                }
-            }
-        }
+        let (records, dropped) = kept.lock().unwrap_or_else(PoisonError::into_inner).take();
         Ok(Recording { nodes, records, dropped, report, replay: task.replay_line(seed) })
     }
 
@@ -102,6 +87,11 @@ impl Recording {
             .or_else(|| last(&|record| now(record) && matches!(record.kind, Kind::Panic | Kind::Failure)))
             .or_else(|| last(&|record| now(record) && record.kind == Kind::Op))
             .or_else(|| last(&|record| record.at_ns <= failure.at_ns && is_shown(record.kind)))
+    }
+
+    /// Whether any node has run a program.
+    pub(crate) fn has_programs(&self) -> bool {
+        !self.report.machine_files.is_empty()
     }
 
     /// The number of a node.

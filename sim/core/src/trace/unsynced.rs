@@ -40,18 +40,24 @@ impl Unsynced {
     }
 }
 
-/// `12 bytes of /log: last written at 1.200000000s, never synced`
+/// `12 bytes of /log: no sync followed the write at 1.200000000s; never synced`
 impl Display for Unsynced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Unsynced::Data { path, bytes, written_ns, synced_ns, is_syncing } => {
                 let plural = if *bytes == 1 { "" } else { "s" };
-                write!(f, "{bytes} byte{plural} of {path}: last written at {}, ", Stamp(*written_ns))?;
-                match synced_ns {
-                    Some(at) => write!(f, "last synced at {}", Stamp(*at))?,
-                    None => f.write_str("never synced")?,
+                write!(f, "{bytes} byte{plural} of {path}: ")?;
+                let written = Stamp(*written_ns);
+                match *synced_ns {
+                    _ if *is_syncing => write!(f, "written at {written}, and its sync had not ended")?,
+                    // A sync of a range, or one after a failed sync, leaves some data behind.
+                    Some(at) if at >= *written_ns => write!(f, "written at {written}, and not covered by a sync")?,
+                    _ => write!(f, "no sync followed the write at {written}")?,
                 }
-                f.write_str(if *is_syncing { "; a sync had begun, but not ended" } else { "" })
+                match synced_ns {
+                    Some(at) => write!(f, "; last synced at {}", Stamp(*at)),
+                    None => f.write_str("; never synced"),
+                }
             }
             Unsynced::Name { operation, paths, directory } => {
                 let paths = paths.join(if *operation == "rename" { " to " } else { ", " });

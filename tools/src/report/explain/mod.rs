@@ -5,13 +5,21 @@
 //! | `page` | the page, from the files in `page/`: its text, style and scripts |
 //! | `pack` | the run as data for the page's script |
 //! | `output` | what the programs of each node have printed |
+//! | `damage` | the writes that an operation has missed, and the fault nearest to them |
+//! | `exchange` | the requests and replies of an operation |
+//! | `labels` | the words beside the arrows of the page |
+//! | `losses` | what each loss of power has taken from a disk |
 //! | `spans` | faults, crashes and roles, from their beginnings to their ends |
 //! | `linearization` | the picture of a history that is not linearizable |
 //! | `cycle` | the picture of transactions that are not isolated |
 //! | `story` | the few events that explain a failure, in sentences |
 
 mod cycle;
+mod damage;
+mod exchange;
+mod labels;
 pub(crate) mod linearization;
+mod losses;
 mod output;
 mod pack;
 pub(crate) mod page;

@@ -7,11 +7,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use seedbed::history::Ended;
+use seedbed::history::{Ended, Line};
 use seedbed::trace::{Kind, Payload};
 use serde::Serialize;
 
+use super::damage::Damage;
 use super::spans::{self, Span};
+use super::{exchange, labels, losses};
 use crate::base::text;
 use crate::exec::recording::Recording;
 
@@ -23,6 +25,10 @@ struct Packed<'a> {
     /// When the run ended.
     end: u64,
     failure: Option<FailedAt>,
+    /// Where the page opens, if not at the failure.
+    damage: Option<Opening>,
+    /// What crashes have lost, for the lanes.
+    losses: Vec<Caption>,
     /// Nanoseconds since the event before.
     at: Vec<u64>,
     /// The place in `nodes`, or -1.
@@ -50,6 +56,24 @@ struct FailedAt {
     causes: usize,
 }
 
+/// The place where programs have done the damage.
+#[derive(Serialize)]
+struct Opening {
+    /// The event that is selected: the end of the missed write.
+    event: usize,
+    /// The times that are in view in any case.
+    from: u64,
+    to: u64,
+    /// The times of the fault and of the operation that misses the write, which are in view if they are near.
+    near: Vec<u64>,
+}
+
+#[derive(Serialize)]
+struct Caption {
+    event: usize,
+    text: String,
+}
+
 /// Columns of messages.
 #[derive(Default, Serialize)]
 struct Messages {
@@ -59,6 +83,8 @@ struct Messages {
     port: Vec<u16>,
     name: Vec<i64>,
     content: Vec<i64>,
+    /// The words beside its arrow, or -1 for a segment without data.
+    label: Vec<i64>,
 }
 
 /// An operation of a client.
@@ -71,6 +97,8 @@ struct Op {
     outcome: Option<Ended>,
     /// Whether the operation fits no legal order, or is part of an isolation anomaly.
     blamed: bool,
+    /// `lost` or `missed`, for a write that another operation does not reflect.
+    fate: Option<&'static str>,
     /// Its place in the longest legal order, and a moment at which it may have taken effect.
     place: Option<usize>,
     point: u64,
@@ -96,12 +124,15 @@ impl<'a> Strings<'a> {
 
 /// Packs a run, as base64.
 pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
+    let (labels, damage) = (labels::of(run), Damage::of(run));
     let mut strings = Strings::default();
     let mut packed = Packed {
         nodes: &run.nodes,
         kinds: Kind::ALL.map(Kind::name).to_vec(),
         end: run.report.virtual_ns,
-        ops: operations(run),
+        damage: damage.as_ref().filter(|_| run.has_programs()).and_then(|damage| opening(run, damage)),
+        losses: losses::of(run).iter().map(|crash| Caption { event: crash.summary, text: crash.caption() }).collect(),
+        ops: operations(run, damage.as_ref()),
         spans: spans::of(run),
         ..Packed::default()
     };
@@ -130,13 +161,15 @@ pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
         // The records of one message share its entry. Entries count from 1, and 0 stands for none.
         packed.message.push(record.message().map_or(0, |message| {
             *known.entry(message.number).or_insert_with(|| {
-                let Messages { number, from, to, port, name, content } = &mut packed.messages;
+                let Messages { number, from, to, port, name, content, label } = &mut packed.messages;
                 number.push(message.number);
                 from.push(message.from.node.index());
                 to.push(message.to.node.index());
                 port.push(message.to.port);
                 name.push(strings.place(&message.name));
                 content.push(strings.place(&message.content));
+                let words = labels.get(&message.number).unwrap_or(&message.name);
+                label.push(if run.has_programs() && exchange::is_control(message) { -1 } else { strings.place(words) });
                 number.len()
             })
         }));
@@ -148,7 +181,16 @@ pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
     Ok(STANDARD.encode(gzip.finish()?))
 }
 
-fn operations(run: &Recording) -> Vec<Op> {
+fn opening(run: &Recording, damage: &Damage) -> Option<Opening> {
+    let history = run.report.history.as_deref()?;
+    let (write, by) = (&history[damage.nearest], &history[damage.by]);
+    let (event, end) = exchange::during(run, write).filter(|(_, record)| record.kind == Kind::Op).last()?;
+    let fault = damage.fault.map(|fault| run.records[fault].at_ns);
+    let near = fault.into_iter().chain([by.invoked_ns]).chain(by.ended_ns).collect();
+    Some(Opening { event, from: write.invoked_ns, to: end.at_ns, near })
+}
+
+fn operations(run: &Recording, damage: Option<&Damage>) -> Vec<Op> {
     let details = run.failure().and_then(|failure| failure.linearization());
     let steps = details.map_or(&[][..], |details| &details.operations);
     let mut invoked = BTreeMap::new();
@@ -163,7 +205,7 @@ fn operations(run: &Recording) -> Vec<Op> {
         points.insert((step.process, step.invoked_ns), (step.place, earliest));
     }
     let cycle = run.failure().and_then(|failure| failure.cycle()).map_or(&[][..], |cycle| &cycle.transactions);
-    let op = |line: &seedbed::history::Line| {
+    let op = |(op, line): (usize, &Line)| {
         let node = run.node(&line.node)?;
         let step = points.get(&(line.process, line.invoked_ns));
         let is_in_cycle = cycle.iter().any(|txn| (txn.process, txn.invoked_ns) == (line.process, line.invoked_ns));
@@ -174,11 +216,14 @@ fn operations(run: &Recording) -> Vec<Op> {
             to: line.ended_ns.unwrap_or(run.report.virtual_ns),
             text: format!("{}{answer}", line.input),
             outcome: line.outcome,
-            blamed: is_in_cycle || step.is_some_and(|(place, _)| place.is_none()),
+            blamed: is_in_cycle
+                || damage.is_some_and(|damage| damage.by == op)
+                || step.is_some_and(|(place, _)| place.is_none()),
+            fate: damage.filter(|damage| damage.writes.binary_search(&op).is_ok()).map(Damage::fate),
             place: step.and_then(|(place, _)| *place),
             point: step.map_or(0, |(_, point)| *point),
             event: invoked.get(&(line.invoked_ns, Some(&*line.node))).map_or(-1, |event| *event as i64),
         })
     };
-    run.report.history.iter().flatten().filter_map(op).collect()
+    run.report.history.iter().flatten().enumerate().filter_map(op).collect()
 }

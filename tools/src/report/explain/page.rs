@@ -9,9 +9,9 @@ use seedbed::{Outcome, Stamp};
 
 use super::cycle;
 use super::linearization::{self, Clock, escaped, virtual_time};
-use super::output;
 use super::pack::pack;
 use super::story::Story;
+use super::{losses, output};
 use crate::base::{files, text};
 use crate::exec::recording::Recording;
 
@@ -20,7 +20,7 @@ const STYLE: &str = include_str!("page/style.css");
 const SCRIPTS: [&str; 3] =
     [include_str!("page/run.js"), include_str!("page/timeline.js"), include_str!("page/page.js")];
 
-/// A page keeps at most this many events, the last ones, so that browsers stay responsive.
+/// A page keeps all of only this many events, the last ones, so that browsers stay responsive.
 pub(crate) const MAX_EVENTS: usize = 400_000;
 
 /// Renders the page, with the `likelihood` chart if given. The same run gives the same bytes.
@@ -142,6 +142,7 @@ fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
         };
         parts.push(("Likelihood", likelihood.unwrap_or_else(hint)));
     }
+    parts.extend(Some(("Lost data", losses::html(run))).filter(|(_, lines)| !lines.is_empty()));
     parts.extend(Some(("Output", output::html(run))).filter(|(_, lines)| !lines.is_empty()));
     parts.push(("Faults and draws", about(run)));
 
@@ -171,13 +172,9 @@ fn about(run: &Recording) -> String {
         writeln!(about, "  {}", escaped(line)).ok();
     }
     if run.dropped > 0 {
-        let all = run.dropped + run.records.len();
-        write!(
-            about,
-            "\nThis page has the last {} of {all} events: `dst replay --trace` prints all.\n",
-            run.records.len()
-        )
-        .ok();
+        let (kept, all) = (run.records.len(), run.dropped + run.records.len());
+        write!(about, "\nThis page has {kept} of {all} events: the last ones, and the main ones before them. ").ok();
+        about += "`dst replay --trace` prints all.\n";
     }
     write!(about, "\ndigest {}\nworld  {}\n</pre>", report.digest, report.world).ok();
     about

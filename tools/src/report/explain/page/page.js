@@ -58,6 +58,21 @@ function goTo(event) {
 }
 
 const toFailure = () => { if (run.failure) goTo(run.failure.event); };
+
+/** Selects the missed write. The view has the fault and the operation that misses it too, unless that would crowd it. */
+function toDamage() {
+  const { arrows, at, damage } = run, arrived = (ns) => lowerBound(arrows.to.length, (k) => at[arrows.to[k]], ns);
+  let { from, to } = damage;
+  for (const ns of damage.near) {
+    const [begin, end] = [Math.min(from, ns), Math.max(to, ns)];
+    if (arrived(end) - arrived(begin) <= MOST_NAMED) [from, to] = [begin, end];
+  }
+  const [begin, end] = [from, to].map((ns) => timeline.scale.of(ns)), margin = Math.max(end - begin, timeline.scale.gap, 1000);
+  timeline.view(begin - margin * 0.3, end + margin * 0.5);
+  select(damage.event, { follow: false });
+  document.querySelector(`.pane [data-event="${damage.event}"]`)?.scrollIntoView({ block: "center" });
+}
+
 const zoom = (factor, x = GUTTER + timeline.width / 2) => { timeline.zoom(factor, x); redraw(); };
 
 // ---- the side --------------------------------------------------------------------------------------------------
@@ -185,6 +200,8 @@ function wireControls() {
   $("effects").onclick = () => toggleCone("effects");
   $("failure").onclick = toFailure;
   $("failure").disabled = !run.failure;
+  $("damage").onclick = toDamage;
+  $("damage").hidden = !run.damage;
   $("in").onclick = () => zoom(0.5);
   $("out").onclick = () => zoom(2);
   $("all").onclick = () => { timeline.view(0, timeline.scale.end * 1.02); redraw(); };
@@ -211,6 +228,7 @@ function wireControls() {
 function wireKeys() {
   const keys = {
     ArrowLeft: (key) => step(-1, key.shiftKey), ArrowRight: (key) => step(1, key.shiftKey), f: toFailure,
+    d: () => run.damage && toDamage(),
     c: () => toggleCone("causes"), e: () => toggleCone("effects"), "/": () => $("search").focus(), "+": () => zoom(0.5), "=": () => zoom(0.5),
     "-": () => zoom(2), 0: () => $("all").click(), "?": () => $("legend").showModal(),
     Escape: () => { direction = null; $("search").value = ""; refilter(); },
@@ -270,7 +288,7 @@ async function start() {
   wireKeys();
   wireCanvas();
   if (!recall()) {
-    if (run.failure) toFailure(); else $("all").click();
+    if (run.damage) toDamage(); else if (run.failure) toFailure(); else $("all").click();
   }
   window.onhashchange = recall;
   window.page = { run, timeline, select, toFailure };

@@ -4,6 +4,8 @@
 const GUTTER = 104, AXIS = 22, FAULT_ROW = 15, FAULT_ROWS = 5;
 /** With more arrows in view than this, lanes show counts. */
 const MOST_ARROWS = 700;
+/** With more arrows in view than this, only those of clients have labels. */
+const MOST_NAMED = 120;
 /** A count stands for as many pixels. */
 const COLUMN = 3;
 
@@ -12,6 +14,7 @@ class Scale {
   constructor(run, squeezed) {
     const latencies = Array.from(run.arrows.to, (to, k) => run.at[to] - run.at[run.arrows.from[k]]).filter((ns) => ns > 0).sort((a, b) => a - b);
     const most = squeezed ? 4 * (latencies[latencies.length >> 1] ?? 1e6) : Infinity;
+    this.gap = squeezed ? most : 0;
     this.at = new Float64Array(run.count + 2);
     this.at.set(run.at, 1);
     this.at[run.count + 1] = Math.max(run.end, run.at[run.count - 1] ?? 0, 1);
@@ -45,6 +48,7 @@ class Timeline {
     Object.assign(this, { run, canvas, overview, selected: -1, shown: null, inCone: null });
     this.drawn = 0;
     this.ops = run.nodes.map((_, node) => run.ops.filter((op) => op.node === node));
+    this.marked = run.ops.filter((op) => op.fate || op.blamed);
     this.onNode = (kind) => run.nodes.map((_, node) => run.spans.filter((span) => span.kind === kind && span.node === node));
     this.down = this.onNode("down");
     this.paused = this.onNode("paused");
@@ -144,9 +148,11 @@ class Timeline {
     this.axis(g);
     this.faultBars(g);
     this.run.nodes.forEach((_, node) => { this.state(g, node); this.operations(g, node); });
+    const captions = this.damage(g);
     const dense = !this.messages(g);
     this.run.nodes.forEach((_, node) => this.marks(g, node, dense));
     this.cursor(g);
+    captions.forEach((draw) => draw());
     g.restore();
     this.names(g);
     this.drawOverview();
@@ -257,12 +263,18 @@ class Timeline {
     }
   }
 
+  /** Where the operations of a lane are drawn. */
+  row(node) { return { y: this.laneY(node) + 3, height: Math.min(17, this.laneHeight / 2 - 3) }; }
+
   operations(g, node) {
-    const height = Math.min(17, this.laneHeight / 2 - 3), y = this.laneY(node) + 3;
-    for (const op of this.visible(this.ops[node])) {
+    const { y, height } = this.row(node);
+    // A bar of less than a pixel may be skipped, but not that of an operation which the failure is about.
+    const marked = this.marked.filter((op) => op.node === node && op.to >= this.begin && op.from <= this.end);
+    for (const op of new Set([...this.visible(this.ops[node]), ...marked.slice(0, this.width)])) {
       const kind = op.blamed ? "blamed" : op.outcome ?? "unknown";
       g.globalAlpha = this.inCone && !this.inCone[op.event] ? 0.25 : 1;
-      this.bar(g, op, y, height, this.colour[kind], this.colour[`${kind}-edge`], op.text, kind === "unknown");
+      if (op.fate) this.bar(g, op, y, height, this.colour.lost, this.colour.lost);
+      else this.bar(g, op, y, height, this.colour[kind], this.colour[`${kind}-edge`], op.blamed ? "" : op.text, kind === "unknown");
       if (op.place) {
         const x = this.x(op.point);
         g.fillStyle = this.colour.focus;
@@ -281,6 +293,33 @@ class Timeline {
     g.globalAlpha = 1;
   }
 
+  /**
+   * The captions of the blamed operations, of missed writes and of the losses of crashes, whose bars are mostly too short
+   * for a text. Takes their room before the labels of messages can, and returns functions that draw them on top.
+   */
+  damage(g) {
+    const { run } = this, chosen = run.damage ? run.at[run.damage.event] : -1;
+    const rank = (op) => op.fate && op.to === chosen ? 0 : op.blamed ? 1 : 2;
+    const ops = this.marked.filter((op) => op.to >= this.begin && op.from <= this.end).sort((a, b) => rank(a) - rank(b)).slice(0, 50);
+    const losses = (run.losses ?? []).filter(({ event }) => run.at[event] >= this.begin && run.at[event] <= this.end).slice(0, 50);
+    const wanted = [
+      ...losses.map(({ event, text }) => ({ text, at: run.at[event], y: this.laneY(run.node[event]) + 13 })),
+      ...ops.map((op) => ({ text: op.fate ? `${op.fate}: ${op.text}` : op.text, at: op.from, y: this.laneY(op.node) - 9 })),
+    ];
+    return wanted.flatMap(({ text, at, y }) => {
+      const shown = clipped(g, text, this.width * 0.6), width = g.measureText(shown).width;
+      const x = Math.max(GUTTER + 2, Math.min(this.x(at) + 3, GUTTER + this.width - width - 6));
+      if (this.labels.some((of) => of.isFirm && overlap(of, { x, y, width }))) return [];
+      this.labels.push({ x, y, width, isFirm: true, text });
+      return [() => {
+        g.fillStyle = this.colour.ground;
+        g.fillRect(x - 2, y - 7, width + 4, 14);
+        g.fillStyle = this.colour.lost;
+        g.fillText(shown, x, y);
+      }];
+    });
+  }
+
   /** Draws the messages in view, unless there are too many. */
   messages(g) {
     const { run } = this, { from, to, earliest } = run.arrows, visible = [];
@@ -293,14 +332,17 @@ class Timeline {
       visible.push(k);
       if (visible.length > MOST_ARROWS) return false;
     }
-    const drop = run.kinds.indexOf("drop");
-    const named = visible.length < 120;
-    for (const k of visible) {
+    const drop = run.kinds.indexOf("drop"), labels = [];
+    const named = visible.length <= MOST_NAMED, label = (i) => run.strings[run.messages.label[run.message[i] - 1]];
+    const isOfClient = (k) => this.ops[run.node[from[k]]].length > 0 || this.ops[run.messages.to[run.message[from[k]] - 1]].length > 0;
+    // The labels of requests and replies get the first choice of room, the nearest to the selected event first.
+    const distance = (k) => Math.abs(from[k] - this.selected);
+    for (const k of [...visible].sort((a, b) => isOfClient(b) - isOfClient(a) || distance(a) - distance(b))) {
       const i = from[k], j = to[k], lost = run.kind[j] === drop;
       const target = run.messages.to[run.message[i] - 1];
       const x1 = this.x(run.at[i]), y1 = this.laneY(run.node[i]), x2 = this.x(run.at[j]), y2 = this.laneY(target);
       const isSelected = i === this.selected || j === this.selected;
-      g.globalAlpha = this.inCone && !(this.inCone[i] && this.inCone[j]) ? 0.15 : 1;
+      g.globalAlpha = this.inCone && !(this.inCone[i] && this.inCone[j]) ? 0.15 : label(i) === undefined && !isSelected ? 0.35 : 1;
       g.strokeStyle = g.fillStyle = isSelected ? this.colour.focus : lost ? this.colour.lost : this.colour.message;
       g.lineWidth = isSelected ? 2 : 1;
       // The arrow of a message that is lost at once ends halfway.
@@ -321,23 +363,25 @@ class Timeline {
         for (const side of [-0.4, 0.4]) g.lineTo(ex - 7 * Math.cos(angle + side), ey - 7 * Math.sin(angle + side));
         g.fill();
       }
-      if (named && Math.abs(ey - y1) > 30) this.label(g, run.strings[run.messages.name[run.message[i] - 1]], x1, y1, ex, ey);
+      if ((named || isOfClient(k)) && Math.abs(ey - y1) > 30) labels.push([label(i), x1, y1, ex, ey, g.globalAlpha]);
       this.drawn++;
     }
+    for (const of of labels) this.label(g, ...of);
     g.globalAlpha = g.lineWidth = 1;
     this.arrowsInView = visible;
     return true;
   }
 
-  /** The name of a message beside its arrow, a third of the way. */
-  label(g, name, x1, y1, x2, y2) {
+  /** The name or the data of a message beside its arrow: a third of the way, or else where there is room. */
+  label(g, name, x1, y1, x2, y2, alpha) {
     if (!name) return;
-    const x = x1 + (x2 - x1) * 0.34, y = y1 + (y2 - y1) * 0.34, width = g.measureText(name).width;
-    if (x < GUTTER || x + width + 8 > GUTTER + this.width) return;
-    if (this.labels.some((of) => Math.abs(of.y - y) < 13 && of.x < x + width + 8 && x < of.x + of.width + 8)) return;
-    this.labels.push({ x, y, width });
+    const width = g.measureText(name).width, along = (part) => ({ x: x1 + (x2 - x1) * part, y: y1 + (y2 - y1) * part, width, text: name });
+    const fits = (at) => at.x >= GUTTER && at.x + width + 8 <= GUTTER + this.width && !this.labels.some((of) => overlap(of, at));
+    const place = [0.34, 0.2, 0.48].map(along).find(fits);
+    if (!place) return;
+    const { x, y } = place;
+    this.labels.push(place);
     g.fillStyle = this.colour.ground;
-    const alpha = g.globalAlpha;
     g.globalAlpha = alpha * 0.8;
     g.fillRect(x + 4, y - 7, width + 4, 13);
     g.globalAlpha = alpha;
@@ -416,6 +460,8 @@ class Timeline {
       if (next > begin) g.fillRect(x(place), 26 - height, 1.5, height);
       begin = next;
     }
+    g.fillStyle = this.colour.lost;
+    for (const op of this.marked) if (op.fate) g.fillRect(x(scale.of(op.from)) - 1, 0, 2, 6);
     if (run.failure) { g.fillStyle = this.colour.fail; g.fillRect(x(scale.of(run.failure.at)) - 1, 0, 2, 30); }
     g.strokeStyle = this.colour.focus;
     const from = x(Math.max(this.from, 0)), to = x(Math.min(this.to, scale.end));
@@ -454,6 +500,9 @@ class Timeline {
     return best;
   }
 }
+
+/** Whether two texts would cover each other. */
+const overlap = (a, b) => Math.abs(a.y - b.y) < 13 && a.x < b.x + b.width + 8 && b.x < a.x + a.width + 8;
 
 /** Rows for what overlaps, in order of time. */
 function stacked(spans) {

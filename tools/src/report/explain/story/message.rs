@@ -4,6 +4,8 @@ use seedbed::trace::{Data, Message};
 
 /// The length limit of a message in a sentence.
 const MAX_CHARS: usize = 100;
+/// What [`clipped`] keeps of the end of a text, besides.
+const TAIL_CHARS: usize = 50;
 
 /// A field that holds a number, such as a term or the identifier of a session.
 pub(super) type Number<'a> = (&'a str, u64);
@@ -70,6 +72,15 @@ pub(super) fn carrier(data: &Data, command: &Data) -> Option<String> {
     let numbers: Vec<Number<'_>> = element.parts().into_iter().filter_map(number).collect();
     let name = element.name().filter(|_| !numbers.is_empty())?;
     Some(format!("{name} of {}", list(&numbers, ", ")))
+}
+
+/// Shortens a long request, reply or line of output in the middle, since it may differ from others only at its end.
+pub(super) fn clipped(text: &str) -> String {
+    let chars: Vec<char> = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+    if chars.len() <= MAX_CHARS + TAIL_CHARS {
+        return String::from_iter(chars);
+    }
+    chars[..MAX_CHARS].iter().chain(&['…']).chain(&chars[chars.len() - TAIL_CHARS..]).collect()
 }
 
 /// Truncates a text to one line.

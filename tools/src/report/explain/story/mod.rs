@@ -15,9 +15,17 @@
 //! - the last lines that the programs of each node have printed.
 //!
 //! `disks` selects the last faults of disks: failed operations, damage, and the losses of crashes.
+//!
+//! Programs show only bytes, files and output, so their stories have rules of their own. `missed` selects the writes
+//! that were lost, `exchanges` the requests and replies, `faults` all faults and roles, and `logs` the unusual lines of
+//! the servers.
 
 mod disks;
+mod exchanges;
+mod faults;
+mod logs;
 mod message;
+mod missed;
 mod nodes;
 mod operations;
 
@@ -27,7 +35,10 @@ use seedbed::Stamp;
 use seedbed::history::Line;
 use seedbed::trace::Kind;
 
+use super::damage::Damage;
+use super::exchange;
 use super::linearization::escaped;
+use crate::base::text;
 use crate::exec::recording::Recording;
 use message::{body_text, envelope_numbers, list, truncated};
 
@@ -47,6 +58,8 @@ struct Sentence {
 pub(crate) struct Story {
     title: String,
     explanation: Vec<String>,
+    /// The damage in a few lines, and what the story leaves out.
+    headline: Vec<String>,
     /// The sentences in order, each with the index and the time of its event.
     sentences: Vec<(usize, u64, Sentence)>,
     end: String,
@@ -59,19 +72,22 @@ impl Story {
         let of = format!("{} seed {}", report.scenario, report.seed);
         let (Some(failure), Some(at)) = (run.failure(), run.failed_at()) else {
             let end = "The run passed, so there is no failure to explain. The page shows the run.".to_owned();
-            return Story { title: format!("PASS: {of}"), explanation: Vec::new(), sentences: Vec::new(), end };
+            let title = format!("PASS: {of}");
+            return Story { title, explanation: Vec::new(), headline: Vec::new(), sentences: Vec::new(), end };
         };
-        let lines: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
-        let mut explanation: Vec<String> = lines.iter().take(MAX_EXPLANATION_LINES).cloned().collect();
-        if lines.len() > MAX_EXPLANATION_LINES {
-            explanation.push(format!("... {} more lines: see `dst replay`", lines.len() - MAX_EXPLANATION_LINES));
+        let mut explanation: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
+        if let more @ 1.. = explanation.len().saturating_sub(MAX_EXPLANATION_LINES) {
+            // The illegal operations of a history come last, after two lines of summary and the legal ones.
+            let kept = if failure.linearization().is_some() { 2 } else { MAX_EXPLANATION_LINES };
+            let gap = format!("... {}: see `dst replay`", text::count(more as u64, "more line"));
+            explanation.splice(kept..kept + more, [gap]);
         }
         if !report.declined.is_empty() {
             let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
             explanation.push(format!("programs have asked in vain for {}", declined.join(", ")));
         }
         let mut narrator = Narrator::new(run, at);
-        narrator.tell();
+        let headline = narrator.tell();
         let led = narrator.in_cone.iter().filter(|led| **led).count();
         let sentences = narrator.chosen();
         let line = run.command("explain");
@@ -80,6 +96,7 @@ impl Story {
         Story {
             title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
             explanation,
+            headline,
             sentences,
             end,
         }
@@ -90,6 +107,9 @@ impl Story {
         let mut text = format!("{}\n", self.title);
         for line in &self.explanation {
             text += &format!("  {line}\n");
+        }
+        if !self.headline.is_empty() {
+            text += &format!("\n{}\n", self.headline.join("\n"));
         }
         if !self.sentences.is_empty() {
             text += "\nevents that led to the failure\n";
@@ -108,6 +128,9 @@ impl Story {
         for line in self.explanation.iter().take_while(|line| !line.starts_with([' ', '.'])) {
             html += &format!("<li class=\"head\">{}</li>", escaped(line));
         }
+        if !self.headline.is_empty() {
+            html += &format!("<li class=\"head lost\">{}</li>", escaped(&self.headline.join(";")));
+        }
         for (event, at_ns, sentence) in &self.sentences {
             let class = if sentence.lost { " class=\"lost\"" } else { "" };
             html += &format!(
@@ -123,6 +146,10 @@ impl Story {
 struct Narrator<'a> {
     run: &'a Recording,
     history: &'a [Line],
+    /// The nodes that have operations.
+    clients: BTreeSet<&'a str>,
+    /// The writes that programs have missed.
+    damage: Option<Damage>,
     /// The index of the failure's event.
     at: usize,
     /// The node on which the failure showed.
@@ -151,7 +178,9 @@ impl<'a> Narrator<'a> {
             fates.entry(record.message().map_or(0, |message| message.number)).or_default().push(event);
         }
         let history = run.report.history.as_deref().unwrap_or_default();
-        Narrator { run, history, at, node, in_cone, fates, sentences: BTreeMap::new() }
+        let clients = history.iter().map(|line| &*line.node).collect();
+        let damage = Damage::of(run).filter(|_| run.has_programs());
+        Narrator { run, history, clients, damage, at, node, in_cone, fates, sentences: BTreeMap::new() }
     }
 
     /// The most important sentences, in order of time.
@@ -165,7 +194,7 @@ impl<'a> Narrator<'a> {
     }
 
     fn has_programs(&self) -> bool {
-        !self.run.report.machine_files.is_empty()
+        self.run.has_programs()
     }
 
     fn add(&mut self, event: usize, weight: u32, text: String) {
@@ -178,7 +207,8 @@ impl<'a> Narrator<'a> {
         }
     }
 
-    fn tell(&mut self) {
+    /// Selects the sentences, and returns the headline.
+    fn tell(&mut self) -> Vec<String> {
         let subjects = self.subjects();
         let mut began = self.run.records[self.at].at_ns;
         let mut told = BTreeSet::new();
@@ -202,14 +232,42 @@ impl<'a> Narrator<'a> {
         told.iter().for_each(|&op| self.tell_forwarding(op));
         told.iter().for_each(|&op| self.tell_lost_datagrams(op));
         self.tell_invariant_events();
-        self.tell_last_step();
-        self.tell_disk_faults();
-        self.tell_output();
-        let clients: BTreeSet<&str> = told.iter().map(|&op| &*self.history[op].node).collect();
-        self.tell_roles(began, &clients);
+        let damaged = self.damage.as_ref().map_or(began, |damage| self.history[damage.nearest].invoked_ns);
+        self.tell_disk_faults(damaged);
         self.tell_preemptions(began);
-        let failure = self.run.failure().map_or(String::new(), |failure| failure.signature.clone());
-        self.add(self.at, 1000, format!("the check `{failure}` fails"));
+        let mut fails = format!("the check `{}` fails", self.run.failure().map_or("", |failure| &failure.signature));
+        let mut headline = Vec::new();
+        if self.has_programs() {
+            headline = self.tell_programs(&told, damaged);
+            if let Some(answer) = self.sentences.get(&self.at) {
+                fails = format!("{}; {fails}", answer.text);
+            }
+        } else {
+            self.tell_last_step();
+            let clients: BTreeSet<&str> = told.iter().map(|&op| &*self.history[op].node).collect();
+            self.tell_roles(began, &clients);
+        }
+        self.add(self.at, 1000, fails);
+        headline
+    }
+
+    /// Describes what surrounds the operations `told` in a run of programs, and returns the headline.
+    fn tell_programs(&mut self, told: &[usize], damaged_ns: u64) -> Vec<String> {
+        // If a result is wrong, the last steps are those of its operation, and the last lines are of no interest.
+        if self.run.records[self.at].kind != Kind::Op || told.is_empty() {
+            self.tell_last_step();
+            self.tell_output();
+        }
+        self.tell_extent();
+        self.tell_steps();
+        let servers = told.iter().filter_map(|&op| exchange::server(self.run, &self.history[op])).collect();
+        self.tell_logs(damaged_ns, &servers);
+        let mut headline = self.headline();
+        if let more @ 1.. = self.tell_faults(damaged_ns) {
+            let more = text::count(more as u64, "more fault");
+            headline.push(format!("the story leaves out {more}; `dst shrink` removes those that do not matter"));
+        }
+        headline
     }
 
     /// A message without its envelope: `AppendEntries { .. } (term 3)`.

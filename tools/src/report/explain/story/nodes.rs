@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::trace::{Data, FaultClass, Kind, Payload, Preemption};
 
+use super::logs::printed;
 use super::message::{body_text, truncated, walk};
 use super::{Narrator, Sentence};
 use crate::base::text;
-use crate::report::explain::output;
-use crate::report::explain::spans::{self, Span, SpanKind};
+use crate::report::explain::spans::{self, SpanKind};
+use crate::report::explain::{exchange, output};
 
 impl Narrator<'_> {
     /// Describes the events that the invariant saw, if its explanation names their numbers.
@@ -60,7 +61,9 @@ impl Narrator<'_> {
     pub(super) fn tell_last_step(&mut self) {
         let Some(node) = self.node else { return };
         let run = self.run;
-        let own = |event: &usize| run.records[*event].node.as_deref() == Some(node);
+        let is_noise =
+            |event: usize| run.has_programs() && run.records[event].message().is_some_and(exchange::is_control);
+        let own = |event: &usize| run.records[*event].node.as_deref() == Some(node) && !is_noise(*event);
         let received = |event: &usize| own(event) && run.records[*event].kind == Kind::Recv;
         let Some(begin) = (0..self.at).rev().find(|event| received(event) && self.in_cone[*event]) else { return };
         // For each content: the first send, the receivers, and whether any copy has arrived.
@@ -90,14 +93,13 @@ impl Narrator<'_> {
             };
             self.add(event, 83, format!("{node} sends {} to {}{yet}", self.summary(event), to.join(", ")));
         }
-        let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
-        if clients.contains(node) {
+        if self.clients.contains(node) {
             return;
         }
         let mut peers = BTreeMap::new();
         for event in (0..begin).rev().filter(received) {
             let from = run.records[event].message().map_or("", |message| &run.nodes[message.from.node.index()]);
-            if !clients.contains(from) && from != node && !from.starts_with("operator") {
+            if !self.clients.contains(from) && from != node && !from.starts_with("operator") {
                 peers.entry(from).or_insert(event);
             }
         }
@@ -113,10 +115,10 @@ impl Narrator<'_> {
         let (run, at) = (self.run, self.at);
         for node in &run.nodes {
             let (lines, weight) = if Some(&**node) == self.node { (4, 81) } else { (2, 50) };
-            let is_client = self.history.iter().any(|line| line.node == *node);
-            let printed = output::of(run, node).filter(|(_, record)| !is_client || output::is_stderr(record));
-            for (event, record) in printed.rev().filter(|(event, _)| *event < at).take(lines) {
-                self.add(event, weight, format!("{node} prints to {}", truncated(&record.text)));
+            let is_client = self.clients.contains(&**node);
+            let all = output::of(run, node).filter(|(_, record)| !is_client || output::is_stderr(record));
+            for (event, record) in all.rev().filter(|(event, _)| *event < at).take(lines) {
+                self.add(event, weight, printed(record));
             }
         }
     }
@@ -124,7 +126,7 @@ impl Narrator<'_> {
     /// The longest preemptions since `began` in the servers' own code, which is the code that has source lines.
     /// Without servers, as in a test, the clients count.
     pub(super) fn tell_preemptions(&mut self, began: u64) {
-        let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
+        let clients = &self.clients;
         let has_servers = self.run.nodes.len() > clients.len();
         let records = self.run.records[..self.at].iter().enumerate();
         let in_own_code = records.filter(|(_, record)| record.at_ns >= began).filter_map(|(event, record)| {
@@ -142,7 +144,7 @@ impl Narrator<'_> {
     fn tell_losses(&mut self, from: &str, to: &str, since: usize) {
         let run = self.run;
         let mut losses = (since..self.at).filter_map(|event| {
-            let message = run.records[event].message()?;
+            let message = run.records[event].message().filter(|it| !run.has_programs() || !exchange::is_control(it))?;
             let is_on_link = run.nodes[message.from.node.index()] == from && run.nodes[message.to.node.index()] == to;
             Some((event, message.lost.as_ref().filter(|_| is_on_link)?))
         });
@@ -155,17 +157,6 @@ impl Narrator<'_> {
         self.put(event, Sentence { text, lost: true, weight: 66 });
     }
 
-    /// The place of the failing node's last time down, or of its last fault `terminate`, if it runs a program: that may
-    /// fail at its start, long after the cause and outside of any operation.
-    fn last_stop(&self, spans: &[Span], kind: SpanKind) -> Option<usize> {
-        let node = self.node.filter(|_| self.has_programs())?;
-        let is_hit = |span: &Span| match span.fault(self.run) {
-            Some(fault) => fault.class == FaultClass::Terminate && fault.nodes().any(|name| name == node),
-            None => span.node == self.run.node(node),
-        };
-        spans.iter().rposition(|span| span.kind == kind && span.event < self.at && is_hit(span))
-    }
-
     /// Roles, crashes and faults that matter: since the first operation of the story began, and the last role before
     /// that.
     pub(super) fn tell_roles(&mut self, began: u64, told: &BTreeSet<&str>) {
@@ -174,9 +165,8 @@ impl Narrator<'_> {
             self.history.iter().map(|line| &*line.node).filter(|node| !told.contains(node)).collect();
         let spans = spans::of(self.run);
         let before = spans.iter().rposition(|span| span.kind == SpanKind::Role && span.from < began);
-        let kept = [before, self.last_stop(&spans, SpanKind::Down), self.last_stop(&spans, SpanKind::Fault)];
         for (place, span) in spans.iter().enumerate() {
-            if span.event > self.at || (span.from < began && !kept.contains(&Some(place)) && span.to < began) {
+            if span.event > self.at || (span.from < began && before != Some(place) && span.to < began) {
                 continue;
             }
             let node = span.node.map_or("", |node| &self.run.nodes[node]);
@@ -202,8 +192,7 @@ impl Narrator<'_> {
                         FaultClass::Disk | FaultClass::Terminate => 70,
                         // The node's time down is told instead.
                         FaultClass::PowerLoss => continue,
-                        // A program reports no roles, which would show what an earlier fault has done.
-                        _ if span.from < began && !self.has_programs() => continue,
+                        _ if span.from < began => continue,
                         // A partition names all nodes, so it is told even if some of them are not involved.
                         _ if fault.nodes().any(|node| others.contains(node))
                             && fault.class != FaultClass::Partition =>

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::Stamp;
 use seedbed::history::{Ended, Line};
-use seedbed::trace::{Data, Kind, Payload, Record};
+use seedbed::trace::{Data, Kind, Record};
 
-use super::message::{body, carrier, list, numbers, truncated};
+use super::logs::printed;
+use super::message::{body, carrier, clipped, list, numbers};
 use super::{Narrator, Sentence};
 use crate::base::text;
-use crate::report::explain::output;
+use crate::report::explain::{exchange, output};
 
 /// A message that takes longer is late.
 const LATE_NS: u64 = 100_000_000;
@@ -27,6 +28,10 @@ impl<'a> Narrator<'a> {
         let find = |process: u32, invoked_ns: u64| {
             self.history.iter().position(|line| (line.process, line.invoked_ns) == (process, invoked_ns))
         };
+        if let Some(damage) = self.damage.as_ref().filter(|_| self.run.failure().is_some_and(|it| it.cycle().is_none()))
+        {
+            return vec![damage.by, damage.nearest];
+        }
         if let Some(details) = self.run.failure().and_then(|failure| failure.linearization()) {
             let stuck = details.operations.iter().filter(|step| step.place.is_none()).take(2);
             // Before that, the operations that left the state as it was then.
@@ -43,7 +48,7 @@ impl<'a> Narrator<'a> {
         if let named @ [_, ..] = &self.named()[..]
             && self.stuck().is_empty()
         {
-            return named.to_vec();
+            return named.iter().copied().chain(self.last_write().filter(|op| !named.contains(op))).collect();
         }
         let at_ns = self.run.records[self.at].at_ns;
         let under_way = |node: &str, at_ns: u64| {
@@ -100,41 +105,46 @@ impl<'a> Narrator<'a> {
         stuck.filter(|_| lacks_progress).map(|(op, _)| op).take(2).collect()
     }
 
-    /// The records of an operation: what its client did from its beginning to its end.
+    /// The records of an operation up to the failure.
     fn during(&self, op: usize) -> impl Iterator<Item = (usize, &'a Record)> + use<'a> {
-        let (run, line, end) = (self.run, &self.history[op], self.run.records[self.at].at_ns);
-        let ended = line.ended_ns.unwrap_or(end).min(end);
-        let first = run.records.partition_point(|record| record.at_ns < line.invoked_ns);
-        let of_client = run.records.iter().enumerate().skip(first).take_while(move |(_, record)| record.at_ns <= ended);
-        let of_client = of_client.filter(|(_, record)| record.node.as_deref() == Some(&*line.node));
-        // The reply to the previous operation may arrive at the same time.
-        of_client.skip_while(|(_, record)| !matches!(record.payload, Payload::Invocation { .. }))
+        let end = self.run.records[self.at].at_ns;
+        exchange::during(self.run, &self.history[op]).take_while(move |(_, record)| record.at_ns <= end)
+    }
+
+    /// Describes the response to an operation, or that it has none.
+    pub(super) fn tell_completion(&mut self, op: usize, weight: u32) {
+        let line = &self.history[op];
+        let (client, input) = (&line.node, &line.input);
+        let is_end = |record: &Record| record.kind == Kind::Op && Some(record.at_ns) == line.ended_ns;
+        let Some((event, _)) = self.during(op).skip(1).filter(|(_, record)| is_end(record)).last() else { return };
+        let text = match (&line.output, line.outcome) {
+            (Some(output), _) => {
+                let output = if self.has_programs() { clipped(output) } else { text::clipped(500, output) };
+                format!("{client} has its answer: {input} returned {output}")
+            }
+            (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
+            _ => format!("{client} gives up, and does not know whether {input} happened"),
+        };
+        let note = self.missed_note(op);
+        self.put(event, Sentence { lost: note.is_some(), text: text + &note.unwrap_or_default(), weight });
     }
 
     /// Describes an operation from its invocation to its response.
     pub(super) fn tell_operation(&mut self, op: usize, weight: u32) {
         let line = &self.history[op];
         let (client, input) = (&line.node, &line.input);
-        for (event, record) in self.during(op).filter(|(_, record)| record.kind == Kind::Op) {
-            if record.at_ns == line.invoked_ns && matches!(record.payload, Payload::Invocation { .. }) {
-                let note = if self.is_blamed(line) { ", which cannot be linearized" } else { "" };
-                self.add(event, weight, format!("{client} begins {input}{note}"));
-            } else if Some(record.at_ns) == line.ended_ns {
-                let text = match (&line.output, line.outcome) {
-                    (Some(output), _) => {
-                        format!("{client} has its answer: {input} returned {}", text::clipped(500, output))
-                    }
-                    (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
-                    _ => format!("{client} gives up, and does not know whether {input} happened"),
-                };
-                self.add(event, weight - 1, text);
-            }
+        if let Some((event, _)) = self.during(op).next().filter(|(_, record)| record.at_ns == line.invoked_ns) {
+            let note = if self.is_blamed(line) { ", which cannot be linearized" } else { "" };
+            self.add(event, weight, format!("{client} begins {input}{note}"));
         }
+        self.tell_completion(op, weight - 1);
         // What a client program complains of, such as a retry.
         for (event, record) in self.during(op).filter(|(_, record)| output::is_stderr(record)).take(2) {
-            self.add(event, weight - 3, format!("{client} prints to {}", truncated(&record.text)));
+            self.add(event, weight - 3, printed(record));
         }
-        self.tell_messages(op, weight);
+        if !(self.has_programs() && self.tell_exchange(op, weight)) {
+            self.tell_messages(op, weight);
+        }
     }
 
     /// Describes the requests and replies of an operation. A repeated message appears once, and of a long piece of
@@ -170,7 +180,7 @@ impl<'a> Narrator<'a> {
     }
 
     /// A remark on a late or lost message, and whether the message was lost.
-    fn fate(&self, sent: usize) -> (String, bool) {
+    pub(super) fn fate(&self, sent: usize) -> (String, bool) {
         let record = &self.run.records[sent];
         let Some(message) = record.message() else { return (String::new(), false) };
         let fates = self.fates.get(&message.number).map_or(&[][..], Vec::as_slice);
@@ -203,14 +213,13 @@ impl<'a> Narrator<'a> {
     pub(super) fn collisions(&self, op: usize) -> Vec<(usize, usize, String)> {
         let Some((_, Some(request))) = self.request(op) else { return Vec::new() };
         let ids = numbers(request);
-        let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
         if ids.is_empty() {
             return Vec::new();
         }
         let mut found: BTreeMap<&str, (usize, usize, String)> = BTreeMap::new();
         for (event, record) in self.run.records[..self.at].iter().enumerate().rev() {
             let (Some(message), Some(node)) = (record.message(), record.node.as_deref()) else { continue };
-            if record.kind != Kind::Send || node == self.history[op].node || !clients.contains(node) {
+            if record.kind != Kind::Send || node == self.history[op].node || !self.clients.contains(node) {
                 continue;
             }
             let Some(other) = body(message) else { continue };

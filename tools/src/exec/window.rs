@@ -1,0 +1,86 @@
+//! The records of a long run that a recording keeps.
+//!
+//! The fault that explains a failure may be millions of records before it. So besides the last records, the few that
+//! stories are made of are kept from the earlier ones.
+
+use std::collections::VecDeque;
+
+use seedbed::trace::{Kind, Payload, Record};
+
+/// Records with their indexes in the run.
+type Numbered = VecDeque<(u64, Record)>;
+
+/// The last records of a run, and the main ones before them.
+pub(super) struct Window {
+    size: usize,
+    count: u64,
+    last: Numbered,
+    /// Earlier phases, faults, boots and crashes. They have a limit of their own, so that no chatty node displaces them.
+    faults: Numbered,
+    /// Earlier operations, events and lines of logs.
+    reports: Numbered,
+}
+
+impl Window {
+    /// Keeps the last `size` records, or all.
+    pub(super) fn new(size: Option<usize>) -> Window {
+        let size = size.unwrap_or(usize::MAX);
+        Window { size, count: 0, last: Numbered::new(), faults: Numbered::new(), reports: Numbered::new() }
+    }
+
+    pub(super) fn push(&mut self, record: Record) {
+        self.last.push_back((self.count, record));
+        self.count += 1;
+        if self.last.len() <= self.size {
+            return;
+        }
+        let Some((index, record)) = self.last.pop_front() else { return };
+        let earlier = match (record.kind, &record.payload) {
+            (Kind::Phase | Kind::Node | Kind::Fault, _) | (_, Payload::DiskFault { .. } | Payload::Unsynced(_)) => {
+                &mut self.faults
+            }
+            (Kind::Op | Kind::Event | Kind::Log, _) => &mut self.reports,
+            _ => return,
+        };
+        earlier.push_back((index, record));
+        if earlier.len() > self.size / 8 {
+            earlier.pop_front();
+        }
+    }
+
+    /// Removes the records, and returns them with the number of the discarded ones.
+    pub(super) fn take(&mut self) -> (Vec<Record>, usize) {
+        let mut earlier: Vec<_> = self.faults.drain(..).chain(self.reports.drain(..)).collect();
+        earlier.sort_by_key(|(index, _)| *index);
+        let (indexes, mut records): (Vec<u64>, Vec<Record>) = earlier.into_iter().chain(self.last.drain(..)).unzip();
+        let dropped = self.count as usize - records.len();
+        // A cause is an index into the records, so it shifts when some are dropped.
+        if dropped > 0 {
+            for record in &mut records {
+                record
+                    .causes
+                    .retain_mut(|cause| indexes.binary_search(cause).map(|place| *cause = place as u64).is_ok());
+            }
+        }
+        (records, dropped)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_early_fault_outlasts_messages_and_logs_and_stays_a_cause() {
+        let mut window = Window::new(Some(8));
+        let kinds = [Kind::Send, Kind::Fault, Kind::Log, Kind::Log, Kind::Send].into_iter().chain([Kind::Recv; 8]);
+        for (at_ns, kind) in (0..).zip(kinds) {
+            let causes = if at_ns == 12 { vec![1, 4, 11] } else { Vec::new() };
+            window.push(Record { at_ns, node: None, kind, text: String::new(), payload: Payload::None, causes });
+        }
+        let (records, dropped) = window.take();
+        let times: Vec<u64> = records.iter().map(|record| record.at_ns).collect();
+        assert_eq!((times, dropped), (vec![1, 3, 5, 6, 7, 8, 9, 10, 11, 12], 3));
+        assert_eq!(records[9].causes, [0, 8]);
+    }
+}

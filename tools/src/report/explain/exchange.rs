@@ -1,0 +1,97 @@
+//! The requests and replies of an operation, in readable form.
+//!
+//! A built-in client notes each as a whole. Of a client program, the trace has only the first bytes of each segment.
+
+use seedbed::history::Line;
+use seedbed::trace::{Data, Kind, Message, Payload, Record};
+
+use crate::exec::recording::Recording;
+
+/// A request or a reply.
+pub(super) struct Said<'a> {
+    /// The note, or the first segment.
+    pub event: usize,
+    pub is_request: bool,
+    /// The other end, if the trace has it.
+    pub server: Option<&'a str>,
+    pub text: String,
+    /// The sending of a request's first segment, or the arrival of a reply's.
+    pub segment: Option<usize>,
+}
+
+/// The records of an operation's client, from the invocation to the completion.
+pub(super) fn during<'a>(run: &'a Recording, line: &'a Line) -> impl Iterator<Item = (usize, &'a Record)> {
+    let is_invocation = |record: &Record| matches!(record.payload, Payload::Invocation { .. });
+    let first = run.records.partition_point(|record| record.at_ns < line.invoked_ns);
+    let records = run.records.iter().enumerate().skip(first);
+    let in_time = records.take_while(|(_, record)| line.ended_ns.is_none_or(|ended| record.at_ns <= ended));
+    let of_client = in_time.filter(|(_, record)| record.node.as_deref() == Some(&*line.node));
+    // The previous operation may end at the time of the invocation, and the next may begin at that of the completion.
+    let mut has_ended = false;
+    of_client.skip_while(move |(_, record)| !is_invocation(record)).take_while(move |(_, record)| {
+        let is_end = record.kind == Kind::Op && !is_invocation(record) && Some(record.at_ns) == line.ended_ns;
+        !std::mem::replace(&mut has_ended, is_end)
+    })
+}
+
+/// What the client of an operation has asked and heard over TCP, or has noted, in order.
+pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<Said<'a>> {
+    let (mut notes, mut pieces): (Vec<Said<'a>>, Vec<Said<'a>>) = (Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    for (event, record) in during(run, line) {
+        match &record.payload {
+            Payload::Request { to, text } => {
+                notes.push(Said { event, is_request: true, server: to.as_deref(), text: text.clone(), segment: None });
+            }
+            Payload::Reply { text } => {
+                let request = notes.last();
+                let is_reply = |piece: &&Said<'_>| !piece.is_request && request.is_none_or(|it| it.event < piece.event);
+                let piece = pieces.last().filter(is_reply);
+                let server = request.and_then(|request| request.server).or(piece.and_then(|piece| piece.server));
+                notes.push(Said {
+                    event,
+                    is_request: false,
+                    server,
+                    text: text.clone(),
+                    segment: piece.map(|it| it.event),
+                });
+            }
+            Payload::Message(message) if record.kind != Kind::Drop => {
+                let (Some(segment), Some(text)) = (message.segment, excerpt(message)) else { continue };
+                let is_request = record.kind == Kind::Send;
+                let server = Some(&*run.nodes[if is_request { message.to } else { message.from }.node.index()]);
+                let position = (message.from, message.to, segment.seq);
+                let continues =
+                    pieces.last().is_some_and(|last| (last.is_request, last.server) == (is_request, server));
+                if let Some(note) = notes.last_mut().filter(|note| is_request && note.is_request) {
+                    (note.segment, note.server) = (note.segment.or(Some(event)), note.server.or(server));
+                }
+                // A retransmission says nothing new.
+                if !continues && !seen.contains(&position) {
+                    pieces.push(Said { event, is_request, server, text: text.to_owned(), segment: Some(event) });
+                }
+                seen.push(position);
+            }
+            _ => {}
+        }
+    }
+    if notes.is_empty() { pieces } else { notes }
+}
+
+/// The server that has replied last to an operation.
+pub(super) fn server<'a>(run: &'a Recording, line: &'a Line) -> Option<&'a str> {
+    of(run, line).into_iter().rfind(|said| !said.is_request)?.server
+}
+
+/// Whether a message only opens, closes or acknowledges on a connection.
+pub(super) fn is_control(message: &Message) -> bool {
+    message.segment.is_some_and(|segment| segment.len == 0)
+}
+
+/// The first bytes of a segment, in quotes. `None` for a segment without data, and for any other message.
+pub(super) fn excerpt(message: &Message) -> Option<&str> {
+    match message.segment.and(message.data.as_deref())?.parts().first()? {
+        (_, Data::Verbatim(text)) => Some(text),
+        _ => None,
+    }
+}

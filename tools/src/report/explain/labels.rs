@@ -1,0 +1,62 @@
+//! The words beside the arrows of the page.
+
+use std::collections::BTreeMap;
+
+use seedbed::trace::Message;
+
+use super::exchange;
+use crate::base::text;
+use crate::exec::recording::Recording;
+
+/// The length limit of a label, in bytes.
+const MAX_BYTES: usize = 44;
+
+/// The labels of the segments that have data, by the numbers of their messages. Other messages show their names.
+pub(super) fn of(run: &Recording) -> BTreeMap<u64, String> {
+    let mut labels = BTreeMap::new();
+    for message in run.records.iter().filter_map(|record| record.message()) {
+        if let Some(excerpt) = exchange::excerpt(message) {
+            labels.entry(message.number).or_insert_with(|| readable(excerpt).unwrap_or_else(|| length(message)));
+        }
+    }
+    if labels.is_empty() {
+        return labels;
+    }
+    // A client's note says more than the first bytes, which may be headers.
+    for said in run.report.history.iter().flatten().flat_map(|line| exchange::of(run, line)) {
+        let noted = said.segment.filter(|segment| *segment != said.event);
+        if let Some(message) = noted.and_then(|segment| run.records[segment].message()) {
+            labels.insert(message.number, text::clipped(MAX_BYTES, &said.text));
+        }
+    }
+    labels
+}
+
+fn length(message: &Message) -> String {
+    text::count(message.segment.map_or(0, |segment| segment.len.into()), "byte")
+}
+
+/// An excerpt without its quotes and line ends, and with one dot for each run of unprintable bytes. `None` if it has no
+/// word.
+fn readable(excerpt: &str) -> Option<String> {
+    let plain = excerpt.replace("\\r", " ").replace("\\n", " ").replace("\\\"", "\"").replace("\"…", "…");
+    let plain = plain.strip_prefix('"')?;
+    let mut chars: Vec<char> = plain.strip_suffix('"').unwrap_or(plain).chars().collect();
+    let is_binary = chars.iter().filter(|c| **c == '.').count() * 4 > chars.len();
+    let has_word = chars.windows(4).any(|four| four.iter().all(char::is_ascii_alphabetic));
+    chars.dedup_by(|next, last| next == last && matches!(last, ' ' | '.'));
+    (has_word || !is_binary).then(|| text::clipped(MAX_BYTES, String::from_iter(chars).trim()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::readable;
+
+    #[test]
+    fn text_stays_and_binary_data_keeps_only_its_words() {
+        assert_eq!(readable(r#""+OK\r\n""#).as_deref(), Some("+OK"));
+        assert_eq!(readable(r#""PUB a 2\r\n{\"k\""…"#).as_deref(), Some(r#"PUB a 2 {"k"…"#));
+        assert_eq!(readable(r#""Q....%COMMIT.""#).as_deref(), Some("Q.%COMMIT."));
+        assert_eq!(readable(r#""...x..7;...""#), None);
+    }
+}
