@@ -2,10 +2,15 @@
 //!
 //! A built-in client notes each as a whole. Of a client program, the trace has only the first bytes of each segment.
 
+use std::collections::BTreeSet;
+
 use seedbed::history::Line;
 use seedbed::trace::{Data, Kind, Message, Payload, Record};
 
 use crate::exec::recording::Recording;
+
+/// The excerpts of several segments are joined up to about this many bytes.
+const MAX_JOINED: usize = 64;
 
 /// A request or a reply.
 pub(super) struct Said<'a> {
@@ -37,7 +42,7 @@ pub(super) fn during<'a>(run: &'a Recording, line: &'a Line) -> impl Iterator<It
 /// What the client of an operation has asked and heard over TCP, or has noted, in order.
 pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<Said<'a>> {
     let (mut notes, mut pieces): (Vec<Said<'a>>, Vec<Said<'a>>) = (Vec::new(), Vec::new());
-    let mut seen = Vec::new();
+    let mut seen = BTreeSet::new();
     for (event, record) in during(run, line) {
         match &record.payload {
             Payload::Request { to, text } => {
@@ -67,15 +72,29 @@ pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<Said<'a>> {
                     (note.segment, note.server) = (note.segment.or(Some(event)), note.server.or(server));
                 }
                 // A retransmission says nothing new.
-                if !continues && !seen.contains(&position) {
-                    pieces.push(Said { event, is_request, server, text: text.to_owned(), segment: Some(event) });
+                if !seen.insert(position) {
+                    continue;
                 }
-                seen.push(position);
+                match pieces.last_mut().filter(|_| continues) {
+                    Some(last) => extend(&mut last.text, text),
+                    None => {
+                        pieces.push(Said { event, is_request, server, text: text.to_owned(), segment: Some(event) })
+                    }
+                }
             }
             _ => {}
         }
     }
     if notes.is_empty() { pieces } else { notes }
+}
+
+/// Appends an excerpt to the one before it, unless that is cut off or long enough. A program may write a request in many
+/// small pieces.
+fn extend(text: &mut String, next: &str) {
+    if text.len() < MAX_JOINED && text.ends_with('"') {
+        text.pop();
+        text.push_str(next.strip_prefix('"').unwrap_or(next));
+    }
 }
 
 /// The server that has replied last to an operation.

@@ -42,7 +42,7 @@ fn readable(excerpt: &str) -> Option<String> {
     let plain = excerpt.replace("\\r", " ").replace("\\n", " ").replace("\\\"", "\"").replace("\"…", "…");
     let plain = plain.strip_prefix('"')?;
     let mut chars: Vec<char> = plain.strip_suffix('"').unwrap_or(plain).chars().collect();
-    let is_binary = chars.iter().filter(|c| **c == '.').count() * 4 > chars.len();
+    let is_binary = chars.windows(2).filter(|two| two == &['.', '.']).count() * 8 > chars.len();
     let has_word = chars.windows(4).any(|four| four.iter().all(char::is_ascii_alphabetic));
     chars.dedup_by(|next, last| next == last && matches!(last, ' ' | '.'));
     (has_word || !is_binary).then(|| text::clipped(MAX_BYTES, String::from_iter(chars).trim()))

@@ -22,6 +22,7 @@ mod setup;
 mod shrink;
 #[path = "../../../../sim/tests/it/scenario/store.rs"]
 mod store;
+mod stories;
 mod sweep;
 mod system;
 mod tcp;

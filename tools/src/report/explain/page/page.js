@@ -70,7 +70,6 @@ function toDamage() {
   const [begin, end] = [from, to].map((ns) => timeline.scale.of(ns)), margin = Math.max(end - begin, timeline.scale.gap, 1000);
   timeline.view(begin - margin * 0.3, end + margin * 0.5);
   select(damage.event, { follow: false });
-  document.querySelector(`.pane [data-event="${damage.event}"]`)?.scrollIntoView({ block: "center" });
 }
 
 const zoom = (factor, x = GUTTER + timeline.width / 2) => { timeline.zoom(factor, x); redraw(); };

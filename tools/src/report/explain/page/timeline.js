@@ -4,7 +4,7 @@
 const GUTTER = 104, AXIS = 22, FAULT_ROW = 15, FAULT_ROWS = 5;
 /** With more arrows in view than this, lanes show counts. */
 const MOST_ARROWS = 700;
-/** With more arrows in view than this, only those of clients have labels. */
+/** With more arrows in view than this, only those of blamed operations and of missed writes have labels. */
 const MOST_NAMED = 120;
 /** A count stands for as many pixels. */
 const COLUMN = 3;
@@ -140,6 +140,7 @@ class Timeline {
     this.hits = [];
     this.labels = [];
     this.arrowsInView = [];
+    this.markedInView = this.marked.filter((op) => op.to >= this.begin && op.from <= this.end);
     this.ground(g);
     g.save();
     g.beginPath();
@@ -263,13 +264,10 @@ class Timeline {
     }
   }
 
-  /** Where the operations of a lane are drawn. */
-  row(node) { return { y: this.laneY(node) + 3, height: Math.min(17, this.laneHeight / 2 - 3) }; }
-
   operations(g, node) {
-    const { y, height } = this.row(node);
+    const height = Math.min(17, this.laneHeight / 2 - 3), y = this.laneY(node) + 3;
     // A bar of less than a pixel may be skipped, but not that of an operation which the failure is about.
-    const marked = this.marked.filter((op) => op.node === node && op.to >= this.begin && op.from <= this.end);
+    const marked = this.markedInView.filter((op) => op.node === node);
     for (const op of new Set([...this.visible(this.ops[node]), ...marked.slice(0, this.width)])) {
       const kind = op.blamed ? "blamed" : op.outcome ?? "unknown";
       g.globalAlpha = this.inCone && !this.inCone[op.event] ? 0.25 : 1;
@@ -300,7 +298,7 @@ class Timeline {
   damage(g) {
     const { run } = this, chosen = run.damage ? run.at[run.damage.event] : -1;
     const rank = (op) => op.fate && op.to === chosen ? 0 : op.blamed ? 1 : 2;
-    const ops = this.marked.filter((op) => op.to >= this.begin && op.from <= this.end).sort((a, b) => rank(a) - rank(b)).slice(0, 50);
+    const ops = [...this.markedInView].sort((a, b) => rank(a) - rank(b)).slice(0, 50);
     const losses = (run.losses ?? []).filter(({ event }) => run.at[event] >= this.begin && run.at[event] <= this.end).slice(0, 50);
     const wanted = [
       ...losses.map(({ event, text }) => ({ text, at: run.at[event], y: this.laneY(run.node[event]) + 13 })),
@@ -334,10 +332,11 @@ class Timeline {
     }
     const drop = run.kinds.indexOf("drop"), labels = [];
     const named = visible.length <= MOST_NAMED, label = (i) => run.strings[run.messages.label[run.message[i] - 1]];
-    const isOfClient = (k) => this.ops[run.node[from[k]]].length > 0 || this.ops[run.messages.to[run.message[from[k]] - 1]].length > 0;
-    // The labels of requests and replies get the first choice of room, the nearest to the selected event first.
-    const distance = (k) => Math.abs(from[k] - this.selected);
-    for (const k of [...visible].sort((a, b) => isOfClient(b) - isOfClient(a) || distance(a) - distance(b))) {
+    // The requests and replies of the operations that the failure is about get the first choice of room.
+    const marked = this.markedInView.slice(0, 50);
+    const isWithin = (i) => marked.some((op) => op.node === run.node[i] && op.from <= run.at[i] && run.at[i] <= op.to);
+    const first = new Set(visible.filter((k) => isWithin(from[k]) || isWithin(to[k])));
+    for (const k of new Set([...first, ...visible])) {
       const i = from[k], j = to[k], lost = run.kind[j] === drop;
       const target = run.messages.to[run.message[i] - 1];
       const x1 = this.x(run.at[i]), y1 = this.laneY(run.node[i]), x2 = this.x(run.at[j]), y2 = this.laneY(target);
@@ -363,7 +362,7 @@ class Timeline {
         for (const side of [-0.4, 0.4]) g.lineTo(ex - 7 * Math.cos(angle + side), ey - 7 * Math.sin(angle + side));
         g.fill();
       }
-      if ((named || isOfClient(k)) && Math.abs(ey - y1) > 30) labels.push([label(i), x1, y1, ex, ey, g.globalAlpha]);
+      if ((named || first.has(k)) && Math.abs(ey - y1) > 30) labels.push([label(i), x1, y1, ex, ey, g.globalAlpha, first.has(k)]);
       this.drawn++;
     }
     for (const of of labels) this.label(g, ...of);
@@ -373,7 +372,7 @@ class Timeline {
   }
 
   /** The name or the data of a message beside its arrow: a third of the way, or else where there is room. */
-  label(g, name, x1, y1, x2, y2, alpha) {
+  label(g, name, x1, y1, x2, y2, alpha, isFirst) {
     if (!name) return;
     const width = g.measureText(name).width, along = (part) => ({ x: x1 + (x2 - x1) * part, y: y1 + (y2 - y1) * part, width, text: name });
     const fits = (at) => at.x >= GUTTER && at.x + width + 8 <= GUTTER + this.width && !this.labels.some((of) => overlap(of, at));
@@ -385,7 +384,7 @@ class Timeline {
     g.globalAlpha = alpha * 0.8;
     g.fillRect(x + 4, y - 7, width + 4, 13);
     g.globalAlpha = alpha;
-    g.fillStyle = this.colour.soft;
+    g.fillStyle = isFirst ? this.colour.ink : this.colour.soft;
     g.fillText(name, x + 6, y);
   }
 

@@ -3,7 +3,7 @@
 //! A program reports little of its state, so nothing shows which fault has mattered. All are told, and if they are too
 //! many, those nearest to the damage.
 
-use seedbed::trace::{FaultClass, Payload};
+use seedbed::trace::Payload;
 
 use super::Narrator;
 use crate::base::text;
@@ -41,14 +41,16 @@ impl Narrator<'_> {
                 None => format!("fault: {}{lasts}", span.text),
             };
             self.add(span.event, 110, text);
-            self.tell_end(span);
+            // After a crash or a kill, the end is a boot, which says no more than the duration.
+            if !spans.iter().any(|down| down.kind == SpanKind::Down && is_fault_of(span, down)) {
+                self.tell_end(span);
+            }
         }
         told.iter().skip(MAX_FAULTS).filter(|span| span.kind == SpanKind::Fault).count()
     }
 
-    /// Describes the end of a fault. That of a power loss is a boot, which the node's output shows.
     fn tell_end(&mut self, span: &Span) {
-        let Some(fault) = span.fault(self.run).filter(|fault| fault.class != FaultClass::PowerLoss) else { return };
+        let Some(fault) = span.fault(self.run) else { return };
         let is_end = |event: &usize| matches!(&self.run.records[*event].payload, Payload::Undo(it) if **it == *fault);
         if let Some(event) = (span.event..self.at).find(is_end) {
             self.add(event, 71, format!("the fault ends: {}", span.text));

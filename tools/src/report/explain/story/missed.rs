@@ -1,7 +1,7 @@
 //! The writes that a program has lost or has not shown, in a story.
 
 use seedbed::Stamp;
-use seedbed::history::{Ended, OpClass};
+use seedbed::history::{Ended, Line, OpClass};
 use seedbed::trace::{Kind, Payload};
 
 use super::Narrator;
@@ -13,22 +13,23 @@ impl Narrator<'_> {
     /// The damage in two or three lines, which lead the story.
     pub(super) fn headline(&self) -> Vec<String> {
         let Some(damage) = &self.damage else { return Vec::new() };
-        let describe = |op: usize, verb: &str| {
-            let line = &self.history[op];
+        let [write, by] = [damage.nearest, damage.by].map(|op| &self.history[op]);
+        let name = |line: &Line| format!("{}'s {}", line.node, clipped(&line.input));
+        let end = |line: &Line| {
             let server = exchange::server(self.run, line).map_or(String::new(), |server| format!(" by {server}"));
-            let ended = match line.ended_ns.filter(|_| line.outcome == Some(Ended::Ok)) {
-                Some(at) => format!("{verb}{server} at {}", Stamp(at)),
-                None => format!("begun at {}, with an unknown outcome", Stamp(line.invoked_ns)),
-            };
-            format!("{}'s {}, {ended}", line.node, clipped(&line.input))
+            line.ended_ns.filter(|_| line.outcome == Some(Ended::Ok)).map(|at| format!("{server} at {}", Stamp(at)))
         };
-        let mut lines = vec![format!("{}: {}", damage.fate(), describe(damage.nearest, "acknowledged"))];
+        let acknowledged =
+            end(write).map_or("had no answer and took effect".to_owned(), |end| format!("was acknowledged{end}"));
+        let answered = end(by).map_or(String::new(), |end| format!(", answered{end},"));
+        let mut lines = vec![
+            format!("{} {acknowledged},", name(write)),
+            format!("but {}{answered} does not reflect it.", name(by)),
+        ];
         if let [first, .., last] = damage.writes[..] {
             let [from, to] = [first, last].map(|op| Stamp(self.history[op].invoked_ns));
-            lines.push(format!("  one of {} such writes, from {from} to {to}", damage.writes.len()));
+            lines.push(format!("In all, {} writes from {from} to {to} are {}.", damage.writes.len(), damage.fate()));
         }
-        let by = if damage.is_lost { "as seen by" } else { "by" };
-        lines.push(format!("  {by} {}", describe(damage.by, "answered")));
         lines
     }
 

@@ -124,12 +124,12 @@ impl Story {
     /// For the page: each line leads to its event.
     pub(crate) fn html(&self) -> String {
         let mut html = "<ol>".to_owned();
+        if !self.headline.is_empty() {
+            html += &format!("<li class=\"head lost\">{}</li>", escaped(&self.headline.join(" ")));
+        }
         // The rest is in the explanation of the check.
         for line in self.explanation.iter().take_while(|line| !line.starts_with([' ', '.'])) {
             html += &format!("<li class=\"head\">{}</li>", escaped(line));
-        }
-        if !self.headline.is_empty() {
-            html += &format!("<li class=\"head lost\">{}</li>", escaped(&self.headline.join(";")));
         }
         for (event, at_ns, sentence) in &self.sentences {
             let class = if sentence.lost { " class=\"lost\"" } else { "" };
@@ -265,7 +265,7 @@ impl<'a> Narrator<'a> {
         let mut headline = self.headline();
         if let more @ 1.. = self.tell_faults(damaged_ns) {
             let more = text::count(more as u64, "more fault");
-            headline.push(format!("the story leaves out {more}; `dst shrink` removes those that do not matter"));
+            headline.push(format!("The story leaves out {more}; `dst shrink` removes those that do not matter."));
         }
         headline
     }

@@ -1,0 +1,178 @@
+//! The story and the page of a run of programs.
+
+use std::fs;
+
+use serde_json::json;
+use tools::Exit;
+
+use super::programs::{CACHE, assert_has, on};
+use crate::browser::Browser;
+
+/// A client that runs a script of bash. `op F ARGUMENT RESULT` in it prints an operation and takes 10 ms.
+fn client(history: &str, script: &str) -> String {
+    let functions = r#"
+        event() { echo "{:process 0, :type :$1, :f :$2, $KEY :value $3}"; }
+        op() { event invoke "$1" "$2"; sleep 0.005; event ok "$1" "${3-$2}"; sleep 0.005; }"#;
+    format!(
+        "[system.roles.client]\ncommand = 'bash'\nargs = ['/client']\nhistory = {{ {history} }}\n\
+         files.'/client' = '''{}'''\n[[workload]]\nname = 'program'\n",
+        format!("{functions}\n{script}").replace('{', "{{")
+    )
+}
+
+/// A server that runs a script of sh, and then sleeps.
+fn server(role: &str, script: &str) -> String {
+    format!("[system.roles.{role}]\ncommand = 'sh'\nargs = ['-c', '''{script}\nexec sleep 999''']\n")
+}
+
+fn story(scenario: &str) -> String {
+    on(scenario, "explain FILE 1 --text").expect(Exit::Passed).out
+}
+
+/// The lines of a story that are marked as losses.
+fn marked(story: &str) -> Vec<&str> {
+    story.lines().filter(|line| line.starts_with("x ")).collect()
+}
+
+#[track_caller]
+fn assert_in_order(story: &str, parts: &[&str]) {
+    parts.iter().fold(story, |rest, part| rest.split_once(part).unwrap_or_else(|| panic!("`{part}` in:\n{story}")).1);
+}
+
+/// A cache forgets a write when it is killed, and a monitor reports that. The first fault ends before any operation,
+/// and many operations lie between the loss and the read that reveals it.
+fn failover() -> String {
+    let script = r#"
+        ask() { exec 3<>/dev/tcp/server-0/6379; printf "$1" >&3; read -r reply <&3; exec 3>&-; }
+        sleep 0.05; KEY=':key "k",'
+        event invoke put '"a"'; ask '*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\na\r\n'; event ok put '"a"'
+        sleep 0.1; KEY=':key "other",'
+        for n in $(seq 40); do event invoke get nil; ask '*2\r\n$3\r\nGET\r\n$1\r\no\r\n'; event ok get nil; done
+        KEY=':key "k",'
+        event invoke get nil; ask '*2\r\n$3\r\nGET\r\n$1\r\nk\r\n'; event ok get nil"#;
+    let monitor = "echo check 1 has failed; echo now watcher; sleep 0.1
+        for word in a b c d e f g h i j k l; do echo routine $word; done
+        echo check 2 has failed; echo 12:00:01.5 starting the failover; echo now leader";
+    let rest = "[system.events]\nbecame_leader.line = 'now leader'\nbecame_watcher.line = 'now watcher'
+        [[fault]]\nat = '20ms'\nfor = '10ms'\ndo.isolate = 'monitor'
+        [[fault]]\nat = '90ms'\nfor = '5ms'\ndo.kill = 'server'\n";
+    format!("{CACHE}{}{}{rest}", server("monitor", monitor), client("model = 'kv'", script))
+}
+
+#[test]
+fn a_story_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
+    let story = story(&failover());
+    let parts = [
+        "k would have to be \"\"",
+        "client-0's put { key: \"k\", value: \"a\" } was acknowledged by server-0 at ",
+        "but client-0's get { key: \"k\" }, answered by server-0 at ",
+        "monitor-0 becomes watcher",
+        "fault: isolate monitor-0 for 10.0ms",
+        "the fault ends: isolate monitor-0",
+        r#"client-0 sends "*3\r\n$3\r\nSET"#,
+        r#"server-0 answers client-0: "+OK\r\n""#,
+        "this is the missed write",
+        "fault: kill server-0 for 5.00ms",
+        "monitor-0 prints to stdout: starting the failover",
+        "monitor-0 becomes leader",
+        r#"server-0 answers client-0: "$-1\r\n""#,
+    ];
+    assert_in_order(&story, &parts);
+    for noise in ["SYN", "FIN", "ends: kill", "has failed", "routine l", "other"] {
+        assert!(!story.contains(noise), "{noise}: {story}");
+    }
+}
+
+#[test]
+fn the_missed_write_is_marked_in_each_model() {
+    let cases = [
+        ("model = 'register'", "op write 1; op cas '[1 2]'; op read nil 1", "cas { value: [1, 2] }"),
+        ("model = 'kv'", r#"KEY=':key "k",'; op put '"a"'; op append '"b"'; op get nil '"a"'"#, "append {"),
+        ("model = 'set'", "op add 1; op add 2; op add 3; op read nil '[1 3]'", "add { value: 2 }"),
+        ("model = 'set', level = 'eventual'", "op add 1; op add 2; op add 3; op read nil '[1 3]'", "add { value: 2 }"),
+        ("model = 'queue'", "op enqueue 1; op enqueue 2; op dequeue nil 2", "enqueue { value: 1 }"),
+        ("model = 'queue', level = 'eventual'", "op enqueue 1; op enqueue 2; op drain nil [2]", "enqueue { value: 1 }"),
+        ("model = 'counter'", "op add 1; op add 2; op read nil 1", "add { value: 2 }"),
+        ("model = 'mutex'", "op acquire 1; op release 1; op acquire 2; op acquire 3", "acquire { value: 2 }"),
+        (
+            "model = 'list-append'",
+            "op txn '[[:append 7 1]]'; op txn '[[:append 7 2]]'; op txn '[[:r 7 nil]]' '[[:r 7 [1]]]'",
+            r#"txn { value: [["append", 7, 2]] }"#,
+        ),
+    ];
+    for (history, script, write) in cases {
+        let story = story(&client(history, script));
+        assert!(matches!(marked(&story)[..], [line] if line.contains(write)), "{history}: {story}");
+        assert_has(&story, &[&format!("\nclient-0's {write}"), "does not reflect it"]);
+    }
+}
+
+#[test]
+fn without_a_known_loss_the_story_has_the_last_write_before_the_fault() {
+    let script = "op add 1; op add 2; sleep 0.2; op add 4; op read nil 5";
+    let fault = "[[fault]]\nat = '150ms'\nfor = '5ms'\ndo.kill = 'server'\n";
+    let story = story(&(server("server", "") + &client("model = 'counter', level = 'eventual'", script) + fault));
+    assert_in_order(&story, &["client-0 begins add { value: 2 }", "fault: kill server-0", "client-0 begins read"]);
+    assert_eq!(marked(&story), [""; 0]);
+}
+
+#[test]
+fn of_too_many_faults_those_at_the_damage_are_told() {
+    let pause = |n: u32| format!("[[fault]]\nat = '{}ms'\nfor = '1ms'\ndo.pause = 'server'\n", 60 + 10 * n);
+    let faults =
+        "[[fault]]\nat = '20ms'\nfor = '1ms'\ndo.kill = 'server'\n".to_owned() + &String::from_iter((0..12).map(pause));
+    let story =
+        story(&(server("server", "") + &client("model = 'register'", "op write 1; sleep 0.2; op read nil") + &faults));
+    assert_has(&story, &["fault: kill server-0", "leaves out 3 more faults"]);
+}
+
+/// A server that loses power. It has synced all of one file, the beginning of another, and nothing of a third.
+fn power_loss() -> String {
+    let script = "[ -e /log ] && exec sleep 999
+        echo a > /log; : > /index; echo b > /safe; sync /log /safe /; sleep 0.01; seq 20000 >> /log; seq 9000 > /index";
+    let fault = "[[fault]]\nat = '100ms'\nfor = '5ms'\ndo.crash = 'server'\n";
+    server("server", script) + &client("model = 'register'", "op write 1; sleep 0.2; op read nil") + fault
+}
+
+#[test]
+fn a_loss_of_power_names_the_files_and_the_missing_sync() {
+    // What a crash keeps of each file is drawn.
+    let story = |seed| on(&power_loss(), &format!("explain FILE {seed} --text")).expect(Exit::Passed).out;
+    let stories: String = (1..=5).map(story).collect();
+    for (file, last) in [("/log", "; last synced at 0.0"), ("/index", "; never synced")] {
+        let loss = format!(" bytes of {file}: no sync followed the write at 0.0");
+        assert!(marked(&stories).iter().any(|line| line.contains(&loss) && line.contains(last)), "{file}: {stories}");
+    }
+    assert!(!stories.contains("/safe"), "{stories}");
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.html");
+    on(&power_loss(), &format!("explain FILE 1 -o {}", file.display())).expect(Exit::Passed);
+    assert_in_order(
+        &fs::read_to_string(file).unwrap(),
+        &[">Lost data<", "server-0 loses power at ", " bytes of /index: "],
+    );
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_page_opens_at_the_damage_in_a_browser() {
+    let mut browser = Browser::start();
+    let folder = tempfile::tempdir().unwrap();
+    let mut labels = |scenario: &str, name: &str| {
+        let file = folder.path().join(name);
+        on(scenario, &format!("explain FILE 1 -o {}", file.display())).expect(Exit::Passed);
+        browser.open(&format!("file://{}", file.display()), (1600, 1000), "light");
+        let view = "ready.then(() => [page.run.at[page.timeline.selected] === page.run.ops[0].to, \
+                    page.run.failure.at < page.timeline.end])";
+        let labels = "page.timeline.draw(), page.timeline.labels.map((label) => label.text).join('|')";
+        (browser.value(view), browser.value(labels).as_str().unwrap().to_owned())
+    };
+    let (view, drawn) = labels(&failover(), "failover.html");
+    assert_eq!(view, json!([true, false]));
+    assert_has(&drawn, &["missed: put { key: \"k\"", "SET $1 k $1 a", "+OK"]);
+    assert!(!drawn.contains("SYN") && !drawn.contains("Data"), "{drawn}");
+    let (view, drawn) = labels(&power_loss(), "power.html");
+    assert_eq!(view, json!([true, true]));
+    assert_has(&drawn, &["unsynced bytes of /index"]);
+    assert_eq!(browser.errors, [""; 0]);
+}
