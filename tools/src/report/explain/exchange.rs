@@ -24,6 +24,13 @@ pub(super) struct Said<'a> {
     pub segment: Option<usize>,
 }
 
+impl Said<'_> {
+    /// Whether a client has noted it as a whole.
+    pub(super) fn is_note(&self) -> bool {
+        self.segment != Some(self.event)
+    }
+}
+
 /// The records of an operation's client, from the invocation to the completion.
 pub(super) fn during<'a>(run: &'a Recording, line: &'a Line) -> impl Iterator<Item = (usize, &'a Record)> {
     let is_invocation = |record: &Record| matches!(record.payload, Payload::Invocation { .. });

@@ -8,15 +8,15 @@ use super::exchange;
 use crate::base::text;
 use crate::exec::recording::Recording;
 
-/// The length limit of a label, in bytes.
-const MAX_BYTES: usize = 44;
+/// The length limit of a label.
+const MAX_LENGTH: usize = 48;
 
 /// The labels of the segments that have data, by the numbers of their messages. Other messages show their names.
 pub(super) fn of(run: &Recording) -> BTreeMap<u64, String> {
     let mut labels = BTreeMap::new();
     for message in run.records.iter().filter_map(|record| record.message()) {
-        if let Some(excerpt) = exchange::excerpt(message) {
-            labels.entry(message.number).or_insert_with(|| readable(excerpt).unwrap_or_else(|| length(message)));
+        if exchange::excerpt(message).is_some() {
+            labels.entry(message.number).or_insert_with(|| of_segment(message));
         }
     }
     if labels.is_empty() {
@@ -24,16 +24,27 @@ pub(super) fn of(run: &Recording) -> BTreeMap<u64, String> {
     }
     // A client's note says more than the first bytes, which may be headers.
     for said in run.report.history.iter().flatten().flat_map(|line| exchange::of(run, line)) {
-        let noted = said.segment.filter(|segment| *segment != said.event);
+        let noted = said.segment.filter(|_| said.is_note());
         if let Some(message) = noted.and_then(|segment| run.records[segment].message()) {
-            labels.insert(message.number, text::clipped(MAX_BYTES, &said.text));
+            labels.insert(message.number, of_note(&said.text));
         }
     }
     labels
 }
 
-fn length(message: &Message) -> String {
-    text::count(message.segment.map_or(0, |segment| segment.len.into()), "byte")
+/// The beginning of a segment's data, or its length if that is not readable.
+pub(super) fn of_segment(message: &Message) -> String {
+    let length = || text::count(message.segment.map_or(0, |segment| segment.len.into()), "byte");
+    exchange::excerpt(message).and_then(readable).unwrap_or_else(length)
+}
+
+/// Both ends of a note: the first has the command, and the last mostly has the value.
+fn of_note(note: &str) -> String {
+    let chars: Vec<char> = note.replace("\\r", "").replace("\\n", " ").chars().collect();
+    match chars.len().saturating_sub(MAX_LENGTH) {
+        0 => String::from_iter(chars),
+        more => chars[..MAX_LENGTH / 3].iter().chain(&['…']).chain(&chars[MAX_LENGTH / 3 + more..]).collect(),
+    }
 }
 
 /// An excerpt without its quotes and line ends, and with one dot for each run of unprintable bytes. `None` if it has no
@@ -45,7 +56,7 @@ fn readable(excerpt: &str) -> Option<String> {
     let is_binary = chars.windows(2).filter(|two| two == &['.', '.']).count() * 8 > chars.len();
     let has_word = chars.windows(4).any(|four| four.iter().all(char::is_ascii_alphabetic));
     chars.dedup_by(|next, last| next == last && matches!(last, ' ' | '.'));
-    (has_word || !is_binary).then(|| text::clipped(MAX_BYTES, String::from_iter(chars).trim()))
+    (has_word || !is_binary).then(|| text::clipped(MAX_LENGTH, String::from_iter(chars).trim()))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use seedbed::Stamp;
 use seedbed::trace::{Payload, Unsynced};
 
+use super::damage::Damage;
 use super::linearization::escaped;
 use crate::base::text;
 use crate::exec::recording::Recording;
@@ -19,7 +20,8 @@ pub(super) struct Crash<'a> {
     pub at_ns: u64,
     /// The event that sums the losses up.
     pub summary: usize,
-    /// The losses with their events; never empty. Files come first, and of these the one that has lost most.
+    /// The losses with their events; never empty. Files that were last written during the missed write come
+    /// first, and otherwise those that have lost most.
     pub losses: Vec<(usize, &'a Unsynced)>,
 }
 
@@ -38,10 +40,12 @@ pub(super) fn of(run: &Recording) -> Vec<Crash<'_>> {
             }),
         }
     }
+    let write = Damage::of(run).and_then(|damage| run.report.history.as_ref()?.get(damage.nearest));
+    let is_of_write = |at: u64| write.is_some_and(|write| write.invoked_ns <= at && Some(at) <= write.ended_ns);
     for crash in &mut crashes {
         crash.losses.sort_by_key(|(_, lost)| match lost {
-            Unsynced::Data { bytes, .. } => Reverse(*bytes),
-            Unsynced::Name { .. } => Reverse(0),
+            Unsynced::Data { bytes, written_ns, .. } => Reverse((is_of_write(*written_ns), *bytes)),
+            Unsynced::Name { .. } => Reverse((false, 0)),
         });
     }
     crashes

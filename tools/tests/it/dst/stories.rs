@@ -5,13 +5,13 @@ use std::fs;
 use serde_json::json;
 use tools::Exit;
 
-use super::programs::{CACHE, assert_has, on};
+use super::programs::{CACHE, REDIS, assert_has, on};
 use crate::browser::Browser;
 
 /// A client that runs a script of bash. `op F ARGUMENT RESULT` in it prints an operation and takes 10 ms.
 fn client(history: &str, script: &str) -> String {
     let functions = r#"
-        event() { echo "{:process 0, :type :$1, :f :$2, $KEY :value $3}"; }
+        event() { echo "{:process ${P-0}, :type :$1, :f :$2, $KEY :value $3}"; }
         op() { event invoke "$1" "$2"; sleep 0.005; event ok "$1" "${3-$2}"; sleep 0.005; }"#;
     format!(
         "[system.roles.client]\ncommand = 'bash'\nargs = ['/client']\nhistory = {{ {history} }}\n\
@@ -52,7 +52,7 @@ fn failover() -> String {
         event invoke get nil; ask '*2\r\n$3\r\nGET\r\n$1\r\nk\r\n'; event ok get nil"#;
     let monitor = "echo check 1 has failed; echo now watcher; sleep 0.1
         for word in a b c d e f g h i j k l; do echo routine $word; done
-        echo check 2 has failed; echo 12:00:01.5 starting the failover; echo now leader";
+        echo check 2 has failed; echo 12:00:01.5 starting the failover of 10.0.0.1; echo now leader";
     let rest = "[system.events]\nbecame_leader.line = 'now leader'\nbecame_watcher.line = 'now watcher'
         [[fault]]\nat = '20ms'\nfor = '10ms'\ndo.isolate = 'monitor'
         [[fault]]\nat = '90ms'\nfor = '5ms'\ndo.kill = 'server'\n";
@@ -76,6 +76,7 @@ fn a_story_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
         "monitor-0 prints to stdout: starting the failover",
         "monitor-0 becomes leader",
         r#"server-0 answers client-0: "$-1\r\n""#,
+        "10.0.0.1 is server-0",
     ];
     assert_in_order(&story, &parts);
     for noise in ["SYN", "FIN", "ends: kill", "has failed", "routine l", "other"] {
@@ -105,6 +106,45 @@ fn the_missed_write_is_marked_in_each_model() {
         assert!(matches!(marked(&story)[..], [line] if line.contains(write)), "{history}: {story}");
         assert_has(&story, &[&format!("\nclient-0's {write}"), "does not reflect it"]);
     }
+}
+
+#[test]
+fn a_story_has_the_notes_of_a_client_and_of_an_action_in_place_of_packets() {
+    let faults = "[[fault]]\nat = '280ms'\ndo.action.name = 'promote'
+        [[fault]]\nat = '290ms'\nfor = '5ms'\ndo.kill = 'server'\n";
+    let story = story(&format!(
+        "actions.promote = {{ on = 'server-0', run = 'echo done' }}\n{CACHE}{REDIS}count = 2\n{faults}"
+    ));
+    assert_in_order(&story, &[r"sends `*3\r\n$3\r\nSET", "` to server-0", ": +OK\n", "fault: kill", ": $-1\n"]);
+    assert_in_order(&story, &["fault: action promote", "server-0 issues `echo done`", "server-0 gets: done"]);
+    assert!(!story.contains("sends \""), "{story}");
+}
+
+#[test]
+fn a_transaction_that_misses_a_concurrent_one_is_not_the_headline() {
+    let script = "event invoke txn '[[:r 1 nil] [:append 2 1]]'; sleep 0.005
+        (P=1; op txn '[[:r 2 nil] [:append 1 1]]' '[[:r 2 []] [:append 1 1]]')
+        event ok txn '[[:r 1 []] [:append 2 1]]'; sleep 0.005
+        op txn '[[:r 1 nil] [:r 2 nil]]' '[[:r 1 [1]] [:r 2 [1]]]'";
+    let story = story(&client("model = 'list-append'", script));
+    assert_has(&story, &["isolation:G2-item", "T2 comes before T1", "begins txn"]);
+    assert!(!story.contains("does not reflect"), "{story}");
+}
+
+#[test]
+fn a_story_has_the_operation_that_a_pause_has_interrupted() {
+    let script = r#"if [ $0 = client-1 ]; then event invoke add 9; sleep 0.05; event ok add 9
+        else sleep 0.03; op add 1; sleep 0.15; op read nil [9]; fi"#;
+    let client = client("model = 'set'", script)
+        .replace("args = ['/client']", "count = 2\nargs = ['-c', '. /client', '{name}']");
+    let story = story(&(client + "[[fault]]\nat = '10ms'\nfor = '100ms'\ndo.pause = 'client-1'\n"));
+    let parts = [
+        "client-1's add { value: 9 } went on after a pause",
+        "client-1 begins add",
+        "fault: pause",
+        "the missed write",
+    ];
+    assert_in_order(&story, &parts);
 }
 
 #[test]

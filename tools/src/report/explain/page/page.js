@@ -68,7 +68,7 @@ function toDamage() {
     if (arrived(end) - arrived(begin) <= MOST_NAMED) [from, to] = [begin, end];
   }
   const [begin, end] = [from, to].map((ns) => timeline.scale.of(ns)), margin = Math.max(end - begin, timeline.scale.gap, 1000);
-  timeline.view(begin - margin * 0.3, end + margin * 0.5);
+  timeline.view(begin - margin * 0.15, end + margin * 0.35);
   select(damage.event, { follow: false });
 }
 

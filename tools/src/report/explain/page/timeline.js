@@ -235,6 +235,13 @@ class Timeline {
       if (fault.to < this.begin || fault.row >= this.faultRows || this.x(fault.to) < edge[fault.row]) continue;
       this.bar(g, fault, AXIS + fault.row * FAULT_ROW, FAULT_ROW - 2, this.colour.fault, this.colour["fault-edge"], fault.text);
       edge[fault.row] = this.x(fault.to) + 1;
+      // A fault without a duration, such as an action, has no bar for its text.
+      const beside = { x: edge[fault.row] + 4, y: AXIS + (fault.row + 0.5) * FAULT_ROW - 0.5, width: g.measureText(fault.text).width };
+      const next = fault.from === fault.to && this.faults.find((of) => of.row === fault.row && of.from > fault.from);
+      if (fault.from === fault.to && !(next && this.x(next.from) < beside.x + beside.width)) {
+        g.fillStyle = this.colour.ink;
+        this.caption(g, fault.text, beside.x, beside.y);
+      }
     }
   }
 

@@ -36,14 +36,18 @@ impl Narrator<'_> {
     }
 
     fn tell_said(&mut self, client: &str, said: &Said<'_>, note: &str, weight: u32) {
-        let (server, text) = (said.server.unwrap_or("a server"), clipped(&said.text));
-        if said.is_request {
-            let (fate, lost) = said.segment.map(|segment| self.fate(segment)).unwrap_or_default();
-            let to = said.server.map_or(String::new(), |server| format!(" to {server}"));
-            self.put(said.event, Sentence { text: format!("{client} sends {text}{to}{fate}{note}"), lost, weight });
-        } else {
-            self.add(said.event, weight, format!("{server} answers {client}: {text}"));
+        let text = clipped(&said.text);
+        if !said.is_request {
+            let who = said.server.map_or(format!("{client} gets"), |server| format!("{server} answers {client}"));
+            return self.add(said.event, weight, format!("{who}: {text}"));
         }
+        let (fate, lost) = said.segment.map(|segment| self.fate(segment)).unwrap_or_default();
+        let text = if said.is_note() { format!("`{text}`") } else { text };
+        let text = match said.server {
+            Some(server) => format!("{client} sends {text} to {server}{fate}{note}"),
+            None => format!("{client} issues {text}{note}"),
+        };
+        self.put(said.event, Sentence { text, lost, weight });
     }
 
     /// Describes the first attempt to connect of an operation that has sent no data, if it has made one.

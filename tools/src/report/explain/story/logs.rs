@@ -1,8 +1,8 @@
 //! The lines of the servers' logs that may explain a failure.
 //!
 //! A server prints hundreds of lines at each start and at each election. Of use are those that it does not print while
-//! all is well, so a line counts only if no line of its shape was printed before the trouble began. Among these, the
-//! story prefers the words with which servers report trouble, the servers of the operations, and lines that closely
+//! all is well, so a line counts only if it is the first of its shape, and comes after the trouble began. Among these,
+//! the story prefers the words with which servers report trouble, the servers of the operations, and lines that closely
 //! follow a fault or a change of role.
 
 use std::cmp::Reverse;
@@ -52,28 +52,26 @@ impl Narrator<'_> {
         let ends = |span: &spans::Span| [span.from, if span.kind == SpanKind::Role { span.from } else { span.to }];
         let moments: Vec<u64> = spans.iter().flat_map(ends).chain([damaged_ns]).collect();
 
-        let mut usual = BTreeSet::new();
-        let mut best: BTreeMap<String, (usize, Reverse<usize>)> = BTreeMap::new();
+        let (mut shapes, mut words, mut ranked) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for (event, record) in run.records[..self.at].iter().enumerate() {
             let (Payload::Output { line, .. }, Some(node)) = (&record.payload, record.node.as_deref()) else {
                 continue;
             };
-            if self.clients.contains(node) {
-                continue;
-            }
             let line = without_time(line).to_lowercase();
             let shape = shape(&line);
-            if record.at_ns < since_ns {
-                usual.insert(shape);
-            } else if !shape.is_empty() && !usual.contains(&shape) {
-                let has = |words: &[&str]| usize::from(words.iter().any(|word| line.contains(word)));
-                let is_near = moments.iter().any(|at| at.abs_diff(record.at_ns) <= NEAR_NS);
-                let words = (4 * has(&DAMAGE)).max(3 * has(&CHANGE)).max(has(&TROUBLE));
-                let rank = (words + usize::from(involved.contains(node)) + usize::from(is_near), Reverse(event));
-                best.entry(shape).and_modify(|known| *known = rank.max(*known)).or_insert(rank);
+            if self.clients.contains(node) || shape.is_empty() || !shapes.insert(shape) || record.at_ns < since_ns {
+                continue;
             }
+            // A word counts once, or else the many steps of one failover would fill the story.
+            let is_involved = involved.contains(node);
+            let mut has = |list: &[&'static str]| {
+                let new = list.iter().filter(|word| line.contains(*word) && words.insert((**word, is_involved)));
+                new.count().min(1)
+            };
+            let is_near = moments.iter().any(|at| at.abs_diff(record.at_ns) <= NEAR_NS);
+            let weight = (4 * has(&DAMAGE)).max(3 * has(&CHANGE)).max(has(&TROUBLE));
+            ranked.push((weight + usize::from(is_involved) + usize::from(is_near), Reverse(event)));
         }
-        let mut ranked: Vec<_> = best.into_values().collect();
         ranked.sort_by_key(|rank| Reverse(*rank));
         let mut counts: BTreeMap<Option<&str>, usize> = BTreeMap::new();
         let has_room = |(_, Reverse(event)): &(usize, Reverse<usize>)| {
@@ -104,7 +102,8 @@ fn without_time(line: &str) -> &str {
         |part: &[u8]| part.iter().zip(b"00:00:00").all(|(c, of)| c == of || c.is_ascii_digit() && *of == b'0');
     // A date and a process take no more room, and no message begins with them.
     let time = line.as_bytes().windows(8).take(24).position(is_time).filter(|_| !line.starts_with('{'));
-    time.and_then(|time| line[time..].split_once(' ')).map_or(line, |(_, rest)| rest.trim_start())
+    time.and_then(|time| line[time..].split_once(' '))
+        .map_or(line, |(_, rest)| rest.trim_start().trim_start_matches("UTC "))
 }
 
 /// The words of a line that have no digit, which stay the same from one occurrence to the next.

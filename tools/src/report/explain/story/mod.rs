@@ -18,8 +18,9 @@
 //!
 //! Programs show only bytes, files and output, so their stories have rules of their own. `missed` selects the writes
 //! that were lost, `exchanges` the requests and replies, `faults` all faults and roles, and `logs` the unusual lines of
-//! the servers.
+//! the servers. `addresses` names the nodes whose addresses these have.
 
+mod addresses;
 mod disks;
 mod exchanges;
 mod faults;
@@ -55,6 +56,7 @@ struct Sentence {
 }
 
 /// The story of a run.
+#[derive(Default)]
 pub(crate) struct Story {
     title: String,
     explanation: Vec<String>,
@@ -62,6 +64,10 @@ pub(crate) struct Story {
     headline: Vec<String>,
     /// The sentences in order, each with the index and the time of its event.
     sentences: Vec<(usize, u64, Sentence)>,
+    /// The nodes behind addresses, and what programs have asked for in vain.
+    notes: Vec<String>,
+    /// Whether the page shows all of the explanation, since no headline sums it up.
+    is_explained_in_full: bool,
     end: String,
 }
 
@@ -72,8 +78,7 @@ impl Story {
         let of = format!("{} seed {}", report.scenario, report.seed);
         let (Some(failure), Some(at)) = (run.failure(), run.failed_at()) else {
             let end = "The run passed, so there is no failure to explain. The page shows the run.".to_owned();
-            let title = format!("PASS: {of}");
-            return Story { title, explanation: Vec::new(), headline: Vec::new(), sentences: Vec::new(), end };
+            return Story { title: format!("PASS: {of}"), end, ..Story::default() };
         };
         let mut explanation: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
         if let more @ 1.. = explanation.len().saturating_sub(MAX_EXPLANATION_LINES) {
@@ -82,21 +87,25 @@ impl Story {
             let gap = format!("... {}: see `dst replay`", text::count(more as u64, "more line"));
             explanation.splice(kept..kept + more, [gap]);
         }
-        if !report.declined.is_empty() {
-            let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
-            explanation.push(format!("programs have asked in vain for {}", declined.join(", ")));
-        }
         let mut narrator = Narrator::new(run, at);
         let headline = narrator.tell();
         let led = narrator.in_cone.iter().filter(|led| **led).count();
-        let sentences = narrator.chosen();
+        let sentences = narrator.chosen(MAX_SENTENCES - headline.len().saturating_sub(2));
+        let texts = sentences.iter().map(|(.., sentence)| &*sentence.text);
+        let mut notes = Vec::from_iter(addresses::legend(run, texts).filter(|_| run.has_programs()));
+        if !report.declined.is_empty() {
+            let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
+            notes.push(format!("programs have asked in vain for {}", declined.join(", ")));
+        }
         let line = run.command("explain");
         let end =
             format!("{led} of {} events led to the failure. All of them, as a page:\n  {line}", run.records.len());
         Story {
             title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
             explanation,
+            is_explained_in_full: run.has_programs() && failure.cycle().is_some() && headline.is_empty(),
             headline,
+            notes,
             sentences,
             end,
         }
@@ -118,7 +127,9 @@ impl Story {
             let mark = if sentence.lost { "x" } else { " " };
             text += &format!("{mark} {:>13}  {}\n", Stamp(*at_ns).to_string(), sentence.text);
         }
-        text + &format!("\n{}\n", self.end)
+        text += "\n";
+        self.notes.iter().for_each(|note| text += &format!("{note}\n"));
+        text + &format!("{}\n", self.end)
     }
 
     /// For the page: each line leads to its event.
@@ -128,8 +139,9 @@ impl Story {
             html += &format!("<li class=\"head lost\">{}</li>", escaped(&self.headline.join(" ")));
         }
         // The rest is in the explanation of the check.
-        for line in self.explanation.iter().take_while(|line| !line.starts_with([' ', '.'])) {
-            html += &format!("<li class=\"head\">{}</li>", escaped(line));
+        let is_head = |line: &str| !line.starts_with([' ', '.']);
+        for line in self.explanation.iter().take_while(|line| self.is_explained_in_full || is_head(line)) {
+            html += &format!("<li{}>{}</li>", if is_head(line) { " class=\"head\"" } else { "" }, escaped(line));
         }
         for (event, at_ns, sentence) in &self.sentences {
             let class = if sentence.lost { " class=\"lost\"" } else { "" };
@@ -139,6 +151,7 @@ impl Story {
                 escaped(&sentence.text)
             );
         }
+        self.notes.iter().for_each(|note| html += &format!("<li>{}</li>", escaped(note)));
         html + "</ol>"
     }
 }
@@ -184,11 +197,11 @@ impl<'a> Narrator<'a> {
     }
 
     /// The most important sentences, in order of time.
-    fn chosen(self) -> Vec<(usize, u64, Sentence)> {
+    fn chosen(self, most: usize) -> Vec<(usize, u64, Sentence)> {
         let Narrator { run, sentences, .. } = self;
         let mut sentences: Vec<_> = sentences.into_iter().collect();
         sentences.sort_by_key(|(event, sentence)| std::cmp::Reverse((sentence.weight, *event)));
-        sentences.truncate(MAX_SENTENCES);
+        sentences.truncate(most);
         sentences.sort_by_key(|(event, _)| *event);
         sentences.into_iter().map(|(event, sentence)| (event, run.records[event].at_ns, sentence)).collect()
     }
@@ -259,6 +272,7 @@ impl<'a> Narrator<'a> {
             self.tell_output();
         }
         self.tell_extent();
+        self.tell_replication();
         self.tell_steps();
         let servers = told.iter().filter_map(|&op| exchange::server(self.run, &self.history[op])).collect();
         self.tell_logs(damaged_ns, &servers);

@@ -30,7 +30,7 @@ impl<'a> Narrator<'a> {
         };
         if let Some(damage) = self.damage.as_ref().filter(|_| self.run.failure().is_some_and(|it| it.cycle().is_none()))
         {
-            return vec![damage.by, damage.nearest];
+            return [damage.by, damage.nearest].into_iter().chain(self.paused()).collect();
         }
         if let Some(details) = self.run.failure().and_then(|failure| failure.linearization()) {
             let stuck = details.operations.iter().filter(|step| step.place.is_none()).take(2);
