@@ -52,7 +52,7 @@ fn failover() -> String {
         event invoke get nil; ask '*2\r\n$3\r\nGET\r\n$1\r\nk\r\n'; event ok get nil"#;
     let monitor = "echo check 1 has failed; echo now watcher; sleep 0.1
         for word in a b c d e f g h i j k l; do echo routine $word; done
-        echo check 2 has failed; echo 12:00:01.5 starting the failover of 10.0.0.1; echo now leader";
+        echo check 2 has failed; echo 12:00:01.5 starting the failover of 10.0.0.2; echo now leader";
     let rest = "[system.events]\nbecame_leader.line = 'now leader'\nbecame_watcher.line = 'now watcher'
         [[fault]]\nat = '20ms'\nfor = '10ms'\ndo.isolate = 'monitor'
         [[fault]]\nat = '90ms'\nfor = '5ms'\ndo.kill = 'server'\n";
@@ -76,7 +76,7 @@ fn a_story_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
         "monitor-0 prints to stdout: starting the failover",
         "monitor-0 becomes leader",
         r#"server-0 answers client-0: "$-1\r\n""#,
-        "10.0.0.1 is server-0",
+        "10.0.0.2 is server-0",
     ];
     assert_in_order(&story, &parts);
     for noise in ["SYN", "FIN", "ends: kill", "has failed", "routine l", "other"] {

@@ -308,13 +308,14 @@ class Timeline {
     const ops = [...this.markedInView].sort((a, b) => rank(a) - rank(b)).slice(0, 50);
     const losses = (run.losses ?? []).filter(({ event }) => run.at[event] >= this.begin && run.at[event] <= this.end).slice(0, 50);
     const wanted = [
-      ...losses.map(({ event, text }) => ({ text, at: run.at[event], y: this.laneY(run.node[event]) + 13 })),
-      ...ops.map((op) => ({ text: op.fate ? `${op.fate}: ${op.text}` : op.text, at: op.from, y: this.laneY(op.node) - 9 })),
+      ...losses.map(({ event, text }) => ({ text, at: run.at[event], rows: [13, -9].map((by) => this.laneY(run.node[event]) + by) })),
+      ...ops.map((op) => ({ text: op.fate ? `${op.fate}: ${op.text}` : op.text, at: op.from, rows: [-9, 28].map((by) => this.laneY(op.node) + by) })),
     ];
-    return wanted.flatMap(({ text, at, y }) => {
+    return wanted.flatMap(({ text, at, rows }) => {
       const shown = clipped(g, text, this.width * 0.6), width = g.measureText(shown).width;
       const x = Math.max(GUTTER + 2, Math.min(this.x(at) + 3, GUTTER + this.width - width - 6));
-      if (this.labels.some((of) => of.isFirm && overlap(of, { x, y, width }))) return [];
+      const y = rows.find((y) => !this.labels.some((of) => of.isFirm && overlap(of, { x, y, width })));
+      if (y === undefined) return [];
       this.labels.push({ x, y, width, isFirm: true, text });
       return [() => {
         g.fillStyle = this.colour.ground;
@@ -338,7 +339,8 @@ class Timeline {
       if (visible.length > MOST_ARROWS) return false;
     }
     const drop = run.kinds.indexOf("drop"), labels = [];
-    const named = visible.length <= MOST_NAMED, label = (i) => run.strings[run.messages.label[run.message[i] - 1]];
+    // The data of programs takes more room than the name of a message.
+    const named = visible.length <= (run.damage ? MOST_NAMED / 2 : MOST_NAMED), label = (i) => run.strings[run.messages.label[run.message[i] - 1]];
     // The requests and replies of the operations that the failure is about get the first choice of room.
     const marked = this.markedInView.slice(0, 50);
     const isWithin = (i) => marked.some((op) => op.node === run.node[i] && op.from <= run.at[i] && run.at[i] <= op.to);

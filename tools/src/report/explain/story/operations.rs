@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::Stamp;
 use seedbed::history::{Ended, Line};
-use seedbed::trace::{Data, Kind, Record};
+use seedbed::trace::{Data, Kind, Payload, Record};
 
 use super::logs::printed;
 use super::message::{body, carrier, clipped, list, numbers};
@@ -138,8 +138,9 @@ impl<'a> Narrator<'a> {
             self.add(event, weight, format!("{client} begins {input}{note}"));
         }
         self.tell_completion(op, weight - 1);
-        // What a client program complains of, such as a retry.
-        for (event, record) in self.during(op).filter(|(_, record)| output::is_stderr(record)).take(2) {
+        // What a client program complains of, such as a retry. A noted reply has the output of its command already.
+        let has_reply = self.during(op).any(|(_, record)| matches!(record.payload, Payload::Reply { .. }));
+        for (event, record) in self.during(op).filter(|(_, record)| !has_reply && output::is_stderr(record)).take(2) {
             self.add(event, weight - 3, printed(record));
         }
         if !(self.has_programs() && self.tell_exchange(op, weight)) {
