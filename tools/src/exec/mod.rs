@@ -5,7 +5,8 @@
 //! | `worker` | the processes that make the runs |
 //! | `subject` | a scenario with its planted bugs, as a task for workers |
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
-//! | `recording`, `window`, `divergence` | the events of a run, those that are kept of a long one, and the first difference between two runs |
+//! | `recording`, `divergence` | the events of a run, and the first difference between two runs |
+//! | `window` | the events that are kept of a long run |
 
 pub(crate) mod batch;
 pub(crate) mod divergence;

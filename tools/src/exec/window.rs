@@ -15,7 +15,8 @@ pub(super) struct Window {
     size: usize,
     count: u64,
     last: Numbered,
-    /// Earlier phases, faults, boots and crashes. They have a limit of their own, so that no chatty node displaces them.
+    /// Earlier phases, faults, boots and crashes. They have a limit of their own, so that no chatty node displaces
+    /// them.
     faults: Numbered,
     /// Earlier operations, events and lines of logs.
     reports: Numbered,

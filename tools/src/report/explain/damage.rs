@@ -54,7 +54,7 @@ impl Damage {
 }
 
 /// The index of an operation. A history is in the order of invocation.
-fn find(history: &[Line], Invocation { process, invoked_ns }: Invocation) -> Option<usize> {
+pub(super) fn find(history: &[Line], Invocation { process, invoked_ns }: Invocation) -> Option<usize> {
     let first = history.partition_point(|line| line.invoked_ns < invoked_ns);
     (first..history.len())
         .take_while(|&op| history[op].invoked_ns == invoked_ns)

@@ -95,8 +95,8 @@ pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<Said<'a>> {
     if notes.is_empty() { pieces } else { notes }
 }
 
-/// Appends an excerpt to the one before it, unless that is cut off or long enough. A program may write a request in many
-/// small pieces.
+/// Appends an excerpt to the one before it, unless that is cut off or long enough. A program may write a request in
+/// many small pieces.
 fn extend(text: &mut String, next: &str) {
     if text.len() < MAX_JOINED && text.ends_with('"') {
         text.pop();

@@ -148,6 +148,13 @@ fn a_story_has_the_operation_that_a_pause_has_interrupted() {
 }
 
 #[test]
+fn a_story_has_an_early_operation_that_its_client_has_complained_of() {
+    let script = r#"KEY=':key "k",'; event invoke append '"a"'; echo retrying >&2; sleep 0.01; event ok append '"a"'
+        for value in b c d e; do op append "\"$value\""; done; op get nil '"aabcde"'"#;
+    assert_in_order(&story(&client("model = 'kv'", script)), &["value: \"a\" }", "prints to stderr: retrying"]);
+}
+
+#[test]
 fn without_a_known_loss_the_story_has_the_last_write_before_the_fault() {
     let script = "op add 1; op add 2; sleep 0.2; op add 4; op read nil 5";
     let fault = "[[fault]]\nat = '150ms'\nfor = '5ms'\ndo.kill = 'server'\n";

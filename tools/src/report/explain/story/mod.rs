@@ -222,7 +222,8 @@ impl<'a> Narrator<'a> {
 
     /// Selects the sentences, and returns the headline.
     fn tell(&mut self) -> Vec<String> {
-        let subjects = self.subjects();
+        let mut subjects = self.subjects();
+        subjects.extend(self.troubled().filter(|op| !subjects.contains(op)));
         let mut began = self.run.records[self.at].at_ns;
         let mut told = BTreeSet::new();
         for (&op, weight) in subjects.iter().zip((60..=100).rev().step_by(6)) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::Stamp;
+use seedbed::check::Invocation;
 use seedbed::history::{Ended, Line};
 use seedbed::trace::{Data, Kind, Payload, Record};
 
@@ -10,6 +11,7 @@ use super::logs::printed;
 use super::message::{body, carrier, clipped, list, numbers};
 use super::{Narrator, Sentence};
 use crate::base::text;
+use crate::report::explain::damage::find;
 use crate::report::explain::{exchange, output};
 
 /// A message that takes longer is late.
@@ -25,9 +27,7 @@ impl<'a> Narrator<'a> {
 
     /// The operations that the failure is about, the most important first.
     pub(super) fn subjects(&self) -> Vec<usize> {
-        let find = |process: u32, invoked_ns: u64| {
-            self.history.iter().position(|line| (line.process, line.invoked_ns) == (process, invoked_ns))
-        };
+        let find = |process, invoked_ns| find(self.history, Invocation { process, invoked_ns });
         if let Some(damage) = self.damage.as_ref().filter(|_| self.run.failure().is_some_and(|it| it.cycle().is_none()))
         {
             return [damage.by, damage.nearest].into_iter().chain(self.paused()).collect();
@@ -111,6 +111,22 @@ impl<'a> Narrator<'a> {
         exchange::during(self.run, &self.history[op]).take_while(move |(_, record)| record.at_ns <= end)
     }
 
+    /// What a client program has complained of during an operation, such as a retry. A noted reply has the output of
+    /// its command already.
+    fn complaints(&self, op: usize) -> impl Iterator<Item = (usize, &'a Record)> + use<'a> {
+        let has_reply = self.during(op).any(|(_, record)| matches!(record.payload, Payload::Reply { .. }));
+        self.during(op).filter(move |(_, record)| !has_reply && output::is_stderr(record))
+    }
+
+    /// The last operation of the linearizable prefix that has a complaint. A retry may have taken effect twice, and
+    /// long before a read shows that.
+    pub(super) fn troubled(&self) -> Option<usize> {
+        let placed = self.run.failure()?.linearization()?.operations.iter().rev().filter(|step| step.place.is_some());
+        let mut ops = placed
+            .filter_map(|step| find(self.history, Invocation { process: step.process, invoked_ns: step.invoked_ns }));
+        ops.find(|&op| self.complaints(op).next().is_some())
+    }
+
     /// Describes the response to an operation, or that it has none.
     pub(super) fn tell_completion(&mut self, op: usize, weight: u32) {
         let line = &self.history[op];
@@ -138,9 +154,7 @@ impl<'a> Narrator<'a> {
             self.add(event, weight, format!("{client} begins {input}{note}"));
         }
         self.tell_completion(op, weight - 1);
-        // What a client program complains of, such as a retry. A noted reply has the output of its command already.
-        let has_reply = self.during(op).any(|(_, record)| matches!(record.payload, Payload::Reply { .. }));
-        for (event, record) in self.during(op).filter(|(_, record)| !has_reply && output::is_stderr(record)).take(2) {
+        for (event, record) in self.complaints(op).take(2) {
             self.add(event, weight - 3, printed(record));
         }
         if !(self.has_programs() && self.tell_exchange(op, weight)) {
