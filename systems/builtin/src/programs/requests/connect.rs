@@ -81,8 +81,8 @@ impl Connect {
         self.handshake.validate(&format!("{table}.handshake"), Place::Handshake, self, scope)
     }
 
-    /// Whether the request can be sent with these settings. An error comes with the request's key.
-    pub(super) fn check_transport(&self, request: &Request) -> Result<(), (&'static str, Diagnostic)> {
+    /// Whether the request can be sent with these settings. The key of an error begins at the request.
+    pub(super) fn check_transport(&self, request: &Request) -> Result<(), Diagnostic> {
         let has_url = request
             .http
             .as_ref()
@@ -94,7 +94,7 @@ impl Connect {
         } else {
             return Ok(());
         };
-        Err((key, Diagnostic::error(format!("`{key}` needs a connection, found none")).help(help)))
+        Err(Diagnostic::error(format!("`{key}` needs a connection, found none")).key(key).help(help))
     }
 }
 

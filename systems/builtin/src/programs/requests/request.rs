@@ -101,31 +101,28 @@ impl Request {
         rules.into_iter().find(|(_, applies, _)| *applies).map(|(key, _, why)| (key, why))
     }
 
-    /// Checks its keys, and returns the names that its reply adds to the placeholders. An error comes with its key.
-    fn validate(&self, place: Place, connect: &Connect, scope: Scope<'_>) -> Result<Vec<String>, (&str, Diagnostic)> {
+    /// Checks its keys, and returns the names that its reply adds to the placeholders. The key of an error begins here.
+    fn validate(&self, place: Place, connect: &Connect, scope: Scope<'_>) -> Result<Vec<String>, Diagnostic> {
+        let at = |key: &'static str| move |mistake: Diagnostic| mistake.key(key);
         if let Some((key, why)) = self.key_in_vain(place) {
-            return Err((key, Diagnostic::error(format!("`{key}` has no effect here")).help(why)));
+            return Err(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why));
         } else if self.run.is_none() && self.send.is_none() && self.http.is_none() {
-            return Err(("", Diagnostic::error("expected `run`, `send` or `http`, found none")));
+            return Err(Diagnostic::error("expected `run`, `send` or `http`, found none"));
         }
         connect.check_transport(self)?;
-        self.on.iter().try_for_each(|on| template::named(scope.nodes, on).map(drop)).map_err(|error| ("on", error))?;
-        let scope = Scope { values: &self.with_body(scope).map_err(|error| ("body", error))?, ..scope };
-        self.run.iter().try_for_each(|command| command.validate(scope)).map_err(|error| ("run", error))?;
-        for (key, text) in [("send", &self.send), ("http", &self.http)] {
-            text.iter().try_for_each(|text| text.try_fill(scope, str::to_owned).map(drop)).map_err(|it| (key, it))?;
-        }
+        self.on.iter().try_for_each(|on| template::named(scope.nodes, on).map(drop)).map_err(at("on"))?;
+        let scope = Scope { values: &self.with_body(scope).map_err(at("body"))?, ..scope };
+        self.run.iter().try_for_each(|command| command.validate(scope)).map_err(at("run"))?;
+        self.send.iter().try_for_each(|text| text.try_fill(scope, str::to_owned).map(drop)).map_err(at("send"))?;
         if let Some(http) = &self.http {
-            super::http::Message::new(&http.fill(scope), None).map_err(|why| ("http", Diagnostic::error(why)))?;
+            let text = http.try_fill(scope, str::to_owned).map_err(at("http"))?;
+            super::http::Message::new(&text, None).map_err(|why| Diagnostic::error(why).key("http"))?;
         }
-        let mut groups = Vec::new();
-        for (key, pattern) in [("fail", &self.fail), ("empty", &self.empty), ("ok", &self.ok)] {
-            if let Some(pattern) = pattern {
-                let regex = pattern.compile(scope).map_err(|error| (key, error))?;
-                groups.extend(regex.capture_names().flatten().filter(|_| key == "ok").map(str::to_owned));
-            }
+        for (key, pattern) in [("fail", &self.fail), ("empty", &self.empty)] {
+            pattern.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at(key))?;
         }
-        Ok(groups)
+        let ok = self.ok.as_ref().map(|ok| ok.compile(scope)).transpose().map_err(at("ok"))?;
+        Ok(ok.iter().flat_map(|regex| regex.capture_names().flatten()).map(str::to_owned).collect())
     }
 }
 
@@ -162,7 +159,10 @@ impl Requests {
                 return Err(Diagnostic::error("a cached step follows one that is not cached").key(at("cached")));
             }
             let groups = request.validate(place, connect, Scope { values: &values, ..scope });
-            let groups = groups.map_err(|(key, mistake)| mistake.key(at(key)))?;
+            let groups = groups.map_err(|mut mistake| {
+                let key = mistake.key.take().unwrap_or_default();
+                mistake.key(at(&key))
+            })?;
             values.extend(groups.into_iter().map(|name| (name, "1".to_owned())));
         }
         Ok(values)

@@ -30,9 +30,8 @@ pub(super) fn is_prepared(node: NodeId) -> bool {
 /// it succeeds.
 pub(in crate::programs) async fn prepare(params: &Rc<Params>) {
     let this = node::this();
-    if !params.roles[&params.this().role].needs_preparation() {
-        return;
-    } else if is_prepared(this) && !fs::read_dir("/").await.is_ok_and(|names| names.is_empty()) {
+    let is_wiped = async || fs::read_dir("/").await.is_ok_and(|names| names.is_empty());
+    if !params.roles[&params.this().role].needs_preparation() || is_prepared(this) && !is_wiped().await {
         return;
     }
     PREPARED.with_borrow_mut(|prepared| prepared.remove(&this));
