@@ -41,6 +41,8 @@ jobs:
           - programs_nats
           - programs_postgres
           - programs_nginx
+          - programs_published
+          - programs_controls
           - programs_overload
           - programs_assertions
           - programs_panics
