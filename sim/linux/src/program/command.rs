@@ -25,8 +25,8 @@ use crate::process::{ExitStatus, Process, Spawn};
 /// The time after which a server that `kill_process` has ended is started again, as with the default of systemd.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
 
-/// A [note](seedbed_core::api::event::note) that the fault `kill_process` has ended the server of a node. The node stays
-/// up, but the next server begins without what this one had in its memory.
+/// A [note](seedbed_core::api::event::note) that the fault `kill_process` has ended the server of a node. The node
+/// stays up, but the next server begins without what this one had in its memory.
 #[derive(Clone, Copy, Debug)]
 pub struct MainProcessKilled;
 

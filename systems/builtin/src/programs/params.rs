@@ -11,7 +11,7 @@ use seedbed::system::{refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
 use serde::{Deserialize, Serialize};
 
-use super::clients::history::Log;
+use super::clients::log::Log;
 use super::folds::{Invariant, Metrics, Selector};
 use super::output::Event;
 use super::requests::{Connect, Requests};

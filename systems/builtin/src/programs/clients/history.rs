@@ -1,20 +1,19 @@
-//! The history of the clients, and its check.
+//! The operations of the clients in traces and reports, and the check of their history.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-use check::jepsen::{self, Model, Options, Recorder, Rejected, Value};
+use check::jepsen::{self, Model, Options, Rejected, Value};
 use check::transactions::Level;
 use schemars::JsonSchema;
 use seedbed::check::{Check, Finished, Verdict};
-use seedbed::history::{self, Call, Op, OpClass};
+use seedbed::history::{Op, OpClass};
 use seedbed::scenario::{Diagnostic, suggest};
 use seedbed::trace::Data;
-use seedbed::{OpError, node};
 use serde::{Deserialize, Serialize, Serializer};
+
+use super::log::Log;
 
 /// The model of a client whose lines are no history.
 const NONE: &str = "none";
@@ -92,99 +91,6 @@ impl CheckSettings {
             _ if self.level.as_ref().is_some_and(|level| level != "linearizable") => 2,
             _ => 0,
         })
-    }
-}
-
-/// The events of all clients of a run, in order.
-pub(in crate::programs) struct Log {
-    pub settings: CheckSettings,
-    recorder: RefCell<Recorder>,
-    sessions: Cell<i64>,
-    numbers: Cell<u64>,
-    /// The keys and owners of the locks that their clients will never release.
-    pub abandoned: RefCell<Vec<(String, String)>>,
-}
-
-impl Log {
-    pub(in crate::programs) fn new(settings: CheckSettings) -> Log {
-        Log {
-            settings,
-            recorder: RefCell::default(),
-            sessions: Cell::new(0),
-            numbers: Cell::new(0),
-            abandoned: RefCell::default(),
-        }
-    }
-
-    pub(in crate::programs) fn has_model(&self) -> bool {
-        self.settings.model != NONE
-    }
-
-    pub(in crate::programs) fn begin_session(&self) -> i64 {
-        self.sessions.replace(self.sessions.get() + 1)
-    }
-
-    pub(in crate::programs) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
-        self.recorder.borrow_mut().add(client, session, history::now_ns(), event)
-    }
-
-    /// A number that no client of the run has got before.
-    pub(super) fn next_number(&self) -> u64 {
-        self.numbers.replace(self.numbers.get() + 1) + 1
-    }
-
-    /// Records an invocation of the built-in client on the running node.
-    pub(super) fn invoke(
-        self: &Rc<Log>,
-        by: Process,
-        f: &'static str,
-        key: Option<&str>,
-        value: Value,
-        is_final: bool,
-    ) -> Open {
-        let key = key.map(|key| ("key", Value::String(key.into())));
-        let fields = [("f", Value::Keyword(f.into())), ("process", Value::Int(by.number))].into_iter().chain(key);
-        let fields: Vec<_> = fields.chain(is_final.then_some(("final?", Value::Bool(true)))).collect();
-        let call = history::invoke(Printed::of(self, &self.add_own(by, &fields, "invoke", value)));
-        Open { log: self.clone(), by, fields, call }
-    }
-
-    fn add_own(&self, by: Process, fields: &[(&'static str, Value)], what: &str, value: Value) -> Value {
-        let fields = fields.iter().cloned().chain([("type", Value::Keyword(what.into())), ("value", value)]);
-        let fields: BTreeMap<_, _> = fields.map(|(name, value)| (Value::Keyword(name.into()), value)).collect();
-        let event = Value::Map(fields.into_iter().collect());
-        self.add(&node::this().name(), by.session, event.clone()).expect("the built-in client pairs its events");
-        event
-    }
-}
-
-/// A process of the history, which has one open operation at most.
-#[derive(Clone, Copy)]
-pub(super) struct Process {
-    pub session: i64,
-    pub number: i64,
-}
-
-/// An operation of the built-in client that has been invoked. If it is dropped, its outcome is unknown.
-pub(super) struct Open {
-    log: Rc<Log>,
-    by: Process,
-    /// What its completion repeats.
-    fields: Vec<(&'static str, Value)>,
-    call: Call<Printed>,
-}
-
-impl Open {
-    /// Records the result, which a write does not have, or the outcome with its cause.
-    pub(super) fn end(self, result: Result<Option<Value>, (OpError, String)>) {
-        let (what, value) = match &result {
-            Ok(value) => ("ok", value.clone().unwrap_or_default()),
-            Err((OpError::Failed, _)) => ("fail", Value::Nil),
-            Err((OpError::Unknown, _)) => ("info", Value::Nil),
-        };
-        self.log.add_own(self.by, &self.fields, what, value);
-        let result = result.map(Answer).inspect_err(|(_, why)| self.call.note_error(why));
-        self.call.end_with(result.map_err(|(outcome, _)| outcome));
     }
 }
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use seedbed::{OpError, time};
 
-use super::history::{Log, Process};
+use super::log::{Log, Process};
 use super::operations::Kind;
 use super::performer::{Performer, Unsuccessful, text};
 use crate::programs::requests::Problem;

@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `history` | the history of all clients, and its check |
+//! | `log`, `history` | the history of all clients, and its check |
 //! | `program` | a program that prints its operations |
 //! | `connect` | the built-in client that only connects |
 //! | `operations`, `performer`, `locks` | the built-in client with templates: its keys, and single operations |
@@ -11,6 +11,7 @@
 pub(super) mod connect;
 pub(super) mod history;
 mod locks;
+pub(super) mod log;
 pub(super) mod operations;
 mod performer;
 pub(super) mod program;

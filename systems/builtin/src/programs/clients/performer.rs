@@ -6,7 +6,7 @@ use std::rc::Rc;
 use check::jepsen::{Model, Value};
 use seedbed::{OpError, rand};
 
-use super::history::{Log, Open, Process};
+use super::log::{Log, Open, Process};
 use super::operations::{Kind, Operations, Repertoire};
 use crate::programs::complaints::complain;
 use crate::programs::params::Params;

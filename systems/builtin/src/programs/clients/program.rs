@@ -12,7 +12,8 @@ use seedbed::trace::OutputStream;
 use seedbed::{Client, node};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::history::{Answer, Log, Printed};
+use super::history::{Answer, Printed};
+use super::log::Log;
 use crate::programs::complaints::complain;
 use crate::programs::output;
 use crate::programs::params::Params;

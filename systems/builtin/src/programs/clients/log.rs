@@ -1,0 +1,104 @@
+//! The events of all clients of a run, as the checkers of Jepsen's histories read them.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use check::jepsen::{Recorder, Value};
+use seedbed::history::{self, Call};
+use seedbed::{OpError, node};
+
+use super::history::{Answer, CheckSettings, Printed};
+
+/// The events of all clients of a run, in order.
+pub(in crate::programs) struct Log {
+    pub settings: CheckSettings,
+    pub(super) recorder: RefCell<Recorder>,
+    sessions: Cell<i64>,
+    numbers: Cell<u64>,
+    /// The keys and owners of the locks that their clients will never release.
+    pub abandoned: RefCell<Vec<(String, String)>>,
+}
+
+impl Log {
+    pub(in crate::programs) fn new(settings: CheckSettings) -> Log {
+        Log {
+            settings,
+            recorder: RefCell::default(),
+            sessions: Cell::new(0),
+            numbers: Cell::new(0),
+            abandoned: RefCell::default(),
+        }
+    }
+
+    pub(in crate::programs) fn has_model(&self) -> bool {
+        self.settings.model().is_some()
+    }
+
+    pub(in crate::programs) fn begin_session(&self) -> i64 {
+        self.sessions.replace(self.sessions.get() + 1)
+    }
+
+    pub(in crate::programs) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
+        self.recorder.borrow_mut().add(client, session, history::now_ns(), event)
+    }
+
+    /// A number that no client of the run has got before.
+    pub(super) fn next_number(&self) -> u64 {
+        self.numbers.replace(self.numbers.get() + 1) + 1
+    }
+
+    /// Records an invocation of the built-in client on the running node.
+    pub(super) fn invoke(
+        self: &Rc<Log>,
+        by: Process,
+        f: &'static str,
+        key: Option<&str>,
+        value: Value,
+        is_final: bool,
+    ) -> Open {
+        let key = key.map(|key| ("key", Value::String(key.into())));
+        let fields = [("f", Value::Keyword(f.into())), ("process", Value::Int(by.number))].into_iter().chain(key);
+        let fields: Vec<_> = fields.chain(is_final.then_some(("final?", Value::Bool(true)))).collect();
+        let call = history::invoke(Printed::of(self, &self.add_own(by, &fields, "invoke", value)));
+        Open { log: self.clone(), by, fields, call }
+    }
+
+    fn add_own(&self, by: Process, fields: &[(&'static str, Value)], what: &str, value: Value) -> Value {
+        let fields = fields.iter().cloned().chain([("type", Value::Keyword(what.into())), ("value", value)]);
+        let fields: BTreeMap<_, _> = fields.map(|(name, value)| (Value::Keyword(name.into()), value)).collect();
+        let event = Value::Map(fields.into_iter().collect());
+        self.add(&node::this().name(), by.session, event.clone()).expect("the built-in client pairs its events");
+        event
+    }
+}
+
+/// A process of the history, which has one open operation at most.
+#[derive(Clone, Copy)]
+pub(super) struct Process {
+    pub session: i64,
+    pub number: i64,
+}
+
+/// An operation of the built-in client that has been invoked. If it is dropped, its outcome is unknown.
+pub(super) struct Open {
+    log: Rc<Log>,
+    by: Process,
+    /// What its completion repeats.
+    fields: Vec<(&'static str, Value)>,
+    call: Call<Printed>,
+}
+
+impl Open {
+    /// Records the result, which a write does not have, or the outcome with its cause.
+    pub(super) fn end(self, result: Result<Option<Value>, (OpError, String)>) {
+        let (what, value) = match &result {
+            Ok(value) => ("ok", value.clone().unwrap_or_default()),
+            Err((OpError::Failed, _)) => ("fail", Value::Nil),
+            Err((OpError::Unknown, _)) => ("info", Value::Nil),
+        };
+        self.log.add_own(self.by, &self.fields, what, value);
+        let result = result.map(Answer).inspect_err(|(_, why)| self.call.note_error(why));
+        self.call.end_with(result.map_err(|(outcome, _)| outcome));
+    }
+}
