@@ -16,6 +16,25 @@ impl Params {
             .or_else(|| self.bad_fold())
             .or_else(|| self.nodes().iter().filter(|node| node.index == 0).find_map(|it| self.check_texts(it).err()))
             .or_else(|| self.check_requests().err())
+            .or_else(|| self.unused_key_of_client())
+    }
+
+    /// Without `operations`, some keys of the role `client` serve only the steps.
+    fn unused_key_of_client(&self) -> Option<Diagnostic> {
+        let client = self.roles.get(CLIENT).filter(|client| client.operations.is_empty())?;
+        let steps = || self.actions.values().chain([&self.setup]).flat_map(|steps| steps.iter());
+        let of_requests = self.connect().key_of_requests().filter(|_| steps().all(|step| step.run.is_some()));
+        let runs_nothing = client.executable().is_none() && steps().next().is_none();
+        let of_programs = [
+            ("env", !client.env.is_empty()),
+            ("files", !client.files.is_empty()),
+            ("mounts", !client.mounts.is_empty()),
+            ("terminal", client.terminal.is_some()),
+        ];
+        let of_programs = of_programs.into_iter().find_map(|(key, is_set)| (is_set && runs_nothing).then_some(key));
+        let (key, help) = (of_requests.map(|key| (key, "it needs `operations`, or a step with `send` or `http`")))
+            .or(of_programs.map(|key| (key, "a client that only connects runs no program")))?;
+        Some(Diagnostic::error(format!("`{key}` has no effect here")).key(format!("roles.client.{key}")).help(help))
     }
 
     /// Fills the placeholders of a role, for one of its nodes.

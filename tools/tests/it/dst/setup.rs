@@ -128,6 +128,16 @@ fn an_action_runs_its_steps_and_only_a_wrong_answer_is_an_error() {
 }
 
 #[test]
+fn a_client_that_only_connects_has_no_keys_for_requests_or_programs() {
+    for (key, value) in [("connect.fail", "'busy'"), ("connect.handshake.send", "'hello'"), ("env", "{ A = 'b' }")] {
+        let roles = "[system.roles.server]\ncommand = 'cat'\n[system.roles.client]\nconnect.port = 80";
+        let scenario = format!("{roles}\n{key} = {value}\n");
+        assert_has(&on(&scenario, "check FILE").expect(Exit::BadInput).out, &["has no effect here"]);
+        on(&format!("setup.send = 'join'\n{scenario}"), "check FILE").expect(Exit::Passed);
+    }
+}
+
+#[test]
 fn a_mistake_in_the_setup_is_found_without_a_run() {
     for (system, role, expected) in [
         ("setup = { on = 'sever', run = 'true' }", "", "expected a role or a node, found `sever`"),

@@ -81,6 +81,17 @@ impl Connect {
         self.handshake.validate(&format!("{table}.handshake"), Place::Handshake, self, scope)
     }
 
+    /// A key that matters only to requests.
+    pub(in crate::programs) fn key_of_requests(&self) -> Option<&'static str> {
+        let keys = [
+            ("connect.run", self.run.is_some()),
+            ("connect.handshake", !self.handshake.is_empty()),
+            ("connect.redirect", self.redirect.is_some()),
+            ("connect.fail", self.fail.is_some()),
+        ];
+        keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
+    }
+
     /// Whether the request can be sent with these settings. The key of an error begins at the request.
     pub(super) fn check_transport(&self, request: &Request) -> Result<(), Diagnostic> {
         let has_url = request
