@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `programs` | servers and clients as they ship |
 //! | `maelstrom` | a node that was written for Jepsen's Maelstrom |
-//! | `test` | one test of a Cargo workspace |
+//! | `test` | an existing test in Rust or Go, or a test command |
 
 mod maelstrom;
 mod programs;
@@ -15,8 +15,12 @@ use seedbed::{DynSystem, System};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-pub use test::own_output;
+pub use test::output::{begins_stack_dump, is_framing};
+pub use test::runner::Runner;
 pub use test::variables::{provide_variables, variables};
+
+/// The name of the system whose scenarios `dst test` writes.
+pub const TEST: &str = test::NAME;
 
 /// Makes a system from the text of its scenario.
 type Read = fn(&str) -> Box<dyn DynSystem>;

@@ -53,7 +53,7 @@ pub(crate) fn prepare<'a>(
         declared.iter().filter(|(name, (executable, _))| executable.is_built() && !known.contains_key(*name));
     let to_build: Vec<&str> = to_build.map(|(name, _)| name.as_str()).collect();
     if !to_build.is_empty() {
-        observer.say(&format!("building {} with counted atomics\n", to_build.join(", ")));
+        observer.say(&format!("building {}\n", to_build.join(", ")));
     }
     let prepare = |(name, (executable, system)): (String, (Executable, &Description))| match executable.prepare() {
         Ok(path) => Ok((name, path)),

@@ -96,7 +96,8 @@ fn memory(text: &str) -> Result<Memory, String> {
     }
 }
 
-fn timeout(text: &str) -> Result<Duration, String> {
+/// Parses a duration that is above zero.
+pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     match duration(text)? {
         Duration::ZERO => Err("must be above zero".to_owned()),
         timeout => Ok(timeout),

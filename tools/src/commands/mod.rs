@@ -63,7 +63,7 @@ enum Command {
     List(list::ListArgs),
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
-    /// Run the existing tests of a Cargo workspace with many seeds
+    /// Run the existing tests of a Cargo workspace or a Go module with many seeds
     Test(Box<test::TestArgs>),
     /// Test a node written for Jepsen's Maelstrom, using Maelstrom's flags
     Maelstrom(Box<maelstrom::MaelstromArgs>),
@@ -159,7 +159,18 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
 }
 
 /// Parses the arguments, runs the command, and prints its error.
-pub(crate) fn run(args: Vec<OsString>, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Exit {
+pub(crate) fn run(
+    mut args: Vec<OsString>,
+    systems: &[Box<dyn DynSystem>],
+    console: &Console,
+    workers: Workers,
+) -> Exit {
+    if let [_, command, flags @ ..] = &mut args[..]
+        && command == "test"
+        && let Err(error) = test::respell(flags)
+    {
+        return error::print(&error, console);
+    }
     let done = match parse(&args) {
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => {

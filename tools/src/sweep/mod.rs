@@ -12,7 +12,7 @@
 //! | `results` | the directory in which the shards of sweeps save their totals |
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `trends` | the records of past sweeps, and the state of each bug across commits |
-//! | `test` | the sweep of `dst test`: the ordinary tests of a Cargo workspace, each with many seeds |
+//! | `test` | the sweep of `dst test`: existing tests, each with many seeds |
 //!
 //! The totals of shards add up to those of the whole sweep. Results are counted in a fixed order, so the number of
 //! threads affects only the times in the summary, and not the run at which a sweep stops.

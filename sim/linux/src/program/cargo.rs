@@ -6,7 +6,7 @@
 //! A wrapper of the compiler adds the flags. As `rustflags` they would replace the user's, since Cargo takes those from
 //! only one of four places.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -16,6 +16,7 @@ use seedbed_core::trace::digest::hash_bytes;
 use serde_json::Value;
 
 use super::ExecutableError;
+use super::tool::output;
 
 const PASS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
 
@@ -84,23 +85,6 @@ pub(super) fn build(folder: &Path, bin: &str) -> Result<PathBuf, ExecutableError
     }
     output(&mut cargo, "").map_err(failed)?;
     Ok(workspace.target.join(TARGET).join("debug").join(bin))
-}
-
-/// The standard output of a command, or else its standard error.
-pub(super) fn output(command: &mut Command, input: &str) -> Result<String, String> {
-    let cannot = |error| format!("cannot run {}: {error}", command.get_program().display());
-    let cannot_start = cannot(String::new());
-    let failed = |error: std::io::Error| format!("{cannot_start}{error}");
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
-    // A command that ends early says why.
-    _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
-    let output = child.wait_with_output().map_err(failed)?;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
-    match text(&output.stderr) {
-        _ if output.status.success() => Ok(text(&output.stdout)),
-        shown if shown.is_empty() => Err("the error is above".to_owned()),
-        error => Err(format!("\n{error}")),
-    }
 }
 
 /// The package that has a binary. Naming it keeps the features of the other packages out of the build.

@@ -6,6 +6,8 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
+use super::GoCommand;
+
 /// An executable that the nodes of a system run: see `Manifest::executable`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Executable {
@@ -19,6 +21,8 @@ enum Source {
     Cargo(PathBuf, String),
     /// The folder in which `cargo test` is run, and its flags. The name says which target is meant.
     Tests(PathBuf, Vec<String>),
+    /// The `go` command, and the import path of a package.
+    GoTests(GoCommand, String),
     /// A name to search for, or a path.
     Installed(PathBuf),
 }
@@ -77,6 +81,11 @@ impl Executable {
         Executable { name: name.to_owned(), source: Source::Tests(folder.into(), flags.to_vec()) }
     }
 
+    /// The tests of a Go package, as `go test` builds them. Its name is the import path.
+    pub fn go_test(go: GoCommand, import_path: &str) -> Executable {
+        Executable { name: import_path.to_owned(), source: Source::GoTests(go, import_path.to_owned()) }
+    }
+
     /// An executable that exists already: a name in `PATH`, or a path. Its name is that of the file.
     pub fn installed(path: impl Into<PathBuf>) -> Executable {
         let path = path.into();
@@ -96,7 +105,7 @@ impl Executable {
 
     /// Whether [`prepare`](Executable::prepare) builds it, which may take minutes.
     pub fn is_built(&self) -> bool {
-        matches!(self.source, Source::Cargo(..) | Source::Tests(..))
+        !matches!(self.source, Source::Installed(_))
     }
 
     /// Builds or finds the executable, once in a process, and returns its path without symbolic links. From then on
@@ -129,6 +138,7 @@ impl Executable {
                 let found = super::TestTarget::build(folder, flags)?.into_iter().find(|it| it.name == self.name);
                 found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
             }
+            Source::GoTests(go, import_path) => go.build(import_path)?,
             Source::Installed(path) if path.components().count() > 1 => path.clone(),
             Source::Installed(name) => {
                 let folders = std::env::var_os("PATH").unwrap_or_default();

@@ -211,14 +211,17 @@ mod cargo;
 mod command;
 mod debugger;
 mod executable;
+mod go;
 mod image;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod test_target;
+mod tool;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use command::{Child, MainProcessKilled, Program};
 pub use debugger::{RunningThread, running_thread, stop_debugger};
 pub use executable::{Executable, ExecutableError, Executables};
+pub use go::{GoCommand, GoPackage, scratch_directory};
 pub use image::DiskImage;
 pub use platform::processor::describe as processor;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

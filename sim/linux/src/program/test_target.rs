@@ -8,7 +8,8 @@ use std::{env, fs};
 use serde_json::Value;
 
 use super::ExecutableError;
-use super::cargo::{Workspace, output};
+use super::cargo::Workspace;
+use super::tool::output;
 
 /// What Cargo starts in place of each executable. Only a variable overrides any runner of the user's, and Cargo splits
 /// that at spaces. So the script is in a second one. It prints two NULs, the path, and each variable after one NUL.

@@ -1,9 +1,11 @@
-//! The system `test`: one test of a Cargo workspace, as a program on one node. `dst test` writes its scenarios.
+//! The system `test`: an existing test, as a program on one node. `dst test` writes its scenarios.
 
+pub(crate) mod output;
+pub(crate) mod runner;
 pub(crate) mod variables;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,15 +13,15 @@ use schemars::JsonSchema;
 use seedbed::check::{Invariant, Violation};
 use seedbed::event::{self, On};
 use seedbed::history::{self, Op};
-use seedbed::program::{Executable, Program};
+use seedbed::program::{Executable, GoCommand, Program};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System};
 use serde::{Deserialize, Serialize};
 
-pub(crate) const NAME: &str = "test";
+use output::Excerpt;
+use runner::{Runner, Verdict};
 
-/// The most lines of output that a failure shows: the last ones.
-const MAX_LINES: usize = 200;
+pub(crate) const NAME: &str = "test";
 
 /// A test may well be busy for seconds. After this long, libtest too warns of one.
 const LIVELOCK: Duration = Duration::from_secs(60);
@@ -28,30 +30,38 @@ const LIVELOCK: Duration = Duration::from_secs(60);
 #[derive(Debug, Default, Deserialize, PartialEq)]
 #[serde(default)]
 pub(crate) struct Test {
+    runner: Runner,
     folder: String,
     flags: Vec<String>,
     target: String,
+    env: BTreeMap<String, String>,
 }
 
-/// One test of a Cargo workspace.
+/// An existing test.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "TestParams")]
 pub(crate) struct Params {
-    /// The folder in which `cargo test` builds it.
+    /// What builds the test, and how its verdict is read.
+    runner: Runner,
+    /// The directory in which `cargo test` or `go test` builds it.
     folder: String,
-    /// The flags of that command, each as one word.
+    /// The build flags of that command, each as one word.
     flags: Vec<String>,
-    /// Its target, as PACKAGE/KIND/NAME.
+    /// Its Cargo target as PACKAGE/KIND/NAME, the import path of its Go package, or the name of the command.
     target: String,
-    /// Its full name.
+    /// Its name in reports.
     test: String,
+    /// The arguments of the executable, which select the test. For a command, they are the whole command line.
+    args: Vec<String>,
+    /// Its working directory.
+    directory: String,
     /// The number of processors that it sees.
     #[schemars(range(min = 1, max = 64))]
     cpus: usize,
     /// The folders of the machine that it sees. It changes only copies.
     overlays: Vec<String>,
-    /// The environment. CARGO_MANIFEST_DIR is the working directory.
+    /// The environment. Variables such as PATH and GO111MODULE also apply to the build of a Go test.
     env: BTreeMap<String, String>,
     /// Further variables, whose values come from the environment of `dst` and are masked in its output.
     #[serde(default)]
@@ -62,21 +72,28 @@ impl System for Test {
     type Params = Params;
 
     fn describe(m: &mut Manifest<Self>) {
-        m.name(NAME, "One test of a Cargo workspace, for `dst test`").client_role(NAME);
+        m.name(NAME, "An existing test, for `dst test`").client_role(NAME);
         // Only the last phase ends with its workload, however long that takes.
         m.workload("idle", async |_, _: NoArgs| {}).workload("run", run).suggest(Phase::Final, "run");
-        m.ops::<Run>().invariant::<LibtestResult>();
+        m.ops::<Run>().invariant::<TestResult>();
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
-        if !self.target.is_empty() {
-            m.executable(Executable::cargo_test(&self.folder, &self.flags, &self.target));
+        let Test { runner, folder, flags, target, env } = self;
+        if !target.is_empty() {
+            m.executable(match runner {
+                Runner::Cargo => Executable::cargo_test(folder, flags, target),
+                Runner::Go => Executable::go_test(GoCommand::new(folder, flags, env.clone()), target),
+                // It starts the command as a shell would, by the name and the PATH that the user has given.
+                Runner::Command => Executable::installed("/usr/bin/env").named(target),
+            });
         }
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
-        if (&self.folder, &self.flags, &self.target) != (&params.folder, &params.flags, &params.target) {
-            cluster.refuse(Diagnostic::error("`folder`, `flags` and `target` cannot be drawn"));
+        let Params { runner, folder, flags, target, env, .. } = params.clone();
+        if *self != (Test { runner, folder, flags, target, env }) {
+            cluster.refuse(Diagnostic::error("`runner`, `folder`, `flags`, `target` and `env` cannot be drawn"));
         }
         if let Some(name) = params.pass_env.iter().find(|name| variables::get(name).is_none()) {
             cluster.refuse(Diagnostic::error(format!(
@@ -97,65 +114,51 @@ impl Op for Run {
     const KINDS: &'static [&'static str] = &["test"];
 }
 
-async fn run(cx: Client<Params>, _: NoArgs) {
-    let Params { target, test, cpus, overlays, env, pass_env, .. } = &*cx.params;
-    // With more threads libtest would wait with a timeout, which hides a deadlock.
-    let flags = ["--exact", "--include-ignored", "--nocapture", "--test-threads=1", "--quiet", "--", test];
-    let program = Program::new(target).args(flags).cpus(*cpus).allow_panics().livelock_after(LIVELOCK);
-    let program = program.current_dir(env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str));
+fn program(params: &Params) -> Program {
+    let Params { target, args, directory, cpus, overlays, env, pass_env, .. } = params;
+    let program = Program::new(target).args(args).current_dir(directory).cpus(*cpus);
+    let program = overlays.iter().fold(program.allow_panics().livelock_after(LIVELOCK), Program::overlay);
     let program = env.iter().fold(program, |program, (name, value)| program.env(name, value));
-    let program = pass_env.iter().fold(program, |program, name| {
+    pass_env.iter().fold(program, |program, name| {
         program.secret_env(name, &variables::get(name).expect("`build` has found the variable"))
-    });
-    let (call, lines) = (history::invoke(Run(test.clone())), Rc::new(RefCell::new(VecDeque::new())));
-    let (mut child, printed) = (overlays.iter().fold(program, Program::overlay).spawn(), lines.clone());
-    child.close_stdin();
-    child.watch(move |line, _| {
-        let mut printed = printed.borrow_mut();
-        printed.push_back(line.to_owned());
-        if printed.len() > MAX_LINES {
-            printed.pop_front();
-        }
-    });
-    let (mut has_begun, mut has_passed) = (false, false);
-    while let Some(line) = child.next_line().await {
-        has_begun |= line.ends_with("running 1 test");
-        has_passed |= line.contains("test result: ok.");
-    }
-    let code = child.wait().await;
-    call.ok(code);
-    let output = own_output(test, lines.take());
-    match code {
-        0 if has_begun && has_passed => {}
-        0 if has_begun => {
-            event::note(Failed("failed", format!("the test has exited with code 0 before its end\n{output}")))
-        }
-        0 => event::note(Failed("missing", format!("`{target}` has no test `{test}`"))),
-        101 => event::note(Failed("failed", format!("the test has failed\n{output}"))),
-        code => event::note(Failed("failed", format!("the test has exited with code {code}\n{output}"))),
-    }
+    })
 }
 
-/// What a test has printed, without the lines that libtest prints around it.
-pub fn own_output(test: &str, lines: impl IntoIterator<Item = String>) -> String {
-    let (failed, around) = (format!("{test} --- FAILED"), [format!("---- {test} stdout ----"), format!("    {test}")]);
-    let is_own = |line: &String| {
-        !["running 1 test", ".", "failures:"].contains(&line.as_str())
-            && !around.contains(line)
-            && !line.starts_with("test result: ")
-            && !line.starts_with("note: run with `RUST_BACKTRACE=1`")
+async fn run(cx: Client<Params>, _: NoArgs) {
+    let Params { runner, target, test, .. } = &*cx.params;
+    let program = program(&cx.params);
+    let call = history::invoke(Run(test.clone()));
+    let seen = Rc::new(RefCell::new((runner.judge(), Excerpt::default())));
+    let (mut child, watched) = (program.spawn(), seen.clone());
+    child.close_stdin();
+    child.watch(move |line, _| {
+        let (judge, excerpt) = &mut *watched.borrow_mut();
+        judge.read(line);
+        excerpt.push(line);
+    });
+    let code = child.wait().await;
+    let (judge, excerpt) = &*seen.borrow();
+    let failed = match judge.verdict(code) {
+        Verdict::Passed => return call.ok(code),
+        // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
+        Verdict::Skipped(why) => {
+            call.note_error(why);
+            return call.fail();
+        }
+        Verdict::Missing => Failed("missing", format!("`{target}` has no test `{test}`")),
+        Verdict::Failed(kind, what) => Failed(kind, format!("the test {what}\n{excerpt}")),
     };
-    let own = lines.into_iter().filter(is_own).map(|line| line.replace(&failed, ""));
-    own.collect::<Vec<_>>().join("\n").trim_matches('\n').to_owned()
+    call.ok(code);
+    event::note(failed);
 }
 
 struct Failed(&'static str, String);
 
-/// The verdict is libtest's: a panic may be what the test wants.
+/// The verdict is that of the runner: a panic may be what the test wants.
 #[derive(Default)]
-struct LibtestResult;
+struct TestResult;
 
-impl Invariant for LibtestResult {
+impl Invariant for TestResult {
     const NAME: &'static str = NAME;
 
     fn subscribe(on: &mut On<Self>) {

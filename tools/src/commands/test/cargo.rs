@@ -1,6 +1,14 @@
-//! The flags of `cargo test` that `dst test` accepts.
+//! The flags of `cargo test` and of libtest that `dst test` accepts.
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
+
+use super::plan::{DEFAULT_TIME_LIMIT, Plan, Stop};
+use crate::commands::error::Usage;
+use crate::report::test::LibtestStyle;
+use crate::sweep::test::cargo::{Cargo, Ignored};
 
 /// A flag of `cargo test`, which is passed on to it.
 struct CargoFlag {
@@ -82,16 +90,64 @@ pub(super) struct CargoFlags {
     selection: Vec<String>,
 }
 
+/// The arguments after `--`.
+#[derive(Debug, Parser)]
+#[command(name = "cargo dst test --", no_binary_name = true)]
+struct Libtest {
+    filters: Vec<String>,
+    /// Match whole names
+    #[arg(long)]
+    exact: bool,
+    /// Leave out the tests whose names contain this
+    #[arg(long, value_name = "FILTER")]
+    skip: Vec<String>,
+    /// Run only the tests with #[ignore]
+    #[arg(long, conflicts_with = "include_ignored")]
+    ignored: bool,
+    /// Run the tests with #[ignore] too
+    #[arg(long)]
+    include_ignored: bool,
+    /// List the tests, and run none
+    #[arg(long)]
+    list: bool,
+    /// Show what a test that passes prints with its first seed
+    #[arg(long, aliases = ["no-capture", "show-output"])]
+    nocapture: bool,
+}
+
 impl CargoFlags {
-    /// Whether the user has selected targets.
-    pub(super) fn names_targets(&self) -> bool {
-        !self.selection.is_empty()
+    /// One of the flags, if any was given.
+    pub(super) fn first(&self) -> Option<&str> {
+        self.build.iter().chain(&self.selection).next().map(String::as_str)
     }
 
-    /// The arguments for Cargo. The default targets are those of a plain `cargo test`, without its doctests.
-    pub(super) fn words(&self) -> Vec<String> {
-        let selection = if self.names_targets() { self.selection.clone() } else { vec!["--tests".to_owned()] };
-        [self.build.clone(), selection].concat()
+    /// What to do with these flags, and with the filters and the arguments of libtest.
+    pub(super) fn plan<'a>(
+        &self,
+        libtest: impl IntoIterator<Item = &'a String>,
+        time_limit: Option<Duration>,
+    ) -> Result<Plan> {
+        let libtest = Libtest::try_parse_from(libtest).map_err(Usage)?;
+        // The default targets are those of a plain `cargo test`, without its doctests.
+        let selection = if self.selection.is_empty() { vec!["--tests".to_owned()] } else { self.selection.clone() };
+        let ignored = match (libtest.ignored, libtest.include_ignored) {
+            (true, _) => Ignored::Only,
+            (_, true) => Ignored::Included,
+            _ => Ignored::LeftOut,
+        };
+        let flags = [self.build.clone(), selection].concat();
+        let Libtest { filters, skip, exact, .. } = libtest;
+        Ok(Plan {
+            framework: Box::new(Cargo { flags, filters, skipped: skip, is_exact: exact, ignored }),
+            style: Box::new(LibtestStyle),
+            time_limit: time_limit.unwrap_or(DEFAULT_TIME_LIMIT),
+            only_lists: libtest.list,
+            shows_output: libtest.nocapture,
+            stop: Stop::AfterSuite,
+            omits_doctests: self.selection.is_empty(),
+            help_if_none: "`cargo dst test -- --list` shows the tests; in a Cargo workspace, a command after `--` needs \
+                           a path, such as `./run-tests` or `/bin/sh`",
+        })
     }
 }
 

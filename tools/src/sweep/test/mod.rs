@@ -1,9 +1,17 @@
-//! The ordinary tests of a Cargo workspace. Each is a scenario of the built-in system `test`.
+//! Existing tests. Each is a scenario of the built-in system `test`.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `suite` | the tests of one executable, and their scenarios |
+//! | `suite` | the tests of one executable, their scenarios, and the trait `Framework`, which finds them |
+//! | `cargo`, `go`, `command` | the frameworks |
+//! | `go_pattern` | the patterns of Go's `-run` and `-skip` |
 //! | `trial` | the runs of one test, and its verdict |
+//! | `culprits` | the search for those tests of a binary that fail together |
 
+pub(crate) mod cargo;
+pub(crate) mod command;
+mod culprits;
+pub(crate) mod go;
+pub(crate) mod go_pattern;
 pub(crate) mod suite;
 pub(crate) mod trial;

@@ -1,15 +1,15 @@
-//! The tests of one executable: their names, their scenarios, and their runs on the real machine.
+//! The tests of one executable, their scenarios, and their runs on the host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use seedbed::program::{Executables, TestTarget};
+use builtin::Runner;
 use seedbed::{Scenario, Time};
 
-use crate::base::exit::{BadInput, BadScenarios};
+use crate::base::exit::BadScenarios;
 use crate::base::supervisor;
 
 /// What the seeds vary. None of it is a fault: a correct test meets all of it on a busy machine.
@@ -27,60 +27,88 @@ order = "fifo"
 latency = { uniform = ["5us", "200us"] }
 "#;
 
-/// The folders of the machine that a test sees, beside its own.
-const SYSTEM_FOLDERS: [&str; 2] = ["/etc", "/usr"];
+/// The directories of the host that a test sees, beside its own.
+const SYSTEM_DIRECTORIES: [&str; 2] = ["/etc", "/usr"];
+
+/// A way to build, select and start tests, together with the flags that the user has given for it.
+pub(crate) trait Framework {
+    /// Finds the executables, and selects their tests.
+    ///
+    /// # Errors
+    ///
+    /// If the tests cannot be listed.
+    fn suites(&self, settings: &Settings) -> Result<Vec<Suite>>;
+
+    /// The arguments with which an executable runs these tests, and no others.
+    fn args(&self, tests: &[String]) -> Vec<String>;
+}
 
 /// What holds for all tests of a command.
 pub(crate) struct Settings {
-    /// The folder in which `cargo test` builds them, and its flags.
-    pub folder: PathBuf,
-    pub flags: Vec<String>,
-    /// Variables beside those of Cargo.
+    /// The working directory of the command.
+    pub directory: PathBuf,
+    /// The variables that every test inherits.
     pub env: BTreeMap<String, String>,
     /// The variables of `--env`, which take precedence. Their values are written to no file.
     pub secret_env: BTreeMap<String, String>,
-    /// The virtual time that a test may take.
+    /// The virtual time that a run may take.
     pub time_limit: Duration,
     /// Whether some seeds make loopback a link.
     pub varies_loopback: bool,
 }
 
-/// A test, as its executable lists it.
+/// A test that the user has selected.
 pub(crate) struct ListedTest {
     pub name: String,
-    /// Whether it has `#[ignore]`.
-    pub is_ignored: bool,
+    /// Why it is not run, if that is so.
+    pub left_out: Option<LeftOut>,
 }
 
-/// The tests of one target.
-pub(crate) struct Suite<'a> {
-    pub target: TestTarget,
-    settings: &'a Settings,
+/// Why a test is not run.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum LeftOut {
+    /// It has `#[ignore]`.
+    Ignored,
+    /// It is a target with `harness = false`.
+    NoHarness,
 }
 
-impl Settings {
-    /// Builds the suites. From then on runs can start their executables.
-    ///
-    /// # Errors
-    ///
-    /// If they do not build.
-    pub(crate) fn build(&self) -> Result<Vec<Suite<'_>>> {
-        let help = "`cargo test` with the same flags must build them";
-        let targets =
-            TestTarget::build(&self.folder, &self.flags).map_err(|it| BadInput::error(it.to_string(), help))?;
-        let mut executables = Executables::provided();
-        for target in &targets {
-            executables.paths.insert(target.name.clone(), target.path.canonicalize()?);
+/// The tests of one executable.
+pub(crate) struct Suite {
+    /// The Cargo target, the import path of the Go package, or the name of the command.
+    pub name: String,
+    pub runner: Runner,
+    /// The flags with which the executable is built.
+    pub flags: Vec<String>,
+    /// The working directory of the tests.
+    pub directory: PathBuf,
+    /// The variables that the framework sets, which take precedence over the inherited ones.
+    pub env: BTreeMap<String, String>,
+    /// Further directories of the host that the tests see.
+    pub overlays: Vec<PathBuf>,
+    /// The directory for the scenarios of failed tests.
+    pub scenarios: PathBuf,
+    pub tests: Vec<ListedTest>,
+    /// The number of tests that the user has not selected.
+    pub filtered_out: usize,
+}
+
+/// What one run does: it starts the executable of a suite for one test, or for several together.
+#[derive(Clone, Copy)]
+pub(crate) struct Case<'a> {
+    pub framework: &'a dyn Framework,
+    pub settings: &'a Settings,
+    pub suite: &'a Suite,
+    pub tests: &'a [String],
+}
+
+impl Case<'_> {
+    /// Its name in reports.
+    pub(crate) fn name(&self) -> String {
+        match self.tests {
+            [test] => test.clone(),
+            tests => format!("{} tests together", tests.len()),
         }
-        executables.provide();
-        builtin::provide_variables(self.secret_env.clone());
-        Ok(targets.into_iter().map(|target| Suite { target, settings: self }).collect())
-    }
-}
-
-impl Suite<'_> {
-    fn package(&self) -> &str {
-        self.target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str)
     }
 
     /// The names of the variables whose values a scenario takes from the environment.
@@ -88,43 +116,23 @@ impl Suite<'_> {
         self.settings.secret_env.keys().cloned().collect()
     }
 
-    /// The executable on the real machine, as Cargo starts it.
-    fn command(&self) -> Result<Command> {
-        let mut command = supervisor::command(&self.target.path)?;
-        command.envs(self.target.env.iter().chain(&self.settings.env).chain(&self.settings.secret_env));
-        command.current_dir(self.package()).stdin(Stdio::null());
-        Ok(command)
+    /// The variables whose values may be saved.
+    fn env(&self) -> BTreeMap<&String, &String> {
+        let env = self.settings.env.iter().chain(&self.suite.env);
+        env.filter(|(name, _)| !self.settings.secret_env.contains_key(*name)).collect()
     }
 
-    /// Lists the tests.
-    ///
-    /// # Errors
-    ///
-    /// If the executable does not list them.
-    pub(crate) fn list(&self) -> Result<Vec<ListedTest>> {
-        let names = |flags: &[&str]| -> Result<Vec<String>> {
-            let listed = self.command()?.args(["--list", "--format=terse"]).args(flags).output()?;
-            if !listed.status.success() {
-                let title = format!("`{}` does not list its tests: {}", self.target.name, listed.status);
-                return Err(BadInput::error(title, String::from_utf8_lossy(&listed.stderr).trim()));
-            }
-            let name = |line: &str| Some(line.strip_suffix(": test").or(line.strip_suffix(": benchmark"))?.to_owned());
-            Ok(String::from_utf8_lossy(&listed.stdout).lines().filter_map(name).collect())
-        };
-        let ignored = names(&["--ignored"])?;
-        Ok(names(&[])?.into_iter().map(|name| ListedTest { is_ignored: ignored.contains(&name), name }).collect())
-    }
-
-    /// Whether a test passes on the real machine; `None` if it does not end within this much real time.
+    /// Whether it passes on the host; `None` if it does not end within this much real time.
     ///
     /// # Errors
     ///
     /// If it cannot be started.
-    pub(crate) fn passes_on_machine(&self, test: &str, limit: Duration) -> Result<Option<bool>> {
-        let mut command = self.command()?;
+    pub(crate) fn passes_on_host(&self, executable: &Path, limit: Duration) -> Result<Option<bool>> {
+        let mut command = supervisor::command(executable)?;
+        command.args(self.framework.args(self.tests)).envs(self.env()).envs(&self.settings.secret_env);
+        command.current_dir(&self.suite.directory).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let began = Instant::now();
-        command.args(["--exact", "--include-ignored", "--", test]).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut child = command.spawn().with_context(|| format!("cannot start `{}`", self.target.path.display()))?;
+        let mut child = command.spawn().with_context(|| format!("cannot start `{}`", executable.display()))?;
         while child.try_wait()?.is_none() && began.elapsed() < limit {
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -133,28 +141,35 @@ impl Suite<'_> {
         Ok(passes)
     }
 
-    /// The scenario of a test. Its path is below the target directory, but no file is written.
+    /// Its scenario. That has a path, but no file is written.
     ///
     /// # Errors
     ///
     /// If the time limit is none that a scenario can have.
-    pub(crate) fn scenario(&self, test: &str) -> Result<Scenario> {
-        let TestTarget { name, workspace, target_directory, .. } = &self.target;
-        let settings = self.settings;
-        let Settings { folder, flags, time_limit, varies_loopback, .. } = settings;
-        let own = [workspace, target_directory].map(|folder| folder.display().to_string());
-        let overlays: BTreeSet<&str> = SYSTEM_FOLDERS.into_iter().chain([&*own[0], &own[1], self.package()]).collect();
-        let env = self.target.env.iter().chain(&settings.env);
-        let env: BTreeMap<_, _> = env.filter(|(name, _)| !settings.secret_env.contains_key(*name)).collect();
+    pub(crate) fn scenario(&self) -> Result<Scenario> {
+        let Suite { name, runner, flags, directory, overlays, .. } = self.suite;
+        let Settings { directory: folder, time_limit, varies_loopback, .. } = self.settings;
+        let own = overlays.iter().chain([directory]).map(PathBuf::as_path);
+        let overlays: BTreeSet<&Path> = SYSTEM_DIRECTORIES.into_iter().map(Path::new).chain(own).collect();
         let table = serde_json::json!({ "system": {
-            "name": "test", "folder": folder, "flags": flags, "target": name, "test": test,
-            "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": env, "pass_env": self.passed_on(),
+            "name": builtin::TEST, "runner": runner, "folder": folder, "flags": flags, "target": name,
+            "test": self.name(), "args": self.framework.args(self.tests), "directory": directory,
+            "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": self.env(), "pass_env": self.passed_on(),
         }});
         let loopback = if *varies_loopback { "loopback = { chance = 0.5 }\n" } else { "" };
         let text =
             format!("{}\n[run]\nquiet = \"{}\"{VARIATION}{loopback}", toml::to_string(&table)?, Time::new(*time_limit));
-        let path = target_directory.join(format!("dst-test/{name}/{}.toml", test.replace("::", "/")));
-        let path = path.strip_prefix(folder).unwrap_or(&path).display().to_string();
-        Ok(Scenario::parse(&path, &text).map_err(BadScenarios::from)?)
+        Ok(Scenario::parse(&self.path().display().to_string(), &text).map_err(BadScenarios::from)?)
+    }
+
+    /// The path of the scenario, which a shell takes without quotes. A module of Rust is a directory.
+    fn path(&self) -> PathBuf {
+        let plain = |part: &str| {
+            let words = part.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
+            words.collect::<Vec<_>>().join("-").chars().take(200).collect::<String>()
+        };
+        let name: PathBuf = self.name().split("::").map(plain).collect();
+        let path = self.suite.scenarios.join(name).with_extension("toml");
+        path.strip_prefix(&self.settings.directory).unwrap_or(&path).to_owned()
     }
 }

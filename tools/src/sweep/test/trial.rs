@@ -1,7 +1,7 @@
 //! The runs of one test, and its status.
 
 use std::ops::{ControlFlow, Range};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{fs, slice};
@@ -10,7 +10,8 @@ use anyhow::{Context, Result, ensure};
 use seedbed::trace::{Kind, Payload, Record, Recorder};
 use seedbed::{Failure, Outcome, Report, RunOptions};
 
-use super::suite::Suite;
+use super::culprits;
+use super::suite::Case;
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::files;
 use crate::catalog::registry::Registry;
@@ -25,7 +26,7 @@ const SEEDS: u64 = 100;
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// No seed follows one of these failures, since each takes seconds of real time or more.
-const ENDLESS: [&str; 4] = ["process", "livelock", "liveness", "runaway"];
+const ENDLESS: [&str; 5] = ["process", "livelock", "liveness", "runaway", "test:timeout"];
 
 /// What std says if a name is not found. No call shows that, since the C library only reads `/etc/hosts`.
 const NO_DNS: &str = "failed to lookup address information";
@@ -33,6 +34,7 @@ const NO_DNS: &str = "failed to lookup address information";
 /// What has become of a test.
 pub(crate) enum TestStatus {
     Passed,
+    /// It has `#[ignore]`, or has skipped itself with each seed.
     Ignored,
     /// It needs this, which is not simulated.
     Skipped(String),
@@ -52,6 +54,10 @@ pub(crate) struct Failed {
     pub variables: Vec<String>,
     /// Whether all of them have TCP on a loopback that is a link.
     pub needs_link: bool,
+    /// Whether every seed has failed, although the test passes on the host.
+    pub passes_on_host: bool,
+    /// Of several tests that were run together, those that the failure needs. The report is of a run with only these.
+    pub culprits: Vec<String>,
 }
 
 /// A test with its status.
@@ -96,6 +102,8 @@ pub(crate) struct Trial<'a> {
 #[derive(Default)]
 struct Findings {
     runs: usize,
+    /// The number of runs in which the test has passed, and has not just skipped itself.
+    passed: usize,
     virtual_ns: u64,
     /// Whether seeds were left out because the test is slow.
     is_cut: bool,
@@ -111,114 +119,143 @@ impl Findings {
         self.runs += 1;
         self.virtual_ns += report.virtual_ns;
         let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
-        if let Some(failure) = &report.failure {
-            if report.outcome == Outcome::Unknown {
+        match &report.failure {
+            None => self.passed += 1,
+            // The test has skipped itself.
+            Some(failure) if failure.matches("vacuous") => {}
+            Some(failure) if report.outcome == Outcome::Unknown => {
                 let reason = failure.explanation.lines().next().unwrap_or_default();
                 self.unknown = Some(format!("seed {}: {reason}", report.seed));
-            } else {
-                self.failed.push(report);
             }
+            Some(_) => self.failed.push(report),
         }
         if is_endless || self.unknown.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
-
-    /// Whether no seed has passed, and each failure has followed a call that the simulator declined.
-    fn all_were_declined(&self) -> bool {
-        self.failed.len() + usize::from(self.unknown.is_some()) == self.runs
-            && self.failed.iter().all(|report| !lacks(report).is_empty())
-    }
 }
 
-impl Trial<'_> {
-    /// Runs a test with all seeds. The scenario of one that fails is written to its file.
+impl<'a> Trial<'a> {
+    /// Runs a case with all seeds. The scenario of one that fails is written to its file.
     ///
     /// # Errors
     ///
-    /// If a run cannot be made, or a failure does not repeat.
-    pub(crate) fn run(&self, suite: &Suite<'_>, test: &str) -> Result<Tried> {
+    /// If the executable cannot be built, a run cannot be made, or a failure does not repeat.
+    pub(crate) fn run(&self, case: Case<'_>) -> Result<Tried> {
+        let task = self.task(case)?;
+        executable(&task)?;
         let began = Instant::now();
-        let scenario = suite.scenario(test)?;
-        let system = self.registry.of(scenario.draft()).context("the system `test` is built in")?.system;
-        seedbed::validate(system, &scenario).map_err(BadScenarios::from)?;
-        let task = Task::new(scenario, system, Vec::new());
-        let seeds = self.seeds.clone().unwrap_or(0..SEEDS);
-        let findings = self.run_seeds(&task, seeds.clone(), began)?;
+        let findings = self.run_seeds(&task, |_| false)?;
         let Findings { runs, virtual_ns, is_cut, .. } = findings;
-        let status = self.decide(suite, test, &task, findings)?;
-        let shows_output = self.wants_output && matches!(status, TestStatus::Passed);
-        let output = if shows_output { output(&task, test, seeds.start)? } else { String::new() };
-        Ok(Tried { name: test.to_owned(), status, runs, virtual_ns, took: began.elapsed(), is_cut, output })
+        let status = self.decide(case, &task, findings)?;
+        let shows_output = self.wants_output && matches!(status, TestStatus::Passed | TestStatus::Ignored);
+        let output = if shows_output { output(&task, self.seeds().start)? } else { String::new() };
+        Ok(Tried { name: case.name(), status, runs, virtual_ns, took: began.elapsed(), is_cut, output })
     }
 
-    /// Runs the seeds in order, until further ones would be futile or too slow.
-    fn run_seeds(&self, task: &Task<'_>, seeds: Range<u64>, began: Instant) -> Result<Findings> {
-        let runs: Vec<Run> = seeds.map(|seed| Run { scenario: 0, seed }).collect();
-        let mut findings = Findings::default();
+    fn seeds(&self) -> Range<u64> {
+        self.seeds.clone().unwrap_or(0..SEEDS)
+    }
+
+    fn task(&self, case: Case<'_>) -> Result<Task<'a>> {
+        let scenario = case.scenario()?;
+        let system = self.registry.of(scenario.draft()).context("the system `test` is built in")?.system;
+        seedbed::validate(system, &scenario).map_err(BadScenarios::from)?;
+        Ok(Task::new(scenario, system, Vec::new()))
+    }
+
+    /// Runs the seeds in order, until the findings suffice, or further seeds would be futile or too slow.
+    fn run_seeds(&self, task: &Task<'_>, suffice: fn(&Findings) -> bool) -> Result<Findings> {
+        let runs: Vec<Run> = self.seeds().map(|seed| Run { scenario: 0, seed }).collect();
+        let (mut findings, began) = (Findings::default(), Instant::now());
         self.batch.run(slice::from_ref(task), &runs, |_, report| {
             let flow = findings.add(*report.expect("the scenario is valid"));
             findings.is_cut = self.seeds.is_none() && began.elapsed() > PATIENCE && findings.runs < runs.len();
-            if findings.is_cut { ControlFlow::Break(()) } else { flow }
+            if findings.is_cut || suffice(&findings) { ControlFlow::Break(()) } else { flow }
         })?;
         Ok(findings)
     }
 
     /// Decides what the findings mean for the test.
-    fn decide(&self, suite: &Suite<'_>, test: &str, task: &Task<'_>, findings: Findings) -> Result<TestStatus> {
-        let Some(first) = findings.failed.first() else {
-            return Ok(findings.unknown.map_or(TestStatus::Passed, TestStatus::Unknown));
+    fn decide(&self, case: Case<'_>, task: &Task<'_>, findings: Findings) -> Result<TestStatus> {
+        let Findings { passed, failed, unknown, .. } = findings;
+        let Some(first) = failed.first() else {
+            let status = if passed > 0 { TestStatus::Passed } else { TestStatus::Ignored };
+            return Ok(unknown.map_or(status, TestStatus::Unknown));
         };
-        if !findings.all_were_declined() {
-            return self.confirm(suite, task, findings.failed);
+        if failure_of(first).signature.ends_with(":cannot-load") {
+            return Err(BadInput::error(&failure_of(first).explanation, "tools/guide/programs.md says what runs"));
         }
-        // Only a run on the host can tell whether the declined calls are the reason for the failure.
-        let lacked = lacks(first).join(", ");
+        // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator.
         let limit = self.batch.limits.run_time();
-        match suite.passes_on_machine(test, limit)? {
-            Some(true) => Ok(TestStatus::Skipped(format!("{lacked}; it was run once on the real machine, and passed"))),
-            Some(false) => self.confirm(suite, task, findings.failed),
-            None => Ok(TestStatus::Unknown(format!(
-                "it needs {lacked}; it was run once on the real machine, and did not end within {}; raise --timeout \
-                 if it is only slow",
+        let on_host = if passed == 0 { case.passes_on_host(&executable(task)?, limit)? } else { Some(false) };
+        let lacked = failed.iter().all(|report| !lacks(report).is_empty()).then(|| lacks(first).join(", "));
+        Ok(match (lacked, on_host) {
+            (Some(lacked), Some(true)) => {
+                TestStatus::Skipped(format!("{lacked}; it was run once on the host, and passed"))
+            }
+            (Some(lacked), None) => TestStatus::Unknown(format!(
+                "it needs {lacked}; it was run once on the host, and did not end within {}; raise --timeout if it is \
+                 only slow",
                 humantime::format_duration(limit)
-            ))),
-        }
+            )),
+            _ => self.blame(case, failed, on_host == Some(true))?,
+        })
     }
 
-    /// Chooses one of the failures, repeats it in another process, and writes its scenario.
-    fn confirm(&self, suite: &Suite<'_>, task: &Task<'_>, failed: Vec<Report>) -> Result<TestStatus> {
+    /// Reduces a case to the tests that its failure needs, and confirms a failure of these.
+    fn blame(&self, case: Case<'_>, mut failed: Vec<Report>, passes_on_host: bool) -> Result<TestStatus> {
         let count = failed.len();
+        let tests = culprits::find(case.tests, |tests| {
+            let found = self.run_seeds(&self.task(Case { tests, ..case })?, |it| !it.failed.is_empty())?.failed;
+            let fails = !found.is_empty();
+            if fails {
+                failed = found;
+            }
+            Ok(fails)
+        })?;
+        let task = self.task(Case { tests: &tests, ..case })?;
+        let is_complete = failed.len() == count;
         // A failure on plain loopback is the more convincing one.
         let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
-        let failure = failure_of(&report);
-        let replay = task.replay_line(report.seed);
-        if failure.signature.ends_with(":cannot-load") {
-            return Err(BadInput::error(&failure.explanation, "tools/guide/programs.md says what runs"));
-        }
-        let path = Path::new(task.scenario.path());
-        fs::create_dir_all(files::folder(path))?;
-        files::replace(path, task.scenario.source()).with_context(|| format!("cannot write `{}`", path.display()))?;
-        if !death::is_death(&report) || failure.identity == death::HANG {
-            let run = Run { scenario: 0, seed: report.seed };
-            let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
-            let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
-            if failure.identity == death::HANG && again.violations().all(|again| again.identity != death::HANG) {
-                return Ok(TestStatus::Unknown(format!(
-                    "seed {}: {}",
-                    report.seed,
-                    death::unconfirmed_hang().explanation
-                )));
-            }
-            let repeats = again.digest == report.digest || death::is_cut_short(&again);
-            ensure!(repeats, "a test has failed, but its run does not repeat; {help}: {replay}");
+        if !self.confirm(&task, &report)? {
+            let why = death::unconfirmed_hang().explanation;
+            return Ok(TestStatus::Unknown(format!("seed {}: {why}", report.seed)));
         }
         Ok(TestStatus::Failed(Box::new(Failed {
             count,
-            needs_link: has_link(&report),
+            needs_link: is_complete && has_link(&report),
+            replay: task.replay_line(report.seed),
             report,
-            replay,
-            variables: suite.passed_on(),
+            variables: case.passed_on(),
+            passes_on_host,
+            culprits: if case.tests.len() > 1 { tests } else { Vec::new() },
         })))
     }
+
+    /// Writes the scenario of a failure, and repeats its run in another process. A hang may not repeat.
+    fn confirm(&self, task: &Task<'_>, report: &Report) -> Result<bool> {
+        let path = Path::new(task.scenario.path());
+        fs::create_dir_all(files::folder(path))?;
+        files::replace(path, task.scenario.source()).with_context(|| format!("cannot write `{}`", path.display()))?;
+        let is_hang = failure_of(report).identity == death::HANG;
+        if death::is_death(report) && !is_hang {
+            return Ok(true);
+        }
+        let run = Run { scenario: 0, seed: report.seed };
+        let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
+        if is_hang && again.violations().all(|again| again.identity != death::HANG) {
+            return Ok(false);
+        }
+        let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
+        let repeats = again.digest == report.digest || death::is_cut_short(&again);
+        ensure!(repeats, "a test has failed, but its run does not repeat; {help}: {}", task.replay_line(report.seed));
+        Ok(true)
+    }
+}
+
+/// Builds the executable of a test, unless this process has done so, and returns its path.
+fn executable(task: &Task<'_>) -> Result<PathBuf> {
+    let executable = task.system.description().executables.pop().context("a test has an executable")?;
+    executable.prepare().map_err(|error| BadInput::error(error.to_string(), "the tests must build on the host"))
 }
 
 /// The first failure of a run that has one.
@@ -238,7 +275,7 @@ fn has_link(report: &Report) -> bool {
 }
 
 /// What a test prints with a seed. The run has passed in a worker, so this process survives it.
-fn output(task: &Task<'_>, test: &str, seed: u64) -> Result<String> {
+fn output(task: &Task<'_>, seed: u64) -> Result<String> {
     let (sender, lines) = mpsc::channel();
     let keep = move |record: Record| {
         if let Payload::Output { line, .. } = record.payload {
@@ -247,5 +284,6 @@ fn output(task: &Task<'_>, test: &str, seed: u64) -> Result<String> {
     };
     let recorder = Some(Recorder::new(Box::new(keep)).only([Kind::Log]));
     task::run(task, seed, RunOptions { recorder, ..RunOptions::default() }).into_report()?;
-    Ok(builtin::own_output(test, lines.try_iter()))
+    let own: Vec<String> = lines.try_iter().filter(|line| !builtin::is_framing(line)).collect();
+    Ok(own.join("\n").trim_matches('\n').to_owned())
 }

@@ -12,7 +12,7 @@ use super::{Ended, example, launch};
 use crate::browser::Browser;
 
 const SOURCE: &str = include_str!("../../program/ticker.rs");
-const BUILDING: &str = "building ticker with counted atomics";
+const BUILDING: &str = "building ticker";
 
 /// Of its faults, only `terminate` matters.
 const STOPPED: &str = r#"

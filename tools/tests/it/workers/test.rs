@@ -65,7 +65,7 @@ fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
 #[test]
 fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let junit = tempfile::NamedTempFile::new().unwrap();
-    let line = format!("test bad proc --seeds 2 --junit {}", junit.path().display());
+    let line = format!("test bad proc --seeds 2 --timeout 5s --junit {}", junit.path().display());
     let printed = dst(&line, 1);
     for part in [
         "bad::aborts ... FAILED, 2 of 2 seeds",
@@ -155,7 +155,7 @@ fn no_process_of_a_run_on_the_machine_survives() {
     };
     assert_has(
         &dst(&line("--env LINGER=0"), 2),
-        &["skipped, needs /proc/self/sched; it was run once on the real machine"],
+        &["skipped, needs /proc/self/sched; it was run once on the host"],
     );
     assert!(!is_alive(take_daemon()));
     assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 1), &["UNKNOWN", "did not end within 5s"]);
@@ -192,7 +192,7 @@ fn what_is_not_simulated_is_skipped_and_nothing_is_no_pass() {
 fn flags_select_as_those_of_cargo_do() {
     let listed = dst("test -p suite --lib -F extra good::s extra -- --list --skip sees", 0);
     assert!(
-        listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests\n") && !listed.contains("note:"),
+        listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests in suite/lib/suite\n") && !listed.contains("note:"),
         "{listed}"
     );
     assert_has(&dst("test good --seeds 1 --env GIVEN=1 -- --ignored", 0), &["1 passed; 0 failed; 0 ignored"]);

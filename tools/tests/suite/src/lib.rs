@@ -170,7 +170,7 @@ mod careless {
     #[ignore]
     fn prints_its_token() {
         let token = env::var("TOKEN").unwrap();
-        fs::write("/tmp/token", &token).unwrap();
+        fs::write("/tmp/token", &token).and_then(|()| fs::remove_file("/tmp/token")).unwrap();
         connection().0.write_all(token.as_bytes()).unwrap();
         assert_eq!(token, "", "of {} bytes", token.len());
     }

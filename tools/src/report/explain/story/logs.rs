@@ -18,6 +18,8 @@ use crate::report::explain::spans::{self, SpanKind};
 /// The most lines, and the most of one node.
 const MAX_LINES: usize = 10;
 const MAX_OF_NODE: usize = 4;
+/// The most lines of a test, whose story has little else.
+const MAX_OF_TEST: usize = 24;
 /// A line is near an event if it is at most this far from it.
 const NEAR_NS: u64 = 100_000_000;
 
@@ -43,6 +45,20 @@ const CHANGE: [&str; 13] = [
 const TROUBLE: [&str; 5] = ["warn", "wrn", "err", "fail", "fatal"];
 
 impl Narrator<'_> {
+    /// Describes the last lines that a test has printed itself. Stacks would displace them, so the first one ends them.
+    pub(super) fn tell_test_output(&mut self) {
+        let run = self.run;
+        let lines = run.records[..self.at].iter().enumerate().filter_map(|(event, record)| match &record.payload {
+            Payload::Output { line, .. } => Some((event, line)),
+            _ => None,
+        });
+        let lines = lines.take_while(|(_, line)| !builtin::begins_stack_dump(line));
+        let own: Vec<_> = lines.filter(|(_, line)| !line.trim().is_empty() && !builtin::is_framing(line)).collect();
+        for (event, line) in own.into_iter().rev().take(MAX_OF_TEST) {
+            self.add(event, 81, format!("the test prints: {}", clipped(without_time(line.trim()))));
+        }
+    }
+
     /// Describes the servers' most telling lines since the first fault, or since `damaged_ns` if there is none.
     /// `involved` are the servers of the story's operations.
     pub(super) fn tell_logs(&mut self, damaged_ns: u64, involved: &BTreeSet<&str>) {

@@ -267,6 +267,10 @@ impl<'a> Narrator<'a> {
 
     /// Describes what surrounds the operations `told` in a run of programs, and returns the headline.
     fn tell_programs(&mut self, told: &[usize], damaged_ns: u64) -> Vec<String> {
+        if self.run.report.system == builtin::TEST {
+            self.tell_test_output();
+            return Vec::new();
+        }
         // If a result is wrong, the last steps are those of its operation, and the last lines are of no interest.
         if self.run.records[self.at].kind != Kind::Op || told.is_empty() {
             self.tell_last_step();

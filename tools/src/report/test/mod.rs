@@ -1,14 +1,32 @@
-//! The results of `dst test`: in the form of libtest's output, and as a JUnit report.
+//! The results of `dst test`: in the style of `cargo test` or `go test`, and as a JUnit report.
+
+mod go;
+mod libtest;
 
 use std::time::Duration;
 
 use anyhow::Result;
-use owo_colors::OwoColorize;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 
 use crate::base::text::{self, count};
 use crate::report::sweep::junit;
+use crate::sweep::test::suite::Suite;
 use crate::sweep::test::trial::{Failed, TestStatus, Tried, failure_of, lacks};
+pub(crate) use go::GoStyle;
+pub(crate) use libtest::LibtestStyle;
+
+/// The form of the output, which is that of the tool whose place `dst test` takes. Each text ends with a line break, or
+/// is empty.
+pub(crate) trait Style {
+    /// The tests of a suite that are only listed.
+    fn list(&self, suite: &Suite) -> String;
+    /// What precedes the tests of a suite.
+    fn header(&self, suite: &Suite) -> String;
+    /// What is printed as soon as a test has its status.
+    fn line(&self, test: &Tried) -> String;
+    /// What follows the tests of a suite.
+    fn summary(&self, results: &Results) -> String;
+}
 
 /// The tests of one target that the filters have selected.
 pub(crate) struct Results {
@@ -44,19 +62,6 @@ impl Counts {
     }
 }
 
-/// The line of a test, after its output.
-pub(crate) fn line(test: &Tried) -> String {
-    let status = match &test.status {
-        TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
-        TestStatus::Passed => "ok".green().to_string(),
-        TestStatus::Ignored => "ignored".yellow().to_string(),
-        TestStatus::Skipped(what) => format!("{}, needs {what}", "skipped".yellow()),
-        TestStatus::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
-        TestStatus::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
-    };
-    format!("{}{}test {} ... {status}\n", test.output, if test.output.is_empty() { "" } else { "\n" }, test.name)
-}
-
 fn share(test: &Tried, failed: &Failed) -> String {
     format!("{} of {}", failed.count, count(test.runs as u64, "seed"))
 }
@@ -67,6 +72,19 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     if failed.needs_link {
         notes +=
             "note: it fails only where TCP on loopback is delayed and split, which --plain-loopback switches off\n";
+    }
+    match &failed.culprits[..] {
+        [] => {}
+        [test] => notes += &format!("note: {test} also fails without the other tests\n"),
+        tests => {
+            notes += &format!(
+                "note: these tests disturb each other, and none of them can be left out: {}\n",
+                tests.join(", ")
+            )
+        }
+    }
+    if failed.passes_on_host {
+        notes += "note: every seed has failed, but one run on the host has passed, so the simulator may be the cause\n";
     }
     let lacked = lacks(report);
     if !lacked.is_empty() {
@@ -85,44 +103,21 @@ fn describe(test: &Tried, failed: &Failed) -> String {
 }
 
 impl Results {
-    fn failures(&self) -> impl Iterator<Item = (&Tried, &Failed)> {
-        self.tests.iter().filter_map(|test| match &test.status {
-            TestStatus::Failed(failed) => Some((test, &**failed)),
-            _ => None,
-        })
-    }
-
     fn took(&self) -> Duration {
         self.tests.iter().map(|test| test.took).sum()
     }
 
-    /// The failures, and the line `test result`.
-    pub(crate) fn summary(&self) -> String {
-        let Counts { passed, failed, ignored, skipped, unknown } = Counts::of(&self.tests);
-        let mut text = String::new();
-        if failed > 0 {
-            text += "\nfailures:\n";
-            text.extend(
-                self.failures().map(|(test, it)| format!("\n---- {} stdout ----\n{}", test.name, describe(test, it))),
-            );
-            text += "\nfailures:\n";
-            text.extend(self.failures().map(|(test, _)| format!("    {}\n", test.name)));
-        }
-        let status = match (failed, unknown) {
-            (0, 0) => "ok".green().to_string(),
-            (0, _) => "UNKNOWN".yellow().to_string(),
-            _ => "FAILED".red().to_string(),
-        };
-        let unknown = if unknown > 0 { format!("{unknown} unknown; ") } else { String::new() };
+    /// How much was simulated.
+    fn effort(&self) -> String {
         let runs = count(self.tests.iter().map(|test| test.runs as u64).sum(), "run");
         let simulated = text::short(self.tests.iter().fold(0, |sum, test| test.virtual_ns.saturating_add(sum)));
-        format!(
-            "{text}\ntest result: {status}. {passed} passed; {failed} failed; {unknown}{ignored} ignored; {skipped} \
-             skipped; {} filtered out; finished in {:.2}s ({runs}, {simulated} of virtual time)\n\n",
-            self.filtered_out,
-            self.took().as_secs_f64()
-        )
+        format!("{runs}, {simulated} of virtual time")
     }
+}
+
+/// What a test has printed, if that was asked for.
+fn output(test: &Tried) -> String {
+    if test.output.is_empty() { String::new() } else { format!("{}\n", test.output) }
 }
 
 /// A target is a test suite. `error` is why the command has ended early, or has tested nothing.

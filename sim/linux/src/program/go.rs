@@ -1,0 +1,136 @@
+//! The packages that `go test` runs, and the build of their tests.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::{fs, io};
+
+use seedbed_core::trace::digest::hash_bytes;
+use serde::{Deserialize, Serialize};
+
+use super::ExecutableError;
+use super::tool::output;
+
+/// The variables that decide what the `go` command builds. `PATH` decides which release that is.
+const VARIABLES: [&str; 8] =
+    ["PATH", "CGO_ENABLED", "GO111MODULE", "GOEXPERIMENT", "GOFLAGS", "GOPATH", "GOTOOLCHAIN", "GOWORK"];
+
+/// The `go` command with everything that decides what it builds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GoCommand {
+    directory: PathBuf,
+    flags: Vec<String>,
+    env: BTreeMap<String, String>,
+}
+
+/// A package, as `go list` describes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct GoPackage {
+    /// Its import path. That of a package outside of any module and of `GOPATH` is `_` and its directory.
+    pub import_path: String,
+    /// Its directory, in which its tests start.
+    pub dir: PathBuf,
+    /// The root of its module, or the entry of `GOPATH` that has it.
+    pub root: Option<PathBuf>,
+    /// The names of its tests, fuzz tests and examples, in the order in which they run. `None` without test files.
+    #[serde(skip)]
+    pub tests: Option<Vec<String>>,
+    #[serde(rename = "Match")]
+    patterns: Vec<String>,
+    for_test: Option<String>,
+    go_files: Vec<PathBuf>,
+}
+
+impl GoCommand {
+    /// The command in a directory, with build flags of one word each. Of `env` it keeps the variables that affect a
+    /// build, such as `PATH` and `GO111MODULE`. They take precedence over the environment of this process.
+    pub fn new(
+        directory: impl Into<PathBuf>,
+        flags: &[String],
+        env: impl IntoIterator<Item = (String, String)>,
+    ) -> GoCommand {
+        let env = env.into_iter().filter(|(name, _)| VARIABLES.contains(&name.as_str())).collect();
+        GoCommand { directory: directory.into(), flags: flags.to_vec(), env }
+    }
+
+    /// The variables that it has kept.
+    pub fn env(&self) -> &BTreeMap<String, String> {
+        &self.env
+    }
+
+    /// The directory in which this release of Go is installed.
+    ///
+    /// # Errors
+    ///
+    /// If `go` cannot be run.
+    pub fn root(&self) -> Result<PathBuf, ExecutableError> {
+        output(self.command().args(["env", "GOROOT"]), "").map(PathBuf::from).map_err(ExecutableError)
+    }
+
+    /// The packages that match these patterns. No code of theirs is run, not even `TestMain`.
+    ///
+    /// # Errors
+    ///
+    /// If a pattern is wrong, or a package cannot be loaded.
+    pub fn packages(&self, patterns: &[String]) -> Result<Vec<GoPackage>, ExecutableError> {
+        let failed = |why: String| ExecutableError(format!("cannot list the Go packages: {why}"));
+        let flags = self.flags.iter().filter(|flag| !flag.starts_with("-vet="));
+        let listed = output(self.command().args(["list", "-test", "-json"]).args(flags).args(patterns), "");
+        let listed = listed.map_err(failed)?;
+        let all: Result<Vec<GoPackage>, _> = serde_json::Deserializer::from_str(&listed).into_iter().collect();
+        let all = all.map_err(|error| failed(error.to_string()))?;
+        let with_tests = |package: &GoPackage| {
+            let main = all.iter().find(|main| main.import_path.strip_suffix(".test") == Some(&package.import_path));
+            let source = main.and_then(|main| main.go_files.first()).map(fs::read_to_string).transpose();
+            let source = source.map_err(|error| failed(error.to_string()))?;
+            Ok(GoPackage { tests: source.as_deref().map(tests_of_main), ..package.clone() })
+        };
+        all.iter().filter(|it| !it.patterns.is_empty() && it.for_test.is_none()).map(with_tests).collect()
+    }
+
+    /// Builds the tests of a package below the [`scratch_directory`], and returns the path of their executable.
+    pub(super) fn build(&self, import_path: &str) -> Result<PathBuf, ExecutableError> {
+        let failed = |why: String| ExecutableError(format!("cannot build the tests of `{import_path}`: {why}"));
+        // Builds with other flags or another release may be in use at the same time.
+        let version = hash_bytes(format!("{:?}", (&self.flags, &self.env)).as_bytes()) as u32;
+        let scratch = scratch_directory(&self.directory).map_err(|error| failed(error.to_string()))?;
+        let path = scratch.join(format!("build-{version:08x}/{import_path}.test"));
+        let mut go = self.command();
+        go.args(["test", "-c", "-o"]).arg(&path).args(&self.flags);
+        match import_path.strip_prefix("_/") {
+            Some(directory) => go.current_dir(Path::new("/").join(directory)),
+            None => go.arg(import_path),
+        };
+        output(&mut go, "").map_err(failed)?;
+        Ok(path)
+    }
+
+    fn command(&self) -> Command {
+        let mut go = Command::new("go");
+        go.current_dir(&self.directory).envs(&self.env).stderr(Stdio::piped());
+        go
+    }
+}
+
+/// Creates the directory for the files of tests that have no target directory. Git and Go ignore it.
+///
+/// # Errors
+///
+/// If it cannot be created.
+pub fn scratch_directory(parent: &Path) -> io::Result<PathBuf> {
+    let directory = parent.join(".dst-test");
+    if !directory.join(".gitignore").exists() {
+        fs::create_dir_all(&directory)
+            .and_then(|()| fs::write(directory.join(".gitignore"), "*\n"))
+            .map_err(|error| io::Error::new(error.kind(), format!("cannot create {}: {error}", directory.display())))?;
+    }
+    Ok(directory)
+}
+
+/// The names in the tables of the main package that Go generates, whose rows look like `{"TestA", _test.TestA},`.
+fn tests_of_main(source: &str) -> Vec<String> {
+    let names = source.lines().filter_map(|line| Some(line.strip_prefix("\t{\"")?.split_once('"')?.0));
+    names.filter(|name| !name.starts_with("Benchmark")).map(str::to_owned).collect()
+}

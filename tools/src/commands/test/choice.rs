@@ -1,0 +1,109 @@
+//! Which framework a command line is for.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Result;
+
+use crate::base::exit::BadInput;
+
+/// The frameworks.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Kind {
+    Cargo,
+    Go,
+    Command,
+}
+
+/// What the choice depends on.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Given<'a> {
+    /// A flag of `cargo test`, and one of `go test`.
+    pub cargo_flag: Option<&'a str>,
+    pub go_flag: Option<&'a str>,
+    /// The first argument that is no flag.
+    pub selector: Option<&'a str>,
+    /// The first word after `--`.
+    pub trailing: Option<&'a str>,
+}
+
+/// Chooses by the arguments, and otherwise by the nearest directory that has a project.
+///
+/// The words after `--` are a command, except that in a Cargo workspace they belong to libtest unless the first one has
+/// a slash. No name of a Rust test has one, so the choice does not depend on the commands that are installed.
+///
+/// # Errors
+///
+/// If the arguments contradict each other, or nothing decides.
+pub(super) fn choose(given: Given<'_>, directory: &Path) -> Result<Kind> {
+    let Given { cargo_flag, go_flag, selector, trailing } = given;
+    let go_argument = go_flag.or(selector.filter(|it| it.starts_with('.') || it.contains('/')));
+    let mut projects = directory.ancestors().map(|it| (it.join("Cargo.toml").is_file(), has_go(it, it == directory)));
+    let (has_cargo, has_go) = projects.find(|(cargo, go)| *cargo || *go).unwrap_or_default();
+    let is_of_libtest = |word: &str| (has_cargo || cargo_flag.is_some()) && !word.contains('/');
+    if let Some(command) = trailing.filter(|word| !is_of_libtest(word)) {
+        return match cargo_flag.or(go_flag).or(selector) {
+            None => Ok(Kind::Command),
+            Some(other) => Err(BadInput::error(
+                format!("`{other}` has no effect on the command `{command}` after `--`"),
+                "remove one of them; arguments for Go tests follow `-args`",
+            )),
+        };
+    }
+    match (cargo_flag.or(trailing), go_argument, has_cargo, has_go) {
+        (Some(cargo), Some(go), ..) => Err(BadInput::error(
+            format!("`{cargo}` is an argument of `cargo test`, but `{go}` is one of `go test`"),
+            "test one language at a time",
+        )),
+        (Some(_), ..) | (_, None, true, false) => Ok(Kind::Cargo),
+        (_, Some(_), ..) | (.., false, true) => Ok(Kind::Go),
+        (.., true, true) => Err(BadInput::error(
+            "expected a Cargo workspace or a Go module, found both",
+            "write `cargo dst test --tests` for Rust, or `cargo dst test ./...` for Go",
+        )),
+        (.., false, false) => Err(BadInput::error(
+            format!("expected a Cargo.toml or a go.mod in `{}` or above it, found neither", directory.display()),
+            "change to the directory of a project, or give a command: `cargo dst test -- ./run-tests`",
+        )),
+    }
+}
+
+/// Whether a directory has a Go module. Code from before modules is recognized only in the working directory.
+fn has_go(directory: &Path, is_current: bool) -> bool {
+    let mut files = fs::read_dir(directory).into_iter().flatten().flatten();
+    ["go.mod", "go.work"].iter().any(|name| directory.join(name).is_file())
+        || is_current && files.any(|file| file.file_name().to_string_lossy().ends_with("_test.go"))
+}
+
+#[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "the test makes files")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_decide_and_then_the_nearest_project() {
+        let root = tempfile::tempdir().unwrap();
+        for file in ["rust/Cargo.toml", "rust/go/go.mod", "both/Cargo.toml", "both/go.mod", "old/a_test.go", "none/a"] {
+            fs::create_dir_all(root.path().join(file).parent().unwrap()).unwrap();
+            fs::write(root.path().join(file), "").unwrap();
+        }
+        let none = Given::default();
+        let after = |word| Given { trailing: Some(word), ..none };
+        for (directory, given, expected) in [
+            ("rust", none, Some(Kind::Cargo)),
+            ("rust/go/raft", none, Some(Kind::Go)),
+            ("old", none, Some(Kind::Go)),
+            ("none", none, None),
+            ("both", none, None),
+            ("both", Given { selector: Some("./..."), ..none }, Some(Kind::Go)),
+            ("both", Given { cargo_flag: Some("--lib"), ..none }, Some(Kind::Cargo)),
+            ("both", Given { cargo_flag: Some("--lib"), go_flag: Some("-v"), ..none }, None),
+            ("rust", after("sleep"), Some(Kind::Cargo)),
+            ("rust", after("./sleep"), Some(Kind::Command)),
+            ("rust/go", after("sleep"), Some(Kind::Command)),
+            ("rust/go", Given { go_flag: Some("-run"), ..after("sleep") }, None),
+        ] {
+            assert_eq!(choose(given, &root.path().join(directory)).ok(), expected, "{directory}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! What `dst test` does once its flags are understood. From here on it is the same for all frameworks.
+
+use std::slice;
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::base::exit::{BadInput, Exit};
+use crate::base::text::count;
+use crate::commands::console::Console;
+use crate::report::test::{Counts, Results, Style};
+use crate::sweep::test::suite::{Case, Framework, LeftOut, ListedTest, Settings, Suite};
+use crate::sweep::test::trial::{TestStatus, Trial, Tried};
+
+/// The virtual time that a run may take, unless its framework has a default of its own.
+pub(super) const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
+
+/// What the flags of a framework ask for.
+pub(super) struct Plan {
+    pub framework: Box<dyn Framework>,
+    pub style: Box<dyn Style>,
+    /// The virtual time that a run may take.
+    pub time_limit: Duration,
+    /// Whether the tests are listed, and not run.
+    pub only_lists: bool,
+    /// Whether the output of tests that pass is shown.
+    pub shows_output: bool,
+    pub stop: Stop,
+    /// Whether `cargo test` with the same flags would run doctests.
+    pub omits_doctests: bool,
+    /// What to do if no test has run.
+    pub help_if_none: &'static str,
+}
+
+/// When a failure ends the command.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Stop {
+    AfterTest,
+    AfterSuite,
+    Never,
+}
+
+/// A plan with all that its runs need.
+pub(super) struct Execution<'a> {
+    pub plan: &'a Plan,
+    pub settings: &'a Settings,
+    pub trial: &'a Trial<'a>,
+    pub console: &'a Console,
+    /// Whether the tests of a suite share one process.
+    pub is_together: bool,
+}
+
+impl Execution<'_> {
+    /// Runs the tests, and adds the results of each suite to `all`, which so has them even after an error.
+    pub(super) fn run(&self, all: &mut Vec<Results>) -> Result<Exit> {
+        let Execution { plan, console, .. } = self;
+        let suites = plan.framework.suites(self.settings)?;
+        if plan.only_lists {
+            suites.iter().try_for_each(|suite| console.print_verbatim(&plan.style.list(suite)))?;
+            return Ok(Exit::Passed);
+        }
+        for suite in &suites {
+            let results = self.run_suite(suite)?;
+            let has_failed = Counts::of(&results.tests).failed > 0;
+            all.push(results);
+            if has_failed && plan.stop != Stop::Never {
+                break;
+            }
+        }
+        if let left @ 1.. = suites.len() - all.len() {
+            console.say(&format!("note: {} did not run; --no-fail-fast goes on\n", count(left as u64, "target")));
+        }
+        if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
+            console.say("note: doctests are left out; `cargo test --doc` runs them\n");
+        }
+        match Counts::of(all.iter().flat_map(|results| &results.tests)) {
+            Counts { passed: 0, failed: 0, unknown: 0, ignored, skipped } => {
+                let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
+                Err(BadInput::error(title, plan.help_if_none))
+            }
+            Counts { failed: 0, unknown: 0, .. } => Ok(Exit::Passed),
+            _ => Ok(Exit::BugFound),
+        }
+    }
+
+    fn run_suite(&self, suite: &Suite) -> Result<Results> {
+        let Execution { plan, settings, trial, console, is_together } = *self;
+        console.print_verbatim(&plan.style.header(suite))?;
+        let run = |tests: &[String]| trial.run(Case { framework: &*plan.framework, settings, suite, tests });
+        let try_alone = |ListedTest { name, left_out }: &ListedTest| match left_out {
+            None => run(slice::from_ref(name)),
+            Some(LeftOut::Ignored) => Ok(Tried::new(name, TestStatus::Ignored)),
+            Some(LeftOut::NoHarness) => {
+                Ok(Tried::new(name, TestStatus::Skipped("libtest, but has `harness = false`".to_owned())))
+            }
+        };
+        let (joined, alone): (Vec<_>, Vec<_>) = suite.tests.iter().partition(|it| is_together && it.left_out.is_none());
+        let joined: Vec<String> = joined.into_iter().map(|test| test.name.clone()).collect();
+        let joined = [joined].into_iter().filter(|tests| !tests.is_empty());
+        let mut results = Results { target: suite.name.clone(), tests: Vec::new(), filtered_out: suite.filtered_out };
+        for tried in alone.into_iter().map(try_alone).chain(joined.map(|tests| run(&tests))) {
+            let tried = tried?;
+            console.print_verbatim(&plan.style.line(&tried))?;
+            let stops = plan.stop == Stop::AfterTest && matches!(tried.status, TestStatus::Failed(_));
+            results.tests.push(tried);
+            if stops {
+                break;
+            }
+        }
+        console.print_verbatim(&plan.style.summary(&results)).map(|()| results)
+    }
+}

@@ -1,0 +1,65 @@
+//! Results in the style of `go test`.
+
+use owo_colors::OwoColorize;
+
+use super::{Counts, Results, Style, describe, output};
+use crate::base::text::count;
+use crate::sweep::test::suite::Suite;
+use crate::sweep::test::trial::{TestStatus, Tried};
+
+pub(crate) struct GoStyle {
+    /// Whether every test has a line, as with `-v`.
+    pub is_verbose: bool,
+}
+
+impl Style for GoStyle {
+    fn list(&self, suite: &Suite) -> String {
+        let names: String = suite.tests.iter().map(|test| format!("{}\n", test.name)).collect();
+        if names.is_empty() { names } else { format!("{names}ok  \t{}\n", suite.name) }
+    }
+
+    fn header(&self, _: &Suite) -> String {
+        String::new()
+    }
+
+    fn line(&self, test: &Tried) -> String {
+        let (status, details) = match &test.status {
+            TestStatus::Passed | TestStatus::Ignored if !self.is_verbose => return String::new(),
+            TestStatus::Passed => ("PASS".green().to_string(), String::new()),
+            TestStatus::Ignored => ("SKIP".yellow().to_string(), String::new()),
+            TestStatus::Skipped(what) => ("SKIP".yellow().to_string(), format!("it needs {what}")),
+            TestStatus::Unknown(why) => ("UNKNOWN".yellow().to_string(), why.clone()),
+            TestStatus::Failed(failed) => ("FAIL".red().to_string(), describe(test, failed)),
+        };
+        let name = &test.name;
+        let begun = if self.is_verbose { format!("=== RUN   {name}\n{}", without_result(test)) } else { String::new() };
+        let details: String = details.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect();
+        let (seconds, seeds) = (test.took.as_secs_f64(), count(test.runs as u64, "seed"));
+        format!("{begun}--- {status}: {name} ({seconds:.2}s, {seeds})\n{details}")
+    }
+
+    fn summary(&self, results: &Results) -> String {
+        let Results { target, tests, filtered_out } = results;
+        let Counts { passed, failed, ignored, skipped, unknown } = Counts::of(tests);
+        if tests.is_empty() {
+            return format!(
+                "?   \t{target}\t[{}]\n",
+                if *filtered_out == 0 { "no test files" } else { "no tests to run" }
+            );
+        }
+        let status = match (failed + unknown, passed) {
+            (0, 0) => "?   ".to_owned(),
+            (0, _) => "ok  ".green().to_string(),
+            _ => "FAIL".red().to_string(),
+        };
+        let counts = [(passed, "passed"), (failed, "failed"), (unknown, "unknown"), (ignored + skipped, "skipped")];
+        let counts: Vec<_> = counts.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{n} {what}")).collect();
+        let seconds = results.took().as_secs_f64();
+        format!("{status}\t{target}\t{seconds:.3}s\t{} ({})\n", counts.join(", "), results.effort())
+    }
+}
+
+/// The output of a test without Go's own line about its skip, which has the time of one seed.
+fn without_result(test: &Tried) -> String {
+    output(test).split_inclusive('\n').filter(|line| !line.starts_with("--- SKIP: ")).collect()
+}

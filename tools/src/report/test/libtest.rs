@@ -1,0 +1,68 @@
+//! Results in the style of `cargo test`.
+
+use owo_colors::OwoColorize;
+
+use super::{Counts, Results, Style, describe, output, share};
+use crate::base::text::count;
+use crate::sweep::test::suite::{LeftOut, Suite};
+use crate::sweep::test::trial::{TestStatus, Tried};
+
+pub(crate) struct LibtestStyle;
+
+fn title(suite: &Suite) -> String {
+    format!("{:>12} {}\n", "Running".green().bold(), suite.name)
+}
+
+impl Style for LibtestStyle {
+    fn list(&self, suite: &Suite) -> String {
+        let tests = suite.tests.iter().filter(|test| test.left_out != Some(LeftOut::NoHarness));
+        let lines: Vec<String> = tests.map(|test| format!("{}: test\n", test.name)).collect();
+        format!("{}\n{} in {}\n", lines.concat(), count(lines.len() as u64, "test"), suite.name)
+    }
+
+    fn header(&self, suite: &Suite) -> String {
+        format!("{}\nrunning {}\n", title(suite), count(suite.tests.len() as u64, "test"))
+    }
+
+    fn line(&self, test: &Tried) -> String {
+        let status = match &test.status {
+            TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
+            TestStatus::Passed => "ok".green().to_string(),
+            TestStatus::Ignored => "ignored".yellow().to_string(),
+            TestStatus::Skipped(what) => format!("{}, needs {what}", "skipped".yellow()),
+            TestStatus::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
+            TestStatus::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
+        };
+        format!("{}test {} ... {status}\n", output(test), test.name)
+    }
+
+    fn summary(&self, results: &Results) -> String {
+        let Counts { passed, failed, ignored, skipped, unknown } = Counts::of(&results.tests);
+        let status = match (failed, unknown) {
+            (0, 0) => "ok".green().to_string(),
+            (0, _) => "UNKNOWN".yellow().to_string(),
+            _ => "FAILED".red().to_string(),
+        };
+        let unknown = if unknown > 0 { format!("{unknown} unknown; ") } else { String::new() };
+        format!(
+            "{}\ntest result: {status}. {passed} passed; {failed} failed; {unknown}{ignored} ignored; {skipped} \
+             skipped; {} filtered out; finished in {:.2}s ({})\n\n",
+            failures(results),
+            results.filtered_out,
+            results.took().as_secs_f64(),
+            results.effort()
+        )
+    }
+}
+
+/// The description of each failure, and then the names of the failed tests.
+fn failures(results: &Results) -> String {
+    let (mut descriptions, mut names) = (String::new(), String::new());
+    for test in &results.tests {
+        if let TestStatus::Failed(failed) = &test.status {
+            descriptions += &format!("\n---- {} stdout ----\n{}", test.name, describe(test, failed));
+            names += &format!("    {}\n", test.name);
+        }
+    }
+    if names.is_empty() { names } else { format!("\nfailures:\n{descriptions}\nfailures:\n{names}") }
+}

@@ -1,0 +1,70 @@
+//! Any command as one test, which passes if its exit code is 0.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use builtin::Runner;
+use seedbed::program::scratch_directory;
+
+use super::go::WRITABLE;
+use super::suite::{Framework, ListedTest, Settings, Suite};
+use crate::base::exit::BadInput;
+use crate::base::text;
+
+/// A command with its arguments.
+pub(crate) struct TestCommand {
+    pub words: Vec<String>,
+}
+
+impl Framework for TestCommand {
+    fn suites(&self, settings: &Settings) -> Result<Vec<Suite>> {
+        let directory = &settings.directory;
+        let path = settings.secret_env.get("PATH").or(settings.env.get("PATH"));
+        let searched: Vec<PathBuf> = path.into_iter().flat_map(env::split_paths).collect();
+        let program = find(&self.words[0], directory, &searched)?;
+        let name = self.words.iter().map(|word| text::quoted(word)).collect::<Vec<_>>().join(" ");
+        let project = directory.ancestors().find(|it| it.join(".git").exists() || it.join("go.mod").exists());
+        let installed = [program.clone(), program.canonicalize()?].map(|file| installation(&file).to_owned());
+        // The commands of the distribution are visible in any case.
+        let own = searched.into_iter().chain(installed).chain(project.map(Path::to_owned)).filter(|it| {
+            it.is_absolute() && it.parent().is_some() && it.canonicalize().is_ok_and(|real| !real.starts_with("/usr"))
+        });
+        Ok(vec![Suite {
+            name: program.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            runner: Runner::Command,
+            flags: Vec::new(),
+            directory: directory.clone(),
+            env: BTreeMap::from([("PWD".to_owned(), directory.display().to_string())]),
+            overlays: own.collect(),
+            scenarios: scratch_directory(directory).map_err(|error| BadInput::error(error.to_string(), WRITABLE))?,
+            tests: vec![ListedTest { name, left_out: None }],
+            filtered_out: 0,
+        }])
+    }
+
+    fn args(&self, _: &[String]) -> Vec<String> {
+        self.words.clone()
+    }
+}
+
+/// The file that a shell would execute.
+fn find(command: &str, directory: &Path, searched: &[PathBuf]) -> Result<PathBuf> {
+    let is_executable =
+        |file: &PathBuf| file.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);
+    let places = if command.contains('/') { &[directory.to_owned()] } else { searched };
+    let found = places.iter().map(|place| place.join(command).components().collect()).find(is_executable);
+    found.ok_or_else(|| {
+        let title = format!("expected a command after `--`, found `{command}`, which is no executable file");
+        BadInput::error(title, "give a name in PATH, or a path such as `./run-tests`")
+    })
+}
+
+/// The directory that has a program and its libraries: the parent of a directory such as `bin`, or else its own.
+fn installation(program: &Path) -> &Path {
+    let directory = program.parent().unwrap_or(program);
+    let has_only_commands = directory.ends_with("bin") || directory.ends_with("shims");
+    directory.parent().filter(|_| has_only_commands).unwrap_or(directory)
+}

@@ -1,0 +1,90 @@
+//! The tests of Go packages.
+
+use std::env;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Result;
+use builtin::Runner;
+use seedbed::program::{ExecutableError, GoCommand, GoPackage, scratch_directory};
+
+use super::go_pattern::Pattern;
+use super::suite::{Framework, ListedTest, Settings, Suite};
+use crate::base::exit::BadInput;
+
+/// `go test` with its flags.
+pub(crate) struct Go {
+    /// The patterns of the packages.
+    pub packages: Vec<String>,
+    /// The build flags, each as one word.
+    pub flags: Vec<String>,
+    /// Further arguments of the test executables.
+    pub test_args: Vec<String>,
+    pub run: Option<Pattern>,
+    pub skip: Option<Pattern>,
+    /// The virtual time after which a test executable prints its goroutines and exits.
+    pub timeout: Duration,
+}
+
+impl Go {
+    fn selects(&self, test: &str) -> bool {
+        self.run.as_ref().is_none_or(|run| run.matches_a_part_of(test))
+            && !self.skip.as_ref().is_some_and(|skip| skip.matches_all_of(test))
+    }
+
+    fn suite(&self, package: GoPackage, go: &GoCommand, go_root: &Path, directory: &Path) -> Result<Suite> {
+        let GoPackage { import_path, dir, root, tests, .. } = package;
+        if import_path == "command-line-arguments" {
+            return Err(BadInput::error("expected packages, found Go files", "select tests with `-run REGEXP`"));
+        }
+        let (selected, others): (Vec<_>, Vec<_>) = tests.into_iter().flatten().partition(|test| self.selects(test));
+        // As under `go test`, a test that starts `go` gets the release that has built it. So does a replay.
+        let path = format!("{}/bin:{}", go_root.display(), env::var("PATH").unwrap_or_default());
+        let mut env = go.env().clone();
+        env.extend([("PATH".to_owned(), path), ("PWD".to_owned(), dir.display().to_string())]);
+        let scratch = scratch_directory(directory).map_err(|error| BadInput::error(error.to_string(), WRITABLE))?;
+        Ok(Suite {
+            runner: Runner::Go,
+            flags: self.flags.clone(),
+            env,
+            scenarios: scratch.join(dir.strip_prefix(directory).unwrap_or(Path::new(&import_path))),
+            overlays: root.into_iter().chain([go_root.to_owned(), scratch]).collect(),
+            name: import_path,
+            directory: dir,
+            tests: selected.into_iter().map(|name| ListedTest { name, left_out: None }).collect(),
+            filtered_out: others.len(),
+        })
+    }
+}
+
+/// What to do if the scratch directory cannot be created.
+pub(super) const WRITABLE: &str = "run `dst test` in a directory that you may write to";
+
+impl Framework for Go {
+    fn suites(&self, settings: &Settings) -> Result<Vec<Suite>> {
+        let inherited =
+            env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let go = GoCommand::new(&settings.directory, &self.flags, inherited);
+        let with = |help| move |error: ExecutableError| BadInput::error(error.to_string(), help);
+        let root = go.root().map_err(with("install Go 1.18 or later, and add it to PATH"))?;
+        let help = "`go test` must accept the same packages; code without a go.mod needs GO111MODULE=off";
+        let packages = go.packages(&self.packages).map_err(with(help))?;
+        packages.into_iter().map(|package| self.suite(package, &go, &root, &settings.directory)).collect()
+    }
+
+    fn args(&self, tests: &[String]) -> Vec<String> {
+        let narrowed = |test: &String| self.run.as_ref().map_or(format!("^{test}$"), |run| run.narrowed_to(test));
+        let run = tests.iter().map(narrowed).collect::<Vec<_>>().join("|");
+        // Only `-test.v` tells a skipped test from one that has passed, and prints each line of a log at its time.
+        let mut args = vec![
+            format!("-test.run={run}"),
+            "-test.v".to_owned(),
+            "-test.paniconexit0".to_owned(),
+            format!("-test.timeout={}s", self.timeout.as_secs_f64()),
+        ];
+        // Whole tests are skipped here, so that this also works before Go 1.20, which has introduced the flag.
+        args.extend(self.skip.iter().filter(|skip| skip.has_subtests()).map(|skip| format!("-test.skip={skip}")));
+        args.extend(self.test_args.iter().cloned());
+        args
+    }
+}

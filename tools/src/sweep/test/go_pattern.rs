@@ -1,0 +1,102 @@
+//! The patterns of Go's `-run` and `-skip`. Each test runs in a process of its own, so `dst` matches the names of tests,
+//! and leaves those of subtests to the executable.
+
+use std::fmt;
+use std::str::FromStr;
+
+use regex_lite::Regex;
+
+/// Alternatives that are separated by `|`, each with a regular expression for each level of subtests.
+#[derive(Clone, Debug)]
+pub(crate) struct Pattern {
+    text: String,
+    alternatives: Vec<Alternative>,
+}
+
+#[derive(Clone, Debug)]
+struct Alternative {
+    test: Regex,
+    /// The rest, from its first `/` on.
+    subtests: String,
+}
+
+impl Pattern {
+    fn matching(&self, test: &str) -> impl Iterator<Item = &Alternative> {
+        self.alternatives.iter().filter(move |alternative| alternative.test.is_match(test))
+    }
+
+    /// Whether it matches this test, or may match subtests of it.
+    pub(crate) fn matches_a_part_of(&self, test: &str) -> bool {
+        self.matching(test).next().is_some()
+    }
+
+    /// Whether it matches this test with all subtests.
+    pub(crate) fn matches_all_of(&self, test: &str) -> bool {
+        self.matching(test).any(|alternative| alternative.subtests.is_empty())
+    }
+
+    pub(crate) fn has_subtests(&self) -> bool {
+        self.alternatives.iter().any(|alternative| !alternative.subtests.is_empty())
+    }
+
+    /// A pattern that matches the same subtests of this test, and no other test.
+    pub(crate) fn narrowed_to(&self, test: &str) -> String {
+        if self.matches_all_of(test) {
+            return format!("^{test}$");
+        }
+        self.matching(test).map(|it| format!("^{test}${}", it.subtests)).collect::<Vec<_>>().join("|")
+    }
+}
+
+impl FromStr for Pattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Pattern, String> {
+        let alternative = |text: &str| {
+            let test = split(text, '/')[0];
+            let regex = Regex::new(test).map_err(|error| format!("expected a regular expression: {error}"))?;
+            Ok(Alternative { test: regex, subtests: text[test.len()..].to_owned() })
+        };
+        let alternatives = split(text, '|').into_iter().map(alternative).collect::<Result<_, String>>()?;
+        Ok(Pattern { text: text.to_owned(), alternatives })
+    }
+}
+
+impl fmt::Display for Pattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// Splits a regular expression at each separator that is not escaped, and in no group or class.
+fn split(text: &str, separator: char) -> Vec<&str> {
+    let (mut classes, mut groups, mut is_escaped) = (0_usize, 0, false);
+    let separates = |c: char| {
+        match c {
+            _ if is_escaped => is_escaped = false,
+            '\\' => is_escaped = true,
+            '[' => classes += 1,
+            ']' => classes = classes.saturating_sub(1),
+            '(' if classes == 0 => groups += 1,
+            ')' if classes == 0 => groups -= 1,
+            _ => return c == separator && classes == 0 && groups == 0,
+        }
+        false
+    };
+    text.split(separates).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_is_narrowed_to_one_test_and_keeps_its_subtests() {
+        let narrowed = |pattern: &str| pattern.parse::<Pattern>().unwrap().narrowed_to("TestVote");
+        assert_eq!(narrowed("Vote|Log/a"), "^TestVote$");
+        assert_eq!(narrowed("(Log|Vote)/a/(b|c)|Test/[/|]|Log/d"), "^TestVote$/a/(b|c)|^TestVote$/[/|]");
+        assert_eq!(narrowed("/a"), "^TestVote$/a");
+        assert_eq!(narrowed(r"Vote\|x"), "");
+        assert!("Vote(".parse::<Pattern>().is_err());
+    }
+}

@@ -1,0 +1,7 @@
+//go:build extra
+
+package good_test
+
+import "testing"
+
+func TestTagged(*testing.T) {}
