@@ -148,7 +148,7 @@ pub use seedbed_core::base::{
 pub use seedbed_core::host::job::{Job, WaitError};
 pub use seedbed_core::host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
 pub use seedbed_core::host::{Injected, Sim};
-pub use seedbed_core::kernel::{CpuModel, Policy};
+pub use seedbed_core::kernel::{CpuModel, ListedPreemption, Policy};
 pub use seedbed_core::observation::history::OpError;
 pub use seedbed_core::world::Mutation;
 pub use seedbed_core::{

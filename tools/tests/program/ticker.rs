@@ -26,7 +26,9 @@ fn tick(number: u32) {
 
 #[inline(never)]
 fn spin() {
-    loop {}
+    // A loop that did not count would be preempted.
+    let mut rounds = 0u64;
+    loop { rounds = std::hint::black_box(rounds).wrapping_add(1) }
 }
 
 fn reserve(len: usize) {

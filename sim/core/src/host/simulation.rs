@@ -121,6 +121,13 @@ impl SimulationBuilder {
         self
     }
 
+    /// The share of the atomic instructions and channel operations of programs at which a thread can be preempted, from
+    /// 0 to 1. The default is 0.
+    pub fn breakpoints(mut self, share: f64) -> SimulationBuilder {
+        self.0.preemptions.breakpoints = share;
+        self
+    }
+
     /// How much virtual time a node's CPU takes, where the policy counts it.
     pub fn cpu(mut self, cpu: CpuModel) -> SimulationBuilder {
         self.0.cpu = cpu;

@@ -19,6 +19,7 @@
 mod clock;
 mod cpu;
 mod policy;
+mod preemptions;
 mod queue;
 mod schedule;
 mod step;
@@ -30,6 +31,7 @@ mod waker;
 
 pub use policy::Policy;
 pub use policy::Slice;
+pub use preemptions::{ListedPreemption, PreemptionPlan, Preemptions};
 pub(crate) use queue::TimerId;
 pub use schedule::CpuModel;
 pub(crate) use schedule::LIVELOCK_POLLS;

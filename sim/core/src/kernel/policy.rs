@@ -60,7 +60,7 @@ pub(super) struct Scheduler {
 }
 
 /// From 1 to `2^high`, with each power of two from `low` on as likely as the others.
-fn log_uniform(draw: Draw, low: u64, high: u64) -> u64 {
+pub(super) fn log_uniform(draw: Draw, low: u64, high: u64) -> u64 {
     1 + draw.again().below(1 << draw.between(low, high))
 }
 

@@ -75,8 +75,10 @@ pub enum Payload {
     Poll(Task),
     /// A timer of a task fired.
     Timer(Task),
-    /// A thread of a program runs again after a preemption.
+    /// A thread of a program was preempted.
     Preemption(Box<Preemption>),
+    /// Goroutines with the same stack, at the first failure of a Go test.
+    Goroutines(Box<Goroutines>),
 }
 
 /// Why a node is down.
@@ -187,7 +189,26 @@ pub struct Task {
     pub spawned_at: String,
 }
 
-/// A preemption during which other threads of the program ran.
+/// Some goroutines of a program that have the same stack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Goroutines {
+    /// Their number.
+    pub count: usize,
+    /// The function of the standard library that the program has called, such as `time.Sleep`, if they are in one.
+    pub call: Option<String>,
+    /// The program's own frames, innermost first: `at raft/raft.go:12 in raft.(*Raft).ticker`.
+    pub frames: Vec<String>,
+}
+
+impl Goroutines {
+    /// How many they are and what they are doing: `3 goroutines in time.Sleep`.
+    pub fn title(&self) -> String {
+        let call = self.call.as_ref().map_or(String::new(), |call| format!(" in {call}"));
+        format!("{} goroutine{}{call}", self.count, if self.count == 1 { "" } else { "s" })
+    }
+}
+
+/// A preemption at a breakpoint or a system call, or another one during which other threads of the program ran.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preemption {
     /// The thread and its program.
@@ -196,6 +217,8 @@ pub struct Preemption {
     pub away_ns: u64,
     /// Where it stopped, if that is in code with source lines: `at src/main.rs:12 in serve`.
     pub place: Option<String>,
+    /// The name of the breakpoint or the system call at which it stopped, if the run preempts threads there.
+    pub site: Option<String>,
 }
 
 impl Payload {
@@ -227,6 +250,7 @@ impl Payload {
             | Payload::Down(_)
             | Payload::Invocation { .. }
             | Payload::Failure { .. }
+            | Payload::Goroutines(_)
             | Payload::Poll(_)
             | Payload::Timer(_) => {}
         }

@@ -42,7 +42,8 @@ pub enum Kind {
     /// A system call of a program has returned, other than most readings of the monotonic clock. Recorded only on
     /// request.
     Syscall,
-    /// A thread of a program runs again after a preemption in which other threads of it ran. Recorded only on request.
+    /// A thread of a program is preempted at a breakpoint or a system call, or runs again after another preemption in
+    /// which other threads of it ran. Recorded only on request.
     Preempt,
 }
 

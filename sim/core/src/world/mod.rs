@@ -78,7 +78,7 @@ use crate::base::seed::Seed;
 use crate::base::{Date, Effects, NodeId, content};
 use crate::devices::disk::DiskConfig;
 use crate::devices::net::{LinkConfig, Net};
-use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy};
+use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy, PreemptionPlan, Preemptions};
 use crate::observation::coverage::Coverage;
 use crate::observation::history::History;
 use crate::observation::listeners::Listeners;
@@ -102,6 +102,8 @@ pub struct Config {
     pub policy: Policy,
     /// The virtual time that polls take.
     pub cpu: CpuModel,
+    /// Where the threads of programs can be preempted.
+    pub preemptions: PreemptionPlan,
     /// The number of polls of a node without an idle moment that make a livelock.
     pub livelock_polls: u32,
     /// The maximum number of events in one virtual second.
@@ -130,6 +132,7 @@ impl Default for Config {
             seed: Seed(0),
             policy: Policy::default(),
             cpu: CpuModel::default(),
+            preemptions: PreemptionPlan::default(),
             livelock_polls: LIVELOCK_POLLS,
             event_budget: u64::MAX,
             date: Date::default(),
@@ -152,6 +155,8 @@ pub struct World {
     pub date: Date,
     /// Tasks, virtual time and the schedule.
     pub kernel: Kernel,
+    /// The preemptions of programs at breakpoints and system calls.
+    pub preemptions: Preemptions,
     /// The nodes, by their ids.
     pub nodes: Vec<Node>,
     /// The groups, by their ids.
@@ -215,6 +220,7 @@ impl World {
             seed: config.seed,
             date: config.date,
             kernel: Kernel::new(config.seed, waker::of_new_run()),
+            preemptions: Preemptions::new(config.seed, config.policy, config.preemptions),
             nodes: Vec::new(),
             groups: Vec::new(),
             net: Net::new(config.seed, config.network),

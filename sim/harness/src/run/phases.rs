@@ -172,6 +172,7 @@ impl<'a> Prepared<'a> {
             let mut warnings = warnings::all(&self.run.description, &returned, &counters, &history);
             if world.failures.found.is_empty() {
                 warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
+                warnings.extend(warnings::missed_preemption(&world.preemptions));
             }
 
             // The warnings have seen only the counters of events. The others follow.

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use seedbed_core::base::Diagnostic;
 use seedbed_core::base::seed::Seed;
 use seedbed_core::fault::Fault;
-use seedbed_core::kernel::CpuModel;
+use seedbed_core::kernel::{CpuModel, PreemptionPlan};
 use seedbed_core::observation::coverage::Coverage;
 use seedbed_core::trace::Recorder;
 use seedbed_core::world::{self, Config, World};
@@ -88,6 +88,11 @@ impl<'a> Run<'a> {
             date: table.date,
             policy: table.schedule,
             cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
+            preemptions: PreemptionPlan {
+                breakpoints: table.breakpoints,
+                preemptions: table.preemptions.clone(),
+                spin_loops: table.spin_loops.clone(),
+            },
             network: *self.plan.network.get_ref(),
             disks: self.plan.disk,
             event_budget: table.event_budget,

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use seedbed_core::api::history;
 use seedbed_core::api::probe::MissedProbe;
 use seedbed_core::base::{Counters, Failure};
+use seedbed_core::kernel::ListedPreemption;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
@@ -91,6 +92,10 @@ pub struct Report {
     pub draws: Vec<(String, String)>,
     /// The injected faults, one line each.
     pub faults: Vec<String>,
+    /// The preemptions of programs at breakpoints and system calls, if the run has failed. The list is empty if there
+    /// were more than 65,536.
+    #[serde(default)]
+    pub preemptions: Vec<ListedPreemption>,
     /// The time of the first loss of power that met unsynced data, in virtual nanoseconds. A crash image counts if it
     /// failed. Without one, no failure of the run is due to what a file system loses.
     #[serde(default)]
@@ -152,6 +157,7 @@ impl Report {
             warnings: Vec::new(),
             draws: Vec::new(),
             faults: Vec::new(),
+            preemptions: Vec::new(),
             first_loss_ns: None,
             skipped_faults: Vec::new(),
             expect_sweep: BTreeMap::new(),
@@ -194,6 +200,8 @@ impl Judged<'_> {
         let faults = injector.lines();
         let mut failures = self.failures.into_iter();
         let failure = failures.next();
+        let has_failed = failure.is_some() || self.declared.is_some();
+        let preemptions = has_failed.then(|| seedbed_core::world::with(|world| world.preemptions.take_happened()));
         Report {
             scenario: run.scenario.path().to_owned(),
             system: run.plan.system_name().to_owned(),
@@ -221,6 +229,7 @@ impl Judged<'_> {
             warnings,
             draws: run.plan.draws.clone(),
             faults,
+            preemptions: preemptions.unwrap_or_default(),
             first_loss_ns: seedbed_core::world::with(|world| world.disks.first_loss_ns),
             skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),

@@ -93,6 +93,7 @@ impl Reseed {
         }
         if self.changes(Stream::Schedule) {
             world.kernel.reseed(seed);
+            world.preemptions.reseed(seed);
         }
         if self.changes(Stream::Faults) {
             world.probes.reseed(seed);

@@ -3,6 +3,7 @@
 use seedbed_core::api::history::History;
 use seedbed_core::base::collections::Set;
 use seedbed_core::base::{Counters, glob_matches};
+use seedbed_core::kernel::{ListedPreemption, Preemptions};
 use seedbed_core::observation::assertion::{Assertions, PREFIX};
 use seedbed_core::world;
 
@@ -25,6 +26,15 @@ pub(super) fn undeclared_assertions(Plan { expect, .. }: &Plan, assertions: &Ass
     let unknown = named.filter(|name| name.starts_with(PREFIX) && !is_declared(name));
     let help = "compare it with the assertion's message, and call `antithesis_init` at the start of the program";
     unknown.map(|name| format!("[expect] names `{name}`, which no program of a run has declared: {help}")).collect()
+}
+
+/// A preemption that the scenario lists, and that has not happened. A pass then says nothing about the listed race.
+pub(super) fn missed_preemption(preemptions: &Preemptions) -> Option<String> {
+    let ListedPreemption { on, at, hit, .. } = preemptions.missed().next()?;
+    Some(format!(
+        "[run] lists a preemption at hit {hit} of `{at}` on {on}, which the run has not reached: the list belongs to one \
+         build of a program, so remove it and sweep again"
+    ))
 }
 
 /// All other warnings, as sentences without a full stop.

@@ -9,7 +9,7 @@ use seedbed_core::api::net::LinkConfig;
 use seedbed_core::base::collections::Set;
 use seedbed_core::base::{Date, Phase, Time, glob_matches};
 use seedbed_core::fault::{Fault, Nemesis};
-use seedbed_core::kernel::Policy;
+use seedbed_core::kernel::{ListedPreemption, Policy};
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -147,7 +147,7 @@ fn target(text: &str) -> Targets {
 }
 
 /// `[run]`: phases, schedule and budget.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RunTable {
     /// The time limit of the setup workloads.
@@ -165,6 +165,18 @@ pub struct RunTable {
     pub cpu_poll: Time,
     /// The maximum delay of a jittered wake.
     pub wake_jitter: Time,
+    /// The share of the atomic instructions and channel operations of programs at which a thread can be preempted,
+    /// from 0 to 1. The seed chooses them.
+    #[schemars(range(min = 0, max = 1))]
+    #[serde(skip_serializing_if = "is_zero")]
+    pub breakpoints: f64,
+    /// The only preemptions of the threads of programs, as `dst shrink` writes them. Without a list, the seed draws them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preemptions: Option<Vec<ListedPreemption>>,
+    /// Instructions of programs, such as `main.work+0x1c`, in loops that count their rounds while they wait for another
+    /// thread. The report of a hang names them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub spin_loops: Vec<String>,
     /// How many nodes of one group may be down at once.
     pub max_down: MaxDown,
     /// Whether faults spare the last copy of the data that the system declares protected.
@@ -181,6 +193,10 @@ pub struct RunTable {
     pub event_budget: u64,
 }
 
+fn is_zero(share: &f64) -> bool {
+    *share == 0.0
+}
+
 impl Default for RunTable {
     fn default() -> Self {
         let cpu = seedbed_core::kernel::CpuModel::default();
@@ -192,6 +208,9 @@ impl Default for RunTable {
             schedule: Policy::default(),
             cpu_poll: Time::new(cpu.poll),
             wake_jitter: Time::new(cpu.wake_jitter),
+            breakpoints: 0.0,
+            preemptions: None,
+            spin_loops: Vec::new(),
             max_down: MaxDown::default(),
             protect: true,
             panics: Panics::default(),

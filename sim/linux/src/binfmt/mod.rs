@@ -9,13 +9,15 @@ mod script;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::rc::Rc;
 use std::sync::Arc;
 
-use platform::loader::{AddressSpace, Exec, LoadError, MappedFile, SLOTS};
+use platform::loader::{AddressSpace, Exec, LoadError, MappedFile, SLOTS, Selection, SiteFilter};
 pub(crate) use script::MAX_SCRIPTS;
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
-use seedbed_core::world::{Passthrough, fatal};
+use seedbed_core::world::progress::Busy;
+use seedbed_core::world::{self, Passthrough, fatal};
 use twox_hash::XxHash3_128;
 
 use crate::abi::USER;
@@ -73,7 +75,7 @@ impl Invocation {
 
     /// Loads the executable into a new address space of the running node. Its main thread will have this random stream.
     pub(crate) fn load(self, root: &Root, stream: u32) -> Result<Loaded, LoadError> {
-        let _passthrough = Passthrough::begin();
+        let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
         let (linker, nodes) = (self.linker(root)?, SLOTS / SLOTS_PER_NODE);
         let mut space = AddressSpace::new((node::this().index()..SLOTS).step_by(nodes), fatal::hang_signal())?;
         let mut random = random_words(stream, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
@@ -85,9 +87,22 @@ impl Invocation {
             env: &self.exe.env,
             user: USER,
             random: std::array::from_fn(|_| random.next().expect("the stream has three more words")),
+            breakpoints: Rc::new(breakpoints()),
         })?;
         Ok(Loaded { exe: self.exe, space, context })
     }
+}
+
+/// The breakpoints that the plan of the run asks for.
+fn breakpoints() -> Selection {
+    world::with(|world| {
+        let preemptions = &world.preemptions;
+        let choice = || Box::new(preemptions.choice_of_breakpoints()) as SiteFilter;
+        Selection {
+            synchronization: preemptions.are_at_sites().then(choice),
+            spin_loops: preemptions.plan.spin_loops.clone(),
+        }
+    })
 }
 
 fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {

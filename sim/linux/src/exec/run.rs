@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
-use platform::loader::{Counters, Fault, Trap};
+use platform::loader::{Breakpoint, Counters, Fault, Trap};
 use seedbed_core::api::task;
 use seedbed_core::kernel::{CALL_STEPS, Slice};
 use seedbed_core::trace::Kind;
@@ -17,7 +17,7 @@ use super::slices::Slices;
 use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
 use crate::machine::declined::decline;
-use crate::monitor::{failures, runtimes};
+use crate::monitor::{failures, goroutines, runtimes};
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::memory::VirtualMemory;
 use crate::process::{Sequel, Thread};
@@ -44,7 +44,7 @@ async fn run_visibly(thread: Rc<Thread>) {
 async fn run(thread: &Thread) {
     let (task, memory) = (&thread.task, thread.process.memory());
     task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
-    let mut slices = Slices::default();
+    let mut slices = Slices::new();
     slices.begin(thread);
     while !task.has_exited() {
         // `SIGCONT` wakes all threads.
@@ -70,6 +70,13 @@ async fn run(thread: &Thread) {
         match trap {
             Trap::Call => answer(thread, &memory, &mut slices).await,
             Trap::Preempt => {}
+            Trap::Breakpoint => hit_breakpoint(thread, &memory, &mut slices),
+            Trap::Spin => {
+                let instruction = thread.context().instruction();
+                if memory.change("mprotect", |space| space.break_spin_loop(instruction)) != Ok(true) {
+                    slices.end_as_poller(thread);
+                }
+            }
             Trap::Counter => {
                 let reading = thread.time_stamp_counter();
                 thread.context().set_counter(thread.memory, reading);
@@ -105,6 +112,19 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
     trap
 }
 
+fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
+    let instruction = thread.context().instruction();
+    let breakpoint = memory.space().and_then(|space| space.breakpoint_at(instruction).cloned());
+    match breakpoint.expect("the thread has stopped at a breakpoint") {
+        Breakpoint::Synchronization(site) => {
+            slices.spend(thread, CALL_STEPS);
+            slices.hit(thread, &site);
+        }
+        Breakpoint::SpinLoop => slices.spend(thread, CALL_STEPS),
+        Breakpoint::TestFailure => goroutines::record(&thread.process),
+    }
+}
+
 async fn save_stores(thread: &Thread) {
     if let Err(store) = thread.process.memory().save_stores(thread.memory).await {
         failures::fail_store(thread, store);
@@ -124,6 +144,10 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
         if thread.task.has_exited() {
             return;
         }
+    }
+    // A test may also fail by `log.Fatal`.
+    if call == Sysno::exit_group && args[0] as u8 != 0 {
+        goroutines::record(&thread.process);
     }
     thread.call.number.set(Some(call));
     let result = dispatch(thread, call, args).await;
@@ -159,6 +183,9 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
     if next == AfterCall::Crashed {
         return pending().await;
     }
+    if slices.are_at_sites && is_site(call) {
+        slices.hit(thread, call.name());
+    }
     // Another thread must not take the signal that has interrupted this call.
     if let Err(signal) = thread.deliver_signals() {
         return failures::end_by_signal(thread, *signal).await;
@@ -167,6 +194,16 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
         task::yield_now().await;
         slices.resume();
     }
+}
+
+/// Whether a thread can be preempted after a call. The others only serve a runtime in managing its memory and its
+/// threads. They are frequent, and the code that follows them has breakpoints of its own.
+fn is_site(call: Sysno) -> bool {
+    use Sysno::*;
+    let manages_memory = matches!(call, mmap | munmap | mremap | mprotect | madvise | brk);
+    let manages_signals = matches!(call, rt_sigaction | rt_sigprocmask | rt_sigreturn | sigaltstack | tgkill);
+    let waits = matches!(call, futex | nanosleep | sched_yield | epoll_wait | epoll_pwait);
+    !(manages_memory || manages_signals || waits || matches!(call, getpid | gettid | clock_gettime | gettimeofday))
 }
 
 /// How a thread goes on after a system call.

@@ -4,7 +4,10 @@
 //! of steps. At the end of the slice the thread sleeps for the time that the steps took, so other threads run meanwhile
 //! as on other processors, and a loop on a flag or on the clock ends.
 //!
-//! Such a loop must not cost as much real time as it lets pass. So time passes faster for a thread that does not wait:
+//! In a run with breakpoints, the scheduler grants the longest slices, and a thread is instead
+//! [preempted at sites](seedbed_core::kernel::Preemptions), which can be listed.
+//!
+//! A loop that waits must not cost as much real time as it lets pass. So time passes faster for a thread that does not wait:
 //!
 //! | the thread | effect |
 //! |---|---|
@@ -17,7 +20,6 @@ use std::time::Duration;
 use seedbed_core::api::time;
 use seedbed_core::base::Time;
 use seedbed_core::kernel::{CALL_STEPS, Slice};
-use seedbed_core::trace::Kind;
 use seedbed_core::world;
 
 use super::polling::{CallEffect, Probe, Verdict};
@@ -62,6 +64,8 @@ struct Burst {
 /// Decides how long a thread runs, and how much time that takes.
 #[derive(Default)]
 pub(super) struct Slices {
+    /// Whether the run preempts threads at sites.
+    pub are_at_sites: bool,
     /// The number of polls of the kernel when the thread was last seen running. If that has changed, it has waited.
     polls: u64,
     /// How long it stays off the processor after the current slice, in nanoseconds.
@@ -74,6 +78,32 @@ pub(super) struct Slices {
 }
 
 impl Slices {
+    pub(super) fn new() -> Slices {
+        Slices { are_at_sites: world::with(|world| world.preemptions.are_at_sites()), ..Slices::default() }
+    }
+
+    /// Counts the hit of a site, and ends the slice if the thread is to be preempted there.
+    pub(super) fn hit(&mut self, thread: &Thread, site: &str) {
+        if thread.cpu.is_probed.get() || thread.task.has_exited() || is_alone(thread) {
+            return;
+        }
+        let stall = world::with(|world| {
+            let node = &world.nodes[world.kernel.here().index()];
+            world.preemptions.hit(node.id, &node.name, site, world.kernel.now)
+        });
+        if let Some(stall) = stall {
+            self.stall = stall;
+            thread.cpu.end_slice();
+            backtraces::record_preemption(thread, Time::from_nanos(stall), Some(site));
+        }
+    }
+
+    /// Ends the slice of a thread that is known to poll, without a probe.
+    pub(super) fn end_as_poller(&mut self, thread: &Thread) {
+        self.end_probe(thread, Verdict::Polls);
+        thread.cpu.end_slice();
+    }
+
     /// Charges steps to the thread and its process.
     #[inline(always)]
     pub(super) fn spend(&mut self, thread: &Thread, steps: u32) {
@@ -119,8 +149,9 @@ impl Slices {
             thread.cpu.is_probed.set(true);
             return thread.cpu.budget.set(1);
         }
-        let is_alone = thread.process.thread_count() == 1 && thread.process.tree.process_count() == 1;
-        let slice = if is_alone { Slice::LONGEST } else { world::with(|world| world.kernel.next_slice()) };
+        let is_alone = is_alone(thread);
+        let is_drawn = !is_alone && !self.are_at_sites;
+        let slice = if is_drawn { world::with(|world| world.kernel.next_slice()) } else { Slice::LONGEST };
         let doublings = (self.burst.slices / SLICES_TO_DOUBLE).min(31);
         let steps = (u64::from(slice.steps) << doublings).min(patience);
         // Doubled slices are even. They would always end a loop at one place, and starve the waiters for a lock there.
@@ -178,8 +209,8 @@ impl Slices {
         let steps_before = process.clocks.steps.get();
         time::sleep(Duration::from_nanos(away)).await;
         let have_others_run = process.clocks.steps.get() != steps_before;
-        if have_others_run && !is_polling && world::with(|world| world.kernel.shows(Kind::Preempt)) {
-            backtraces::record_preemption(thread, Time::from_nanos(away));
+        if have_others_run && !is_polling && !self.are_at_sites {
+            backtraces::record_preemption(thread, Time::from_nanos(away), None);
         }
     }
 
@@ -192,6 +223,11 @@ impl Slices {
         let has_timer = |it: &Process| it.timers.any_is_running() || it.threads().iter().any(|it| waits_for_timer(it));
         self.burst.stuck > limit && !process.tree.processes().iter().any(|process| has_timer(process))
     }
+}
+
+/// Whether its program has no other thread that could run during a preemption.
+fn is_alone(thread: &Thread) -> bool {
+    thread.process.thread_count() == 1 && thread.process.tree.process_count() == 1
 }
 
 /// Adds steps to the processor time of a thread and its process.

@@ -1,21 +1,24 @@
 //! Where the threads of a program are, and what they are doing.
 
-use platform::loader::{Context, Frame};
+use platform::loader::{Context, Frame, GOROOT};
 use seedbed_core::base::Time;
 use seedbed_core::base::failure::short;
 use seedbed_core::trace::{Kind, Payload, Preemption};
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
 
-use super::MAX_LISTED;
+use super::{MAX_LISTED, goroutines};
 use crate::abi::Sysno;
 use crate::process::{Process, Thread};
 
 /// The most frames of one thread that a failure shows.
-const MAX_FRAMES: usize = 12;
+pub(super) const MAX_FRAMES: usize = 12;
 
 pub(super) fn is_file_of_std(file: &str) -> bool {
-    file.starts_with("/rustc/") || file.contains("/rustlib/") || file.starts_with("library/")
+    file.starts_with("/rustc/")
+        || file.contains("/rustlib/")
+        || file.starts_with("library/")
+        || file.starts_with(GOROOT)
 }
 
 /// Whether a frame belongs to the program, and not to std or the C library.
@@ -30,7 +33,7 @@ pub(super) fn is_own(frame: &Frame) -> bool {
         }
 }
 
-fn shortened(frame: &Frame) -> Frame {
+pub(super) fn shortened(frame: &Frame) -> Frame {
     Frame { site: frame.site.as_ref().map(|(file, line)| (short(file).to_owned(), *line)), ..frame.clone() }
 }
 
@@ -79,7 +82,7 @@ pub(super) fn describe_threads(process: &Process) -> String {
             None => places.push(Place { threads: line, backtrace }),
         }
     }
-    places.into_iter().map(|place| place.threads + &place.backtrace).collect()
+    String::from_iter(places.into_iter().map(|place| place.threads + &place.backtrace)) + &goroutines::describe(process)
 }
 
 /// What a thread is doing, as a predicate.
@@ -102,16 +105,20 @@ fn activity(thread: &Thread) -> String {
     }
 }
 
-/// Writes to the trace that other threads have run while this one was preempted for the time `away`.
-#[cold]
-pub(crate) fn record_preemption(thread: &Thread, away: Time) {
+/// Writes a preemption that takes the time `away` to the trace, with the name of its site if it has one.
+pub(crate) fn record_preemption(thread: &Thread, away: Time, site: Option<&str>) {
+    if !world::with(|world| world.kernel.shows(Kind::Preempt)) {
+        return;
+    }
     let frame = {
         let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
         thread.process.memory().space().and_then(|space| space.find_frame(&thread.context(), is_own))
     };
     let shown = frame.as_ref().map_or(String::new(), |frame| format!(" {}", shortened(frame)));
-    let text = format!("{} was preempted for {away:#}{shown}", thread.title());
+    let named = site.map_or(String::new(), |site| format!(" ({site})"));
+    let text = format!("{} was preempted for {away:#}{shown}{named}", thread.title());
     let place = frame.filter(|frame| frame.site.is_some()).map(|frame| shortened(&frame).to_string());
-    let payload = Payload::Preemption(Box::new(Preemption { thread: thread.title(), away_ns: away.nanos(), place }));
+    let preemption = Preemption { thread: thread.title(), away_ns: away.nanos(), place, site: site.map(str::to_owned) };
+    let payload = Payload::Preemption(Box::new(preemption));
     world::with(|world| world.record_with(world.kernel.here(), Kind::Preempt, |_| (text, payload)));
 }

@@ -6,7 +6,7 @@ use platform::loader::Frame;
 use seedbed_core::api::node;
 use seedbed_core::base::{Failure, Time};
 use seedbed_core::trace::{Down, Kind, Payload};
-use seedbed_core::world::{self, fatal};
+use seedbed_core::world::{self, Passthrough, fatal};
 
 use super::backtraces::{describe_threads, frames, frames_at, is_own, show};
 use crate::abi::signal::signal_name;
@@ -148,7 +148,13 @@ pub(crate) fn exit_hanging(thread: &Thread) -> ! {
         Some(frame) => show(std::slice::from_ref(frame)).trim().to_owned(),
         None => "at an unknown place".to_owned(),
     };
-    let help = "it makes no system call, and has no counted atomics there";
+    let instruction = thread.context().instruction();
+    let site = {
+        let _passthrough = Passthrough::begin();
+        thread.process.memory().space().and_then(|space| space.site_from(instruction))
+    };
+    let remedy = site.map(|site| format!("; if it waits for another thread, add `spin_loops = [{site:?}]` to [run]"));
+    let help = format!("it makes no system call, and meets no breakpoint there{}", remedy.unwrap_or_default());
     let whose = format!("{} of {} on {}", thread.title(), thread.process.name(), node::this().name());
     fatal::exit("hang", &format!("{whose} does not return to the simulator: it is {place}; {help}"))
 }

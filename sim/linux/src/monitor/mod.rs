@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `backtraces` | where the threads of a program are, and what they are doing |
 //! | `failures` | how a program fails its node or the run |
+//! | `goroutines` | the stacks of the goroutines of a Go program |
 //! | `panics` | how the panic of a Rust program is noticed |
 //! | `runtimes` | how a panic of Go and an uncaught exception of Java are noticed |
 //! | `assertions` | the lines of Antithesis' SDK |
@@ -11,6 +12,7 @@
 pub(crate) mod assertions;
 pub(crate) mod backtraces;
 pub(crate) mod failures;
+pub(crate) mod goroutines;
 mod panics;
 pub(crate) mod runtimes;
 

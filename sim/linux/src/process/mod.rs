@@ -74,6 +74,8 @@ pub(crate) struct Process {
     pub futexes: Rc<futex::Waiters>,
     /// The number of times that it has replaced its program.
     pub execs: Cell<u32>,
+    /// Whether the trace has the stacks of its goroutines.
+    pub has_recorded_goroutines: Cell<bool>,
     exe: RefCell<Rc<Exe>>,
     /// The child of a vfork(2) has that of its parent.
     memory: RefCell<Rc<VirtualMemory>>,

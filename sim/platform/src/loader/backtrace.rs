@@ -11,6 +11,8 @@ use object::LittleEndian as Le;
 use object::elf::{FileHeader64, PF_X, SHT_DYNSYM, SHT_SYMTAB};
 use object::read::elf::{FileHeader, ProgramHeader, SectionHeader, SectionTable, Sym};
 
+use crate::loader::functions::demangled;
+use crate::loader::go::FunctionTable;
 use crate::loader::{AddressSpace, Context, MappedFile, Memory};
 
 /// A recursion that overflows the stack has far more frames.
@@ -46,6 +48,7 @@ struct Object<'a> {
     file: &'a MappedFile,
     sections: SectionTable<'a, FileHeader64<Le>>,
     debug: OnceCell<Option<Debug<'a>>>,
+    go: Option<FunctionTable<'a>>,
 }
 
 type Debug<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
@@ -68,7 +71,7 @@ impl AddressSpace {
     }
 
     /// The file that has an instruction, and the address that the file states for it.
-    fn locate(&self, instruction: usize) -> Option<(&MappedFile, u64)> {
+    pub(crate) fn locate(&self, instruction: usize) -> Option<(&MappedFile, u64)> {
         let text = self.texts.iter().rfind(|text| text.range.contains(&instruction))?;
         Some((&text.file, text.file.elf().ok()?.address_of(text.offset + (instruction - text.range.start) as u64)?))
     }
@@ -123,7 +126,7 @@ impl AddressSpace {
 impl<'a> Object<'a> {
     fn read(file: &'a MappedFile) -> Option<Object<'a>> {
         let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
-        Some(Object { file, sections, debug: OnceCell::new() })
+        Some(Object { file, sections, debug: OnceCell::new(), go: FunctionTable::of(file) })
     }
 
     fn debug(&self) -> Option<&Debug<'a>> {
@@ -143,6 +146,13 @@ impl<'a> Object<'a> {
 
     /// The registers of the caller.
     fn unwind(&self, address: u64, registers: &[usize; 17], memory: Memory) -> Option<[usize; 17]> {
+        if let Some(table) = &self.go
+            && let Some(function) = table.function_at(address)
+        {
+            let (mut caller, slot) = (*registers, registers[STACK].wrapping_add(table.frame_size(&function, address)?));
+            (caller[STACK], caller[RETURN]) = (slot.wrapping_add(size_of::<usize>()), memory.read(slot).ok()?);
+            return Some(caller);
+        }
         let ((index_at, index), (frames_at, frames)) = (self.section(".eh_frame_hdr")?, self.section(".eh_frame")?);
         let bases = BaseAddresses::default().set_eh_frame_hdr(index_at).set_eh_frame(frames_at);
         let index = EhFrameHdr::new(index, gimli::LittleEndian).parse(&bases, 8).ok()?;
@@ -164,18 +174,21 @@ impl<'a> Object<'a> {
 
     /// The function at an address, after those that are inlined there.
     fn frames(&self, address: u64, is_in_executable: bool) -> Vec<Frame> {
-        let name = |raw: &[u8]| format!("{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(raw)));
+        if let Some(table) = &self.go
+            && let Some(function) = table.function_at(address)
+        {
+            return table.frames(&function, address, is_in_executable);
+        }
         let mut frames = Vec::new();
         let mut inlined = self.debug().and_then(|debug| debug.find_frames(address).skip_all_loads().ok());
         while let Some(Ok(Some(frame))) = inlined.as_mut().map(addr2line::FrameIter::next) {
-            let function = frame.function.map_or(String::new(), |function| name(&function.name));
+            let function = frame.function.map_or(String::new(), |function| demangled(&function.name));
             let site = frame.location.and_then(|location| Some((location.file?.to_owned(), location.line?)));
             frames.push(Frame { function, site, is_in_executable });
         }
         // With line tables alone, only the symbol has the path of the function.
         let site = frames.pop().and_then(|frame| frame.site);
-        let file = self.file.path().file_name().unwrap_or_default().display();
-        let function = self.symbol(address).map_or_else(|| format!("{file}+{address:#x}"), name);
+        let function = self.symbol(address).map_or_else(|| self.file.name_of(address), demangled);
         frames.push(Frame { function, site, is_in_executable });
         frames
     }

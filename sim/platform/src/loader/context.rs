@@ -1,5 +1,6 @@
 //! The execution context of a thread of a program: a set of registers that can be resumed.
 
+use crate::loader::spin::{Finding, Samples};
 use crate::loader::{AddressSpace, BadAddress, Memory, SYS_ATTACH, SYS_PREEMPT, arch};
 
 // The places of the general registers, in the order of Linux's `sigcontext`.
@@ -16,6 +17,10 @@ pub(crate) const RAX: usize = 13;
 pub(crate) const RCX: usize = 14;
 pub(crate) const RSP: usize = 15;
 pub(crate) const RIP: usize = 16;
+pub(crate) const FLAGS: usize = 17;
+
+/// The flags that a program sets: those of arithmetic, and the direction.
+pub(crate) const PROGRAM_FLAGS: usize = 0xCD5;
 
 /// The control words of SSE and x87 with which a program and a handler begin.
 const MXCSR: u32 = 0x1F80;
@@ -41,12 +46,16 @@ pub(crate) struct Vectors(pub [u8; 2688]);
 
 /// The registers of a suspended thread. Its stack and its thread-locals are in its address space.
 #[derive(Clone)]
+#[repr(C)]
 pub struct Context {
+    /// They come first, since a switch has one pointer for both them and the context.
     pub(crate) registers: Registers,
     pub(crate) vectors: Box<Vectors>,
     /// Whether a signal has stopped the thread. It then expects all of its registers back, not only those that a C
     /// function preserves.
     pub(crate) is_trapped: bool,
+    /// The address of the breakpoint that has stopped the thread, and that it passes when it is resumed there.
+    breakpoint: Option<usize>,
 }
 
 /// What a running thread reads and changes without a trap.
@@ -67,6 +76,11 @@ pub enum Trap {
     Preempt,
     /// It reads the processor's time-stamp counter: see [`Context::set_counter`].
     Counter,
+    /// It has reached a [breakpoint](AddressSpace::breakpoint_at), and executes that instruction when it is resumed.
+    Breakpoint,
+    /// It is in a loop that changes nothing, and that only another thread can end: see
+    /// [`AddressSpace::break_spin_loop`].
+    Spin,
     /// An instruction has faulted, or the signal that interrupts it has come.
     Signal(Fault),
 }
@@ -108,7 +122,7 @@ impl Context {
     pub(crate) fn new(instruction: usize, stack: usize, fs: usize) -> Context {
         let mut registers = Registers { general: [0; 18], fs, mxcsr: MXCSR, fcw: FCW };
         (registers.general[RIP], registers.general[RSP]) = (instruction, stack);
-        Context { registers, vectors: Box::new(Vectors([0; _])), is_trapped: false }
+        Context { registers, vectors: Box::new(Vectors([0; _])), is_trapped: false, breakpoint: None }
     }
 
     /// Gives the vector registers their initial values.
@@ -120,28 +134,83 @@ impl Context {
     #[inline(always)]
     pub fn resume(&mut self, space: &AddressSpace, counters: &mut Counters) -> Trap {
         space.enter();
-        loop {
-            // SAFETY: an address space proves that this thread is prepared, and that no other thread runs programs.
-            return match unsafe { arch::switch(self, counters) } {
-                None if self.registers.general[RAX] == SYS_PREEMPT => Trap::Preempt,
-                None if self.registers.general[RAX] == SYS_ATTACH => {
-                    self.set_result(0);
-                    continue;
-                }
-                None => Trap::Call,
-                Some(Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. })
-                    if counter_read(space.memory(), self.instruction()).is_some() =>
-                {
-                    Trap::Counter
-                }
-                Some(Fault { signal: libc::SIGSEGV, address, .. })
-                    if space.memory().space.copy_on_write(address..address.saturating_add(1)) =>
-                {
-                    continue;
-                }
-                Some(fault) => Trap::Signal(fault),
-            };
+        if self.breakpoint.is_some() {
+            self.pass_breakpoint(space);
         }
+        // SAFETY: an address space proves that this thread is prepared, and that no other thread runs programs.
+        match unsafe { arch::switch(self, counters) } {
+            None if self.registers.general[RAX] < SYS_ATTACH => Trap::Call,
+            stop => self.resume_until_trap(stop, space, counters),
+        }
+    }
+
+    /// A handler of a signal may run first. The thread then meets the breakpoint again when that returns.
+    fn pass_breakpoint(&mut self, space: &AddressSpace) {
+        let passed = self.breakpoint.take().filter(|address| *address == self.instruction());
+        if let Some(copy) = passed.and_then(|address| space.copy_of(address)) {
+            self.registers.general[RIP] = copy;
+        }
+    }
+
+    /// Goes on after each stop that is of no concern to the caller.
+    fn resume_until_trap(&mut self, mut stop: Option<Fault>, space: &AddressSpace, counters: &mut Counters) -> Trap {
+        let mut samples = Samples::default();
+        loop {
+            match stop {
+                None if self.registers.general[RAX] == SYS_PREEMPT => return Trap::Preempt,
+                None if self.registers.general[RAX] == SYS_ATTACH => self.set_result(0),
+                None => return Trap::Call,
+                Some(Fault { signal: arch::TICK, .. }) => match samples.examine(self, space, counters) {
+                    Finding::Spins => return Trap::Spin,
+                    Finding::Runs => {}
+                    Finding::Stopped(other) => {
+                        stop = other;
+                        continue;
+                    }
+                },
+                Some(fault) => {
+                    if let Some(trap) = self.trap_of(fault, space) {
+                        return trap;
+                    }
+                }
+            }
+            // SAFETY: as in `resume`.
+            stop = unsafe { arch::switch(self, counters) };
+        }
+    }
+
+    /// What a signal means. `None` if the instruction only has to be repeated.
+    fn trap_of(&mut self, fault: Fault, space: &AddressSpace) -> Option<Trap> {
+        let (instruction, memory) = (self.instruction(), space.memory());
+        match fault {
+            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if space.copy_of(instruction).is_some() => {
+                self.breakpoint = Some(instruction);
+                Some(Trap::Breakpoint)
+            }
+            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. }
+                if counter_read(memory, instruction).is_some() =>
+            {
+                Some(Trap::Counter)
+            }
+            Fault { signal: libc::SIGSEGV, address, .. }
+                if memory.space.copy_on_write(address..address.saturating_add(1)) =>
+            {
+                None
+            }
+            _ => {
+                // A handler must see the program's own instruction, and not its copy.
+                self.breakpoint = space.original_of(instruction);
+                self.registers.general[RIP] = self.breakpoint.unwrap_or(instruction);
+                Some(Trap::Signal(fault))
+            }
+        }
+    }
+
+    /// The general registers, with those flags that a program sets.
+    pub(crate) fn state(&self) -> [usize; 18] {
+        let mut state = self.registers.general;
+        state[FLAGS] &= PROGRAM_FLAGS;
+        state
     }
 
     /// Raises `SIGTRAP` with the registers and the stack of the thread, so that a debugger shows its frames. The thread

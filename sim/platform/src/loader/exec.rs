@@ -1,5 +1,6 @@
 //! The start of a program, as execve(2) prepares it (System V ABI for x86-64, section 3.4).
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
@@ -10,7 +11,7 @@ use object::read::elf::{FileHeader, ProgramHeader};
 use crate::loader::file::Elf;
 use crate::loader::{
     AddressSpace, Backing, BadAddress, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, Memory, PAGE,
-    Source, VDSO, go,
+    Selection, Source, VDSO, go,
 };
 
 /// The size of the main thread's stack in bytes.
@@ -41,6 +42,8 @@ pub struct Exec<'a> {
     pub user: u32,
     /// The bytes of `AT_RANDOM`, from which the C library makes its stack canary.
     pub random: [u8; 16],
+    /// The breakpoints. Executables with fixed addresses keep those of their first start in a run.
+    pub breakpoints: Rc<Selection>,
 }
 
 impl AddressSpace {
@@ -55,7 +58,7 @@ impl AddressSpace {
         self.mmap(MapRequest::fixed(top - STACK..top, PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
         self.update(&(top - STACK..top), |area| area.backing = Backing::Stack);
         let elf = exec.executable.elf()?;
-        let base = self.load_executable(exec.executable, &elf)?;
+        let base = self.load_executable(exec, &elf)?;
         let heap = self.reserve(HEAP).map_err(failed)?;
         (self.layout.heap, self.layout.heap_limit) = (heap.start..heap.start, heap.end);
         let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
@@ -66,6 +69,7 @@ impl AddressSpace {
             self.load(linker, &elf, self.layout.linker.start).map_err(|errno| linker.cannot_map(errno))?;
             first_instruction = self.layout.linker.start.wrapping_add(elf.header.e_entry(Le) as usize);
         }
+        self.selection = Some(exec.breakpoints.clone());
         let auxiliary = [
             (libc::AT_SYSINFO_EHDR, VDSO),
             (libc::AT_PHDR, base + elf.address_of(elf.header.e_phoff(Le)).unwrap_or(0) as usize),
@@ -92,11 +96,13 @@ impl AddressSpace {
     }
 
     /// Maps an executable, and returns the difference between its addresses and those that its file states.
-    fn load_executable(&mut self, file: &Arc<MappedFile>, elf: &Elf) -> Result<usize, LoadError> {
+    fn load_executable(&mut self, exec: &Exec, elf: &Elf) -> Result<usize, LoadError> {
+        let file = exec.executable;
         let cannot_map = |errno| file.cannot_map(errno);
         let load = |space: &mut AddressSpace, base| {
             space.load(file, elf, base)?;
-            file.go_sites().map_or(Ok(()), |sites| space.patch_go(base, base + elf.end(), sites))
+            file.go_sites().map_or(Ok(()), |sites| space.patch_go(base, base + elf.end(), sites))?;
+            space.set_selected_breakpoints(&exec.breakpoints)
         };
         if elf.has_fixed_addresses() {
             self.load_fixed(file, |space| load(space, 0).and_then(|()| space.unite_data(elf)).map_err(cannot_map))?;

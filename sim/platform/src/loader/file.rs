@@ -12,6 +12,7 @@ use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
 
+use crate::loader::breakpoints::sites::{self, Site};
 use crate::loader::go::Sites;
 use crate::loader::{FIXED, Frame, LoadError, PAGE};
 
@@ -31,6 +32,7 @@ pub struct MappedFile {
     /// The functions at each address that a backtrace has had.
     pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
     go_sites: OnceLock<Option<Sites>>,
+    synchronization_sites: OnceLock<Vec<Site>>,
 }
 
 /// An empty file in the memory of the machine, which ends with its last descriptor and mapping.
@@ -69,6 +71,14 @@ impl Elf<'_> {
         self.loads().find_map(|load| {
             let within = address.checked_sub(load.p_vaddr(Le)).filter(|within| *within < load.p_filesz(Le))?;
             load.data(Le, file.bytes()).ok()?.get(within as usize..)
+        })
+    }
+
+    /// The offset in the file of the byte at a virtual address.
+    pub(crate) fn offset_of(&self, address: u64) -> Option<u64> {
+        self.loads().find_map(|load| {
+            let within = address.checked_sub(load.p_vaddr(Le)).filter(|within| *within < load.p_filesz(Le))?;
+            load.p_offset(Le).checked_add(within)
         })
     }
 
@@ -119,6 +129,7 @@ impl MappedFile {
             len,
             frames: Mutex::default(),
             go_sites: OnceLock::new(),
+            synchronization_sites: OnceLock::new(),
         };
         mapped.file = mapped.is_elf().then_some(file);
         Ok(mapped)
@@ -131,6 +142,16 @@ impl MappedFile {
     /// What the loader changes in its code, if it is a Go executable.
     pub(crate) fn go_sites(&self) -> Option<&Sites> {
         self.go_sites.get_or_init(|| Sites::of(self)).as_ref()
+    }
+
+    /// The instructions at which its threads synchronize. The first call decodes all of its code.
+    pub(crate) fn synchronization_sites(&self) -> &[Site] {
+        self.synchronization_sites.get_or_init(|| sites::synchronizing(self))
+    }
+
+    /// The name of an address for which it has no symbol.
+    pub(crate) fn name_of(&self, address: u64) -> String {
+        format!("{}+{address:#x}", self.path.file_name().unwrap_or_default().display())
     }
 
     /// Opens the file again. Fails with `ESTALE` if its name has another file by now.

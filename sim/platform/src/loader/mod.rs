@@ -12,7 +12,10 @@
 //! | `context` | a [`Context`]: the registers of a thread, which run until a [`Trap`] |
 //! | `sigframe` | the frame of a signal, with which a thread enters and leaves a handler |
 //! | `arch` | the switch between simulator and program, the handlers of signals, and the vDSO |
-//! | `go` | the changes to the code of a Go executable |
+//! | `functions` | the functions of a file, and their instructions |
+//! | `breakpoints` | the instructions at which a thread stops, so that it can be preempted there |
+//! | `spin` | stops a thread that spins on plain loads |
+//! | `go` | the changes to the code of a Go executable, its frames and its goroutines |
 //! | `backtrace` | the stack of a suspended thread |
 //! | `../../guest` | code inside of programs: the preloaded library, and the counted atomics |
 //!
@@ -20,8 +23,8 @@
 //!
 //! A thread runs on the stack and with the thread-locals that its own C library has made. Linux's Syscall User Dispatch
 //! turns each of its system calls into a signal, and the handler switches back to the caller of [`Context::resume`].
-//! Faults and `rdtsc` come the same way. The preloaded library, the vDSO, the counted atomics and the stubs of a Go
-//! executable jump back without a signal.
+//! Faults, breakpoints and `rdtsc` come the same way. The preloaded library, the vDSO, the counted atomics and the stubs
+//! of a Go executable jump back without a signal.
 //!
 //! # Safety
 //!
@@ -34,21 +37,26 @@ mod address_space;
 mod arch;
 mod backtrace;
 mod banks;
+mod breakpoints;
 mod context;
 mod exec;
 mod file;
+mod functions;
 mod go;
 mod memory;
 mod sigframe;
+mod spin;
 
 use std::ops::Range;
 
 pub use address_space::{AddressSpace, Area, Backing, MapRequest, OnFork, SLOTS, Source, SpaceId};
 pub use arch::{check_platform, trap_system_calls};
 pub use backtrace::Frame;
+pub use breakpoints::{Breakpoint, Selection, SiteFilter};
 pub use context::{Context, Counters, Fault, Trap};
 pub use exec::{Exec, MAX_ARGUMENTS, STACK};
 pub use file::{MappedFile, memory_file};
+pub use go::GOROOT;
 pub use memory::{BadAddress, Memory, Plain};
 pub use sigframe::{Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState};
 

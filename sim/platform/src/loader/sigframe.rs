@@ -151,7 +151,7 @@ impl Context {
     }
 
     /// The vector registers as a frame has them. The area has the same size on every processor.
-    fn saved_vectors(&self) -> Vectors {
+    pub(crate) fn saved_vectors(&self) -> Vectors {
         let mut vectors = Vectors([0; _]);
         // A thread that has called the gate expects only its control words back. Of the others, only the registers
         // are copied: the rest of the machine's area has its own state, such as protection keys.

@@ -1,6 +1,7 @@
 //! Unmodified executables as nodes.
 
 mod assertions;
+mod breakpoints;
 mod conformance;
 mod differential;
 mod failures;

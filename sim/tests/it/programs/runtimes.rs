@@ -6,10 +6,10 @@ use seedbed::Failure;
 
 use super::*;
 
-const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
+pub(super) const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
 
 /// Builds the subject with each compiler that `GO` lists, in the ways that change where its table of functions is.
-fn go_subjects(test: &str) -> Vec<Program> {
+pub(super) fn go_subjects(test: &str) -> Vec<Program> {
     let compilers = std::env::var("GO").unwrap_or("go".to_owned());
     let ways = [
         ("exe", "0", ""),

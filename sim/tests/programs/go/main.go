@@ -17,7 +17,8 @@ import (
 
 func main() {
 	map[string]func(){"web": web, "collects": collects, "waits": waits, "panics": panics, "unlocks": unlocks,
-		"recovers": recovers, "spawns": spawns, "features": features}[os.Args[1]]()
+		"recovers": recovers, "spawns": spawns, "features": features, "races": races, "spins": spins,
+		"gives-up": givesUp}[os.Args[1]]()
 }
 
 // web makes requests of itself, from several goroutines.
@@ -120,4 +121,44 @@ func spawns() {
 // features prints a number whose last digit is 5 if the runtime uses FMA, and otherwise 8 (Go 1.19 and 1.26).
 func features() {
 	fmt.Println(math.Exp(19))
+}
+
+// races prints 20 unless an update is lost between two critical sections.
+func races() {
+	var lock sync.Mutex
+	total := 0
+	inParallel(2, func() {
+		for round := 0; round < 10; round++ {
+			lock.Lock()
+			seen := total
+			lock.Unlock()
+			lock.Lock() // A preemption here loses an update.
+			total = seen + 1
+			lock.Unlock()
+		}
+	})
+	fmt.Println(total)
+}
+
+// spins waits on a plain load for a goroutine that needs the collector to stop the world.
+func spins() {
+	var flag int32
+	time.AfterFunc(30*time.Millisecond, func() { runtime.GC(); atomic.StoreInt32(&flag, 1) })
+	for atomic.LoadInt32(&flag) == 0 {
+	}
+	fmt.Println(20)
+}
+
+// givesUp exits while two goroutines wait for a lock, and after a third has ended.
+func givesUp() {
+	var lock sync.Mutex
+	lock.Lock()
+	for index := 0; index < 2; index++ {
+		go func() {
+			lock.Lock() // They wait here.
+		}()
+	}
+	inParallel(1, runtime.Goexit)
+	time.Sleep(time.Second)
+	os.Exit(1) // It exits here.
 }

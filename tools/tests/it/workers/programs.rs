@@ -246,7 +246,7 @@ fn a_loop_that_never_yields_is_named_by_its_place() {
     let summary = project.dst("sweep spin.toml --seeds 1 --timeout 2s --json").expect(1).summary();
     let failure = &summary["failures"][0];
     assert_eq!(failure["signature"], "process:hang");
-    assert!(failure["explanation"].as_str().unwrap().contains(&place("loop {}")), "{failure}");
+    assert!(failure["explanation"].as_str().unwrap().contains(&place("loop { rounds")), "{failure}");
     let traced = project.dst("replay spin.toml 1 --timeout 2s --trace").expect(1).prints("stdout: hello");
     assert_eq!(traced.times_said(BUILDING), 1);
 }
@@ -282,7 +282,7 @@ void work(long mib) {
     memset(malloc(mib << 20), 1, mib << 20);
     usleep(100000);
     puts("working");
-    while (mib > 0) {}
+    for (unsigned long rounds = 0; mib > 0; rounds++) {}
 }
 int main(int count, char **args) {
     if (fork() == 0)

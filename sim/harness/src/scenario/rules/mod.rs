@@ -151,6 +151,13 @@ impl Rules<'_> {
         for (key, time) in [("cpu_poll", run.cpu_poll), ("wake_jitter", run.wake_jitter)] {
             self.within_a_year(key, time, self.span(&["run", key]));
         }
+        if !(0.0..=1.0).contains(&run.breakpoints) {
+            let (title, span) = (format!("`breakpoints` is {}", run.breakpoints), self.span(&["run", "breakpoints"]));
+            self.report(title, span, "expected a share from 0 to 1", "1 sets all breakpoints");
+        }
+        for listed in run.preemptions.iter().flatten() {
+            self.within_a_year("for", listed.lasts, self.span(&["run", "preemptions"]));
+        }
         if run.zones == 0 {
             self.report("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");
         }

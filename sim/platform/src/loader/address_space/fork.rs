@@ -52,6 +52,7 @@ impl AddressSpace {
             cursor: self.cursor,
             texts: self.texts.clone(),
             layout: self.layout.clone(),
+            selection: self.selection.clone(),
         };
         for (range, area) in self.areas() {
             if area.on_fork.is_omitted {

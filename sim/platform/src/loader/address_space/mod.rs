@@ -34,7 +34,8 @@ use turn::Banks;
 pub use turn::SpaceId;
 pub(crate) use turn::Turn;
 
-use crate::loader::{FIXED, LoadError, MappedFile, Memory, PAGE, banks};
+use crate::loader::breakpoints::Breakpoints;
+use crate::loader::{FIXED, LoadError, MappedFile, Memory, PAGE, Selection, banks};
 
 /// Code that was mapped from a file.
 #[derive(Clone)]
@@ -42,6 +43,7 @@ pub(crate) struct Text {
     pub range: Range<usize>,
     pub file: Arc<MappedFile>,
     pub offset: u64,
+    pub breakpoints: Rc<Breakpoints>,
 }
 
 /// What a mapping shows. A file comes with an offset.
@@ -143,6 +145,8 @@ pub struct AddressSpace {
     /// The latest mapping last.
     pub(crate) texts: Vec<Text>,
     pub(crate) layout: Layout,
+    /// The breakpoints that libraries get when they are mapped.
+    pub(crate) selection: Option<Rc<Selection>>,
 }
 
 impl AddressSpace {
@@ -164,6 +168,7 @@ impl AddressSpace {
             cursor: Cursor::default(),
             texts: Vec::new(),
             layout: Layout::default(),
+            selection: None,
         })
     }
 
@@ -255,6 +260,20 @@ impl AddressSpace {
         self.pages(gap.start + PAGE, len)
     }
 
+    /// A free range of this length that a displacement of 32 bits reaches from an address, or else any free range.
+    pub(crate) fn find_near(&mut self, address: usize, len: usize) -> Result<Range<usize>, i32> {
+        /// It leaves room for the data of the file that has the address.
+        const REACH: usize = 3 << 29;
+        let own = self.own_ranges().into_iter().find(|own| own.contains(&address)).ok_or(ENOMEM)?;
+        let near = address..own.end.min(address + REACH);
+        let needed = len.next_multiple_of(PAGE) + 2 * PAGE;
+        let gap = self.areas.gaps(&near).find(|gap| gap.len() >= needed);
+        match gap {
+            Some(gap) => self.pages(gap.start + PAGE, len),
+            None => self.find(len),
+        }
+    }
+
     /// Sets addresses aside without mapping them.
     pub(crate) fn reserve(&mut self, len: usize) -> Result<Range<usize>, i32> {
         let range = self.find(len)?;
@@ -316,7 +335,11 @@ impl AddressSpace {
         if let Source::Machine(file, offset) = source
             && protection & libc::PROT_EXEC != 0
         {
-            self.texts.push(Text { range: range.clone(), file: file.clone(), offset });
+            self.texts.push(Text { range: range.clone(), file: file.clone(), offset, breakpoints: Rc::default() });
+            // The preloaded library, which has no path, is a part of the simulator.
+            if let Some(selection) = self.selection.clone().filter(|_| !file.path().as_os_str().is_empty()) {
+                self.set_selected_breakpoints(&selection)?;
+            }
         }
         Ok(range.start)
     }

@@ -29,6 +29,7 @@ pub(crate) struct Turn {
     spaces: RefCell<BTreeMap<SpaceId, Rc<Banks>>>,
     parking: OnceCell<Result<Rc<Parking>, LoadError>>,
     fixed_window: OnceCell<Rc<Window>>,
+    _ticks: arch::Ticks,
     /// It comes last, so that it is released when all pages are unmapped.
     _lock: MutexGuard<'static, ()>,
 }
@@ -39,16 +40,17 @@ impl Turn {
         if let Some(turn) = HELD.with_borrow(Weak::upgrade) {
             return Ok(turn);
         }
+        let lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let turn = Rc::new(Turn {
             taken: RefCell::default(),
             loaded: RefCell::default(),
             spaces: RefCell::default(),
             parking: OnceCell::new(),
             fixed_window: OnceCell::new(),
-            _lock: LOCK.lock().unwrap_or_else(PoisonError::into_inner),
+            // SAFETY: this thread holds the lock.
+            _ticks: unsafe { arch::prepare_thread(interrupt) }?,
+            _lock: lock,
         });
-        // SAFETY: this thread holds the lock.
-        unsafe { arch::prepare_thread(interrupt) }?;
         HELD.set(Rc::downgrade(&turn));
         Ok(turn)
     }

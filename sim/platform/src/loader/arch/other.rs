@@ -17,8 +17,12 @@ pub fn trap_system_calls() -> bool {
     false
 }
 
-pub(crate) unsafe fn prepare_thread(_: Option<i32>) -> Result<(), LoadError> {
-    check_platform()
+pub(crate) const TICK: i32 = libc::SIGVTALRM;
+
+pub(crate) struct Ticks;
+
+pub(crate) unsafe fn prepare_thread(_: Option<i32>) -> Result<Ticks, LoadError> {
+    check_platform().map(|()| Ticks)
 }
 
 /// Checks that this machine can run programs.
@@ -28,6 +32,10 @@ pub fn check_platform() -> Result<(), LoadError> {
 }
 
 pub(crate) unsafe fn switch(_: &mut Context, _: &mut Counters) -> Option<Fault> {
+    unreachable!("there is no address space")
+}
+
+pub(crate) unsafe fn step(_: &mut Context, _: &mut Counters) -> Option<Fault> {
     unreachable!("there is no address space")
 }
 

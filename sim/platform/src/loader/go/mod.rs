@@ -1,4 +1,12 @@
-//! Changes to the code of a loaded Go executable, which calls no C library and has no counted atomics.
+//! Go executables, which call no C library and have no counted atomics.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `pclntab` | the table of functions |
+//! | `frames` | the functions and source lines at an address |
+//! | `goroutines` | the stacks of all goroutines |
+//!
+//! This file changes their code once they are loaded.
 //!
 //! | change | purpose |
 //! |---|---|
@@ -8,10 +16,13 @@
 //! Both lead to stubs in pages that follow the executable. An executable of an unknown release is left as it is.
 //! All changes are made before the program starts, so its processes can share their code.
 
+mod frames;
+mod goroutines;
 mod pclntab;
 
+pub use frames::GOROOT;
 use libc::{PROT_EXEC, PROT_READ};
-use pclntab::FunctionTable;
+pub(crate) use pclntab::FunctionTable;
 
 use crate::loader::{AddressSpace, BUDGET, GATE, MapRequest, MappedFile, PAGE, SYS_PREEMPT, Source};
 
@@ -19,6 +30,9 @@ use crate::loader::{AddressSpace, BUDGET, GATE, MapRequest, MappedFile, PAGE, SY
 /// clock. The first is behind `runtime.Gosched`. The background sweeper calls the second while it waits for a span that
 /// a suspended thread is sweeping.
 const WAITING: [&str; 2] = ["runtime.goschedImpl", "runtime.freeSomeWbufs"];
+
+/// The function behind `t.Error`, `t.Fatal` and their relatives.
+const TEST_FAILURE: &str = "testing.(*common).Fail";
 
 /// The beginnings of the names of the functions that are searched for `syscall` instructions.
 const WITH_CALLS: [&str; 4] = ["runtime.", "syscall.", "runtime/internal/syscall", "internal/runtime/syscall"];
@@ -40,6 +54,7 @@ pub(crate) struct Sites {
     calls: Vec<(usize, Vec<u8>)>,
     /// The address of each call of a function of [`WAITING`], and that of the function.
     waiting: Vec<(usize, usize)>,
+    test_failure: Option<u64>,
 }
 
 impl Sites {
@@ -49,8 +64,8 @@ impl Sites {
         let code = table.code()?;
         let bytes = file.elf().ok()?.bytes_at(file, code.start)?.get(..code.end.checked_sub(code.start)? as usize)?;
         let code = code.start as usize..code.end as usize;
-        let is_waiting = |name: &[u8]| WAITING.iter().any(|wanted| name == wanted.as_bytes());
-        let functions = Vec::from_iter(table.functions().filter(|(name, _)| is_waiting(name)).map(|(_, at)| at.start));
+        let entry = |name| table.function_named(name).map(|function| function.addresses.start);
+        let functions = Vec::from_iter(WAITING.into_iter().filter_map(entry).map(|address| address as usize));
         // No decoder is needed: other bytes look like a call of exactly this function with a chance of 2⁻⁴⁰.
         let call_at = |(site, bytes): (usize, &[u8])| {
             let [CALL, displacement @ ..] = bytes else { return None };
@@ -66,8 +81,14 @@ impl Sites {
             let moves = moves_before(before.last_chunk().filter(|_| after.starts_with(&SYSCALL))?)?;
             Some((address - moves.len(), moves.to_vec()))
         };
-        let searched = table.functions().filter(|(name, _)| has_calls(name)).flat_map(|(_, addresses)| addresses);
-        Some(Sites { calls: searched.filter_map(moves_at).collect(), waiting })
+        let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
+        let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
+        Some(Sites { calls, waiting, test_failure: entry(TEST_FAILURE) })
+    }
+
+    /// The address of the function that marks a test as failed, if the executable has tests.
+    pub(crate) fn test_failure(&self) -> Option<u64> {
+        self.test_failure
     }
 }
 

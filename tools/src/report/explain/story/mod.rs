@@ -9,10 +9,11 @@
 //! `nodes` selects:
 //!
 //! - the events that the violated invariant saw, if its explanation names their numbers;
-//! - the longest preemptions of the threads of servers, which reveal a race;
 //! - the failing node's last steps, its last message from each peer, and the messages lost since then;
 //! - role changes, crashes and faults, and whether the failing node could know of them;
 //! - the last lines that the programs of each node have printed.
+//!
+//! `threads` selects the preemptions that can reveal a race, and the goroutines of a Go program that has failed.
 //!
 //! `disks` selects the last faults of disks: failed operations, damage, and the losses of crashes.
 //!
@@ -29,6 +30,7 @@ mod message;
 mod missed;
 mod nodes;
 mod operations;
+mod threads;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,6 +66,8 @@ pub(crate) struct Story {
     headline: Vec<String>,
     /// The sentences in order, each with the index and the time of its event.
     sentences: Vec<(usize, u64, Sentence)>,
+    /// The stacks of goroutines, after a title.
+    goroutines: Vec<String>,
     /// The nodes behind addresses, and what programs have asked for in vain.
     notes: Vec<String>,
     /// Whether the page shows all of the explanation, since no headline sums it up.
@@ -105,13 +109,14 @@ impl Story {
             explanation,
             is_explained_in_full: run.has_programs() && failure.cycle().is_some() && headline.is_empty(),
             headline,
+            goroutines: threads::goroutines(run, at),
             notes,
             sentences,
             end,
         }
     }
 
-    /// For a terminal: at most 60 lines.
+    /// For a terminal: at most 60 lines, and the goroutines.
     pub(crate) fn text(&self) -> String {
         let mut text = format!("{}\n", self.title);
         for line in &self.explanation {
@@ -126,6 +131,9 @@ impl Story {
         for (_, at_ns, sentence) in &self.sentences {
             let mark = if sentence.lost { "x" } else { " " };
             text += &format!("{mark} {:>13}  {}\n", Stamp(*at_ns).to_string(), sentence.text);
+        }
+        if !self.goroutines.is_empty() {
+            text += &format!("\n{}\n", self.goroutines.join("\n"));
         }
         text += "\n";
         self.notes.iter().for_each(|note| text += &format!("{note}\n"));
@@ -150,6 +158,9 @@ impl Story {
                 Stamp(*at_ns),
                 escaped(&sentence.text)
             );
+        }
+        if !self.goroutines.is_empty() {
+            html += &format!("<li><pre>{}</pre></li>", escaped(&self.goroutines.join("\n")));
         }
         self.notes.iter().for_each(|note| html += &format!("<li>{}</li>", escaped(note)));
         html + "</ol>"
@@ -248,7 +259,7 @@ impl<'a> Narrator<'a> {
         self.tell_invariant_events();
         let damaged = self.damage.as_ref().map_or(began, |damage| self.history[damage.nearest].invoked_ns);
         self.tell_disk_faults(damaged);
-        self.tell_preemptions(began);
+        let preemptions = self.tell_preemptions(began);
         let mut fails = format!("the check `{}` fails", self.run.failure().map_or("", |failure| &failure.signature));
         let mut headline = Vec::new();
         if self.has_programs() {
@@ -262,7 +273,7 @@ impl<'a> Narrator<'a> {
             self.tell_roles(began, &clients);
         }
         self.add(self.at, 1000, fails);
-        headline
+        headline.into_iter().chain(preemptions).collect()
     }
 
     /// Describes what surrounds the operations `told` in a run of programs, and returns the headline.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedbed::trace::{Data, FaultClass, Kind, Payload, Preemption};
+use seedbed::trace::{Data, FaultClass, Kind};
 
 use super::logs::printed;
 use super::message::{body_text, truncated, walk};
@@ -121,23 +121,6 @@ impl Narrator<'_> {
                 self.add(event, weight, printed(record));
             }
         }
-    }
-
-    /// The longest preemptions since `began` in the servers' own code, which is the code that has source lines.
-    /// Without servers, as in a test, the clients count.
-    pub(super) fn tell_preemptions(&mut self, began: u64) {
-        let clients = &self.clients;
-        let has_servers = self.run.nodes.len() > clients.len();
-        let records = self.run.records[..self.at].iter().enumerate();
-        let in_own_code = records.filter(|(_, record)| record.at_ns >= began).filter_map(|(event, record)| {
-            let Payload::Preemption(preemption) = &record.payload else { return None };
-            let Preemption { thread, away_ns, place } = &**preemption;
-            let node = record.node.as_deref().filter(|node| !has_servers || !clients.contains(node))?;
-            let (away, place) = (text::short(*away_ns), place.as_ref()?);
-            Some((*away_ns, event, format!("on {node}, {thread} was preempted for {away} {place}, and others ran")))
-        });
-        let longest: BTreeSet<_> = in_own_code.collect();
-        longest.into_iter().rev().take(3).for_each(|(_, event, text)| self.add(event, 86, text));
     }
 
     /// Describes the messages from one node to another that were lost between the event `since` and the failure.

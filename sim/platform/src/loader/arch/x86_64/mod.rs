@@ -5,6 +5,7 @@
 //! simulator in the program's memory or general registers, since those addresses differ between processes.
 
 mod signals;
+mod ticks;
 mod vdso;
 
 use std::arch::{asm, naked_asm};
@@ -13,8 +14,9 @@ use std::ops::Range;
 use std::sync::OnceLock;
 
 pub use signals::trap_system_calls;
+pub(crate) use ticks::{TICK, Ticks};
 
-use crate::loader::context::Registers;
+use crate::loader::context::{FLAGS, PROGRAM_FLAGS, RIP, RSP, Registers};
 use crate::loader::{BUDGET, CLOCK, Context, Counters, Fault, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR, VDSO};
 
 /// The suspended simulator. Only the thread that has address spaces uses it.
@@ -23,15 +25,31 @@ struct Host {
     stack: usize,
     fs: usize,
     continuation: usize,
-    /// The registers of the running thread, and its first instruction.
+    /// The context of the running thread, which begins with its registers, and its first instruction.
     registers: usize,
     target: usize,
+    /// The operands of `iretq` for a single step: the instruction, CS, the flags, the stack pointer and SS.
+    step: [usize; 5],
+    /// The signal that has stopped the thread, unless that was a call.
+    fault: Option<Fault>,
     mxcsr: u32,
     has_avx512: bool,
 }
 
-static mut HOST: Host =
-    Host { stack: 0, fs: 0, continuation: 0, registers: 0, target: 0, mxcsr: 0x1F80, has_avx512: false };
+static mut HOST: Host = Host {
+    stack: 0,
+    fs: 0,
+    continuation: 0,
+    registers: 0,
+    target: 0,
+    step: [0; 5],
+    fault: None,
+    mxcsr: 0x1F80,
+    has_avx512: false,
+};
+
+/// The flags with which Linux runs any program: a reserved one, and the one that enables interrupts.
+const FIXED_FLAGS: usize = 0x202;
 
 /// The components of `xsave` that a thread keeps: x87, SSE, AVX, AVX-512 and APX.
 pub(crate) const COMPONENTS: u64 = 0x800E7;
@@ -95,12 +113,12 @@ fn map_shared_pages() -> Result<(), LoadError> {
     if result == 0 { Ok(()) } else { Err(LoadError::denied("mprotect", &std::io::Error::last_os_error())) }
 }
 
-/// Prepares the calling thread for programs.
+/// Prepares the calling thread for programs, and starts its timer.
 ///
 /// # Safety
 ///
 /// No other thread runs programs from now on.
-pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadError> {
+pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<Ticks, LoadError> {
     static PAGES: OnceLock<Result<(), LoadError>> = OnceLock::new();
     require(trap_system_calls())?;
     PAGES.get_or_init(map_shared_pages).clone()?;
@@ -110,7 +128,8 @@ pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadEr
         asm!("rdfsbase {}", out(reg) HOST.fs);
         HOST.has_avx512 = is_x86_feature_detected!("avx512vl");
     }
-    signals::catch(interrupt)
+    signals::catch(interrupt)?;
+    Ticks::start()
 }
 
 /// Runs a thread up to a call, which gives `None`, or up to another signal.
@@ -123,7 +142,7 @@ pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadEr
 #[inline(always)]
 pub(crate) unsafe fn switch(thread: &mut Context, counters: &mut Counters) -> Option<Fault> {
     let vectors = if thread.is_trapped { &raw const *thread.vectors } else { std::ptr::null() };
-    let (signal, information, context): (i32, *const libc::siginfo_t, *const libc::ucontext_t);
+    let signal: i32;
     // SAFETY: `leave` comes back with this stack and these thread-locals. All other registers are saved or declared.
     unsafe {
         (BUDGET as *mut i64).write_volatile(counters.budget);
@@ -139,10 +158,9 @@ pub(crate) unsafe fn switch(thread: &mut Context, counters: &mut Counters) -> Op
             continuation = const offset_of!(Host, continuation),
             stack = const offset_of!(Host, stack),
             registers = const offset_of!(Host, registers),
-            inlateout("rdi") &raw mut thread.registers => _,
-            inlateout("rsi") vectors => information,
+            inlateout("rdi") &raw mut *thread => _,
+            inlateout("rsi") vectors => _,
             lateout("eax") signal,
-            lateout("rdx") context,
             out("r12") _, out("r13") _, out("r14") _, out("r15") _,
             clobber_abi("C"),
         );
@@ -150,8 +168,33 @@ pub(crate) unsafe fn switch(thread: &mut Context, counters: &mut Counters) -> Op
         counters.clock = (CLOCK as *const u64).read_volatile();
     }
     thread.is_trapped = signal != 0;
-    // SAFETY: the kernel has just written both structs, and no other signal has come since.
-    if thread.is_trapped { unsafe { signals::save(thread, information, context) } } else { None }
+    // SAFETY: the caller is alone with `HOST`.
+    if thread.is_trapped { unsafe { HOST.fault } } else { None }
+}
+
+/// Runs one instruction of a thread, which then stops with `SIGTRAP`, unless another signal comes first.
+///
+/// # Safety
+///
+/// As for [`switch`]. A signal must have stopped the thread, and its next instruction must not be a system call.
+pub(crate) unsafe fn step(thread: &mut Context, counters: &mut Counters) -> Option<Fault> {
+    const TRAP_FLAG: usize = 0x100;
+    const USER_SEGMENTS: [usize; 2] = [0x33, 0x2B];
+    let (state, [code, stack]) = (thread.state(), USER_SEGMENTS);
+    thread.registers.general[RIP] = enter_for_step as *const () as usize;
+    // SAFETY: guaranteed by the caller.
+    let stop = unsafe {
+        HOST.step = [state[RIP], code, state[FLAGS] | FIXED_FLAGS | TRAP_FLAG, state[RSP], stack];
+        switch(thread, counters)
+    };
+    thread.registers.general[FLAGS] &= !TRAP_FLAG;
+    stop
+}
+
+/// Sets the trap flag and jumps in one instruction, so that the first trap follows the program's own instruction.
+#[unsafe(naked)]
+unsafe extern "C" fn enter_for_step() {
+    naked_asm!("lea rsp, [rip + {host} + {step}]; iretq", host = sym HOST, step = const offset_of!(Host, step))
 }
 
 /// Loads the [`Registers`] at `rdi`. With vector registers at `rsi` it loads those and the flags, and otherwise clears
@@ -161,8 +204,7 @@ unsafe extern "C" fn enter() {
     naked_asm!(
         "test rsi, rsi; jz 2f",
         "mov eax, {components}; xor edx, edx; xrstor64 [rsi]",
-        // The flags that a program sets: those of arithmetic, and the direction.
-        "mov rax, [rdi + 8 * 17]; and eax, 0xCD5; push rax; popfq",
+        "mov rax, [rdi + 8 * 17]; and eax, {flags}; push rax; popfq",
         "jmp 3f",
         "2: ldmxcsr [rdi + {mxcsr}]; fldcw [rdi + {fcw}]",
         ".irp n, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15; pxor xmm\\n, xmm\\n; .endr",
@@ -178,6 +220,7 @@ unsafe extern "C" fn enter() {
         "jmp [rip + {host} + {target}]",
         host = sym HOST,
         components = const COMPONENTS,
+        flags = const PROGRAM_FLAGS,
         has_avx512 = const offset_of!(Host, has_avx512),
         target = const offset_of!(Host, target),
         fs = const offset_of!(Registers, fs),
@@ -194,11 +237,14 @@ unsafe extern "C" fn gate() {
         ".irp n, 8, 9, 10, 12, 13, 14, 15; mov [r11 + 8 * (\\n - 8)], r\\n; .endr",
         "mov [r11 + 8 * 8], rdi; mov [r11 + 8 * 9], rsi; mov [r11 + 8 * 10], rbp; mov [r11 + 8 * 11], rbx",
         "mov [r11 + 8 * 12], rdx; mov [r11 + 8 * 13], rax; mov [r11 + 8 * 15], rsp; mov [r11 + 8 * 16], rcx",
+        // Otherwise rcx, r11 and the flags would keep their values of the last signal, which may have been the timer's.
+        "mov [r11 + 8 * 14], rcx; mov qword ptr [r11 + 8 * 3], 0; mov qword ptr [r11 + 8 * 17], {flags}",
         "stmxcsr [r11 + {mxcsr}]; fnstcw [r11 + {fcw}]",
         "ldmxcsr [rip + {host} + {own_mxcsr}]",
         "xor eax, eax; jmp {leave}",
         host = sym HOST,
         leave = sym leave,
+        flags = const FIXED_FLAGS,
         registers = const offset_of!(Host, registers),
         own_mxcsr = const offset_of!(Host, mxcsr),
         mxcsr = const offset_of!(Registers, mxcsr),
@@ -212,7 +258,7 @@ pub(crate) unsafe extern "C" fn breakpoint() {
     naked_asm!(".cfi_startproc; .cfi_def_cfa rsp, 0; .cfi_register rip, rcx", "int3; jmp {}", ".cfi_endproc", sym gate)
 }
 
-/// Continues [`switch`], with the signal in `eax`, and the arguments of its handler in `rsi` and `rdx`.
+/// Continues [`switch`], with the signal in `eax`, or with 0 after a call of the gate.
 #[unsafe(naked)]
 unsafe extern "C" fn leave() {
     naked_asm!(

@@ -1,18 +1,20 @@
 //! The signals by which a program returns to the simulator: system calls, faults, and reads of the counter.
 //!
 //! One handler stands in front of those that the process had. If a program was running, the handler never returns: it
-//! switches to the simulator, which copies the registers out of the signal's frame. That frame is on an alternate
+//! copies the registers out of the signal's frame, and switches to the simulator. That frame is on an alternate
 //! stack, so a system call uses none of the program's own.
 
 use std::arch::naked_asm;
 use std::cell::RefCell;
 use std::ffi::{c_int, c_void};
 use std::io;
+use std::mem::offset_of;
 use std::sync::OnceLock;
 
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_t, ucontext_t};
 
-use super::{COPYING, copy, leave};
+use super::ticks::{TICK, on_tick};
+use super::{COPYING, FIXED_FLAGS, HOST, Host, copy, leave};
 use crate::loader::context::{RIP, complete_counter_read, counter_read};
 use crate::loader::{ADDRESSES, Context, FIXED, Fault, LoadError, Memory};
 
@@ -73,15 +75,16 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
         check("sigaltstack", if set_alternate_stack() { 0 } else { -1 })?;
         let mut blocked: libc::sigset_t = std::mem::zeroed();
         libc::sigfillset(&raw mut blocked);
-        for signal in SYNCHRONOUS.into_iter().chain(interrupt) {
+        for signal in SYNCHRONOUS.into_iter().chain([TICK]).chain(interrupt) {
             libc::sigdelset(&raw mut blocked, signal);
             let mut installed = Ok(());
             PREVIOUS[signal as usize].get_or_init(|| {
                 let (mut action, mut previous): (sigaction, sigaction) = std::mem::zeroed();
-                action.sa_sigaction = on_signal as *const () as usize;
+                action.sa_sigaction = if signal == TICK { on_tick } else { on_signal } as *const () as usize;
                 // Only the return of a handler would unblock the signal, and a handler may make calls that trap again.
-                let flag = if SYNCHRONOUS.contains(&signal) { libc::SA_NODEFER } else { libc::SA_RESTART };
-                action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | flag;
+                let unblocked = if Some(signal) == interrupt { 0 } else { libc::SA_NODEFER };
+                let restarts = if SYNCHRONOUS.contains(&signal) { 0 } else { libc::SA_RESTART };
+                action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | unblocked | restarts;
                 libc::sigaction(signal, std::ptr::null(), &raw mut previous);
                 installed = check("sigaction", libc::sigaction(signal, &raw const action, std::ptr::null_mut()));
                 previous
@@ -96,13 +99,19 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
 
 /// A program was running if the thread pointer lies in an address space. A static Go executable has it in its data.
 #[unsafe(naked)]
-unsafe extern "C" fn on_signal() {
+pub(super) unsafe extern "C" fn on_signal() {
     naked_asm!(
         "rdfsbase rax; cmp rax, {last_fixed}; jbe 2f",
         "shr rax, 44; sub eax, {first}; cmp eax, {count}; jae {in_simulator}",
         // The kernel leaves the flag with which a program asks for faults at unaligned accesses.
-        "2: push 0x202; popfq",
-        "mov eax, edi; jmp {leave}",
+        "2: push {flags}; popfq",
+        // The frame is copied first: once the stack pointer has left the alternate stack, the timer may overwrite it.
+        "mov rax, [rip + {host} + {fs}]; wrfsbase rax",
+        "push rdi; call {save}; pop rax; jmp {leave}",
+        flags = const FIXED_FLAGS,
+        host = sym HOST,
+        fs = const offset_of!(Host, fs),
+        save = sym save,
         last_fixed = const FIXED.end - 1,
         first = const ADDRESSES.start >> 44,
         count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
@@ -146,34 +155,31 @@ unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, co
     }
 }
 
-/// Moves the registers from a signal's frame to the thread. Returns the signal unless it is a call.
+/// Moves the registers from a signal's frame to the running thread, and notes the signal unless it is a call.
 ///
 /// # Safety
 ///
-/// The pointers are the arguments of the handler, and the frame is intact.
-#[inline(never)]
-pub(super) unsafe fn save(
-    thread: &mut Context,
-    information: *const siginfo_t,
-    context: *const ucontext_t,
-) -> Option<Fault> {
+/// The arguments are those of the handler, which has interrupted a program.
+unsafe extern "C" fn save(signal: c_int, information: *const siginfo_t, context: *const ucontext_t) {
     /// The offset of `_fpx_sw_bytes.extended_size` in the saved vector registers.
     const EXTENDED_SIZE: usize = 468;
-    // SAFETY: guaranteed by the caller. The frame ends with the vector registers, and states their size.
+    // SAFETY: the suspended simulator has lent the context to the switch. The frame ends with the vector registers, and
+    // states their size.
     unsafe {
+        let thread = &mut *(HOST.registers as *mut Context);
         let vectors = (*context).uc_mcontext.fpregs;
         let len = vectors.byte_add(EXTENDED_SIZE).cast::<u32>().read() as usize;
         thread.registers.general = (&raw const (*context).uc_mcontext.gregs).cast::<[usize; 18]>().read();
         (thread.registers.mxcsr, thread.registers.fcw) = ((*vectors).mxcsr, (*vectors).cwd.into());
         thread.vectors.0.as_mut_ptr().copy_from_nonoverlapping(vectors.cast(), len.min(thread.vectors.0.len()));
         let register = |name: c_int| (*context).uc_mcontext.gregs[name as usize] as usize;
-        ((*information).si_signo != SIGSYS).then(|| Fault {
-            signal: (*information).si_signo,
+        HOST.fault = (signal != SIGSYS).then(|| Fault {
+            signal,
             code: (*information).si_code,
             address: (*information).si_addr().addr(),
             trap_number: register(libc::REG_TRAPNO),
             // The lowest bit says whether the page was present, which depends on the machine.
             error_code: register(libc::REG_ERR) & !1,
-        })
+        });
     }
 }

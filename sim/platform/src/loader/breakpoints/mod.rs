@@ -1,0 +1,151 @@
+//! Breakpoints, which stop a thread at an instruction of a program that was not built for the simulator.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `sites` | the instructions of a file that can have one |
+//! | `displaced` | the copies of those instructions |
+//!
+//! A breakpoint replaces the first byte of an instruction with `hlt`, which faults in user mode. Unlike `int3`, it
+//! leaves the instruction pointer at the instruction, and a debugger that is attached to the simulator passes it on. The
+//! thread continues in a copy of the instruction, as with the displaced stepping of gdb and of Linux's uprobes. The code
+//! is therefore written only once, and processes can share it.
+
+mod displaced;
+pub(crate) mod sites;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+pub(crate) use displaced::Original;
+use displaced::SLOT;
+use libc::{PROT_EXEC, PROT_READ};
+
+use crate::loader::address_space::Text;
+use crate::loader::{AddressSpace, MapRequest, Source, go};
+
+const HLT: u8 = 0xF4;
+
+/// Why an instruction has a breakpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Breakpoint {
+    /// Threads synchronize there. The name is that of the instruction, such as `main.vote+0x4a`.
+    Synchronization(Rc<str>),
+    /// It is part of a loop that would otherwise never return to the simulator.
+    SpinLoop,
+    /// A Go test is being marked as failed.
+    TestFailure,
+}
+
+/// Tells by its name whether an instruction is meant.
+pub type SiteFilter = Box<dyn Fn(&str) -> bool>;
+
+/// The instructions that get a breakpoint, in an executable and in the libraries that it loads.
+#[derive(Default)]
+pub struct Selection {
+    /// Chooses among the instructions at which threads synchronize. Without it, they are not searched for.
+    pub synchronization: Option<SiteFilter>,
+    /// The names of instructions in spin loops.
+    pub spin_loops: Vec<String>,
+}
+
+/// The breakpoints in one mapping of code.
+#[derive(Clone, Default)]
+pub(crate) struct Breakpoints {
+    /// By the address of its instruction: each breakpoint, and the address of the copy.
+    by_address: BTreeMap<usize, (Breakpoint, usize)>,
+    /// By the address of its copy: the address of each instruction.
+    by_copy: BTreeMap<usize, usize>,
+}
+
+impl AddressSpace {
+    /// Sets the selected breakpoints in the code that was mapped last.
+    pub(crate) fn set_selected_breakpoints(&mut self, selection: &Selection) -> Result<(), i32> {
+        let Some(text) = self.texts.last() else { return Ok(()) };
+        let mut wanted = BTreeMap::new();
+        if let Some(is_chosen) = &selection.synchronization {
+            let chosen = text.file.synchronization_sites().iter().filter(|site| is_chosen(&site.name));
+            wanted.extend(chosen.map(|site| (site.address, Breakpoint::Synchronization(Rc::from(&*site.name)))));
+        }
+        for site in sites::named(&text.file, &selection.spin_loops) {
+            wanted.entry(site.address).or_insert(Breakpoint::SpinLoop);
+        }
+        let failure = text.file.go_sites().and_then(go::Sites::test_failure);
+        wanted.extend(failure.map(|address| (address, Breakpoint::TestFailure)));
+        let loaded = |(address, breakpoint)| Some((text.loaded_address(address)?, breakpoint));
+        self.set_breakpoints(self.texts.len() - 1, wanted.into_iter().filter_map(loaded).collect())
+    }
+
+    /// Sets a breakpoint at the instruction of a [`Trap::Spin`](crate::loader::Trap::Spin). Returns false if that is not
+    /// code of a file, since a just-in-time compiler may move or replace its own.
+    pub fn break_spin_loop(&mut self, address: usize) -> Result<bool, i32> {
+        if let Some(text) = self.texts.iter().rposition(|text| text.range.contains(&address)) {
+            self.set_breakpoints(text, vec![(address, Breakpoint::SpinLoop)])?;
+        }
+        Ok(self.breakpoint_at(address).is_some())
+    }
+
+    /// Sets breakpoints in the text with this index. An instruction that cannot be displaced gets none.
+    fn set_breakpoints(&mut self, text: usize, wanted: Vec<(usize, Breakpoint)>) -> Result<(), i32> {
+        let Some(&(first, _)) = wanted.first() else { return Ok(()) };
+        let copies = self.find_near(first, wanted.len() * SLOT)?;
+        let (mut code, mut breakpoints) = (Vec::new(), Breakpoints::clone(&self.texts[text].breakpoints));
+        for (address, breakpoint) in wanted {
+            let copy = copies.start + code.len();
+            let Some(displaced) = Original::at(self.memory(), address).and_then(|it| it.displaced(copy)) else {
+                continue;
+            };
+            code.extend(displaced);
+            code.resize(code.len().next_multiple_of(SLOT), HLT);
+            breakpoints.by_address.insert(address, (breakpoint, copy));
+            breakpoints.by_copy.insert(copy, address);
+        }
+        self.mmap(MapRequest::fixed(copies.clone(), PROT_READ | PROT_EXEC), Source::Zeros)?;
+        self.with_writable(copies.start, |memory| memory.write_bytes(copies.start, &code))?;
+        let mut new = breakpoints.by_copy.range(copies).map(|(_, address)| *address);
+        self.with_writable(first, |memory| new.try_for_each(|address| memory.write(address, HLT)))?;
+        self.texts[text].breakpoints = Rc::new(breakpoints);
+        Ok(())
+    }
+
+    /// The breakpoint of an instruction, and the address of its copy.
+    fn find_breakpoint(&self, address: usize) -> Option<&(Breakpoint, usize)> {
+        self.texts.iter().rfind(|text| text.range.contains(&address))?.breakpoints.by_address.get(&address)
+    }
+
+    /// The breakpoint of the instruction at an address.
+    pub fn breakpoint_at(&self, address: usize) -> Option<&Breakpoint> {
+        self.find_breakpoint(address).map(|(breakpoint, _)| breakpoint)
+    }
+
+    /// The address at which a thread goes on to pass a breakpoint.
+    pub(crate) fn copy_of(&self, address: usize) -> Option<usize> {
+        self.find_breakpoint(address).map(|(_, copy)| *copy)
+    }
+
+    /// The address of the instruction whose copy begins at this address.
+    pub(crate) fn original_of(&self, copy: usize) -> Option<usize> {
+        self.texts.iter().find_map(|text| text.breakpoints.by_copy.get(&copy).copied())
+    }
+
+    /// The name of the first instruction from an address on that can have a breakpoint, for
+    /// [`Selection::spin_loops`].
+    pub fn site_from(&self, address: usize) -> Option<String> {
+        let (file, stated) = self.locate(address)?;
+        let function = file.functions().into_iter().find(|function| function.addresses.contains(&stated))?;
+        let can_be_displaced = |at: &u64| {
+            Original::at(self.memory(), address + (at - stated) as usize).is_some_and(|it| it.can_be_displaced())
+        };
+        let found = function.instructions().map(|it| it.ip()).filter(|at| *at >= stated).find(can_be_displaced)?;
+        Some(function.name_of(found))
+    }
+}
+
+impl Text {
+    /// Where this mapping has the byte for which its file states this address.
+    fn loaded_address(&self, address: u64) -> Option<usize> {
+        let Range { start, end } = self.range;
+        let within = self.file.elf().ok()?.offset_of(address)?.checked_sub(self.offset)?;
+        Some(start + within as usize).filter(|loaded| *loaded < end)
+    }
+}

@@ -1,0 +1,107 @@
+//! The functions of an executable or a library.
+//!
+//! A section of code may also hold tables and padding, so only the bytes of a function are known to be instructions.
+//! The unwind tables and Go's table of functions give their bounds. Both remain in a stripped file.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use addr2line::gimli::{self, BaseAddresses, CieOrFde, EhFrame, UnwindSection};
+use iced_x86::{Decoder, DecoderOptions, Instruction};
+use object::LittleEndian as Le;
+use object::elf::{SHT_DYNSYM, SHT_SYMTAB};
+use object::read::elf::{FileHeader, SectionHeader, Sym};
+
+use crate::loader::MappedFile;
+use crate::loader::go::FunctionTable;
+
+/// A function of a file.
+pub(crate) struct Function<'a> {
+    /// The addresses that the file states for it.
+    pub addresses: Range<u64>,
+    /// Its symbol, unless the file is stripped of it.
+    pub symbol: Option<&'a [u8]>,
+    pub is_go: bool,
+    file: &'a MappedFile,
+}
+
+impl MappedFile {
+    /// Its functions, in the order of their addresses.
+    pub(crate) fn functions(&self) -> Vec<Function<'_>> {
+        let mut all = BTreeMap::new();
+        let symbols = self.symbols();
+        for addresses in self.unwound_ranges().unwrap_or_default() {
+            let symbol = symbols.get(&addresses.start).copied();
+            all.insert(addresses.start, Function { addresses, symbol, is_go: false, file: self });
+        }
+        for function in FunctionTable::of(self).iter().flat_map(FunctionTable::functions) {
+            let (symbol, addresses) = (Some(function.name), function.addresses);
+            all.entry(addresses.start).or_insert(Function { addresses, symbol, is_go: true, file: self });
+        }
+        all.into_values().collect()
+    }
+
+    /// The addresses of each entry of `.eh_frame`.
+    fn unwound_ranges(&self) -> Option<Vec<Range<u64>>> {
+        let sections = self.elf().ok()?.header.sections(Le, self.bytes()).ok()?;
+        let (_, section) = sections.section_by_name(Le, b".eh_frame")?;
+        let frames = EhFrame::new(section.data(Le, self.bytes()).ok()?, gimli::LittleEndian);
+        let bases = BaseAddresses::default().set_eh_frame(section.sh_addr(Le));
+        let (mut entries, mut ranges) = (frames.entries(&bases), Vec::new());
+        while let Ok(Some(entry)) = entries.next() {
+            if let CieOrFde::Fde(partial) = entry
+                && let Ok(entry) = partial.parse(EhFrame::cie_from_offset)
+                // The entry of the code to which a signal handler returns begins one byte early.
+                && !entry.is_signal_trampoline()
+            {
+                ranges.push(entry.initial_address()..entry.end_address());
+            }
+        }
+        Some(ranges)
+    }
+
+    /// The first symbol at each address.
+    fn symbols(&self) -> BTreeMap<u64, &[u8]> {
+        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+        let mut names = BTreeMap::new();
+        for table in [SHT_SYMTAB, SHT_DYNSYM].into_iter().flat_map(|kind| sections.symbols(Le, self.bytes(), kind)) {
+            for symbol in table.iter().filter(|symbol| symbol.st_size(Le) > 0) {
+                if let Ok(name) = table.symbol_name(Le, symbol) {
+                    names.entry(symbol.st_value(Le)).or_insert(name);
+                }
+            }
+        }
+        names
+    }
+}
+
+impl Function<'_> {
+    /// Its instructions. They end early at bytes that are no instruction.
+    pub(crate) fn instructions(&self) -> impl Iterator<Item = Instruction> {
+        let Range { start, end } = self.addresses;
+        let bytes = self.file.elf().ok().and_then(|elf| elf.bytes_at(self.file, start));
+        let bytes = bytes.and_then(|bytes| bytes.get(..end.checked_sub(start)? as usize)).unwrap_or_default();
+        Decoder::with_ip(64, bytes, start, DecoderOptions::NONE).into_iter().take_while(|it| !it.is_invalid())
+    }
+
+    /// The name of one of its instructions, as gdb and perf write it: `main.vote+0x4a`. Without a symbol it is the name
+    /// of the file and the address in it.
+    pub(crate) fn name_of(&self, address: u64) -> String {
+        match self.symbol {
+            Some(symbol) => format!("{}+{:#x}", demangled(symbol), address - self.addresses.start),
+            None => self.file.name_of(address),
+        }
+    }
+
+    /// The address that has this [name](Function::name_of), if it lies in the function.
+    pub(crate) fn address_of(&self, name: &str) -> Option<u64> {
+        let number = u64::from_str_radix(name.rsplit_once("+0x")?.1, 16).ok()?;
+        let address = if self.symbol.is_some() { self.addresses.start.checked_add(number)? } else { number };
+        (self.addresses.contains(&address) && self.name_of(address) == name).then_some(address)
+    }
+}
+
+/// The name of a Rust function without its hash. Other symbols stay as they are.
+pub(crate) fn demangled(symbol: &[u8]) -> String {
+    format!("{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(symbol)))
+}
