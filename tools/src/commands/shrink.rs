@@ -51,7 +51,7 @@ Examples:
 
 A candidate counts as failing only if its first violation has the same identity: a panic at the same line, or \
 the same kind of operation without a place in a linearization. Planted bugs that the failure does not need go first, then faults, \
-nodes, clients and operations, then time, settings and digits. The result is no larger than the original run. The same command gives the same file on every machine, unless --for or Ctrl-C \
+nodes, clients and operations, then time, settings, preemptions and digits. The result is no larger than the original run. The same command gives the same file on every machine, unless --for or Ctrl-C \
 ends the search early. The file then has the smallest scenario so far, and says so.";
 
 /// Runs the command.

@@ -87,6 +87,9 @@ impl Output<'_> {
         let number = |name, before: u64, after: u64| row(name, before.to_string(), after.to_string());
         let mut text = row("", "before".to_owned(), "after".to_owned());
         text += &number("faults", before.faults, after.faults);
+        if before.preemptions + after.preemptions > 0 {
+            text += &number("preemptions", before.preemptions, after.preemptions);
+        }
         text += &number("nodes", before.nodes, after.nodes);
         text += &number("clients", before.clients, after.clients);
         text += &number("operations", before.operations, after.operations);

@@ -5,7 +5,7 @@ use seedbed::fs::DiskConfig;
 use seedbed::net::LinkConfig;
 use seedbed::scenario::RunTable;
 use seedbed::system::Suggested;
-use seedbed::{Phase, Time};
+use seedbed::{ListedPreemption, Phase, Time};
 use serde::Serialize;
 use toml::ser::ValueSerializer;
 use toml::{Table, Value};
@@ -30,6 +30,8 @@ pub(crate) struct Case {
     pub workloads: Vec<Table>,
     /// The faults, each of which happens once.
     pub faults: Vec<Table>,
+    /// `preemptions` of `[run]`. Without a list, the seed draws them.
+    pub preemptions: Option<Vec<ListedPreemption>>,
     /// The violated bound of `[expect.run]`, if the failure is such a violation.
     pub expect: Table,
     /// The known failures, which would otherwise end the run first: `known` of `[expect]`.
@@ -58,6 +60,9 @@ impl Case {
         };
         let faults = tables(all.remove("fault")).into_iter().map(|fault| ordinary(fault, observations)).collect();
         let workloads = tables(all.remove("workload"));
+        let listed = all.get_mut("run").and_then(Value::as_table_mut).and_then(|run| run.remove("preemptions"));
+        let preemptions =
+            listed.map(Value::try_into).transpose().context("the frozen run has no list of preemptions")?;
         let sections = SECTIONS.map(|name| match all.remove(name) {
             Some(Value::Table(table)) => table,
             _ => Table::new(),
@@ -69,7 +74,8 @@ impl Case {
         }
         let known = all.get("expect").and_then(|expect| expect.get("known")).cloned();
         let planted = all.get("frozen").and_then(|frozen| frozen.get("planted")?.clone().try_into().ok());
-        let mut case = Case { seed, planted: planted.unwrap_or_default(), sections, workloads, faults, expect, known };
+        let planted = planted.unwrap_or_default();
+        let mut case = Case { seed, planted, sections, workloads, faults, preemptions, expect, known };
         for (section, defaults) in case.sections.iter_mut().zip(defaults(entry)) {
             drop_defaults(section, &defaults);
         }
@@ -106,9 +112,12 @@ impl Case {
         params
     }
 
-    /// The number of faults, for the progress bar.
+    /// The number of faults or of listed preemptions, for the progress bar.
     pub(crate) fn size(&self) -> String {
-        count(self.faults.len() as u64, "fault")
+        match &self.preemptions {
+            Some(listed) => count(listed.len() as u64, "preemption"),
+            None => count(self.faults.len() as u64, "fault"),
+        }
     }
 
     /// One of the [`SECTIONS`].
@@ -147,8 +156,12 @@ impl Case {
     /// The scenario file, with a comment before each fault that has one.
     pub(crate) fn text(&self, suggested: &[Suggested], comments: &[String]) -> String {
         let mut text = String::new();
-        for (name, table) in SECTIONS.iter().zip(&self.sections).filter(|(_, table)| !table.is_empty()) {
-            text += &section(name, table);
+        for (name, table) in SECTIONS.iter().zip(&self.sections) {
+            match self.preemptions.as_deref().filter(|_| *name == "run") {
+                Some(listed) => text += &format!("{}\n{}\n", section(name, table).trim_end(), preemptions(listed)),
+                None if table.is_empty() => {}
+                None => text += &section(name, table),
+            }
         }
         for workload in self.workloads_to_write(suggested) {
             text += &entry("workload", &workload, &["name", "phase", "on", "args", "restart", "enabled"]);
@@ -195,6 +208,12 @@ impl Case {
         }
         written
     }
+}
+
+/// The key `preemptions`, with one of them on each line.
+fn preemptions(listed: &[ListedPreemption]) -> String {
+    let lines = String::from_iter(listed.iter().map(|preemption| format!("\n  {},", inline(preemption))));
+    format!("preemptions = [{lines}{}]\n", if listed.is_empty() { "" } else { "\n" })
 }
 
 /// A suggested workload, as a frozen file has it.
@@ -359,7 +378,7 @@ fn quoted_key(key: &str) -> String {
     line.trim_end_matches(" = 0\n").to_owned()
 }
 
-fn inline(value: &Value) -> String {
+fn inline(value: &impl Serialize) -> String {
     let mut buffer = String::new();
     value.serialize(ValueSerializer::new(&mut buffer)).expect("what was read from TOML can be written as TOML");
     buffer

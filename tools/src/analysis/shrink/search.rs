@@ -113,6 +113,7 @@ impl Search<'_> {
         self.round(&passes::opening())?;
         self.reduce(&passes::structural())?;
         self.reduce(&passes::with_other_seeds())?;
+        self.reduce(&passes::preemptions::passes())?;
         self.reduce(&passes::all())?;
         if self.case.faults.len() > 1 && self.judge.cutoff().is_none() {
             let mut alone = triggers::alone(&self.judge, &self.case)?;

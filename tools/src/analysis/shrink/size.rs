@@ -11,6 +11,7 @@ use crate::catalog::registry::Entry;
 #[derive(Clone, Copy, Serialize)]
 pub(crate) struct Size {
     pub faults: u64,
+    pub preemptions: u64,
     pub nodes: u64,
     pub clients: u64,
     pub operations: u64,
@@ -23,6 +24,7 @@ impl Size {
         let of_ops = |name: &str| report.counters.get(name).copied().unwrap_or(0);
         Size {
             faults: case.faults.len() as u64,
+            preemptions: report.preemptions.len() as u64,
             nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len() as u64),
             clients: nodes::clients(case, entry) as u64,
             operations: ["ops_ok", "ops_failed", "ops_unknown"].into_iter().map(of_ops).sum(),
@@ -30,9 +32,11 @@ impl Size {
         }
     }
 
-    /// Whether no measure is above that of `bound`.
+    /// Whether no measure is above that of `bound`. A run with fewer preemptions may take longer, since it has another
+    /// schedule and so may meet its race later.
     pub(crate) fn is_within(&self, bound: &Size) -> bool {
-        let all = |size: &Size| [size.faults, size.nodes, size.clients, size.operations, size.virtual_ns];
-        all(self).into_iter().zip(all(bound)).all(|(own, most)| own <= most)
+        let all = |size: &Size| [size.faults, size.nodes, size.clients, size.operations];
+        let is_shorter = self.virtual_ns <= bound.virtual_ns || self.preemptions < bound.preemptions;
+        is_shorter && all(self).into_iter().zip(all(bound)).all(|(own, most)| own <= most)
     }
 }

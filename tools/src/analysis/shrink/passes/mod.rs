@@ -8,12 +8,14 @@
 //! | `nodes` | nodes and clients |
 //! | `work` | workloads, operations and time |
 //! | `settings` | parameters that differ from their defaults |
+//! | `preemptions` | preemptions of the threads of programs |
 //! | `times` | digits of times and numbers, and the length of faults |
 
 mod afresh;
 mod faults;
 pub(crate) mod nodes;
 mod planted;
+pub(crate) mod preemptions;
 mod settings;
 mod times;
 mod work;

@@ -57,7 +57,7 @@ fn cloned((key, value): (&String, &Value)) -> (String, Value) {
 /// Whether a setting is required, or was set by another pass.
 fn is_pinned(section: &str, key: &str, value: &Value) -> bool {
     match (section, key) {
-        ("system", "name") | ("args", "ops") | ("run", "main") => true,
+        ("system", "name") | ("args", "ops") | ("run", "main" | "spin_loops") => true,
         ("run", "schedule") => value.as_str() == Some("fifo"),
         ("network", "latency") => value.get("constant").is_some(),
         _ => false,
