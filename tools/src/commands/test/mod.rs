@@ -41,7 +41,7 @@ pub(crate) struct TestArgs {
     /// --ignored, --include-ignored, --list, --nocapture
     #[arg(last = true, value_name = "COMMAND|LIBTEST")]
     trailing: Vec<String>,
-    /// The seeds of each test: A to B-1, or 0 to N-1 [default: 100, or as many as take 10s]
+    /// The seeds of each test: A to B-1, or 0 to N-1 [default: 100, or fewer for a slow test]
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     seeds: Option<Range<u64>>,
     /// Fail a test that takes longer than this in virtual time [default: 1h, and 10m for Go]
@@ -149,7 +149,8 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     builtin::provide_variables(settings.secret_env.clone());
     let junit = args.junit.as_deref().map(Destination::check).transpose()?;
     let batch = args.runs.batch(workers, console);
-    let trial = &Trial { registry, batch, seeds: args.seeds.clone(), wants_output: plan.shows_output };
+    let trial =
+        &Trial { registry, batch: &batch, seeds: args.seeds.clone(), wants_output: plan.shows_output, cases: 1 };
     let mut all = Vec::new();
     let exit = Execution { plan, settings, trial, console, is_together: args.together }.run(&mut all);
     if let Some(junit) = junit {

@@ -86,7 +86,9 @@ impl Execution<'_> {
     fn run_suite(&self, suite: &Suite) -> Result<Results> {
         let Execution { plan, settings, trial, console, is_together } = *self;
         console.print_verbatim(&plan.style.header(suite))?;
-        let run = |tests: &[String]| trial.run(Case { framework: &*plan.framework, settings, suite, tests });
+        let (framework, cases) = (&*plan.framework, if is_together { 1 } else { suite.tests.len() });
+        let trial = trial.shared_by(cases);
+        let run = |tests: &[String]| trial.run(Case { framework, settings, suite, tests, spin_loops: &[] });
         let try_alone = |ListedTest { name, left_out }: &ListedTest| match left_out {
             None => run(slice::from_ref(name)),
             Some(LeftOut::Ignored) => Ok(Tried::new(name, TestStatus::Ignored)),

@@ -152,6 +152,12 @@ fn blamed_place(explanation: &str) -> Option<&str> {
     rest.split(' ').next().map(|place| place.trim_end_matches([':', ','])).filter(|place| place.contains(':'))
 }
 
+/// The instruction that the last words of a program's hang propose for `spin_loops`.
+pub(crate) fn spin_loop(failure: &Failure) -> Option<String> {
+    let (_, rest) = failure.explanation.split_once("`spin_loops = [").filter(|_| failure.identity == HANG)?;
+    serde_json::from_str(rest.split_once("]`")?.0).ok()
+}
+
 /// Parses the signature and the explanation that a run prints before it ends its process.
 fn parse_exit_message(line: &str) -> Option<(&str, &str)> {
     line.strip_prefix(FATAL_PREFIX)?.split_once("] ")

@@ -86,6 +86,9 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     if failed.passes_on_host {
         notes += "note: every seed has failed, but one run on the host has passed, so the simulator may be the cause\n";
     }
+    if !report.preemptions.is_empty() {
+        notes += "note: `shrink` in place of `replay` finds the preemptions that the failure needs\n";
+    }
     let lacked = lacks(report);
     if !lacked.is_empty() {
         notes += &format!("note: it has asked for what is not simulated: {}\n", lacked.join(", "));

@@ -100,6 +100,8 @@ pub(crate) struct Case<'a> {
     pub settings: &'a Settings,
     pub suite: &'a Suite,
     pub tests: &'a [String],
+    /// The instructions at which earlier runs have hung, and which now get breakpoints.
+    pub spin_loops: &'a [String],
 }
 
 impl Case<'_> {
@@ -157,8 +159,16 @@ impl Case<'_> {
             "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": self.env(), "pass_env": self.passed_on(),
         }});
         let loopback = if *varies_loopback { "loopback = { chance = 0.5 }\n" } else { "" };
-        let text =
-            format!("{}\n[run]\nquiet = \"{}\"{VARIATION}{loopback}", toml::to_string(&table)?, Time::new(*time_limit));
+        let mut run = format!("[run]\nquiet = \"{}\"", Time::new(*time_limit));
+        // Cargo's tests have counted atomics, which are cheaper. The others get all breakpoints, since a loop that
+        // takes a lock must not hang with some seeds.
+        if *runner != Runner::Cargo {
+            run += "\nbreakpoints = 1.0";
+        }
+        if !self.spin_loops.is_empty() {
+            run += &format!("\nspin_loops = {}", toml::Value::from(self.spin_loops.to_vec()));
+        }
+        let text = format!("{}\n{run}{VARIATION}{loopback}", toml::to_string(&table)?);
         Ok(Scenario::parse(&self.path().display().to_string(), &text).map_err(BadScenarios::from)?)
     }
 

@@ -22,8 +22,13 @@ use crate::exec::worker::{self, Run, death};
 /// The default number of seeds.
 const SEEDS: u64 = 100;
 
-/// By default a test gets no further seed after this much real time.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// By default the tests of a suite share this much real time, after which they get no further seed. The share of each
+/// lies within the bounds.
+const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE_OF_TEST: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
+
+/// The most loops of one test that are given breakpoints after a hang. Finding each takes `--timeout`.
+const MAX_SPIN_LOOPS: usize = 4;
 
 /// No seed follows one of these failures, since each takes seconds of real time or more.
 const ENDLESS: [&str; 5] = ["process", "livelock", "liveness", "runaway", "test:timeout"];
@@ -92,10 +97,12 @@ impl Tried {
 /// How tests are run.
 pub(crate) struct Trial<'a> {
     pub registry: &'a Registry<'a>,
-    pub batch: Batch,
+    pub batch: &'a Batch,
     /// Without them, a test has [`SEEDS`] as far as [`PATIENCE`] lasts.
     pub seeds: Option<Range<u64>>,
     pub wants_output: bool,
+    /// The number of cases that share the time.
+    pub cases: usize,
 }
 
 /// What the seeds of one test have shown.
@@ -134,21 +141,46 @@ impl Findings {
 }
 
 impl<'a> Trial<'a> {
+    /// The same trial for each of so many cases.
+    pub(crate) fn shared_by(&self, cases: usize) -> Trial<'a> {
+        Trial { seeds: self.seeds.clone(), cases, ..*self }
+    }
+
     /// Runs a case with all seeds. The scenario of one that fails is written to its file.
     ///
     /// # Errors
     ///
     /// If the executable cannot be built, a run cannot be made, or a failure does not repeat.
     pub(crate) fn run(&self, case: Case<'_>) -> Result<Tried> {
-        let task = self.task(case)?;
-        executable(&task)?;
+        executable(&self.task(case)?)?;
         let began = Instant::now();
-        let findings = self.run_seeds(&task, |_| false)?;
+        let (spin_loops, findings) = self.run_through_spin_loops(case)?;
+        let case = Case { spin_loops: &spin_loops, ..case };
+        let task = self.task(case)?;
         let Findings { runs, virtual_ns, is_cut, .. } = findings;
         let status = self.decide(case, &task, findings)?;
         let shows_output = self.wants_output && matches!(status, TestStatus::Passed | TestStatus::Ignored);
         let output = if shows_output { output(&task, self.seeds().start)? } else { String::new() };
         Ok(Tried { name: case.name(), status, runs, virtual_ns, took: began.elapsed(), is_cut, output })
+    }
+
+    /// Runs the seeds. After a hang in a loop that may be waiting for another thread, it runs them again with a
+    /// breakpoint in that loop. Returns the loops that the findings were made with.
+    fn run_through_spin_loops(&self, case: Case<'_>) -> Result<(Vec<String>, Findings)> {
+        let run = |spin_loops: &[String]| self.run_seeds(&self.task(Case { spin_loops, ..case })?, |_| false);
+        let (mut loops, mut findings) = (Vec::new(), run(&[])?);
+        while let Some(site) = findings.failed.last().and_then(|report| death::spin_loop(failure_of(report)))
+            && loops.len() < MAX_SPIN_LOOPS
+        {
+            let more = [loops.clone(), vec![site]].concat();
+            let again = run(&more)?;
+            // A loop that still does not end is best described by its hang.
+            if again.unknown.is_some() {
+                break;
+            }
+            (loops, findings) = (more, again);
+        }
+        Ok((loops, findings))
     }
 
     fn seeds(&self) -> Range<u64> {
@@ -166,9 +198,11 @@ impl<'a> Trial<'a> {
     fn run_seeds(&self, task: &Task<'_>, suffice: fn(&Findings) -> bool) -> Result<Findings> {
         let runs: Vec<Run> = self.seeds().map(|seed| Run { scenario: 0, seed }).collect();
         let (mut findings, began) = (Findings::default(), Instant::now());
+        let [least, most] = PATIENCE_OF_TEST;
+        let patience = PATIENCE.div_f64(self.cases.max(1) as f64).clamp(least, most);
         self.batch.run(slice::from_ref(task), &runs, |_, report| {
             let flow = findings.add(*report.expect("the scenario is valid"));
-            findings.is_cut = self.seeds.is_none() && began.elapsed() > PATIENCE && findings.runs < runs.len();
+            findings.is_cut = self.seeds.is_none() && began.elapsed() > patience && findings.runs < runs.len();
             if findings.is_cut || suffice(&findings) { ControlFlow::Break(()) } else { flow }
         })?;
         Ok(findings)

@@ -91,6 +91,11 @@ fn a_loop_that_never_yields_costs_one_run() {
 }
 
 #[test]
+fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
+    assert_has(&dst("test tallies_while_it_waits --timeout 3s --seeds 2 --jobs 1", 0), &["1 passed"]);
+}
+
+#[test]
 fn a_test_that_is_only_slow_has_not_failed() {
     let printed = dst("test works_for_long --timeout 200ms --jobs 1", 1);
     assert_has(&printed, &["... UNKNOWN, seed 0: the run was still making progress", "0 failed; 1 unknown"]);
@@ -153,10 +158,7 @@ fn no_process_of_a_run_on_the_machine_survives() {
         let id = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
         fs::remove_file(&file).map(|()| id).unwrap()
     };
-    assert_has(
-        &dst(&line("--env LINGER=0"), 2),
-        &["skipped, needs /proc/self/sched; it was run once on the host"],
-    );
+    assert_has(&dst(&line("--env LINGER=0"), 2), &["skipped, needs /proc/self/sched; it was run once on the host"]);
     assert!(!is_alive(take_daemon()));
     assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 1), &["UNKNOWN", "did not end within 5s"]);
     assert!(!is_alive(take_daemon()));
@@ -192,7 +194,8 @@ fn what_is_not_simulated_is_skipped_and_nothing_is_no_pass() {
 fn flags_select_as_those_of_cargo_do() {
     let listed = dst("test -p suite --lib -F extra good::s extra -- --list --skip sees", 0);
     assert!(
-        listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests in suite/lib/suite\n") && !listed.contains("note:"),
+        listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests in suite/lib/suite\n")
+            && !listed.contains("note:"),
         "{listed}"
     );
     assert_has(&dst("test good --seeds 1 --env GIVEN=1 -- --ignored", 0), &["1 passed; 0 failed; 0 ignored"]);

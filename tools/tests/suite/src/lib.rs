@@ -197,7 +197,28 @@ mod careless {
 mod slow {
     #[test]
     fn spins() {
-        while std::hint::black_box(true) {}
+        let mut rounds = 0u64;
+        while std::hint::black_box(true) {
+            rounds = rounds.wrapping_add(1);
+        }
+    }
+
+    /// Volatile accesses are not counted, and the state of this loop never repeats.
+    #[test]
+    fn tallies_while_it_waits() {
+        static mut IS_DONE: bool = false;
+        let mut rounds = 0u64;
+        // SAFETY: the simulator runs one thread at a time.
+        unsafe {
+            std::thread::spawn(|| {
+                std::thread::sleep(std::time::Duration::from_millis(20));
+                (&raw mut IS_DONE).write_volatile(true);
+            });
+            while !(&raw const IS_DONE).read_volatile() {
+                rounds = rounds.wrapping_add(1);
+            }
+        }
+        assert!(rounds > 0);
     }
 
     #[test]
