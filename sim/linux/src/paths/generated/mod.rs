@@ -51,8 +51,8 @@ const LINKS: [Generated; 7] = [
     ("proc/thread-self", |thread| format!("{}/task/{}", thread.process.id, thread.id)),
 ];
 
-/// What glibc, Rust's std and Go look for at each start, and do without.
-const PROBED: [&str; 3] = ["sys/fs/cgroup", "dev/log", "sys/kernel/mm/transparent_hugepage/hpage_pmd_size"];
+/// What glibc, Rust's std, Go and Bash look for at each start, and do without.
+const PROBED: [&str; 4] = ["sys/fs/cgroup", "dev/log", "dev/tty", "sys/kernel/mm/transparent_hugepage/hpage_pmd_size"];
 
 /// Whether the kernel owns a path, so that nothing else exists there.
 pub(super) fn is_of_kernel(path: &str) -> bool {
