@@ -15,7 +15,7 @@ use seedbed::{DynSystem, System};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-pub use test::output::{begins_stack_dump, is_framing};
+pub use test::output::{OutputPart, OutputParts};
 pub use test::runner::Runner;
 pub use test::variables::{provide_variables, variables};
 

@@ -1,61 +1,103 @@
-//! The part of a test's output that its failure shows.
+//! The parts of a test's output, and those that its failure shows.
 
 use std::collections::VecDeque;
 use std::fmt;
 
-/// The most lines before the first stack dump, of which the last are kept, and from there on, of which the first are.
+/// The most lines before the stacks, of which the last are kept, and the most of the stacks, of which the first are.
 const MAX_LINES: usize = 200;
-const MAX_DUMP_LINES: usize = 200;
+const MAX_STACK_LINES: usize = 200;
 
-/// Whether libtest or Go's package `testing` prints this line around the output of a test, and it tells nothing new.
-pub fn is_framing(line: &str) -> bool {
-    const WHOLE: [&str; 5] = ["running 1 test", ".", "failures:", "PASS", "FAIL"];
-    const BEGINNINGS: [&str; 7] = [
-        "test result: ",
-        "note: run with `RUST_BACKTRACE=1`",
-        "=== RUN ",
-        "=== PAUSE ",
-        "=== CONT ",
-        "=== NAME ",
-        "--- PASS: ",
-    ];
-    WHOLE.contains(&line)
-        || BEGINNINGS.iter().any(|beginning| line.trim_start().starts_with(beginning))
-        || line.starts_with("test ") && line.ends_with(" ... ok")
+/// What a line of a test executable belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputPart {
+    /// What the test has printed, or the message of its failure.
+    Own,
+    /// What libtest or Go's package `testing` prints around that, and what tells nothing new.
+    Framing,
+    /// The stacks of goroutines.
+    Stacks,
 }
 
-/// Whether this line begins the stack of a goroutine.
-pub fn begins_stack_dump(line: &str) -> bool {
-    line.starts_with("goroutine ") && line.ends_with("]:")
+/// Tells the parts of the output of one run apart.
+#[derive(Default)]
+pub struct OutputParts {
+    is_in_stacks: bool,
+    /// Whether the last line began or continued libtest's list of the failed tests.
+    is_in_list: bool,
+}
+
+impl OutputParts {
+    /// The part of the next line.
+    pub fn of(&mut self, line: &str) -> OutputPart {
+        let begins_stack = line.starts_with("goroutine ") && line.ends_with("]:");
+        // A test that goes on after its stacks has only logged them.
+        self.is_in_stacks = begins_stack || self.is_in_stacks && !line.starts_with("=== ") && !line.starts_with("--- ");
+        self.is_in_list = line == "failures:" || self.is_in_list && line.starts_with("    ");
+        if self.is_in_list || is_of_libtest(line) || is_of_go(line) {
+            OutputPart::Framing
+        } else if self.is_in_stacks {
+            OutputPart::Stacks
+        } else {
+            OutputPart::Own
+        }
+    }
+}
+
+fn is_of_libtest(line: &str) -> bool {
+    const AROUND: [(&str, &str); 7] = [
+        ("running ", " test"),
+        ("running ", " tests"),
+        ("test ", " ... ok"),
+        ("", " --- FAILED"),
+        ("---- ", " stdout ----"),
+        ("test result: ", ""),
+        ("note: run with `RUST_BACKTRACE=1`", ""),
+    ];
+    line == "." || AROUND.iter().any(|(start, end)| line.starts_with(start) && line.ends_with(end))
+}
+
+fn is_of_go(line: &str) -> bool {
+    const STARTS: [&str; 5] = ["=== RUN ", "=== PAUSE ", "=== CONT ", "=== NAME ", "--- PASS: "];
+    line == "PASS" || line == "FAIL" || STARTS.iter().any(|start| line.trim_start().starts_with(start))
 }
 
 /// The end of a test's own output, and the beginning of the stacks that follow it.
 #[derive(Default)]
 pub(super) struct Excerpt {
+    parts: OutputParts,
     lines: VecDeque<String>,
-    /// The number of lines since the first stack began.
-    dumped: usize,
+    /// The number of lines since the stacks began.
+    stack_lines: usize,
 }
 
 impl Excerpt {
     pub(super) fn push(&mut self, line: &str) {
-        self.dumped += usize::from(self.dumped > 0 || begins_stack_dump(line));
-        // A test that goes on has only logged its stacks.
-        if line.starts_with("=== RUN ") {
-            self.dumped = 0;
-        }
-        if is_framing(line) || self.dumped > MAX_DUMP_LINES {
-            return;
-        }
+        self.stack_lines = match self.parts.of(line) {
+            OutputPart::Own => 0,
+            OutputPart::Stacks if self.stack_lines < MAX_STACK_LINES => self.stack_lines + 1,
+            OutputPart::Stacks | OutputPart::Framing => return,
+        };
         self.lines.push_back(line.to_owned());
-        while self.lines.len() > MAX_LINES + self.dumped {
-            self.lines.pop_front();
-        }
+        self.lines.drain(..self.lines.len().saturating_sub(MAX_LINES + self.stack_lines));
     }
 }
 
 impl fmt::Display for Excerpt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(Vec::from_iter(self.lines.iter().map(String::as_str)).join("\n").trim_matches('\n'))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_long_log_nor_many_stacks_displace_the_message_of_a_panic() {
+        let mut excerpt = Excerpt::default();
+        let lines = [&["log"; 1000][..], &["panic: why", "goroutine 7 [running]:"], &["frame"; 1000]].concat();
+        lines.into_iter().for_each(|line| excerpt.push(line));
+        assert!(excerpt.to_string().contains("log\npanic: why\ngoroutine 7 [running]:\nframe"));
+        assert_eq!(excerpt.lines.len(), MAX_LINES + MAX_STACK_LINES);
     }
 }

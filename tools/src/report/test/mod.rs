@@ -78,7 +78,7 @@ fn describe(test: &Tried, failed: &Failed) -> String {
         [test] => notes += &format!("note: {test} also fails without the other tests\n"),
         tests => {
             notes += &format!(
-                "note: these tests disturb each other, and none of them can be left out: {}\n",
+                "note: these tests disturb each other; if any is left out, no seed fails: {}\n",
                 tests.join(", ")
             )
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use std::{fs, slice};
 
 use anyhow::{Context, Result, ensure};
+use builtin::{OutputPart, OutputParts};
 use seedbed::trace::{Kind, Payload, Record, Recorder};
 use seedbed::{Failure, Outcome, Report, RunOptions};
 
@@ -220,7 +221,11 @@ impl<'a> Trial<'a> {
         }
         // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator.
         let limit = self.batch.limits.run_time();
-        let on_host = if passed == 0 { case.passes_on_host(&executable(task)?, limit)? } else { Some(false) };
+        let mut on_host = Some(false);
+        if passed == 0 {
+            self.batch.observer.say(&format!("no seed has passed, so `{}` is run once on the host\n", case.name()));
+            on_host = case.passes_on_host(&executable(task)?, limit)?;
+        }
         let lacked = failed.iter().all(|report| !lacks(report).is_empty()).then(|| lacks(first).join(", "));
         Ok(match (lacked, on_host) {
             (Some(lacked), Some(true)) => {
@@ -247,7 +252,6 @@ impl<'a> Trial<'a> {
             Ok(fails)
         })?;
         let task = self.task(Case { tests: &tests, ..case })?;
-        let is_complete = failed.len() == count;
         // A failure on plain loopback is the more convincing one.
         let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
         if !self.confirm(&task, &report)? {
@@ -256,7 +260,8 @@ impl<'a> Trial<'a> {
         }
         Ok(TestStatus::Failed(Box::new(Failed {
             count,
-            needs_link: is_complete && has_link(&report),
+            // The search has stopped at the first failure, so it does not know the others.
+            needs_link: tests == case.tests && has_link(&report),
             replay: task.replay_line(report.seed),
             report,
             variables: case.passed_on(),
@@ -318,6 +323,7 @@ fn output(task: &Task<'_>, seed: u64) -> Result<String> {
     };
     let recorder = Some(Recorder::new(Box::new(keep)).only([Kind::Log]));
     task::run(task, seed, RunOptions { recorder, ..RunOptions::default() }).into_report()?;
-    let own: Vec<String> = lines.try_iter().filter(|line| !builtin::is_framing(line)).collect();
+    let mut parts = OutputParts::default();
+    let own: Vec<String> = lines.try_iter().filter(|line| parts.of(line) != OutputPart::Framing).collect();
     Ok(own.join("\n").trim_matches('\n').to_owned())
 }

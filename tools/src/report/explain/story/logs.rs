@@ -8,6 +8,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use builtin::{OutputPart, OutputParts};
 use seedbed::trace::{Payload, Record};
 
 use super::Narrator;
@@ -45,17 +46,15 @@ const CHANGE: [&str; 13] = [
 const TROUBLE: [&str; 5] = ["warn", "wrn", "err", "fail", "fatal"];
 
 impl Narrator<'_> {
-    /// Describes the last lines that a test has printed itself. Stacks would displace them, so the first one ends them.
+    /// Describes the last lines that a test has printed itself.
     pub(super) fn tell_test_output(&mut self) {
-        let run = self.run;
-        let lines = run.records[..self.at].iter().enumerate().filter_map(|(event, record)| match &record.payload {
-            Payload::Output { line, .. } => Some((event, line)),
-            _ => None,
+        let mut parts = OutputParts::default();
+        let lines = self.run.records[..self.at].iter().enumerate().filter_map(|(event, record)| {
+            let Payload::Output { line, .. } = &record.payload else { return None };
+            (parts.of(line) == OutputPart::Own && !line.trim().is_empty()).then_some((event, line.trim()))
         });
-        let lines = lines.take_while(|(_, line)| !builtin::begins_stack_dump(line));
-        let own: Vec<_> = lines.filter(|(_, line)| !line.trim().is_empty() && !builtin::is_framing(line)).collect();
-        for (event, line) in own.into_iter().rev().take(MAX_OF_TEST) {
-            self.add(event, 81, format!("the test prints: {}", clipped(without_time(line.trim()))));
+        for (event, line) in Vec::from_iter(lines).into_iter().rev().take(MAX_OF_TEST) {
+            self.add(event, 81, format!("the test prints: {}", clipped(without_time(line))));
         }
     }
 

@@ -19,7 +19,7 @@
 //!
 //! Programs show only bytes, files and output, so their stories have rules of their own. `missed` selects the writes
 //! that were lost, `exchanges` the requests and replies, `faults` all faults and roles, and `logs` the unusual lines of
-//! the servers. `addresses` names the nodes whose addresses these have.
+//! the servers, or the output of a test. `addresses` names the nodes whose addresses these have.
 
 mod addresses;
 mod disks;
@@ -221,6 +221,11 @@ impl<'a> Narrator<'a> {
         self.run.has_programs()
     }
 
+    /// Whether the run is one of `dst test`, whose only node is the test.
+    fn is_of_test(&self) -> bool {
+        self.run.report.system == builtin::TEST
+    }
+
     fn add(&mut self, event: usize, weight: u32, text: String) {
         self.put(event, Sentence { text, lost: false, weight });
     }
@@ -278,7 +283,7 @@ impl<'a> Narrator<'a> {
 
     /// Describes what surrounds the operations `told` in a run of programs, and returns the headline.
     fn tell_programs(&mut self, told: &[usize], damaged_ns: u64) -> Vec<String> {
-        if self.run.report.system == builtin::TEST {
+        if self.is_of_test() {
             self.tell_test_output();
             return Vec::new();
         }

@@ -112,10 +112,11 @@ impl<'a> Narrator<'a> {
     }
 
     /// What a client program has complained of during an operation, such as a retry. A noted reply has the output of
-    /// its command already.
+    /// its command already, and the story of a test has all of its output.
     fn complaints(&self, op: usize) -> impl Iterator<Item = (usize, &'a Record)> + use<'a> {
         let has_reply = self.during(op).any(|(_, record)| matches!(record.payload, Payload::Reply { .. }));
-        self.during(op).filter(move |(_, record)| !has_reply && output::is_stderr(record))
+        let is_told = has_reply || self.is_of_test();
+        self.during(op).filter(move |(_, record)| !is_told && output::is_stderr(record))
     }
 
     /// The last operation of the linearizable prefix that has a complaint. A retry may have taken effect twice, and
