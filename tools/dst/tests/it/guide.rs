@@ -116,7 +116,7 @@ fn check_page(text: &str) -> usize {
 
 fn check_command(folder: &Path, command: &str, shown: &str) {
     // These build programs first: `.ci/adapters`, `.ci/programs` and the tests of `tools` run them.
-    if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/suite ") {
+    if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/") {
         return;
     }
     let script = command.replace("cargo dst", "\"$0\"").replace("target/debug/dst", "\"$0\"") + " 2>&1";

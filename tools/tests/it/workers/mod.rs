@@ -21,6 +21,8 @@ mod resumption;
 mod shipping;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod test_go;
 mod throughput;
 mod trends;
 

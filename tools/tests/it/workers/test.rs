@@ -19,7 +19,7 @@ fn dst(line: &str, code: i32) -> String {
     run(&mut command(line), code)
 }
 
-fn command(line: &str) -> Command {
+pub(super) fn command(line: &str) -> Command {
     let mut command = Command::new(example("misbehaving"));
     command.args(line.split(' ')).current_dir(SUITE).env("SECRET", "1");
     command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR").env_remove("TOKEN");
@@ -27,7 +27,7 @@ fn command(line: &str) -> Command {
 }
 
 #[track_caller]
-fn run(command: &mut Command, code: i32) -> String {
+pub(super) fn run(command: &mut Command, code: i32) -> String {
     let output = command.output().unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{command:?}\n{printed}");
@@ -35,7 +35,7 @@ fn run(command: &mut Command, code: i32) -> String {
 }
 
 #[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
+pub(super) fn assert_has(text: &str, parts: &[&str]) {
     parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
 }
 
@@ -48,16 +48,23 @@ fn good_tests_pass_in_virtual_time_and_change_only_copies() {
     assert!(fs::exists(format!("{SUITE}/data/greeting")).unwrap() && !fs::exists(format!("{SUITE}/moved")).unwrap());
 }
 
+/// Runs the command that the guide shows for a directory of `tests`, and checks its output.
+pub(super) fn run_block_of_guide(directory: &str, run: impl Fn(&str) -> String) -> String {
+    let guide = include_str!("../../../../tools/guide/existing-tests.md");
+    let (_, block) = guide.split_once(&format!("$ cd tools/tests/{directory} && dst ")).unwrap();
+    let mut shown = block.split("```").next().unwrap().lines();
+    let printed = run(shown.next().unwrap());
+    shown.filter(|line| *line != "...").for_each(|line| assert_has(&printed, &[line.trim_end_matches('…')]));
+    printed
+}
+
 #[test]
 fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
-    let block = include_str!("../../../../tools/guide/existing-tests.md").split("```console\n$ ").nth(1).unwrap();
-    let mut shown = block.split("```").next().unwrap().lines();
-    let printed = dst(shown.next().unwrap().strip_prefix("cd tools/tests/suite && dst ").unwrap(), 1);
-    shown.filter(|line| *line != "...").for_each(|line| assert_has(&printed, &[line.trim_end_matches('…')]));
+    let printed = run_block_of_guide("suite", |line| dst(line, 1));
     let run = printed.split("dst replay ").nth(1).unwrap().lines().next().unwrap();
     let [first, second] = [(); 2].map(|()| dst(&format!("replay {run}"), 1));
     assert_has(&first, &["an update was lost", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
-    assert_has(&dst(&format!("explain {run} --text"), 0), &["was preempted for"]);
+    assert_has(&dst(&format!("explain {run} --text"), 0), &["was preempted for", "s  the test prints: left: "]);
     let scenario = fs::read_to_string(format!("{SUITE}/{}", run.split(' ').next().unwrap())).unwrap();
     assert!(scenario.contains("CARGO_PKG_NAME") && !scenario.contains("SECRET"), "{scenario}");
 }
@@ -78,6 +85,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     ] {
         assert_has(&printed, &[part]);
     }
+    assert!(!printed.contains("the simulator may be the cause"), "{printed}");
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
@@ -102,7 +110,7 @@ fn a_test_that_is_only_slow_has_not_failed() {
 }
 
 /// The replay line of the one failure in this output: a scenario and a seed.
-fn failed_run(printed: &str) -> (&str, &str) {
+pub(super) fn failed_run(printed: &str) -> (&str, &str) {
     printed.split("dst replay ").nth(1).unwrap().lines().next().unwrap().split_once(' ').unwrap()
 }
 
@@ -200,4 +208,52 @@ fn flags_select_as_those_of_cargo_do() {
     );
     assert_has(&dst("test good --seeds 1 --env GIVEN=1 -- --ignored", 0), &["1 passed; 0 failed; 0 ignored"]);
     assert_has(&dst("test --test missing", 2), &["no test target named `missing`"]);
+}
+
+#[test]
+fn tests_that_disturb_each_other_are_found_together_and_named() {
+    assert_has(&dst("test sharing --seeds 5", 0), &["3 passed"]);
+    let printed = dst("test sharing --seeds 5 --together", 1);
+    assert_has(&printed, &["3 tests together ... FAILED", "no seed fails: sharing::sets_one, sharing::sets_two\n"]);
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["the mode has changed"]);
+    assert_has(&dst("test sharing --seeds 5 --together -- --skip two", 0), &["2 tests together ... ok"]);
+    assert_has(&dst("test sets_one an_order --together --seeds 20", 1), &["expects_an_order also fails without"]);
+}
+
+#[test]
+fn a_command_is_judged_by_its_exit_code() {
+    let directory = tempfile::tempdir().unwrap();
+    let dst = |line: &str, code| run(command(line).current_dir(&directory), code);
+    let write = |name: &str, script: &str| fs::write(directory.path().join(name), script).unwrap();
+    write("good.sh", "sleep 600; rm good.sh && echo removed a copy");
+    assert_has(&dst("test --seeds 3 -- sh good.sh", 0), &["removed a copy\ntest sh good.sh ... ok", "(3 runs, "]);
+    assert!(directory.path().join("good.sh").exists());
+
+    write("flaky.sh", "byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ] || exit 7");
+    let printed = dst("test --seeds 20 -- sh flaky.sh", 1);
+    assert!(!printed.contains("on the host"), "{printed}");
+    let (scenario, seed) = failed_run(&printed);
+    let drawn = printed.lines().find(|line| line.starts_with("drew ")).unwrap();
+    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["exited with code 7", drawn]);
+
+    write("host.sh", "[ $(uname -n) != test-0 ]");
+    assert_has(&dst("test --seeds 2 -- bash host.sh", 1), &["2 of 2 seeds", "the simulator may be the cause"]);
+    assert_has(&dst("test -- no-such-command", 2), &["expected a command after `--`"]);
+    assert_has(&dst("test", 2), &["expected a Cargo.toml or a go.mod"]);
+}
+
+#[test]
+fn in_a_cargo_workspace_a_command_needs_a_path() {
+    assert_has(&dst("test --seeds 1 -- true", 2), &["found none", "a command after `--` needs a path"]);
+    assert_has(&dst("test --seeds 1 -- /bin/true", 0), &["test /bin/true ... ok"]);
+}
+
+#[test]
+fn a_flag_of_go_that_cannot_work_is_refused() {
+    assert_has(&dst("test -race ./...", 2), &["does not support the flag `-race`"]);
+    assert_has(
+        &dst("test --lib -run x", 2),
+        &["`--lib` is an argument of `cargo test`, but `-run` is one of `go test`"],
+    );
 }

@@ -128,6 +128,32 @@ mod flaky {
     }
 }
 
+/// Each of these passes alone.
+mod sharing {
+    use super::*;
+
+    static MODE: AtomicU32 = AtomicU32::new(0);
+
+    fn work_in_mode(mode: u32) {
+        MODE.store(mode, SeqCst);
+        thread::sleep(Duration::from_millis(20));
+        assert_eq!(MODE.load(SeqCst), mode, "the mode has changed");
+    }
+
+    #[test]
+    fn is_innocent() {}
+
+    #[test]
+    fn sets_one() {
+        work_in_mode(1);
+    }
+
+    #[test]
+    fn sets_two() {
+        work_in_mode(2);
+    }
+}
+
 unsafe extern "C" {
     safe fn inotify_init() -> i32;
 }

@@ -1,0 +1,127 @@
+//! `dst test`, on the Go module `tests/go`.
+
+use std::fs;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::test::{assert_has, command, failed_run, run, run_block_of_guide};
+
+/// A copy of the module, which a test may change.
+struct Module(TempDir);
+
+impl Module {
+    fn new() -> Module {
+        let copy = tempfile::tempdir().unwrap();
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/go/.");
+        assert!(Command::new("cp").args(["-r", source]).arg(copy.path()).status().unwrap().success());
+        Module(copy)
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = command(line);
+        command.current_dir(&self.0);
+        command
+    }
+
+    #[track_caller]
+    fn dst(&self, line: &str, code: i32) -> String {
+        run(&mut self.command(line), code)
+    }
+
+    fn edit(&self, file: &str, from: &str, to: &str) {
+        let path = self.0.path().join(file);
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn good_tests_pass_as_under_go_test() {
+    let module = Module::new();
+    let printed = module.dst("test ./good ./none -count 3 -v -args -word=!", 0);
+    let lines = ["slept for 5 minutes!\n--- PASS: TestSleeps (", "--- PASS: FuzzSeeds", "--- PASS: Example"];
+    assert_has(&printed, &lines);
+    assert_has(&printed, &["ok  \texample.com/suite/good\t", "6 passed (18 runs, ", "none\t[no test files]"]);
+    assert!(module.0.path().join("good/testdata/greeting").exists());
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn flags_select_as_those_of_go_do() {
+    let module = Module::new();
+    let listed = module.dst("test -list Ta|Bench -tags extra ./...", 0);
+    assert_eq!(listed, "TestTable\nTestTagged\nok  \texample.com/suite/good\n");
+    let printed = module.dst("test -run=Table/second|Sees -skip Sees -v -count=1 ./good", 0);
+    assert_has(&printed, &["in TestTable/second_row", "\t1 passed (1 run"]);
+    assert!(!printed.contains("first_row"), "{printed}");
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn a_test_that_has_not_run_has_not_passed() {
+    let module = Module::new();
+    for selection in ["./good -run Sleeps -short", "./good -run Table/third", "./absent"] {
+        assert_has(
+            &module.dst(&format!("test -v -count 2 {selection}"), 2),
+            &["--- SKIP: ", "\t1 skipped", "found none"],
+        );
+    }
+    assert_has(&module.dst("test ./good -run Nothing", 2), &["[no tests to run]"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn each_way_to_fail_is_a_failure() {
+    let module = Module::new();
+    let printed = module.dst("test ./bad ./shared -count 2 -timeout 5m --timeout 5s", 1);
+    assert_has(&printed, &["panic: on purpose", "os.Exit(0)", "test timed out after 5m0s", "want:\n    goodbye"]);
+    assert_has(&printed, &["FAIL\texample.com/suite/bad\t", "\t5 failed", "ok  \texample.com/suite/shared"]);
+    assert_eq!(printed.matches("the simulator may be the cause").count(), 1, "{printed}");
+    let printed = module.dst("test ./bad ./shared -count 1 -failfast", 1);
+    assert!(printed.contains("\t1 failed") && !printed.contains("suite/shared"), "{printed}");
+    module.edit("shared/shared_test.go", "var mode", "const mode");
+    assert_has(&module.dst("test ./shared", 2), &["cannot build the tests of", "shared_test.go:"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn a_flaky_test_is_replayed_shrunk_explained_and_rebuilt() {
+    let module = Module::new();
+    let printed = run_block_of_guide("go", |line| module.dst(line, 1));
+    let (scenario, seed) = failed_run(&printed);
+    let replay = format!("replay {scenario} {seed}");
+    let [first, second] = [(); 2].map(|()| module.dst(&replay, 1));
+    assert_has(&first, &["the second channel", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
+    module.dst(&format!("shrink {scenario} {seed} -o small.toml"), 0);
+    let story = module.dst("explain small.toml --text", 0);
+    let second_of = |text: &str| {
+        let line = story.lines().find(|line| line.contains("the test prints: ") && line.ends_with(text));
+        line.and_then(|line| line.trim().split('.').next())
+    };
+    assert_eq!((second_of("waiting"), second_of("was chosen")), (Some("0"), Some("90")), "{story}");
+    module.edit("flaky/flaky_test.go", "t.Fatal", "t.Log");
+    module.dst(&replay, 0);
+    module.edit("flaky/flaky_test.go", "TestExpects", "TestRenamed");
+    assert_has(&module.dst(&replay, 1), &["has no test `TestExpectsAnOrder`"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn tests_that_disturb_each_other_are_found_together() {
+    let module = Module::new();
+    assert_has(&module.dst("test ./shared -count 2 --together", 1), &["2 of 2", ": TestSetsMode, TestReadsMode\n"]);
+    assert!(!module.dst("test ./shared -count 20 --together -shuffle on", 1).contains("20 of 20"));
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn code_from_before_modules_replays_without_its_variable() {
+    let module = Module::new();
+    fs::remove_file(module.0.path().join("go.mod")).unwrap();
+    module.edit("flaky/flaky_test.go", "\"time\"", "\"time\"\n_ \"../none\"");
+    assert_has(&module.dst("test ./flaky", 2), &["needs GO111MODULE=off"]);
+    let printed = run(module.command("test ./flaky -count 20").env("GO111MODULE", "off"), 1);
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&module.dst(&format!("replay {scenario} {seed}"), 1), &["the second channel"]);
+}
