@@ -49,6 +49,7 @@ jobs:
           - programs_maelstrom
           - programs_digests
           - existing_tests
+          - existing_go_tests
           - workflows
           - peers
           - slurm
