@@ -57,9 +57,14 @@ pub(crate) fn with_other_seeds() -> Vec<Box<dyn Pass>> {
     ]
 }
 
-/// The passes that remove one fault or node. A case that they cannot reduce is 1-minimal.
+/// The passes that remove one fault, node or preemption. A case that they cannot reduce is 1-minimal.
 pub(crate) fn single_removals() -> Vec<Box<dyn Pass>> {
-    vec![Box::new(faults::Chunks { size: 1 }), Box::new(nodes::Nodes), Box::new(nodes::Renumber)]
+    vec![
+        Box::new(faults::Chunks { size: 1 }),
+        Box::new(nodes::Nodes),
+        Box::new(nodes::Renumber),
+        Box::new(preemptions::Chunks { size: 1 }),
+    ]
 }
 
 /// The passes that remove something, the most effective first.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use seedbed::seed::{Seed, Sequence};
 use seedbed::{ListedPreemption, Time};
 use toml::Value;
 
@@ -13,14 +14,18 @@ use super::faults::OtherSeeds;
 use super::{Context, Pass};
 use crate::analysis::shrink::case::Case;
 
-/// The number of seeds with which a failure is sought again once it has breakpoints.
-const SEEDS_WITH_BREAKPOINTS: u64 = 32;
+/// The number of seeds with which a failure is sought again after a change that loses its schedule.
+const SEEDS: u64 = 32;
 
-/// The number of seeds with which each site is tried alone.
-const SEEDS_OF_SITE: u64 = 3;
+/// A race needs at most this many preemptions, as a rule.
+const FEW: usize = 3;
 
-/// The least length that the preemptions of a site get when they are tried alone. A short one may have needed the others.
-const LONG: Time = Time::from_nanos(1_000_000);
+/// The number of sites among which the race is sought afresh, and the number of such trials for each of them.
+const SUSPECTS: usize = 16;
+const TRIALS_OF_SUSPECT: usize = 10;
+
+/// How many hits before and after the original one such a trial may preempt.
+const HITS_AROUND: u64 = 48;
 
 /// The size of the largest chunk.
 const MAX_CHUNK: usize = 1 << 15;
@@ -28,9 +33,11 @@ const MAX_CHUNK: usize = 1 << 15;
 /// The passes in their order.
 pub(crate) fn passes() -> Vec<Box<dyn Pass>> {
     let sizes = || std::iter::successors(Some(MAX_CHUNK), |size| (*size > 1).then_some(size / 2));
-    let mut all: Vec<Box<dyn Pass>> = vec![Box::new(Breakpoints), Box::new(List), Box::new(OneSite)];
+    let mut all: Vec<Box<dyn Pass>> = vec![Box::new(Breakpoints), Box::new(List), Box::new(Prefix)];
+    all.extend([Box::new(OneSite) as Box<dyn Pass>, Box::new(Afresh), Box::new(List), Box::new(Prefix)]);
     all.extend(sizes().map(|size| Box::new(Sites { size }) as Box<dyn Pass>));
     all.extend(sizes().map(|size| Box::new(Chunks { size }) as Box<dyn Pass>));
+    all.push(Box::new(Suffix));
     all.push(Box::new(OtherSeeds { pass: Chunks { size: 1 }, seeds: 4 }));
     all
 }
@@ -60,7 +67,7 @@ impl Pass for Breakpoints {
         }
         let mut case = case.clone();
         case.section_mut("run").insert("breakpoints".to_owned(), Value::Float(1.0));
-        (0..SEEDS_WITH_BREAKPOINTS).map(|n| Case { seed: case.seed.wrapping_add(n), ..case.clone() }).collect()
+        (0..SEEDS).map(|n| Case { seed: case.seed.wrapping_add(n), ..case.clone() }).collect()
     }
 }
 
@@ -79,18 +86,79 @@ impl Pass for List {
     }
 }
 
-/// Keeps the preemptions of one site, lengthens the short ones, and tries them with several seeds.
+/// Removes the last preemptions: half of them, or a quarter, and so on. The run before them stays as it is, so the list
+/// ends up with the race at its end.
+struct Prefix;
+
+impl Pass for Prefix {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        let listed = case.preemptions.as_deref().unwrap_or_default();
+        let removed = (1..usize::BITS).map(|halvings| listed.len() >> halvings).take_while(|count| *count > 0);
+        removed.map(|count| with(case, listed[..listed.len() - count].to_vec())).collect()
+    }
+}
+
+/// Keeps only one of the last sites.
 struct OneSite;
 
 impl Pass for OneSite {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let listed = case.preemptions.as_deref().unwrap_or_default();
-        let lengthened = |it: &ListedPreemption| ListedPreemption { lasts: it.lasts.max(LONG), ..it.clone() };
-        let alone = |site: &str| with(case, listed.iter().filter(|it| it.at == site).map(lengthened));
-        let cases = Vec::from_iter(sites(listed).into_iter().map(alone));
-        let seeds = if cases.len() > 1 { SEEDS_OF_SITE } else { 0 };
-        let with_seed = |n| cases.iter().map(move |case| Case { seed: case.seed.wrapping_add(n), ..case.clone() });
-        (0..seeds).flat_map(with_seed).collect()
+        let alone = |last: &ListedPreemption| with(case, listed.iter().filter(|it| it.at == last.at).cloned());
+        suspects(listed).into_iter().map(alone).collect()
+    }
+}
+
+/// Gives up the run, and looks for the race afresh at some of the last sites: with other hits, lengths and seeds.
+struct Afresh;
+
+impl Pass for Afresh {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
+        let (suspects, mut draws) = (suspects(listed), Sequence::of(Seed(case.seed)));
+        let trial = |n: usize| {
+            // Each trial has fewer sites than the case, so the search ends.
+            let size = if n.is_multiple_of(2) { suspects.len().div_ceil(2) } else { 1 + n / 2 % FEW };
+            let size = size.min(suspects.len() - 1);
+            let mut chosen = suspects.clone();
+            while chosen.len() > size {
+                chosen.swap_remove(draws.draw().below(chosen.len() as u64) as usize);
+            }
+            let preemptions = Vec::from_iter(chosen.into_iter().flat_map(|last| around(last, &mut draws)));
+            Case { seed: case.seed.wrapping_add(n as u64 / 8), ..with(case, preemptions) }
+        };
+        (0..TRIALS_OF_SUSPECT * suspects.len()).map(trial).collect()
+    }
+}
+
+/// The last preemption of each of the last sites. There are none unless the list has several sites.
+fn suspects(listed: &[ListedPreemption]) -> Vec<&ListedPreemption> {
+    let sites = Some(sites(listed)).filter(|sites| sites.len() > 1).unwrap_or_default();
+    sites.into_iter().take(SUSPECTS).filter_map(|site| listed.iter().rfind(|it| it.at == site)).collect()
+}
+
+/// Half of the hits around that of a preemption. Their lengths vary, since the window of a race has an end too.
+fn around(model: &ListedPreemption, draws: &mut Sequence) -> Vec<ListedPreemption> {
+    let hits = model.hit.saturating_sub(HITS_AROUND).max(1)..model.hit + HITS_AROUND;
+    let preempt = |hit| {
+        let lengths = [model.lasts.nanos(), model.lasts.nanos(), 20_000, 1_000_000];
+        let length = lengths.get(draws.draw().below(2 * lengths.len() as u64) as usize)?;
+        Some(ListedPreemption { hit, lasts: Time::from_nanos(*length), ..model.clone() })
+    };
+    hits.filter_map(preempt).collect()
+}
+
+/// Keeps only the last few preemptions, with other seeds. Those before them may have served only to shift the run.
+struct Suffix;
+
+impl Pass for Suffix {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
+        let last = |(n, count): (u64, usize)| {
+            let kept = listed.get(listed.len().checked_sub(count)?..)?.to_vec();
+            Some(Case { seed: case.seed.wrapping_add(n), ..with(case, kept) })
+        };
+        (0..SEEDS).flat_map(|n| [(n, FEW - 1), (n, FEW)]).filter_map(last).collect()
     }
 }
 
@@ -109,8 +177,8 @@ impl Pass for Sites {
 }
 
 /// Removes this many consecutive preemptions. Late ones go first, since that leaves the run before them as it is.
-struct Chunks {
-    size: usize,
+pub(super) struct Chunks {
+    pub size: usize,
 }
 
 impl Pass for Chunks {
