@@ -14,7 +14,7 @@ use super::faults::OtherSeeds;
 use super::{Context, Pass};
 use crate::analysis::shrink::case::Case;
 
-/// The number of seeds with which a failure is sought again after a change that loses its schedule.
+/// The number of seeds with which a failure is sought again once it has breakpoints.
 const SEEDS: u64 = 32;
 
 /// A race needs at most this many preemptions, as a rule.
@@ -37,7 +37,6 @@ pub(crate) fn passes() -> Vec<Box<dyn Pass>> {
     all.extend([Box::new(OneSite) as Box<dyn Pass>, Box::new(Afresh), Box::new(List), Box::new(Prefix)]);
     all.extend(sizes().map(|size| Box::new(Sites { size }) as Box<dyn Pass>));
     all.extend(sizes().map(|size| Box::new(Chunks { size }) as Box<dyn Pass>));
-    all.push(Box::new(Suffix));
     all.push(Box::new(OtherSeeds { pass: Chunks { size: 1 }, seeds: 4 }));
     all
 }
@@ -146,20 +145,6 @@ fn around(model: &ListedPreemption, draws: &mut Sequence) -> Vec<ListedPreemptio
         Some(ListedPreemption { hit, lasts: Time::from_nanos(*length), ..model.clone() })
     };
     hits.filter_map(preempt).collect()
-}
-
-/// Keeps only the last few preemptions, with other seeds. Those before them may have served only to shift the run.
-struct Suffix;
-
-impl Pass for Suffix {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
-        let last = |(n, count): (u64, usize)| {
-            let kept = listed.get(listed.len().checked_sub(count)?..)?.to_vec();
-            Some(Case { seed: case.seed.wrapping_add(n), ..with(case, kept) })
-        };
-        (0..SEEDS).flat_map(|n| [(n, FEW - 1), (n, FEW)]).filter_map(last).collect()
-    }
 }
 
 /// Removes all preemptions of this many sites.
