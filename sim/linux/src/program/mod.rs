@@ -114,11 +114,12 @@
 //!
 //! One thread runs at a time. It can be preempted after each system call, and in a program from [`Executable::cargo`]
 //! also before each atomic operation, and so at each lock and channel. Such *counted atomics* find races that have no
-//! system call in their window. The [`Policy`](seedbed_core::kernel::Policy) and the seed decide where. Weak memory
-//! orderings and data races on plain memory are not explored.
+//! system call in their window. Any other executable gets that from *breakpoints* on its atomic instructions, which
+//! `breakpoints` in a scenario's `[run]` sets. The [`Policy`](seedbed_core::kernel::Policy) and the seed decide where a
+//! thread is preempted. Weak memory orderings and data races on plain memory are not explored.
 //!
-//! A system call takes the virtual time of a poll, and an atomic operation a sixteenth of that. Other code takes none.
-//! That time passes when the thread is preempted. A thread that waits first is not charged.
+//! A system call or a breakpoint takes the virtual time of a poll, and a counted atomic a sixteenth of that. Other code
+//! takes none. That time passes when the thread is preempted. A thread that waits first is not charged.
 //!
 //! # Polling
 //!
@@ -127,7 +128,8 @@
 //! threads then run, and a virtual second costs a few milliseconds. Polling is no failure by itself. If it keeps the
 //! system from making progress, the checks of liveness report that, and list the threads.
 //!
-//! A loop with neither a system call nor a counted atomic never returns to the simulator, and ends as `process:hang`.
+//! That also holds for a loop that only reads memory. But a loop that changes a counter, and has no system call, counted
+//! atomic or breakpoint, never returns to the simulator. It ends as `process:hang`, which names it for `spin_loops`.
 //!
 //! # Failures
 //!
@@ -142,7 +144,7 @@
 //! | `program:NAME:cannot-load` | is neither an executable for x86-64 nor a script | what to do |
 //! | `deadlock:NAME` | is one process, whose threads all wait for each other | each thread, its futex and its backtrace |
 //! | `livelock:NAME` | has spun without progress for the time of [`Program::livelock_after`] | each thread and its backtrace |
-//! | `process:hang` | loops without system calls and counted atomics | the place |
+//! | `process:hang` | counts in a loop without system calls, counted atomics and breakpoints | the place |
 //!
 //! The first four are failures of the node, which `panics = "restart"` turns into restarts.
 //! [`Program::restart_on_exit`] does so for exits alone. A failure of liveness lists the threads and connections of the
@@ -167,8 +169,8 @@
 //! # Go and the JVM
 //!
 //! Both run with their default settings. A Go program may be position-independent or stripped. Its
-//! goroutines are preempted at system calls, at readings of the clock and in `runtime.Gosched`. That needs Go 1.18 or
-//! later: an older release runs more slowly, and its collector may end as `process:hang`. A JVM needs its home
+//! goroutines are preempted at system calls, at breakpoints, at readings of the clock and in `runtime.Gosched`.
+//! That needs Go 1.18 or later: an older release runs more slowly, and its collector may end as `process:hang`. A JVM needs its home
 //! directory and its classes as [mounts](Program::mount).
 //!
 //! A panic of Go is `program:NAME:panic:FILE`, with the first frame outside of the runtime, and a fatal error is

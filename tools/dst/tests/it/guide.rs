@@ -5,7 +5,7 @@
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
 //! | the same, if it begins with `cargo install` | is run only by an ignored test, with the installed programs in `PATH` |
 //! | a `gdb` command in it | is run only by an ignored test |
-//! | `toml` | is written to the file that its first line names, for later commands |
+//! | `toml`, `c` | is written to the file that its first line names, for later commands |
 //! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
 //! | `yaml` | is an excerpt of its nightly workflow |
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
@@ -94,6 +94,14 @@ fn check_page(text: &str) -> usize {
                 assert!(body.lines().filter(|line| !line.is_empty()).count() <= 15, "{file} is not short");
                 fs::write(folder.path().join(file), body).unwrap();
             }
+            ("c", body) => {
+                let file = body.lines().next().unwrap().strip_prefix("// ").expect("the name of the file");
+                assert!(
+                    text.lines().any(|line| line.starts_with("$ cc ") && line.contains(file)),
+                    "{file} is not built"
+                );
+                fs::write(folder.path().join(file), body).unwrap();
+            }
             (kind @ ("rust" | "yaml"), body) => {
                 let file = match kind {
                     "rust" if body.contains("Program::") => "tools/examples/ticking.rs",
@@ -124,7 +132,8 @@ fn check_command(folder: &Path, command: &str, shown: &str) {
         Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_dst")]).current_dir(folder).output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout).replace(&format!("{}/", root().display()), "");
     // A story is no verdict.
-    let fails = shown.lines().any(|line| line.starts_with("FAIL")) && !command.contains("dst explain ");
+    let is_failure = |line: &str| line.trim_start_matches("test result: ").starts_with("FAIL");
+    let fails = shown.lines().any(is_failure) && !command.contains("dst explain ");
     assert_eq!(output.status.code(), Some(i32::from(fails)), "the exit code of `{command}`\n{printed}");
     if command.starts_with(GDB) {
         // Line numbers change with every edit of the system, and the alignment changes with them.

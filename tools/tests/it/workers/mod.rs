@@ -16,6 +16,8 @@ mod machine;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod races;
 mod resumption;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod shipping;

@@ -1,0 +1,43 @@
+//! The race of the guide, in a program that was not built for the simulator: found, shrunk and explained.
+
+use std::fs;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::test::{assert_has, command, failed_run, run};
+
+const GUIDE: &str = include_str!("../../../guide/races.md");
+
+fn source() -> &'static str {
+    GUIDE.split_once("```c\n").unwrap().1.split_once("```").unwrap().0
+}
+
+fn build(directory: &TempDir, source: &str) {
+    fs::write(directory.path().join("race.c"), source).unwrap();
+    run(Command::new("cc").args(["-g", "-pthread", "race.c", "-o", "race"]).current_dir(directory), 0);
+}
+
+#[test]
+fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
+    let directory = tempfile::tempdir().unwrap();
+    let dst = |line: &str, code| run(command(line).current_dir(&directory), code);
+    build(&directory, source());
+    let printed = dst("test --seeds 100 -- ./race", 1);
+    let (scenario, seed) = failed_run(&printed);
+    dst(&format!("shrink {scenario} {seed} -o small.toml"), 0);
+    let small = fs::read_to_string(directory.path().join("small.toml")).unwrap();
+    assert_eq!(small.matches(", hit = ").count(), 1, "{small}");
+    let story = dst("explain small.toml --text", 0);
+    assert_eq!(story.matches(" was preempted for ").count(), 1, "{story}");
+    assert_has(&story, &["race.c:", " in add"]);
+
+    let without = small.lines().filter(|line| !line.contains(", hit = ")).collect::<Vec<_>>().join("\n");
+    fs::write(directory.path().join("without.toml"), without).unwrap();
+    assert!(!dst("replay without.toml", 0).contains("has not reached"));
+
+    // The fix removes the instruction, so the pass says nothing about the race.
+    let fixed = source().replace("pthread_mutex_lock(&mutex);", "").replace("pthread_mutex_unlock(&mutex);", "");
+    build(&directory, &fixed);
+    assert_has(&dst("replay small.toml", 0), &["which the run has not reached"]);
+}
