@@ -119,7 +119,11 @@ impl<'a> Run<'a> {
         let buggify = world::with(|world| {
             for node in &nodes {
                 let id = world.add_node(&node.name, &node.role, &node.group);
-                let is_server = Some(&node.role) != client_role.as_ref() && node.role != OPERATOR;
+                let is_client = Some(&node.role) == client_role.as_ref();
+                if is_client {
+                    world.net.mark_as_client(id);
+                }
+                let is_server = !is_client && node.role != OPERATOR;
                 world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
             }
             world.coverage = coverage.then(|| Coverage::new(nodes.len()));

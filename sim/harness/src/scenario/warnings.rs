@@ -57,6 +57,7 @@ impl<'a> Warnings<'a> {
         let mut lint = Linter { warnings: self, plan, description, cluster };
         lint.workloads();
         lint.buggify();
+        lint.links_of_clients();
         plan.faults.iter().for_each(|rule| lint.rule(rule));
         lint.expectations("run", &plan.expect.run);
         lint.expectations("sweep", &plan.expect.sweep);
@@ -120,6 +121,14 @@ impl Linter<'_, '_> {
             .label(format!("`{}` and the libraries that it uses have no `buggify!`", self.description.name))
             .help("remove the key, or add failpoints to the code, as in: if buggify!(\"NAME.late-reply\") { .. }");
         self.warnings.note(place, "buggify", self.description.buggify.is_empty().then_some(warning));
+    }
+
+    fn links_of_clients(&mut self) {
+        let Some(place) = key_at(self.warnings.tree, &["network", "clients"]) else { return };
+        let has_none = self.cluster.clients().next().is_none();
+        self.note(place, "clients", has_none, || {
+            Diagnostic::warning("no link has these settings").label("the system has no clients").help("remove them")
+        });
     }
 
     fn note(&mut self, place: Range<usize>, about: &'static str, bad: bool, warning: impl FnOnce() -> Diagnostic) {

@@ -36,6 +36,10 @@ pub struct LinkConfig {
     /// Whether a node reaches itself over such a link too. Otherwise loopback neither delays nor splits TCP and UDP.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub loopback: bool,
+    /// The settings of the links from and to the clients of a scenario. A
+    /// [`Simulation`](crate::host::simulation::Simulation) ignores the table.
+    #[serde(skip_serializing_if = "LinkPatch::is_empty")]
+    pub clients: LinkPatch,
     /// The settings before and after the main phase of a scenario. There `loss`, `duplicate`, `reorder` and `corrupt`
     /// are 0 unless this table sets them. A [`Simulation`](crate::host::simulation::Simulation) has no phases, and
     /// ignores the table.
@@ -71,6 +75,7 @@ impl Default for LinkConfig {
             queue: Size::from_bytes(256 << 10),
             order: Order::Any,
             loopback: false,
+            clients: LinkPatch::default(),
             quiet: LinkPatch::default(),
             non_exhaustive: (),
         }
@@ -238,8 +243,10 @@ impl Link {
 
     /// Replaces the settings below all patches.
     pub(crate) fn rebase(&mut self, now: u64, base: LinkConfig) {
-        self.base = base;
-        self.change(now);
+        if base != self.base {
+            self.base = base;
+            self.change(now);
+        }
     }
 
     pub(crate) fn is_fifo(&self) -> bool {

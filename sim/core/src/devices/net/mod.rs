@@ -146,10 +146,11 @@ pub(crate) enum Arrival {
 pub struct Net {
     seed: Seed,
     /// The settings of every link, as they were given.
-    given: LinkConfig,
-    /// The settings of every link in this phase, while no fault is active.
     config: LinkConfig,
+    phase: Phase,
     names: Vec<String>,
+    /// For each node, whether its links have the settings of [`LinkConfig::clients`].
+    is_client: Vec<bool>,
     /// `links[from][to]`. A link is created at its first use: most pairs of a large cluster never talk.
     links: Vec<Vec<Option<Box<Link>>>>,
     messages: Slab<Message>,
@@ -165,9 +166,10 @@ impl Net {
     pub(crate) fn new(seed: Seed, config: LinkConfig) -> Net {
         Net {
             seed,
-            given: config,
             config,
+            phase: Phase::Main,
             names: Vec::new(),
+            is_client: Vec::new(),
             links: Vec::new(),
             messages: Slab::default(),
             has_looped_back: false,
@@ -176,7 +178,13 @@ impl Net {
 
     pub(crate) fn add_node(&mut self, name: &str) {
         self.names.push(name.to_owned());
+        self.is_client.push(false);
         self.links.push(Vec::new());
+    }
+
+    /// Gives the links of a node the settings of [`LinkConfig::clients`]. The node must not have used them yet.
+    pub fn mark_as_client(&mut self, node: NodeId) {
+        self.is_client[node.index()] = true;
     }
 
     /// The seed of the network's draws, which reseeding changes.
@@ -203,11 +211,20 @@ impl Net {
 
     /// Gives all links the settings of a phase.
     pub(crate) fn begin_phase(&mut self, now: u64, phase: Phase) {
-        let config = self.given.during(phase);
-        if config != self.config {
-            self.config = config;
-            self.links.iter_mut().flatten().flatten().for_each(|link| link.rebase(now, config));
+        self.phase = phase;
+        let bases = [false, true].map(|has_client| self.base(has_client));
+        for (row, from) in self.links.iter_mut().zip(&self.is_client) {
+            for (link, to) in row.iter_mut().zip(&self.is_client) {
+                if let Some(link) = link {
+                    link.rebase(now, bases[usize::from(from | to)]);
+                }
+            }
         }
+    }
+
+    /// The settings of a link in this phase, while no fault is active.
+    fn base(&self, has_client: bool) -> LinkConfig {
+        if has_client { self.config.patched(&self.config.clients) } else { self.config }.during(self.phase)
     }
 
     /// The number of datagrams sent on each link: `[from][to]`.
@@ -229,7 +246,8 @@ impl Net {
     fn connect(&mut self, from: usize, to: usize) {
         let key = link_key(self.seed, &self.names[from], &self.names[to]);
         self.links[from].resize_with(self.names.len(), || None);
-        self.links[from][to] = Some(Box::new(Link::new(key, self.config)));
+        let base = self.base(self.is_client[from] || self.is_client[to]);
+        self.links[from][to] = Some(Box::new(Link::new(key, base)));
     }
 
     /// Puts a message on its link, or gives it back with the reason for its loss. For each copy in flight, `schedule`

@@ -20,6 +20,21 @@ fn send(net: &mut Net, to: NodeId) -> Result<Vec<(u64, MessageId)>, Loss> {
 }
 
 #[test]
+fn the_links_of_a_client_have_their_own_settings_in_each_phase() {
+    let latency = |ns| crate::base::Latency::Constant(crate::base::Time::from_nanos(ns));
+    let clients = LinkPatch { latency: Some(latency(1)), duplicate: Some(1.0), ..LinkPatch::default() };
+    for (client, main, quiet) in [(A, &[1, 1][..], 1), (B, &[1, 1], 1), (NodeId::new(2), &[9], 9)] {
+        let mut net = net(LinkConfig { latency: latency(9), clients, ..LinkConfig::default() });
+        net.add_node("c");
+        net.mark_as_client(client);
+        let arrivals = |net: &mut Net| send(net, B).unwrap().into_iter().map(|(at, _)| at).collect::<Vec<_>>();
+        assert_eq!(arrivals(&mut net), main);
+        net.begin_phase(0, Phase::Final);
+        assert_eq!(arrivals(&mut net), [quiet]);
+    }
+}
+
+#[test]
 fn a_corrupted_message_is_dropped_and_its_duplicate_arrives() {
     let mut net = net(LinkConfig { duplicate: 1.0, corrupt: 1.0, ..LinkConfig::default() });
     let copies = send(&mut net, B).unwrap();

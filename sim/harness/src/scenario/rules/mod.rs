@@ -189,10 +189,11 @@ impl Rules<'_> {
                 self.report(title, self.span(&[table, key]), expected, "");
             }
         }
-        if let Some(Problem { key, title, expected }) =
-            LinkConfig::default().patched(&self.plan.network.get_ref().quiet).problem()
-        {
-            self.report(title, self.span(&["network", "quiet", key]), expected, "");
+        let network = *self.plan.network.get_ref();
+        for (table, patch) in [("clients", network.clients), ("quiet", network.quiet)] {
+            if let Some(Problem { key, title, expected }) = LinkConfig::default().patched(&patch).problem() {
+                self.report(title, self.span(&["network", table, key]), expected, "");
+            }
         }
         if let Some(Problem { key, title, expected }) = DiskConfig::default().patched(&self.plan.disk.quiet).problem() {
             self.report(title, self.span(&["disk", "quiet", key]), expected, "");

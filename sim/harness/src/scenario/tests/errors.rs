@@ -82,6 +82,7 @@ fn tables() {
         ("a fault budget in words", "[run]\nmax_down = \"majority\""),
         ("a fault budget below zero", "[run]\nmax_down = -1"),
         ("a probability above one", "[network]\nloss = 1.5"),
+        ("the same for clients", "[network]\nclients.loss = 1.5"),
         ("an unknown distribution", "[network]\nlatency = { unifrom = [\"1ms\", \"2ms\"] }"),
         ("a bare latency", "[network]\nlatency = \"5ms\""),
         ("a distribution without numbers", "[network]\nlatency = \"constant\""),
