@@ -52,6 +52,7 @@ struct Node {
 pub(super) async fn serve(params: Rc<Params>) {
     let program = Program::new(params.executable().expect("the scenario was checked").name()).args(&params.args);
     let program = params.mounts.iter().fold(program, |program, path| program.mount(path, path));
+    let program = params.env.iter().fold(program, |program, (name, value)| program.env(name, value));
     let mut this = Node { params, wire: Wire::open(), unanswered: None, held: Vec::new() };
     let talk = async |child: &mut Child| {
         this.ask(child, Some("init"));

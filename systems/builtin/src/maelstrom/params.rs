@@ -31,6 +31,9 @@ pub(crate) struct Params {
     /// The node's arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) args: Vec<String>,
+    /// The variables of the node's environment. Nothing is inherited.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) env: BTreeMap<String, String>,
     /// Absolute paths of this machine that the node can read, such as a script and its interpreter's library.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) mounts: Vec<String>,

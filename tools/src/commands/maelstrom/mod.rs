@@ -15,7 +15,7 @@ use seedbed::check::transactions::Level;
 use toml::Value;
 use twox_hash::XxHash3_64;
 
-use self::script::Launch;
+use self::script::{Host, Needs};
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
 use crate::catalog::registry::Registry;
@@ -223,7 +223,7 @@ impl Test {
         // Maelstrom takes a bare name as a file in the working directory, while a scenario searches PATH.
         let is_here = !self.bin.contains('/') && Path::new(&self.bin).is_file();
         let command = format!("{}{}", if is_here { "./" } else { "" }, self.bin);
-        let Launch { command, args, mut mounts } = Launch::of(&command);
+        let Needs { mut mounts, env } = Host::current().needs(&command);
         mounts.extend(self.mount.iter().map(mount).collect::<Result<Vec<_>>>()?);
         let clients = match self.concurrency {
             Concurrency::Total(clients) => clients,
@@ -234,7 +234,8 @@ impl Test {
         let keys: [(&str, Option<Value>); _] = [
             ("workload", Some(self.workload.as_str().into())),
             ("command", Some(command.into())),
-            ("args", list([args, self.args.clone()].concat())),
+            ("args", list(self.args.clone())),
+            ("env", (!env.is_empty()).then(|| env.into())),
             ("mounts", list(mounts)),
             ("nodes", Some(self.node_count.into())),
             ("clients", Some(clients.into())),

@@ -1,61 +1,153 @@
 //! What a node that is a script needs of the host. Maelstrom runs it with all files, so its users name none.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::fs::{self, File};
+use std::io::Read;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Where the interpreters of a distribution have their libraries and settings.
 const LIBRARIES: [&str; 4] = ["/usr/lib", "/usr/share", "/usr/local/lib", "/var/lib/gems"];
 
-/// How a node is started.
-pub(super) struct Launch {
-    pub command: String,
-    /// The arguments that come before the user's.
-    pub args: Vec<String>,
-    pub mounts: Vec<String>,
+/// The directories whose commands every program can run.
+const COMMANDS: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+
+/// The variables by which the user selects interpreters.
+pub(super) struct Host {
+    path: Vec<PathBuf>,
+    java_home: Option<PathBuf>,
 }
 
-impl Launch {
-    /// A script sees its own directory and the libraries of its interpreter. Any other command is left as it is.
-    pub(super) fn of(command: &str) -> Launch {
-        let mut launch = Launch { command: command.to_owned(), args: Vec::new(), mounts: Vec::new() };
-        let Some((script, line)) = find(command).and_then(|script| Some((script.clone(), first_line(&script)?))) else {
-            return launch;
+/// The keys `mounts` and `env` of a node.
+#[derive(Debug, Default)]
+pub(super) struct Needs {
+    pub mounts: Vec<String>,
+    pub env: BTreeMap<&'static str, String>,
+}
+
+impl Host {
+    pub(super) fn current() -> Host {
+        let path = env::split_paths(&env::var_os("PATH").unwrap_or_default()).filter(|it| it.is_absolute()).collect();
+        Host { path, java_home: env::var_os("JAVA_HOME").and_then(|home| fs::canonicalize(home).ok()) }
+    }
+
+    /// A script needs its own project, and the installation of each command that it names. An executable needs nothing.
+    pub(super) fn needs(&self, command: &str) -> Needs {
+        let script = if command.contains('/') { Some(command.into()) } else { self.find(command) };
+        let script = script.and_then(|script| script.canonicalize().ok());
+        let Some((text, script)) = script.and_then(|script| Some((launching_text(&script)?, script))) else {
+            return Needs::default();
         };
-        let mut mounts: Vec<&Path> = LIBRARIES.iter().map(Path::new).chain(script.parent()).collect();
-        // `env` would search the PATH of the node, and not that of the user.
-        let words: Vec<_> = line.split_whitespace().collect();
-        let interpreter = match words[..] {
-            [env, name] if env.ends_with("/env") => find(name),
-            [path, ..] => find(path),
-            [] => None,
-        };
-        if let Some(interpreter) = interpreter.as_ref().filter(|path| !path.starts_with("/usr")) {
-            mounts.extend(interpreter.ancestors().nth(2));
-            if words[0].ends_with("/env") {
-                (launch.command, launch.args) = (interpreter.display().to_string(), vec![script.display().to_string()]);
-            }
-        }
-        let is_needed = |path: &&&Path| {
-            path.parent().is_some()
-                && path.is_dir()
-                && !mounts.iter().any(|it| it != *path && it.parent().is_some() && path.starts_with(it))
-        };
-        launch.mounts = mounts.iter().filter(is_needed).map(|path| path.display().to_string()).collect();
-        launch.mounts.dedup();
-        launch
+        let words: BTreeSet<_> = text.split(|c: char| !c.is_alphanumeric() && !"/._-+@".contains(c)).collect();
+        let commands: Vec<_> = words.iter().filter_map(|word| self.find(word)).collect();
+        let named = words.iter().map(PathBuf::from).filter(|path| path.is_absolute() && is_code(path));
+        let files: Vec<_> = commands.iter().cloned().chain(named).chain([script]).collect();
+        let targets = files.iter().filter_map(|file| file.canonicalize().ok());
+        let java_home = self.java_home.clone().filter(|_| words.contains("JAVA_HOME"));
+        let projects = targets.chain(files.clone()).filter_map(|file| project_of(&file));
+        let mounts = outermost(projects.chain(java_home.clone()).chain(LIBRARIES.map(PathBuf::from)).collect());
+        let env = [("PATH", self.path_for(&commands)), ("JAVA_HOME", java_home.map(|home| home.display().to_string()))];
+        Needs { mounts, env: env.into_iter().filter_map(|(name, value)| Some((name, value?))).collect() }
+    }
+
+    /// The command that the user's shell would run for a bare name.
+    fn find(&self, name: &str) -> Option<PathBuf> {
+        self.path.iter().filter(|_| !name.contains('/')).map(|it| it.join(name)).find(|it| is_code(it))
+    }
+
+    /// A PATH in which the node finds these commands, if its usual one does not do.
+    fn path_for(&self, commands: &[PathBuf]) -> Option<String> {
+        let in_order = self.path.iter().flat_map(|entry| commands.iter().filter(move |it| it.parent() == Some(entry)));
+        let others = in_order.filter_map(|command| directory_of(command)).filter(|it| !is_standard(it));
+        let mut path: Vec<_> = others.map(|it| it.display().to_string()).collect();
+        path.dedup();
+        (!path.is_empty()).then(|| format!("{}:{}", path.join(":"), COMMANDS.join(":")))
     }
 }
 
-/// The file of a path, or of a name in PATH, without symbolic links.
-fn find(command: &str) -> Option<PathBuf> {
-    let in_path =
-        || std::env::split_paths(&std::env::var_os("PATH")?).map(|it| it.join(command)).find(|it| it.is_file());
-    if command.contains('/') { Some(command.into()) } else { in_path() }?.canonicalize().ok()
+/// The part of a script that may name commands: its first line, and for a shell all lines but comments.
+fn launching_text(script: &Path) -> Option<String> {
+    let mut magic = [0; 2];
+    File::open(script).ok()?.read_exact(&mut magic).ok().filter(|()| magic == *b"#!")?;
+    // An executable archive is a script with binary data at its end.
+    let bytes = fs::read(script).ok()?;
+    let mut lines = bytes.utf8_chunks().next()?.valid().lines();
+    let first = lines.next()?;
+    let is_shell = first.split_whitespace().any(|word| word.ends_with("sh"));
+    let rest = lines.filter(|line| is_shell && !line.trim_start().starts_with('#'));
+    Some([first].into_iter().chain(rest).collect::<Vec<_>>().join("\n"))
 }
 
-/// What follows the `#!` of a script.
-fn first_line(script: &Path) -> Option<String> {
-    let line = BufReader::new(File::open(script).ok()?.take(256)).lines().next()?.ok()?;
-    line.strip_prefix("#!").map(str::to_owned)
+/// Whether a file is an executable or an archive of Java. Any other may be one that the node wants to write.
+fn is_code(path: &Path) -> bool {
+    let is_archive = path.extension().is_some_and(|extension| extension == "jar");
+    path.metadata().is_ok_and(|file| file.is_file() && (is_archive || file.permissions().mode() & 0o111 != 0))
+}
+
+fn is_standard(directory: &Path) -> bool {
+    COMMANDS.iter().any(|standard| directory == Path::new(standard))
+}
+
+/// Where the node should find a command. A runtime looks for its libraries beside its executable, and a mount hides
+/// symbolic links, so they are followed here. Only a virtual environment of Python is meant to be found by the link.
+fn directory_of(command: &Path) -> Option<PathBuf> {
+    let (own, real) = (command.parent()?, command.canonicalize().ok()?.with_file_name(command.file_name()?));
+    let follows = real.exists() && !own.with_file_name("pyvenv.cfg").exists();
+    Some(if follows { real.parent()? } else { own }.to_owned())
+}
+
+/// The directory with all that belongs to a file: its Git work tree, its installation, or else its own directory.
+fn project_of(file: &Path) -> Option<PathBuf> {
+    let directory = file.parent().filter(|directory| !is_standard(directory))?;
+    let installation = directory.parent().filter(|_| directory.ends_with("bin") || directory.ends_with("shims"));
+    let work_tree = directory.ancestors().find(|it| it.join(".git").exists());
+    // The root of a node is its disk.
+    [work_tree, installation, Some(directory)].into_iter().flatten().find(|it| it.parent().is_some()).map(Into::into)
+}
+
+/// The directories that exist, and are not within another.
+fn outermost(all: BTreeSet<PathBuf>) -> Vec<String> {
+    let is_needed = |path: &&PathBuf| path.is_dir() && !path.ancestors().skip(1).any(|outer| all.contains(outer));
+    all.iter().filter(is_needed).map(|path| path.display().to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// The mounts other than [`LIBRARIES`] and the variables of `app/scripts/run`, on a host whose files are in `ROOT`.
+    fn needs(script: &str) -> String {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().canonicalize().unwrap();
+        let name = root.to_str().unwrap();
+        let files =
+            "app/scripts/run app/.git jdk/bin/java other/bin/java python/bin/python3 jars/a.jar venv/pyvenv.cfg";
+        for file in files.split(' ').map(|file| root.join(file)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(&file, script.replace("ROOT", name)).unwrap();
+            fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        for (link, target) in [("links/java", "jdk/bin/java"), ("venv/bin/python3", "python/bin/python3")] {
+            fs::create_dir_all(root.join(link).parent().unwrap()).unwrap();
+            symlink(root.join(target), root.join(link)).unwrap();
+        }
+        let path = ["venv/bin", "links", "other/bin", "/bin"].map(|entry| root.join(entry)).to_vec();
+        let needs = Host { path, java_home: Some(root.join("other")) }.needs(&format!("{name}/app/scripts/run"));
+        let mounts = needs.mounts.into_iter().filter(|mount| !LIBRARIES.contains(&mount.as_str()));
+        let all: Vec<_> = mounts.chain(needs.env.iter().map(|(name, value)| format!("{name}={value}"))).collect();
+        all.join(" ").replace(&format!("{name}/"), "").replace(&COMMANDS.join(":"), "...")
+    }
+
+    #[test]
+    fn a_script_gets_its_project_and_what_it_names() {
+        assert_eq!(needs("java"), "");
+        assert_eq!(needs("#!/bin/sh\n# java\ncat >ROOT/log"), "app");
+        assert_eq!(needs("#!/bin/sh\nexec java -cp ROOT/jars/a.jar:. Main"), "app jars jdk links PATH=jdk/bin:...");
+        assert_eq!(needs("#!/bin/sh\nROOT/other/bin/java"), "app other");
+        assert_eq!(needs("#!/bin/sh\n\"$JAVA_HOME\"/bin/java"), "app other JAVA_HOME=other");
+        assert_eq!(needs("#!/usr/bin/env python3\njava = 1"), "app python venv PATH=venv/bin:...");
+    }
 }

@@ -1,0 +1,11 @@
+#!/usr/bin/env python3
+"""A node for Maelstrom's workload `echo`."""
+
+import json
+import sys
+
+for line in sys.stdin:
+    request = json.loads(line)
+    body = request["body"]
+    reply = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], "echo": body.get("echo")}
+    print(json.dumps({"src": request["dest"], "dest": request["src"], "body": reply}), flush=True)
