@@ -12,6 +12,7 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Args, FromArgMatches, ValueEnum};
 use seedbed::Time;
 use seedbed::check::transactions::Level;
+use seedbed::net::LinkConfig;
 use toml::Value;
 use twox_hash::XxHash3_64;
 
@@ -251,21 +252,26 @@ impl Test {
         Ok(format!("[system]\nname = \"maelstrom\"\n{}", lines.collect::<String>()))
     }
 
+    /// The table `[network]`. Maelstrom delays all messages but those from and to clients, whose latency would hide
+    /// anomalies.
+    fn network(&self) -> Result<Option<String>> {
+        let Some(ms @ 1..) = self.latency.map(u64::from) else { return Ok(None) };
+        let latency = match self.latency_dist.as_deref() {
+            Some("uniform") => format!("uniform = [\"0ms\", \"{}ms\"]", 2 * ms),
+            Some("exponential") => format!("exponential = {{ min = \"0ms\", mean = \"{ms}ms\" }}"),
+            _ => format!("constant = \"{ms}ms\""),
+        };
+        let usual = Value::try_from(LinkConfig::default().latency)?;
+        Ok(Some(format!("\n[network]\nlatency = {{ {latency} }}\nclients.latency = {usual}\n")))
+    }
+
     fn scenario(&self) -> Result<String> {
         let main = Time::new(self.time_limit);
         let rate = self.rate;
         let mut text = format!("{HEADER}{}", self.system()?);
         write!(text, "\n[run]\nmain = \"{main}\"\nquiet = \"60s\"\nmax_down = \"all\"\n")?;
+        text.extend(self.network()?);
         write!(text, "\n[[workload]]\nname = \"requests\"\nargs = {{ rate = {rate:?} }}\n")?;
-        if let Some(ms @ 1..) = self.latency.map(u64::from) {
-            let latency = match self.latency_dist.as_deref() {
-                Some("uniform") => format!("uniform = [\"0ms\", \"{}ms\"]", 2 * ms),
-                Some("exponential") => format!("exponential = {{ min = \"0ms\", mean = \"{ms}ms\" }}"),
-                _ => format!("constant = \"{ms}ms\""),
-            };
-            let link = format!("from = \"!client\", to = \"!client\", set.latency = {{ {latency} }}");
-            write!(text, "\n[[fault]]\nname = \"latency\"\nat = \"0s\"\ndo.link = {{ {link} }}\n")?;
-        }
         let interval = self.nemesis_interval.unwrap_or((self.time_limit / 2).min(Duration::from_secs(10)));
         let [least, lasts, gap] = [1, 9, 19].map(|tenths| Time::new(interval * tenths / 10));
         let mut expected = String::new();

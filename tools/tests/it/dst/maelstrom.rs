@@ -177,6 +177,15 @@ fn latency_and_topology_show_in_the_measures() {
 }
 
 #[test]
+fn latency_is_no_fault_and_spares_the_clients() {
+    let test = Test::new();
+    let summary = test.maelstrom("--json -w echo --node-count 1 --latency 500 -- central").expect(Exit::Passed).last();
+    // A client that had to wait for the network would make one request in this second, and not about 60.
+    assert!(summary["counters"]["ops_ok"].as_u64() > Some(30), "{summary}");
+    assert_has(&test.dst("replay FILE 0").out, &["no faults injected"]);
+}
+
+#[test]
 fn without_final_reads_the_verdict_is_unknown() {
     let test = Test::new();
     test.maelstrom("-w g-counter -- central").expect(Exit::Passed);
