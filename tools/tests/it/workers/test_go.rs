@@ -48,6 +48,12 @@ fn good_tests_pass_as_under_go_test() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
+fn allocation_takes_virtual_time() {
+    assert_has(&Module::new().dst("test ./busy -count 3", 0), &["1 passed (3 runs, "]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
 fn flags_select_as_those_of_go_do() {
     let module = Module::new();
     let listed = module.dst("test -list Ta|Bench -tags extra ./...", 0);

@@ -12,8 +12,9 @@
 //! |---|---|
 //! | Each `syscall` of the standard library goes to the gate. | Speed: a trap costs twenty times as much. |
 //! | The calls of two functions of the runtime count as steps. | Its loops that wait for another thread end. |
+//! | In a test executable, so does allocation. | Computation takes virtual time. |
 //!
-//! Both lead to stubs in pages that follow the executable. An executable of an unknown release is left as it is.
+//! All lead to stubs in pages that follow the executable. An executable of an unknown release is left as it is.
 //! All changes are made before the program starts, so its processes can share their code.
 
 mod frames;
@@ -28,8 +29,14 @@ use crate::loader::{AddressSpace, BUDGET, GATE, MapRequest, MappedFile, PAGE, SY
 
 /// The runtime calls one of these in each round of a loop that otherwise waits without a system call and without the
 /// clock. The first is behind `runtime.Gosched`. The background sweeper calls the second while it waits for a span that
-/// a suspended thread is sweeping.
-const WAITING: [&str; 2] = ["runtime.goschedImpl", "runtime.freeSomeWbufs"];
+/// a suspended thread is sweeping. Each call takes the steps of a system call.
+const WAITING: [(&str, u32); 2] = [("runtime.goschedImpl", 16), ("runtime.freeSomeWbufs", 16)];
+
+/// The allocator calls this function whenever it has used up a span, which mostly has 8 KiB. That is a deterministic
+/// measure of computation, since most Go code allocates as it works. If computation were free, a test that works as
+/// fast as it can for a fixed time would do many times the work that it does on a host, and might never end. These
+/// steps are 256 µs, with which such tests of key/value stores make about as many operations as on a small, busy host.
+const ALLOCATING: (&str, u32) = ("runtime.(*mcache).refill", 8192);
 
 /// The function behind `t.Error`, `t.Fatal` and their relatives.
 const TEST_FAILURE: &str = "testing.(*common).Fail";
@@ -52,9 +59,16 @@ const BRANCH_LEN: usize = 5;
 pub(crate) struct Sites {
     /// The address of the moves in front of each `syscall`, and their bytes.
     calls: Vec<(usize, Vec<u8>)>,
-    /// The address of each call of a function of [`WAITING`], and that of the function.
-    waiting: Vec<(usize, usize)>,
+    /// The address of each call that counts as steps, and its function.
+    counted: Vec<(usize, Counted)>,
     test_failure: Option<u64>,
+}
+
+/// A function whose calls count as steps.
+#[derive(Clone, Copy, Debug)]
+struct Counted {
+    address: usize,
+    steps: u32,
 }
 
 impl Sites {
@@ -65,15 +79,19 @@ impl Sites {
         let bytes = file.elf().ok()?.bytes_at(file, code.start)?.get(..code.end.checked_sub(code.start)? as usize)?;
         let code = code.start as usize..code.end as usize;
         let entry = |name| table.function_named(name).map(|function| function.addresses.start);
-        let functions = Vec::from_iter(WAITING.into_iter().filter_map(entry).map(|address| address as usize));
+        let test_failure = entry(TEST_FAILURE);
+        // A server works only as fast as its simulated clients ask.
+        let names = WAITING.into_iter().chain(test_failure.map(|_| ALLOCATING));
+        let find = |(name, steps)| Some(Counted { address: entry(name)? as usize, steps });
+        let functions = Vec::from_iter(names.filter_map(find));
         // No decoder is needed: other bytes look like a call of exactly this function with a chance of 2⁻⁴⁰.
         let call_at = |(site, bytes): (usize, &[u8])| {
             let [CALL, displacement @ ..] = bytes else { return None };
             let displacement = i32::from_le_bytes(displacement.try_into().ok()?);
             let target = (site + BRANCH_LEN).wrapping_add_signed(displacement as isize);
-            functions.contains(&target).then_some((site, target))
+            functions.iter().find(|function| function.address == target).map(|function| (site, *function))
         };
-        let waiting = code.clone().zip(bytes.windows(BRANCH_LEN)).filter_map(call_at).collect();
+        let counted = code.clone().zip(bytes.windows(BRANCH_LEN)).filter_map(call_at).collect();
 
         let has_calls = |name: &[u8]| WITH_CALLS.iter().any(|start| name.starts_with(start.as_bytes()));
         let moves_at = |address: usize| {
@@ -83,7 +101,7 @@ impl Sites {
         };
         let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
         let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
-        Some(Sites { calls, waiting, test_failure: entry(TEST_FAILURE) })
+        Some(Sites { calls, counted, test_failure })
     }
 
     /// The address of the function that marks a test as failed, if the executable has tests.
@@ -115,9 +133,9 @@ fn moves_before(before: &[u8; 7]) -> Option<&[u8]> {
     }
 }
 
-/// A stub at an address that takes the 16 steps of a system call, goes to the gate if they end the budget, and then on
-/// to a function. That must have at most two arguments, since the gate takes the register of the third.
-fn counting_stub(address: usize, function: usize) -> Vec<u8> {
+/// A stub at an address that takes some steps, goes to the gate if they end the budget, and then on to a function. That
+/// must have at most two arguments, since the gate takes the register of the third.
+fn counting_stub(address: usize, function: usize, steps: u32) -> Vec<u8> {
     let preempt = [
         &[0x50, 0xB8][..], // push rax; mov eax, SYS_PREEMPT
         &(SYS_PREEMPT as u32).to_le_bytes(),
@@ -129,7 +147,8 @@ fn counting_stub(address: usize, function: usize) -> Vec<u8> {
     let mut code = [
         &[0x49, 0xBB][..], // movabs r11, BUDGET
         &BUDGET.to_le_bytes(),
-        &[0x49, 0x83, 0x2B, 16],      // sub qword ptr [r11], 16
+        &[0x49, 0x81, 0x2B], // sub qword ptr [r11], steps
+        &steps.to_le_bytes(),
         &[0x7F, preempt.len() as u8], // jg
         &preempt,
     ]
@@ -162,8 +181,8 @@ impl AddressSpace {
                 branches.push((site, branch(opcode, site, address)));
             }
         };
-        for (site, function) in &sites.waiting {
-            redirect(CALL, base + site, &|address| counting_stub(address, base + function));
+        for (site, function) in &sites.counted {
+            redirect(CALL, base + site, &|address| counting_stub(address, base + function.address, function.steps));
         }
         for (site, moves) in &sites.calls {
             redirect(JUMP, base + site, &|_| calling_stub(base + site, moves));
