@@ -90,6 +90,8 @@ pub(crate) struct Swept {
     pub sweep_seeds: Option<u64>,
     /// Failures that the scenario is there to show: a run that fails so has passed.
     pub fails: Vec<String>,
+    /// The share of the runs that had each known failure, where the scenario records it.
+    pub known_rates: BTreeMap<String, f64>,
 }
 
 impl Swept {
@@ -104,6 +106,7 @@ impl Swept {
             expect: loaded.expect.sweep.clone(),
             sweep_seeds: loaded.expect.sweep_seeds,
             fails: loaded.expect.fails.clone(),
+            known_rates: loaded.expect.known.iter().filter_map(|it| Some((it.signature.clone(), it.rate?))).collect(),
         };
         if loaded.kept_run().is_some() {
             // The bounds are meant for many runs. But a run that is kept for its failure must still have it.

@@ -4,8 +4,8 @@
 //! scenario has had the number of runs that the minimum was written for. Only sums and numbers of runs decide, so the
 //! merge of shards agrees with the whole sweep.
 
-use seedbed::is_mostly_vacuous;
-use seedbed::scenario::{Bounds, DECLARED};
+use seedbed::scenario::{Bounds, DECLARED, Expect};
+use seedbed::{Counters, Report, is_mostly_vacuous};
 
 use super::summary::{ScenarioRow, Summary, Unmet};
 use crate::base::text;
@@ -13,6 +13,23 @@ use crate::base::text;
 /// The number of runs that minimums need, unless their scenario has `sweep_seeds`. They all miss an event of one run in
 /// twenty with a probability of 1 in 28,000.
 const SWEEP_SEEDS: u64 = 200;
+
+/// The runs with a known failure whose entry has a rate are counted under this prefix and the text of the entry.
+pub(crate) const RATED: &str = "rated:";
+
+/// The counters under [`RATED`] of one run.
+pub(super) fn rated_failures(expect: &Expect, report: &Report) -> Counters {
+    let rated = expect.known.iter().filter(|known| known.rate.is_some());
+    let met = rated.filter(|known| report.known.iter().any(|failure| known.names(failure)));
+    met.map(|known| (format!("{RATED}{}", known.signature), 1)).collect()
+}
+
+/// The most of so many runs that may have a known failure with this recorded rate. The true rate may well be twice that,
+/// and a Poisson count exceeds its mean by this margin in fewer than one of 10,000 sweeps.
+fn most_failures(rate: f64, runs: u64) -> u64 {
+    let mean = 2.0 * rate * runs as f64;
+    (mean + 4.0 * mean.sqrt() + 3.0) as u64
+}
 
 impl Summary {
     /// Finds the scenarios in which most runs have tested nothing.
@@ -36,7 +53,29 @@ impl Summary {
                     if fails { &mut self.unmet } else { &mut self.not_yet }.push(unmet);
                 }
             }
+            let risen = row.known_rates.iter().filter_map(|(signature, rate)| self.risen(row, signature, *rate));
+            self.unmet.append(&mut risen.collect());
         }
+    }
+
+    /// Describes a known failure that has become far more frequent, so that its signature may cover a new bug.
+    fn risen(&self, row: &ScenarioRow, signature: &str, rate: f64) -> Option<Unmet> {
+        let (name, runs) = (format!("{RATED}{signature}"), row.counts.runs);
+        let expected = Bounds { max: Some(most_failures(rate, runs)), ..Bounds::default() };
+        let found = row.counters.get(&name).copied().filter(|found| expected.is_exceeded(*found))?;
+        let explanation = format!(
+            "the known failure `{signature}` has a `rate` of {rate}, but occurred in {found} of {}: it may hide a new \
+             bug, so look at those runs, or record the new rate",
+            text::count(runs, "run")
+        );
+        let replay = self.sweep_line(row, self.seeds.map_or(self.first_seed.saturating_add(runs), |[_, end]| end));
+        Some(Unmet { scenario: row.path.clone(), name, expected, found, runs, too_short: false, explanation, replay })
+    }
+
+    /// The command that sweeps a scenario up to a seed.
+    fn sweep_line(&self, row: &ScenarioRow, end: u64) -> String {
+        let flags = text::planted_flags(&row.planted) + if self.strict { " --strict" } else { "" };
+        format!("{} sweep {} --seeds {}..{end}{flags}", text::dst(), text::quoted(&row.path), self.first_seed)
     }
 
     /// Describes an expectation that is not met, and returns whether the sweep fails for it.
@@ -66,13 +105,11 @@ impl Summary {
             None if is_exceeded => what,
             None => format!("{what}; {}", row.why()),
         };
-        let first = self.first_seed;
         let end = match self.seeds {
             Some([_, end]) if is_exceeded => end,
-            _ => first.saturating_add(runs.max(needed)),
+            _ => self.first_seed.saturating_add(runs.max(needed)),
         };
-        let flags = text::planted_flags(&row.planted) + if self.strict { " --strict" } else { "" };
-        let replay = format!("{} sweep {} --seeds {first}..{end}{flags}", text::dst(), text::quoted(&row.path));
+        let replay = self.sweep_line(row, end);
         let (scenario, name) = (row.path.clone(), name.to_owned());
         (Unmet { scenario, name, expected, found, runs, too_short, explanation, replay }, excuse.is_none())
     }

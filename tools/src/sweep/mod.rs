@@ -26,7 +26,7 @@ pub(crate) mod coverage;
 pub(crate) mod definition;
 pub(crate) mod drift;
 pub(crate) mod engine;
-mod expect;
+pub(crate) mod expect;
 pub(crate) mod failure;
 pub(crate) mod planted;
 pub(crate) mod probes;

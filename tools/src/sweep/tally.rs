@@ -125,6 +125,7 @@ impl<'a> Tally<'a> {
             }
         }
         let expect = &self.subjects[run.scenario].loaded.expect;
+        totals.counters.add_run(run.scenario, &super::expect::rated_failures(expect, report));
         totals.never.extend(report.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name)).cloned());
         let warning = |text: &String| Warning { system: report.system.clone(), text: text.clone() };
         totals.warnings.extend(report.warnings.iter().map(warning));

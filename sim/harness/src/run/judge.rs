@@ -8,6 +8,7 @@ use seedbed_core::world::{self, panics};
 
 use super::phases::Ended;
 use crate::metric::Metrics;
+use crate::scenario::Known;
 use crate::scenario::plan::{DECLARED, KNOWN};
 use crate::system::NamedCheck;
 
@@ -36,8 +37,6 @@ impl<'a> Ended<'a> {
         let (prepared, finished) = (&self.prepared, &self.finished);
         let mut failures = take_failures();
         let expect = &prepared.run.plan.expect;
-        let (all_known, harmless) = (expect.known_signatures(), expect.harmless_signatures());
-        let is_known = |failure: &Failure| failure.matches_any(&all_known);
         let is_declared = |failure: &Failure| failure.matches_any(&expect.fails);
         let vacuous = self.vacuous(!failures.is_empty());
         let metrics =
@@ -56,14 +55,7 @@ impl<'a> Ended<'a> {
         if failures.is_empty() && prepared.loss().is_none() {
             failures = self.unmet_expectations();
         }
-        // The earliest violation gives the run its signature; `unknown` is no violation, so it comes last.
-        failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
-        // Whatever follows a known failure may be its consequence.
-        if failures.first().is_some_and(|first| is_known(first) && !first.matches_any(&harmless)) {
-            failures.truncate(1);
-        }
-        let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
-        known.extend(failures.extract_if(.., |failure| is_known(failure)));
+        let known = self.take_known(&mut failures);
         self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
         if declared.is_some() {
@@ -75,6 +67,34 @@ impl<'a> Ended<'a> {
             vacuous.explanation += &format!("; the run has the known failure {}", known.signature);
         }
         Judged { ended: self, failures, declared, known, vacuous, metrics }
+    }
+
+    /// Sorts the failures, and takes those that the scenario tolerates in this run. A violation after which the run has
+    /// gone on becomes a failure now if the run lacks what its entry needs.
+    fn take_known(&self, failures: &mut Vec<Failure>) -> Vec<Failure> {
+        let plan = &self.prepared.run.plan;
+        let has_settings = plan.expect.known.iter().any(|known| !known.with.is_empty());
+        let settings = if has_settings { plan.settings(self.prepared.instance.as_ref()) } else { toml::Table::new() };
+        let unmet = |known: &Known| known.unmet_condition(&self.counters, &settings);
+        let valid = Vec::from_iter(plan.expect.known.iter().filter(|known| unmet(known).is_none()));
+        let is_known = |failure: &Failure| valid.iter().any(|known| known.names(failure));
+        let is_harmless = |failure: &Failure| valid.iter().any(|known| !known.ends_run && known.names(failure));
+
+        let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
+        failures.extend(known.extract_if(.., |failure| !is_harmless(failure)));
+        // The earliest violation gives the run its signature; `unknown` is no violation, so it comes last.
+        failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
+        // Whatever follows a known failure may be its consequence.
+        if failures.first().is_some_and(|first| is_known(first) && !is_harmless(first)) {
+            failures.truncate(1);
+        }
+        known.extend(failures.extract_if(.., |failure| is_known(failure)));
+        for failure in failures {
+            if let Some(lack) = plan.expect.known.iter().filter(|known| known.names(failure)).find_map(unmet) {
+                failure.explanation += &format!("\nthis may be a new bug: the known one needs {lack}");
+            }
+        }
+        known
     }
 
     /// An error or a panic of a check is a failure, never a pass.

@@ -265,6 +265,8 @@ impl Judged<'_> {
             }
             !bounds.always_hold()
         });
+        // A rate belongs to the faults that the original scenario draws.
+        plan.expect.known.iter_mut().for_each(|known| known.rate = None);
         scenario::freeze(run.scenario, &plan, &frozen, faults.unwrap_or(&injector.frozen_faults()))
     }
 }

@@ -124,6 +124,19 @@ impl Plan {
         self
     }
 
+    /// The tables `system`, `run`, `network` and `disk` with all their defaults. `instance` is the system with this
+    /// plan's parameters.
+    pub(crate) fn settings(&self, instance: &dyn Instance) -> toml::Table {
+        let tables = [
+            ("system", Ok(toml::Value::Table(instance.params()))),
+            ("run", toml::Value::try_from(&self.run)),
+            ("network", toml::Value::try_from(self.network.get_ref())),
+            ("disk", toml::Value::try_from(self.disk)),
+        ];
+        let written = |table: Result<_, _>| table.expect("what was read from TOML can be written as TOML");
+        tables.into_iter().map(|(name, table)| (name.to_owned(), written(table))).collect()
+    }
+
     /// Fills in the defaults of all parameters and workload arguments, so that a later change of a default has no
     /// effect. `instance` is the system with this plan's parameters.
     #[must_use]
@@ -496,14 +509,13 @@ pub const DECLARED: &str = "declared_failures";
 
 impl Expect {
     /// The signatures of all known failures.
-    pub fn known_signatures(&self) -> Vec<String> {
-        self.known.iter().map(|known| known.signature().to_owned()).collect()
+    pub(crate) fn known_signatures(&self) -> Vec<String> {
+        self.known.iter().map(|known| known.signature.clone()).collect()
     }
 
     /// The signatures of the known failures after which a run goes on.
     pub(crate) fn harmless_signatures(&self) -> Vec<String> {
-        let harmless = self.known.iter().filter(|known| matches!(known, Known::Harmless { .. }));
-        harmless.map(|known| known.signature().to_owned()).collect()
+        self.known.iter().filter(|known| !known.ends_run).map(|known| known.signature.clone()).collect()
     }
 
     /// Whether the scenario declares that it cannot reach a probe.

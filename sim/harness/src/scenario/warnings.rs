@@ -18,7 +18,8 @@ use super::budget::Nodes;
 use super::counters::{Availability, counted, counted_as};
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
-use super::locate::{Item, Places, key_at, table_at};
+use super::known::setting;
+use super::locate::{Item, Places, key_at, table_at, value_at};
 use super::plan::{Action, DECLARED, FaultRule, Plan, What, When};
 use super::target::{Count, Target, Targets};
 use crate::document::{Table, Value};
@@ -58,6 +59,8 @@ impl<'a> Warnings<'a> {
         lint.workloads();
         lint.buggify();
         lint.links_of_clients();
+        lint.breakpoints();
+        lint.known(instance);
         plan.faults.iter().for_each(|rule| lint.rule(rule));
         lint.expectations("run", &plan.expect.run);
         lint.expectations("sweep", &plan.expect.sweep);
@@ -129,6 +132,59 @@ impl Linter<'_, '_> {
         self.note(place, "clients", has_none, || {
             Diagnostic::warning("no link has these settings").label("the system has no clients").help("remove them")
         });
+    }
+
+    /// Warns of the keys that only concern programs, if the system has none.
+    fn breakpoints(&mut self) {
+        let run = &self.plan.run;
+        let keys = [
+            ("breakpoints", run.breakpoints > 0.0),
+            ("preemptions", run.preemptions.is_some()),
+            ("spin_loops", !run.spin_loops.is_empty()),
+        ];
+        let (name, is_native) = (&self.description.name, self.description.executables.is_empty());
+        for (key, _) in keys.into_iter().filter(|(_, is_set)| *is_set) {
+            let Some(place) = key_at(self.warnings.tree, &["run", key]) else { continue };
+            self.note(place, "programs", is_native, || {
+                Diagnostic::warning(format!("`{key}` has no effect"))
+                    .label(format!("`{name}` declares no executable, and only programs have threads"))
+                    .help("remove the key")
+            });
+        }
+    }
+
+    /// Warns of the conditions of known failures that name nothing.
+    fn known(&mut self, instance: &dyn Instance) {
+        let (plan, places) = (self.plan, self.warnings.places);
+        let Some(list) = value_at(self.warnings.tree, &["expect", "known"]).map(Spanned::span) else { return };
+        let place = |key: &str| places.find(&(list.start..usize::MAX), |item| item == Item::Key(key));
+        let (counters, settings) = (self.counters(), plan.settings(instance));
+        for known in &plan.expect.known {
+            for name in known.needs.keys() {
+                let is_counted = counters.contains(name) || EVENTS.iter().any(|event| event.name == name);
+                self.note(place(name).unwrap_or(list.clone()), "needs", !is_counted, || {
+                    Diagnostic::warning(format!("nothing counts `{name}`"))
+                        .label("the count is always 0")
+                        .help(suggest(name, "counts", counters.iter().map(String::as_str)))
+                });
+            }
+            for path in known.with.keys() {
+                self.note(place(path).unwrap_or(list.clone()), "with", setting(&settings, path).is_none(), || {
+                    Diagnostic::warning(format!("there is no setting `{path}`"))
+                        .label("the failure is known in no run")
+                        .help("write a key of [system], [run], [network] or [disk] in quotes, as in \"disk.model\"")
+                });
+            }
+        }
+    }
+
+    /// The counters that every run of the scenario keeps.
+    fn counters(&self) -> Vec<String> {
+        let mut names = counted(&self.description.ops);
+        names.extend(self.description.events.iter().map(|event| event.name.clone()));
+        let rules = self.plan.faults.iter().filter_map(|rule| rule.name.as_ref());
+        names.extend(rules.filter_map(|name| counted_as(name.get_ref())));
+        names
     }
 
     fn note(&mut self, place: Range<usize>, about: &'static str, bad: bool, warning: impl FnOnce() -> Diagnostic) {
@@ -416,11 +472,7 @@ impl Linter<'_, '_> {
     }
 
     fn expectations(&mut self, table: &str, expected: &std::collections::BTreeMap<String, Bounds>) {
-        let mut known: Vec<String> = counted(&self.description.ops);
-        known.extend(self.description.events.iter().map(|event| event.name.clone()));
-        let plan = self.plan;
-        let rules = plan.faults.iter().filter_map(|rule| rule.name.as_ref());
-        known.extend(rules.filter_map(|name| counted_as(name.get_ref())));
+        let (plan, mut known) = (self.plan, self.counters());
         known.push(DECLARED.to_owned());
         let probes = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
         let actions = || plan.faults.iter().flat_map(|rule| rule.what.get_ref().all());

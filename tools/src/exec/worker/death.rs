@@ -179,7 +179,8 @@ fn without_thread_id(line: &str) -> String {
 pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
     let expect = task.scenario.plan(seed).map(|plan| plan.expect).unwrap_or_default();
     let mut report = Report::new(task.scenario.path(), task.scenario.system(), seed);
-    if failure.matches_any(&expect.known_signatures()) {
+    // The counters of the run are lost with its process, so no condition can be checked.
+    if expect.known.iter().any(|known| known.names(&failure) && !known.has_conditions()) {
         report.counters.insert(format!("{KNOWN}{}", failure.signature), 1);
         report.known.push(failure);
     } else if failure.matches_any(&expect.fails) {

@@ -306,6 +306,31 @@ fn known_failures_are_counted() {
         assert!(replay.out.contains("known linearizable"), "{}", replay.out);
     }
     knowing("known = ['panic']", "sweep @ --seeds 4").expect(Exit::BugFound);
+    for key in ["signature", "continue_after"] {
+        let entry = |more: &str| format!("known = [{{ {key} = 'linearizable', {more} }}]");
+        for met in ["needs = { ops_ok = 1, crash = { max = 0 } }", "with = { 'run.buggify' = false }", "rate = 0.9"] {
+            knowing(&entry(met), "sweep @ --seeds 12").expect(Exit::Passed);
+        }
+        for (unmet, said) in [
+            ("needs = { crash = 1 }", "the known one needs `crash` at least 1 time, but this run has 0"),
+            ("with = { 'run.buggify' = true }", "the known one needs `run.buggify` = true, but this run has false"),
+        ] {
+            let replay = knowing(&entry(unmet), "replay @/s.toml 0").expect(Exit::BugFound);
+            assert!(replay.out.contains(said), "{}", replay.out);
+        }
+        let risen = knowing(&entry("rate = 0.01"), "sweep @ --seeds 12").expect(Exit::BugFound);
+        assert!(risen.out.contains("has a `rate` of 0.01, but occurred in"), "{}", risen.out);
+    }
+    let misspelt = "known = [{ signature = 'panic', needs = { crsh = 1 }, with = { 'run.bugify' = true } }]";
+    let directory = Results::new();
+    std::fs::write(directory.0.path().join("s.toml"), format!("{calm}[expect]\n{misspelt}")).unwrap();
+    let checked = directory.dst("check @").expect(Exit::Passed);
+    let warned = checked.out + &checked.err;
+    assert!(warned.contains("nothing counts `crsh`") && warned.contains("no setting `run.bugify`"), "{warned}");
+    for (entry, said) in [("{ rate = 0.1 }", "exactly one of"), ("{ signature = 'panic', rate = 2 }", "from 0 to 1")] {
+        let wrong = knowing(&format!("known = [{entry}]"), "sweep @").expect(Exit::BadInput);
+        assert!(wrong.err.contains(said), "{}", wrong.err);
+    }
     let wrong = knowing("known = [{ continue = 'panic' }]", "sweep @").expect(Exit::BadInput);
     assert!(wrong.err.contains("{ continue_after = SIGNATURE }"), "{}", wrong.err);
     let former = knowing("stop_at_known = true", "sweep @").expect(Exit::BadInput);

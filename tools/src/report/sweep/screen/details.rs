@@ -11,6 +11,7 @@ use super::{colored, numbers};
 use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::report::metrics;
+use crate::sweep::expect::RATED;
 use crate::sweep::coverage::{Saturation, WINDOW};
 use crate::sweep::definition::Swept;
 use crate::sweep::summary::OPERATIONS;
@@ -57,7 +58,7 @@ fn counters(summary: &Summary, registry: &Registry<'_>, width: usize) -> String 
             name if name.starts_with("op.") || name.starts_with("rule.") => continue,
             name if summary.sometimes.contains_key(name) => continue,
             // Declared and known failures have their own section.
-            name if name == DECLARED || name.starts_with(KNOWN) => continue,
+            name if name == DECLARED || name.starts_with(KNOWN) || name.starts_with(RATED) => continue,
             _ => 1,
         };
         groups[group].1.push(format!("{name} {times}"));
