@@ -65,6 +65,7 @@ pub(super) fn unknown_names(
     }
     names.images(plan);
     names.max_down(&plan.run.max_down);
+    plan.run.preemptions.iter().flatten().for_each(|listed| names.preempted_node(&listed.on));
     plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
     plan.expect
         .known_signatures()
@@ -327,6 +328,13 @@ impl Names<'_> {
             let problem = Diagnostic::error(format!("`max_down` has a limit for `{pattern}`, which is no group"));
             let help = suggest(pattern, "groups and roles", groups);
             self.report(problem.at(place).label(format!("no group or role of `{}`", self.description.name)).help(help));
+        }
+    }
+
+    fn preempted_node(&mut self, name: &str) {
+        if let Some(nodes) = self.nodes.filter(|nodes| nodes.iter().all(|node| node.name != name)) {
+            let place = self.places.find(&(0..usize::MAX), |item| item == Item::Text(name)).unwrap_or(0..0);
+            self.known("node", "nodes", name, &Vec::from_iter(nodes.iter().map(|node| node.name.clone())), place);
         }
     }
 

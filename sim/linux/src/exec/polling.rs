@@ -13,7 +13,6 @@ use std::collections::BTreeSet;
 
 use platform::loader::PAGE;
 use seedbed_core::trace::digest::hash_bytes;
-use zerocopy::IntoBytes;
 
 use crate::abi::errno::EAGAIN;
 use crate::abi::{Result, Sysno};
@@ -173,7 +172,7 @@ impl Probe {
         let (stack, memory) = (context.stack(), thread.process.memory());
         let top = memory.space().and_then(|space| space.area_at(stack).map(|(range, _)| range.end)).unwrap_or(stack);
         self.scratch.clear();
-        self.scratch.extend(context.preserved_registers().as_bytes());
+        context.append_live_registers(&mut self.scratch);
         // A stack that cannot be read adds nothing.
         _ = thread.memory.read_bytes(stack, (top - stack).min(STACK_BYTES), &mut self.scratch);
         hash_bytes(&self.scratch)

@@ -148,10 +148,9 @@ pub(crate) fn exit_hanging(thread: &Thread) -> ! {
         Some(frame) => show(std::slice::from_ref(frame)).trim().to_owned(),
         None => "at an unknown place".to_owned(),
     };
-    let instruction = thread.context().instruction();
     let site = {
         let _passthrough = Passthrough::begin();
-        thread.process.memory().space().and_then(|space| space.site_from(instruction))
+        thread.process.memory().space().and_then(|space| thread.context().name_loop(&space))
     };
     let remedy = site.map(|site| format!("; if it waits for another thread, add `spin_loops = [{site:?}]` to [run]"));
     let help = format!("it makes no system call, and meets no breakpoint there{}", remedy.unwrap_or_default());

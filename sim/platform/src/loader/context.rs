@@ -1,5 +1,7 @@
 //! The execution context of a thread of a program: a set of registers that can be resumed.
 
+use zerocopy::IntoBytes;
+
 use crate::loader::spin::{Finding, Samples};
 use crate::loader::{AddressSpace, BadAddress, Memory, SYS_ATTACH, SYS_PREEMPT, arch};
 
@@ -19,8 +21,8 @@ pub(crate) const RSP: usize = 15;
 pub(crate) const RIP: usize = 16;
 pub(crate) const FLAGS: usize = 17;
 
-/// The flags that a program sets: those of arithmetic, and the direction.
-pub(crate) const PROGRAM_FLAGS: usize = 0xCD5;
+/// The flags that a program sets: those of arithmetic, the direction, and the one with which it probes for `cpuid`.
+pub(crate) const PROGRAM_FLAGS: usize = 0x20_0CD5;
 
 /// The control words of SSE and x87 with which a program and a handler begin.
 const MXCSR: u32 = 0x1F80;
@@ -244,9 +246,16 @@ impl Context {
         self.registers.general[RIP] = self.instruction().wrapping_sub(SYSCALL);
     }
 
-    /// The registers that a function preserves, with the stack pointer and the instruction pointer.
-    pub fn preserved_registers(&self) -> [usize; 8] {
-        [RBX, RBP, R12, R12 + 1, R12 + 2, R12 + 3, RSP, RIP].map(|place| self.registers.general[place])
+    /// Appends the registers on which the thread's future can depend. At a breakpoint these are all of them. At a call
+    /// they are those that a function preserves, with the stack pointer and the instruction pointer.
+    pub fn append_live_registers(&self, into: &mut Vec<u8>) {
+        if self.breakpoint.is_some() {
+            into.extend(self.state().as_bytes());
+            into.extend(self.saved_vectors().0);
+        } else {
+            let preserved = [RBX, RBP, R12, R12 + 1, R12 + 2, R12 + 3, RSP, RIP];
+            into.extend(preserved.map(|place| self.registers.general[place]).as_bytes());
+        }
     }
 
     /// The base of the segment FS.

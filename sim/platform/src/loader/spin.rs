@@ -17,6 +17,7 @@ use twox_hash::XxHash3_64;
 
 use crate::loader::breakpoints::Original;
 use crate::loader::context::{RIP, RSP};
+use crate::loader::go::FunctionTable;
 use crate::loader::{AddressSpace, Context, Counters, Fault, PAGE, arch};
 
 /// The most instructions in one round. Unoptimised code takes a few thousand to poll a channel.
@@ -69,6 +70,20 @@ impl Samples {
     }
 }
 
+impl Context {
+    /// Names an instruction of the loop in which a signal has stopped this thread, for
+    /// [`Selection::spin_loops`](crate::loader::Selection::spin_loops). The thread runs on for some rounds, so that the
+    /// name does not depend on where it was stopped. It must not be resumed afterwards.
+    pub fn name_loop(&mut self, space: &AddressSpace) -> Option<String> {
+        space.enter();
+        let mut stepper = Stepper { thread: self, space, counters: &mut Counters { budget: i64::MAX, clock: 0 } };
+        let states =
+            Vec::from_iter((0..MAX_ROUND / 4).map_while(|_| stepper.step().ok().map(|()| stepper.thread.state())));
+        let (file, address) = space.locate(stepper.best_for_breakpoint(states.into_iter())?[RIP])?;
+        file.functions().iter().find(|function| function.addresses.contains(&address)).map(|it| it.name_of(address))
+    }
+}
+
 /// Runs a thread one instruction at a time. Each method fails with the finding that ends the attempt.
 struct Stepper<'a> {
     thread: &'a mut Context,
@@ -80,11 +95,8 @@ impl Stepper<'_> {
     fn stop_in_loop(&mut self) -> Result<(), Finding> {
         let mut round = self.round()?;
         round.sort_unstable();
-        // The outermost function of the loop is the least likely to have other callers, which a breakpoint slows down.
         let unique = round.chunk_by(State::eq).filter(|equal| equal.len() == 1).map(|equal| equal[0]);
-        let can_break = |state: &State| self.instruction(state[RIP]).is_some_and(|it| it.can_be_displaced());
-        let chosen = unique.filter(can_break).min_by_key(|state| (Reverse(state[RSP]), state[RIP], *state));
-        let chosen = chosen.ok_or(Finding::Runs)?;
+        let chosen = self.best_for_breakpoint(unique).ok_or(Finding::Runs)?;
         for _ in 0..round.len() {
             if self.thread.state() == chosen {
                 return Ok(());
@@ -92,6 +104,23 @@ impl Stepper<'_> {
             self.step()?;
         }
         Err(Finding::Runs)
+    }
+
+    /// The state of a loop whose instruction is best suited for a breakpoint, whatever the order of the states.
+    ///
+    /// Signals will arrive only at that instruction, so Go must be able to preempt its goroutine there. And the
+    /// outermost function of the loop is the least likely to have other callers, which a breakpoint slows down.
+    fn best_for_breakpoint(&self, states: impl Iterator<Item = State>) -> Option<State> {
+        let executable = self.space.texts.first().map(|text| &*text.file);
+        let table = executable.and_then(FunctionTable::of);
+        let is_unsafe = |state: &State| match (&table, self.space.locate(state[RIP])) {
+            (Some(table), Some((file, address))) if executable.is_some_and(|it| std::ptr::eq(it, file)) => {
+                table.is_unsafe_point(address)
+            }
+            _ => false,
+        };
+        let can_break = |state: &State| self.instruction(state[RIP]).is_some_and(|it| it.can_be_displaced());
+        states.filter(can_break).min_by_key(|state| (is_unsafe(state), Reverse(state[RSP]), state[RIP], *state))
     }
 
     /// Steps until the registers and the memory are as they are now, and returns the states on the way.
@@ -124,7 +153,7 @@ impl Stepper<'_> {
             return Err(Finding::Runs);
         }
         loop {
-            // SAFETY: an address space proves that this thread is prepared, and the timer has saved all registers.
+            // SAFETY: an address space proves that this thread is prepared, and a signal has saved all registers.
             return match unsafe { arch::step(self.thread, self.counters) } {
                 Some(Fault { signal: libc::SIGTRAP, code: libc::TRAP_TRACE, .. }) => Ok(()),
                 Some(Fault { signal: arch::TICK, .. }) => continue,

@@ -93,6 +93,14 @@ fn a_computation_whose_registers_repeat_is_not_preempted() {
     ends_and_repeats(&subject.arg("computes"), 0.0);
 }
 
+#[test]
+fn breakpoints_neither_slow_a_computation_down_nor_corrupt_a_table() {
+    let [subject, _] = c_subjects("harmless");
+    for name in ["stores", "table"] {
+        assert_eq!(run_with(&subject.clone().arg(name), 0, 1.0, &[]).0.value, [RIGHT], "{name}");
+    }
+}
+
 /// The text of a frame at the line of the Go subject that has this comment.
 fn go_frame(comment: &str, function: &str) -> String {
     let source = std::fs::read_to_string(format!("{SOURCES}/go/main.go")).unwrap();

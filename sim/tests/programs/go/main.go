@@ -140,11 +140,18 @@ func races() {
 	fmt.Println(total)
 }
 
-// spins waits on a plain load for a goroutine that needs the collector to stop the world.
+var sink *int
+
+// spins waits on a plain load for a goroutine that needs the collector to stop the world. The runtime cannot preempt the
+// loop in its write barrier.
 func spins() {
 	var flag int32
 	time.AfterFunc(30*time.Millisecond, func() { runtime.GC(); atomic.StoreInt32(&flag, 1) })
-	for atomic.LoadInt32(&flag) == 0 {
+	for {
+		sink = nil
+		if atomic.LoadInt32(&flag) != 0 {
+			break
+		}
 	}
 	fmt.Println(20)
 }

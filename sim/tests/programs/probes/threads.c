@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <ucontext.h>
 #include <unistd.h>
 
@@ -85,6 +86,22 @@ static void *count_in_memory(void *unused) {
     return unused;
 }
 
+// Computes in registers that no function preserves, and repeats the same two stores.
+static void *count_in_registers(void *unused) {
+    struct timespec began, ended;
+    clock_gettime(CLOCK_MONOTONIC, &began);
+    __asm__ volatile("mov $20000, %%ecx; 1: xor %%eax, %%eax; xchg %%eax, %0; dec %%ecx; jnz 1b"
+                     : "+m"(total) : : "eax", "ecx");
+    clock_gettime(CLOCK_MONOTONIC, &ended);
+    total = (ended.tv_sec - began.tv_sec) * 1000 + (ended.tv_nsec - began.tv_nsec) / 1000000 < 100 ? 20 : -1;
+    return unused;
+}
+
+// A function with a table that looks like an exchange.
+int from_table(void);
+__asm__(".text; from_table: .cfi_startproc; movzbl 1f(%rip), %eax; sub $0x87 - 20, %eax; ret; 1: .byte 0x87, 0;"
+        ".cfi_endproc");
+
 extern char faulting[];
 
 static void on_fault(int signal, siginfo_t *information, void *context) {
@@ -110,6 +127,8 @@ int main(int count, char **args) {
     if (!strcmp(args[1], "spin")) in_two_threads(spin, raise_flag);
     if (!strcmp(args[1], "generated")) in_two_threads(spin_in_generated_code, raise_flag);
     if (!strcmp(args[1], "computes")) in_two_threads(count_in_memory, raise_flag);
+    if (!strcmp(args[1], "stores")) in_two_threads(count_in_registers, raise_flag);
+    if (!strcmp(args[1], "table")) total = from_table();
     if (!strcmp(args[1], "fault")) fault();
     printf("%d\n", total);
 }

@@ -36,6 +36,17 @@ fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
     fs::write(directory.path().join("without.toml"), without).unwrap();
     assert!(!dst("replay without.toml", 0).contains("has not reached"));
 
+    for (key, error) in [
+        ("breakpoints = 2", "expected a share from 0 to 1"),
+        ("spin_loops = ['main']", "`main` names no instruction"),
+        ("preemptions = [{ on = 'test-0', at = 'write', hit = 0, for = '1ms' }]", "`hit` of `write` is zero"),
+        ("preemptions = [{ on = 'test-1', at = 'write', hit = 1, for = '1ms' }]", "unknown node `test-1`"),
+    ] {
+        let (head, _) = small.split_once("[run]").unwrap();
+        fs::write(directory.path().join("bad.toml"), format!("{head}[run]\n{key}\n")).unwrap();
+        assert_has(&dst("replay bad.toml", 2), &[error]);
+    }
+
     // The fix removes the instruction, so the pass says nothing about the race.
     let fixed = source().replace("pthread_mutex_lock(&mutex);", "").replace("pthread_mutex_unlock(&mutex);", "");
     build(&directory, &fixed);

@@ -156,7 +156,20 @@ impl Rules<'_> {
             self.report(title, span, "expected a share from 0 to 1", "1 sets all breakpoints");
         }
         for listed in run.preemptions.iter().flatten() {
-            self.within_a_year("for", listed.lasts, self.span(&["run", "preemptions"]));
+            let span = self.span(&["run", "preemptions"]);
+            self.within_a_year("for", listed.lasts, span.clone());
+            if listed.hit == 0 {
+                self.report(
+                    format!("`hit` of `{}` is zero", listed.at),
+                    span,
+                    "expected at least 1",
+                    "the first hit is 1",
+                );
+            }
+        }
+        for name in run.spin_loops.iter().filter(|name| !name.contains("+0x")) {
+            let (title, span) = (format!("`{name}` names no instruction"), self.span(&["run", "spin_loops"]));
+            self.report(title, span, "expected a name such as `main.work+0x1c`", "copy it from the report of the hang");
         }
         if run.zones == 0 {
             self.report("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");

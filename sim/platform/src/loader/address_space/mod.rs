@@ -361,8 +361,9 @@ impl AddressSpace {
                 })?;
             }
         }
-        self.texts.retain(|text| !range.contains(&text.range.start));
-        Ok(())
+        let unmapped = Vec::from_iter(self.texts.extract_if(.., |text| range.contains(&text.range.start)));
+        let mut copies = unmapped.iter().flat_map(|text| &text.breakpoints.mappings);
+        copies.try_for_each(|copies| self.munmap(copies.start, copies.len()))
     }
 
     fn release(&mut self, range: Range<usize>) {

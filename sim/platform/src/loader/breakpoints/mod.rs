@@ -56,6 +56,8 @@ pub(crate) struct Breakpoints {
     by_address: BTreeMap<usize, (Breakpoint, usize)>,
     /// By the address of its copy: the address of each instruction.
     by_copy: BTreeMap<usize, usize>,
+    /// The mappings that have the copies.
+    pub mappings: Vec<Range<usize>>,
 }
 
 impl AddressSpace {
@@ -102,6 +104,7 @@ impl AddressSpace {
         }
         self.mmap(MapRequest::fixed(copies.clone(), PROT_READ | PROT_EXEC), Source::Zeros)?;
         self.with_writable(copies.start, |memory| memory.write_bytes(copies.start, &code))?;
+        breakpoints.mappings.push(copies.clone());
         let mut new = breakpoints.by_copy.range(copies).map(|(_, address)| *address);
         self.with_writable(first, |memory| new.try_for_each(|address| memory.write(address, HLT)))?;
         self.texts[text].breakpoints = Rc::new(breakpoints);
@@ -126,18 +129,6 @@ impl AddressSpace {
     /// The address of the instruction whose copy begins at this address.
     pub(crate) fn original_of(&self, copy: usize) -> Option<usize> {
         self.texts.iter().find_map(|text| text.breakpoints.by_copy.get(&copy).copied())
-    }
-
-    /// The name of the first instruction from an address on that can have a breakpoint, for
-    /// [`Selection::spin_loops`].
-    pub fn site_from(&self, address: usize) -> Option<String> {
-        let (file, stated) = self.locate(address)?;
-        let function = file.functions().into_iter().find(|function| function.addresses.contains(&stated))?;
-        let can_be_displaced = |at: &u64| {
-            Original::at(self.memory(), address + (at - stated) as usize).is_some_and(|it| it.can_be_displaced())
-        };
-        let found = function.instructions().map(|it| it.ip()).filter(|at| *at >= stated).find(can_be_displaced)?;
-        Some(function.name_of(found))
     }
 }
 

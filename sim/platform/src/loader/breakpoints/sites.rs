@@ -48,13 +48,16 @@ pub(crate) fn synchronizing(file: &MappedFile) -> Vec<Site> {
 
     let mut sites = Vec::new();
     for function in functions.iter().filter(|function| !(function.is_go && is_named(function, &is_omitted))) {
-        let (mut addresses, mut end) = (Vec::new(), 0);
+        let (mut addresses, mut end, mut has_table) = (Vec::new(), 0, false);
+        let body = function.addresses.start.saturating_add(1)..function.addresses.end;
         for instruction in function.instructions() {
             addresses.extend((is_atomic(&instruction) || calls_operation(&instruction)).then(|| instruction.ip()));
             end = instruction.next_ip();
+            has_table |= instruction.is_ip_rel_memory_operand() && body.contains(&instruction.ip_rel_memory_address());
         }
-        // A function that does not decode up to its end holds data, which a breakpoint would corrupt.
-        if end == function.addresses.end {
+        // A function that refers to its own bytes, or does not decode up to its end, may hold data. A breakpoint would
+        // corrupt that.
+        if end == function.addresses.end && !has_table {
             sites.extend(addresses.into_iter().map(|address| Site { address, name: function.name_of(address).into() }));
         }
     }

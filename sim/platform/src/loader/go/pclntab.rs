@@ -69,7 +69,8 @@ const LINE_TABLE: usize = 6;
 const TABLE_COUNT: usize = 7;
 const UNIT: usize = 8;
 
-/// `PCDATA_InlTreeIndex` and `FUNCDATA_InlTree`.
+/// `PCDATA_UnsafePoint`, `PCDATA_InlTreeIndex` and `FUNCDATA_InlTree`.
+const UNSAFE_POINT: usize = 0;
 const INLINED_INDEX: usize = 2;
 const INLINED_TREE: usize = 3;
 
@@ -138,7 +139,7 @@ fn find_module(file: &MappedFile, sections: &Sections<'_>, header: u64) -> Optio
     let stored = |name: &str| {
         let (_, section) = sections.section_by_name(Le, name.as_bytes())?;
         let words = section.data(Le, file.bytes()).ok()?.as_chunks().0;
-        Some(section.sh_addr(Le) + 8 * words.iter().position(|word| *word == header.to_le_bytes())? as u64)
+        section.sh_addr(Le).checked_add(8 * words.iter().position(|word| *word == header.to_le_bytes())? as u64)
     };
     let by_relocation = || relocated(file, sections).find(|(_, value)| *value == header).map(|(at, _)| at);
     MODULE_SECTIONS.into_iter().find_map(stored).or_else(by_relocation)
@@ -154,10 +155,10 @@ impl<'a> FunctionTable<'a> {
             let bytes = section.data(Le, file.bytes()).ok()?;
             let format_at = |(index, word)| Some((8 * index, FORMATS.iter().find(|format| format.header.eq(word))?));
             let (offset, format) = bytes.as_chunks::<8>().0.iter().enumerate().find_map(format_at)?;
-            Some((section.sh_addr(Le) + offset as u64, &bytes[offset..], format))
+            Some((section.sh_addr(Le).checked_add(offset as u64)?, &bytes[offset..], format))
         })?;
         let module = find_module(file, &sections, address)?;
-        let text = pointer_at(file, &sections, module + MODULE_TEXT)?;
+        let text = pointer_at(file, &sections, module.checked_add(MODULE_TEXT)?)?;
         let (count, functions) = (number::<8>(bytes, FUNCTION_COUNT)?, bytes.get(number::<8>(bytes, FUNCTIONS)?..)?);
         let function_data = OnceCell::new();
         Some(FunctionTable { file, sections, format, bytes, module, text, count, functions, function_data })
@@ -205,7 +206,7 @@ impl<'a> FunctionTable<'a> {
 
     /// What a table of a function has for an address. The field of `_func` with this index has the offset of the table,
     /// which consists of pairs of varints: the change of the value in zigzag encoding, and that of the address.
-    fn value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<usize> {
+    fn signed_value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<i64> {
         let offset = number::<4>(function.description, field).filter(|offset| *offset != 0)?;
         let mut pairs = EndianSlice::new(self.part(VALUES, offset)?, gimli::LittleEndian);
         let (mut value, mut end) = (-1i64, function.addresses.start);
@@ -214,7 +215,23 @@ impl<'a> FunctionTable<'a> {
             value = value.checked_add((change >> 1) as i64 ^ -((change & 1) as i64))?;
             end = end.checked_add(pairs.read_uleb128().ok()?)?;
         }
-        usize::try_from(value).ok()
+        Some(value)
+    }
+
+    fn value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<usize> {
+        self.signed_value(function, field, address)?.try_into().ok()
+    }
+
+    /// The field of `_func` that has the offset of one of its optional tables.
+    fn optional_table(&self, function: &GoFunction<'_>, index: usize) -> Option<usize> {
+        (index < number::<4>(function.description, TABLE_COUNT)?).then_some(self.format.function_size / 4 + index)
+    }
+
+    /// Whether the runtime refuses to preempt a goroutine at an instruction, as it does within a write barrier.
+    pub(crate) fn is_unsafe_point(&self, address: u64) -> bool {
+        const SAFE: i64 = -1;
+        let kind = |function| self.signed_value(&function, self.optional_table(&function, UNSAFE_POINT)?, address);
+        self.function_at(address).and_then(kind).is_some_and(|kind| kind != SAFE)
     }
 
     /// The distance from the stack pointer to the return address at an instruction, if the function has a caller there.
@@ -244,15 +261,15 @@ impl<'a> FunctionTable<'a> {
     /// If an instruction belongs to an inlined function: its name, and an address that has the line of its call.
     fn inlined_call(&self, function: &GoFunction<'_>, address: u64) -> Option<(&'a [u8], u64)> {
         let Format { function_size, inlined_size, inlined_name, module_gofunc, .. } = *self.format;
-        let tables = number::<4>(function.description, TABLE_COUNT).filter(|count| *count > INLINED_INDEX)?;
-        let index = self.value(function, function_size / 4 + INLINED_INDEX, address)?;
+        let tables = number::<4>(function.description, TABLE_COUNT)?;
+        let index = self.value(function, self.optional_table(function, INLINED_INDEX)?, address)?;
         let tree = number::<4>(function.description, function_size / 4 + tables + INLINED_TREE)?;
         let data = (*self.function_data.get_or_init(|| {
-            let start = pointer_at(self.file, &self.sections, self.module + module_gofunc)?;
+            let start = pointer_at(self.file, &self.sections, self.module.checked_add(module_gofunc)?)?;
             self.file.elf().ok()?.bytes_at(self.file, start)
         }))?;
         let call = data.get(tree + index.checked_mul(inlined_size)? + inlined_name..)?;
-        let parent = function.addresses.start + number::<4>(call, 1)? as u64;
+        let parent = function.addresses.start.checked_add(number::<4>(call, 1)? as u64)?;
         Some((self.string(NAMES, number::<4>(call, 0)?)?, parent)).filter(|_| function.addresses.contains(&parent))
     }
 }

@@ -11,9 +11,9 @@ use super::{colored, numbers};
 use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::report::metrics;
-use crate::sweep::expect::RATED;
 use crate::sweep::coverage::{Saturation, WINDOW};
 use crate::sweep::definition::Swept;
+use crate::sweep::expect::RATED;
 use crate::sweep::summary::OPERATIONS;
 use crate::sweep::summary::{ScenarioRow, Summary};
 
