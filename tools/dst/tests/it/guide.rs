@@ -5,12 +5,13 @@
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
 //! | the same, if it begins with `cargo install` | is run only by an ignored test, with the installed programs in `PATH` |
 //! | a `gdb` command in it | is run only by an ignored test |
+//! | the same, on the page of the course | is run only by an ignored test, in a copy of the example in Go |
 //! | `toml`, `c` | is written to the file that its first line names, for later commands |
 //! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
 //! | `yaml` | is an excerpt of its nightly workflow |
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
 //!
-//! A line `...` stands for omitted lines, and a final `…` for the rest of a line.
+//! A line `...` stands for omitted lines, and `…` for a part of a line.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,8 @@ pub(crate) fn pages() -> Vec<PathBuf> {
 
 #[test]
 fn every_block_is_real() {
-    let commands: usize = pages().iter().map(|page| check_page(&fs::read_to_string(page).unwrap())).sum();
+    let pages = pages().into_iter().filter(|page| !page.ends_with(COURSE));
+    let commands: usize = pages.map(|page| check_page(&fs::read_to_string(page).unwrap())).sum();
     assert!(commands >= 20, "{commands}");
 }
 
@@ -58,6 +60,41 @@ fn gdb_prints_what_the_guide_shows() {
     assert!(sessions > 0);
 }
 
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn the_blocks_of_the_course_are_real() {
+    let (example, copy) = (root().join("systems/examples/apps/go-raft"), tempfile::tempdir().unwrap());
+    for file in [files(&example, "go"), vec![example.join("go.mod")]].concat() {
+        fs::copy(&file, copy.path().join(file.file_name().unwrap())).unwrap();
+    }
+    let text = fs::read_to_string(root().join(COURSE)).unwrap();
+    let (mut seed, mut commands) = (String::new(), 0);
+    for block in text.split("```").skip(1).step_by(2) {
+        match block.split_once('\n').unwrap() {
+            ("console", _) => {
+                for (command, shown) in steps(block) {
+                    let command = format!("PATH=$(dirname \"$0\"):$PATH; {}", command.replace("SEED", &seed));
+                    let printed = check_command(copy.path(), &command, shown);
+                    seed = seed_to_replay(&printed).map_or(seed, str::to_owned);
+                    commands += 1;
+                }
+            }
+            ("go", body) => {
+                let planted = fs::read_to_string(example.join("start_planted.go")).unwrap();
+                assert_shows("start_planted.go", &planted, body, str::to_owned);
+            }
+            (kind, _) => panic!("no test for a block of the kind `{kind}`"),
+        }
+    }
+    assert!(commands >= 5, "{commands}");
+}
+
+/// The last word of the command with which `dst test` offers to repeat a failure.
+fn seed_to_replay(printed: &str) -> Option<&str> {
+    printed.lines().find(|line| line.contains("dst replay .dst-test/"))?.rsplit(' ').next()
+}
+
+const COURSE: &str = "tools/guide/course.md";
 const INSTALLED: &str = "console\n$ cargo install ";
 const GDB: &str = "gdb ";
 
@@ -122,10 +159,11 @@ fn check_page(text: &str) -> usize {
     commands
 }
 
-fn check_command(folder: &Path, command: &str, shown: &str) {
+/// Returns what the command has printed.
+fn check_command(folder: &Path, command: &str, shown: &str) -> String {
     // These build programs first: `.ci/adapters`, `.ci/programs` and the tests of `tools` run them.
     if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/") {
-        return;
+        return String::new();
     }
     let script = command.replace("cargo dst", "\"$0\"").replace("target/debug/dst", "\"$0\"") + " 2>&1";
     let output =
@@ -141,17 +179,28 @@ fn check_command(folder: &Path, command: &str, shown: &str) {
     } else {
         assert_shows(command, &printed, shown, str::to_owned);
     }
+    printed
 }
 
 fn assert_shows(source: &str, real: &str, shown: &str, normalize: fn(&str) -> String) {
     let mut lines = real.lines().map(normalize);
     for line in shown.lines().filter(|line| line.trim() != "...").map(normalize) {
-        let found = match line.strip_suffix('…') {
-            Some(start) => lines.any(|real| real.starts_with(start)),
-            None => lines.any(|real| real == line),
-        };
+        let found = lines.any(|real| matches(&real, &line));
         assert!(found, "`{source}` does not have the line\n{line}\nbut\n{real}");
     }
+}
+
+/// Whether a real line is the shown one, in which each `…` stands for any text.
+fn matches(real: &str, shown: &str) -> bool {
+    let Some((start, rest)) = shown.split_once('…') else { return real == shown };
+    let Some(real) = real.strip_prefix(start) else { return false };
+    (0..=real.len()).filter_map(|omitted| real.get(omitted..)).any(|real| matches(real, rest))
+}
+
+#[test]
+fn an_ellipsis_stands_for_any_part_of_a_line() {
+    assert!(matches("12 of 100 seeds", "… of 100 …") && matches("12 of 100 seeds", "12 of 100 seeds…"));
+    assert!(!matches("12 of 100 seeds", "… of 100") && !matches("12 of 100 seeds", "of …"));
 }
 
 #[test]
