@@ -17,6 +17,13 @@ pub enum Runner {
 }
 
 impl Runner {
+    /// Whether a test with these lines of output and this exit code has passed.
+    pub fn passes(self, lines: impl IntoIterator<Item = String>, exit_code: i32) -> bool {
+        let mut judge = self.judge();
+        lines.into_iter().for_each(|line| judge.read(&line));
+        judge.verdict(exit_code) == Verdict::Passed
+    }
+
     pub(super) fn judge(self) -> Box<dyn Judge> {
         match self {
             Runner::Cargo => Box::new(Libtest::default()),

@@ -145,14 +145,14 @@ impl TestArgs {
 pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let directory = std::env::current_dir()?;
     let plan = &args.plan(&directory)?;
-    let settings = &args.settings(directory, plan.time_limit)?;
-    builtin::provide_variables(settings.secret_env.clone());
     let junit = args.junit.as_deref().map(Destination::check).transpose()?;
-    let batch = args.runs.batch(workers, console);
-    let trial =
-        &Trial { registry, batch: &batch, seeds: args.seeds.clone(), wants_output: plan.shows_output, cases: 1 };
+    let batch = &args.runs.batch(workers, console);
+    let trial = &Trial { registry, batch, seeds: args.seeds.clone(), wants_output: plan.shows_output, cases: 1 };
     let mut all = Vec::new();
-    let exit = Execution { plan, settings, trial, console, is_together: args.together }.run(&mut all);
+    let exit = args.settings(directory, plan.time_limit).and_then(|settings| {
+        builtin::provide_variables(settings.secret_env.clone());
+        Execution { plan, settings: &settings, trial, console, is_together: args.together }.run(&mut all)
+    });
     if let Some(junit) = junit {
         junit.write(&report::junit(&all, exit.as_ref().err())?)?;
     }

@@ -68,7 +68,8 @@ impl Execution<'_> {
             }
         }
         if let left @ 1.. = suites.len() - all.len() {
-            console.say(&format!("note: {} did not run; --no-fail-fast goes on\n", count(left as u64, "target")));
+            let help = if plan.stop == Stop::AfterSuite { "; --no-fail-fast goes on" } else { "" };
+            console.say(&format!("note: {} did not run{help}\n", count(left as u64, "target")));
         }
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests are left out; `cargo test --doc` runs them\n");

@@ -1,6 +1,7 @@
 //! The tests of one executable, their scenarios, and their runs on the host.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead, BufReader, Seek};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -132,15 +133,20 @@ impl Case<'_> {
     pub(crate) fn passes_on_host(&self, executable: &Path, limit: Duration) -> Result<Option<bool>> {
         let mut command = supervisor::command(executable)?;
         command.args(self.framework.args(self.tests)).envs(self.env()).envs(&self.settings.secret_env);
-        command.current_dir(&self.suite.directory).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let mut output = tempfile::tempfile()?;
+        command.current_dir(&self.suite.directory).stdin(Stdio::null());
+        command.stdout(output.try_clone()?).stderr(output.try_clone()?);
         let began = Instant::now();
         let mut child = command.spawn().with_context(|| format!("cannot start `{}`", executable.display()))?;
         while child.try_wait()?.is_none() && began.elapsed() < limit {
             std::thread::sleep(Duration::from_millis(5));
         }
-        let passes = child.try_wait()?.map(|status| status.success());
+        let status = child.try_wait()?;
         supervisor::end(&mut child)?;
-        Ok(passes)
+        output.rewind()?;
+        let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
+        let lines = lines.map(|line| String::from_utf8_lossy(&line).into_owned());
+        Ok(status.map(|status| status.code().is_some_and(|code| self.suite.runner.passes(lines, code))))
     }
 
     /// Its scenario. That has a path, but no file is written.
