@@ -24,8 +24,8 @@ pub(super) fn rated_failures(expect: &Expect, report: &Report) -> Counters {
     met.map(|known| (format!("{RATED}{}", known.signature), 1)).collect()
 }
 
-/// The most of so many runs that may have a known failure with this recorded rate. The true rate may well be twice that,
-/// and a Poisson count exceeds its mean by this margin in fewer than one of 10,000 sweeps.
+/// The most of so many runs that may have a known failure with this recorded rate. The true rate may well be twice
+/// that, and a Poisson count exceeds its mean by this margin in fewer than one of 10,000 sweeps.
 fn most_failures(rate: f64, runs: u64) -> u64 {
     let mean = 2.0 * rate * runs as f64;
     (mean + 4.0 * mean.sqrt() + 3.0) as u64

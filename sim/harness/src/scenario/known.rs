@@ -117,7 +117,8 @@ impl Known {
         failure.matches(&self.signature)
     }
 
-    /// The first condition that a run with these counters and [settings](super::Plan::settings) does not meet, in words.
+    /// The first condition that a run with these counters and [settings](super::Plan::settings) does not meet, in
+    /// words.
     pub(crate) fn unmet_condition(&self, counters: &Counters, settings: &Table) -> Option<String> {
         let count = |(name, bounds): (&String, &Bounds)| {
             let found = counters.get(name).copied().unwrap_or(0);

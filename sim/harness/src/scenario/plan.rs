@@ -183,7 +183,8 @@ pub struct RunTable {
     #[schemars(range(min = 0, max = 1))]
     #[serde(skip_serializing_if = "is_zero")]
     pub breakpoints: f64,
-    /// The only preemptions of the threads of programs, as `dst shrink` writes them. Without a list, the seed draws them.
+    /// The only preemptions of the threads of programs, as `dst shrink` writes them. Without a list, the seed draws
+    /// them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preemptions: Option<Vec<ListedPreemption>>,
     /// Instructions of programs, such as `main.work+0x1c`, in loops that count their rounds while they wait for another

@@ -7,7 +7,8 @@
 //! In a run with breakpoints, the scheduler grants the longest slices, and a thread is instead
 //! [preempted at sites](seedbed_core::kernel::Preemptions), which can be listed.
 //!
-//! A loop that waits must not cost as much real time as it lets pass. So time passes faster for a thread that does not wait:
+//! A loop that waits must not cost as much real time as it lets pass. So time passes faster for a thread that does not
+//! wait:
 //!
 //! | the thread | effect |
 //! |---|---|

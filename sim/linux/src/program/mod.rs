@@ -128,8 +128,9 @@
 //! threads then run, and a virtual second costs a few milliseconds. Polling is no failure by itself. If it keeps the
 //! system from making progress, the checks of liveness report that, and list the threads.
 //!
-//! That also holds for a loop that only reads memory. But a loop that changes a counter, and has no system call, counted
-//! atomic or breakpoint, never returns to the simulator. It ends as `process:hang`, which names it for `spin_loops`.
+//! That also holds for a loop that only reads memory. But a loop that changes a counter, and has no system call,
+//! counted atomic or breakpoint, never returns to the simulator. It ends as `process:hang`, which names it for
+//! `spin_loops`.
 //!
 //! # Failures
 //!
@@ -170,8 +171,8 @@
 //!
 //! Both run with their default settings. A Go program may be position-independent or stripped. Its
 //! goroutines are preempted at system calls, at breakpoints, at readings of the clock and in `runtime.Gosched`.
-//! That needs Go 1.18 or later: an older release runs more slowly, and its collector may end as `process:hang`. A JVM needs its home
-//! directory and its classes as [mounts](Program::mount).
+//! That needs Go 1.18 or later: an older release runs more slowly, and its collector may end as `process:hang`. A JVM
+//! needs its home directory and its classes as [mounts](Program::mount).
 //!
 //! A panic of Go is `program:NAME:panic:FILE`, with the first frame outside of the runtime, and a fatal error is
 //! `program:NAME:fatal:MESSAGE`. An exception that reaches the default handler of any Java thread is

@@ -23,8 +23,8 @@
 //!
 //! A thread runs on the stack and with the thread-locals that its own C library has made. Linux's Syscall User Dispatch
 //! turns each of its system calls into a signal, and the handler switches back to the caller of [`Context::resume`].
-//! Faults, breakpoints and `rdtsc` come the same way. The preloaded library, the vDSO, the counted atomics and the stubs
-//! of a Go executable jump back without a signal.
+//! Faults, breakpoints and `rdtsc` come the same way. The preloaded library, the vDSO, the counted atomics and the
+//! stubs of a Go executable jump back without a signal.
 //!
 //! # Safety
 //!

@@ -2,9 +2,9 @@
 //!
 //! Such a loop makes no system call and meets no breakpoint, so only a timer can interrupt it, and the timer is not
 //! deterministic. But while no other thread runs, the loop goes through the same states for ever. So it does not matter
-//! how many rounds it has made when the timer expires. The thread is single-stepped through one round, which proves that
-//! the registers and the memory repeat, and then on to one distinguished state of that round. The result is the same
-//! wherever the timer has struck.
+//! how many rounds it has made when the timer expires. The thread is single-stepped through one round, which proves
+//! that the registers and the memory repeat, and then on to one distinguished state of that round. The result is the
+//! same wherever the timer has struck.
 //!
 //! A thread that computes never repeats a state, and continues as if it had not been interrupted. So does a loop that
 //! counts its rounds, which therefore needs a [breakpoint](crate::loader::Selection::spin_loops).

@@ -142,8 +142,8 @@ func races() {
 
 var sink *int
 
-// spins waits on a plain load for a goroutine that needs the collector to stop the world. The runtime cannot preempt the
-// loop in its write barrier.
+// spins waits on a plain load for a goroutine that needs the collector to stop the world. The runtime cannot preempt
+// the loop in its write barrier.
 func spins() {
 	var flag int32
 	time.AfterFunc(30*time.Millisecond, func() { runtime.GC(); atomic.StoreInt32(&flag, 1) })

@@ -1,5 +1,5 @@
-//! The patterns of Go's `-run` and `-skip`. Each test runs in a process of its own, so `dst` matches the names of tests,
-//! and leaves those of subtests to the executable.
+//! The patterns of Go's `-run` and `-skip`. Each test runs in a process of its own, so `dst` matches the names of
+//! tests, and leaves those of subtests to the executable.
 
 use std::fmt;
 use std::str::FromStr;

@@ -279,7 +279,7 @@ table! {
         Full nanosleep(span: In<Timespec>, left: Ptr<Timespec>) => time::nanosleep(thread, CLOCK_MONOTONIC, 0, span, left).await;
         Full clock_nanosleep(clock: ClockId, flags: TimerFlags, time: In<Timespec>, left: Ptr<Timespec>)
             => time::nanosleep(thread, clock, flags, time, left).await;
-        /// Processor time counts system calls and counted atomics, and no other computation. Memory use is a constant.
+        /// Processor time counts system calls, counted atomics and breakpoints. Memory use is a constant.
         Partial getrusage(who: i32, into: Ptr<time::Usage>) => time::getrusage(thread, who, into);
         Partial times(into: Ptr<[u64; 4]>) => time::times(thread, into);
         Full alarm(seconds: u32) => timers::alarm(thread, seconds);
@@ -389,7 +389,7 @@ table! {
     }
 
     "Signals" {
-        /// A signal is delivered after a system call, at a counted atomic, or at a fault. Only `SIGSTOP` stops a
+        /// A signal is delivered after a system call, at a preemption, or at a fault. Only `SIGSTOP` stops a
         /// process, since there is no terminal. The `SIGBUS` of a store to a full disk never reaches a handler.
         Partial rt_sigaction(signal: Signal, new: In<Action>, old: Out<Action>, size: usize)
             => signal::sigaction(thread, signal, new, old, size);

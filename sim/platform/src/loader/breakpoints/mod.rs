@@ -6,9 +6,9 @@
 //! | `displaced` | the copies of those instructions |
 //!
 //! A breakpoint replaces the first byte of an instruction with `hlt`, which faults in user mode. Unlike `int3`, it
-//! leaves the instruction pointer at the instruction, and a debugger that is attached to the simulator passes it on. The
-//! thread continues in a copy of the instruction, as with the displaced stepping of gdb and of Linux's uprobes. The code
-//! is therefore written only once, and processes can share it.
+//! leaves the instruction pointer at the instruction, and a debugger that is attached to the simulator passes it on.
+//! The thread continues in a copy of the instruction, as with the displaced stepping of gdb and of Linux's uprobes. The
+//! code is therefore written only once, and processes can share it.
 
 mod displaced;
 pub(crate) mod sites;
@@ -78,8 +78,8 @@ impl AddressSpace {
         self.set_breakpoints(self.texts.len() - 1, wanted.into_iter().filter_map(loaded).collect())
     }
 
-    /// Sets a breakpoint at the instruction of a [`Trap::Spin`](crate::loader::Trap::Spin). Returns false if that is not
-    /// code of a file, since a just-in-time compiler may move or replace its own.
+    /// Sets a breakpoint at the instruction of a [`Trap::Spin`](crate::loader::Trap::Spin). Returns false if that is
+    /// not code of a file, since a just-in-time compiler may move or replace its own.
     pub fn break_spin_loop(&mut self, address: usize) -> Result<bool, i32> {
         if let Some(text) = self.texts.iter().rposition(|text| text.range.contains(&address)) {
             self.set_breakpoints(text, vec![(address, Breakpoint::SpinLoop)])?;

@@ -18,8 +18,8 @@ const MAX_GOROUTINES: usize = 100_000;
 const ENDED: &str = "runtime.goexit1";
 
 impl AddressSpace {
-    /// The frames of each goroutine, innermost first; none unless the executable is a Go program. `threads` are those of
-    /// the process, which have the registers of the goroutines that are running.
+    /// The frames of each goroutine, innermost first; none unless the executable is a Go program. `threads` are those
+    /// of the process, which have the registers of the goroutines that are running.
     pub fn goroutines(&self, threads: &[&Context]) -> Vec<Vec<Frame>> {
         let Some(text) = self.texts.first() else { return Vec::new() };
         let Some(table) = FunctionTable::of(&text.file) else { return Vec::new() };
