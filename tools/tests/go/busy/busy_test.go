@@ -8,7 +8,7 @@ import (
 var garbage []byte
 
 // This passes only in the simulator, where a span of 8 KiB takes 256 µs. A host is much faster.
-func TestAllocationTakesTime(t *testing.T) {
+func TestAllocationIsSlow(t *testing.T) {
 	start := time.Now()
 	for kib := 0; kib < 32<<10; kib++ {
 		garbage = make([]byte, 1<<10)
