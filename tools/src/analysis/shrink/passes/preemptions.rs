@@ -5,6 +5,7 @@
 //! at its site, and recurs there under other schedules. So the passes look for the site before they look for the hit.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use seedbed::seed::{Seed, Sequence};
 use seedbed::{ListedPreemption, Time};
@@ -34,6 +35,7 @@ const MAX_CHUNK: usize = 1 << 15;
 pub(crate) fn passes() -> Vec<Box<dyn Pass>> {
     let sizes = || std::iter::successors(Some(MAX_CHUNK), |size| (*size > 1).then_some(size / 2));
     let mut all: Vec<Box<dyn Pass>> = vec![Box::new(Breakpoints), Box::new(List), Box::new(Prefix)];
+    all.push(Box::new(EveryHit));
     all.extend([Box::new(OneSite) as Box<dyn Pass>, Box::new(Afresh), Box::new(List), Box::new(Prefix)]);
     all.extend(sizes().map(|size| Box::new(Sites { size }) as Box<dyn Pass>));
     all.extend(sizes().map(|size| Box::new(Chunks { size }) as Box<dyn Pass>));
@@ -97,6 +99,25 @@ impl Pass for Prefix {
     }
 }
 
+/// Holds the window of one site open at every hit, and drops the other sites. This prefers the site of the race itself
+/// to one that only causes it indirectly, where many preemptions are needed and none of them can be removed.
+struct EveryHit;
+
+impl Pass for EveryHit {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        const MAX_SITES: usize = 48;
+        const LENGTH: u64 = 1_000_000;
+        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
+        let sites = Some(sites(listed)).filter(|sites| sites.len() > 1).unwrap_or_default();
+        let held_open = |last: &ListedPreemption| {
+            let preempt = |hit| ListedPreemption { hit, lasts: Time::from_nanos(LENGTH), ..last.clone() };
+            with(case, hits_around(last).map(preempt))
+        };
+        let last_of = |site| listed.iter().rfind(|it| it.at == site);
+        sites.into_iter().take(MAX_SITES).filter_map(last_of).map(held_open).collect()
+    }
+}
+
 /// Keeps only one of the last sites.
 struct OneSite;
 
@@ -138,13 +159,16 @@ fn suspects(listed: &[ListedPreemption]) -> Vec<&ListedPreemption> {
 
 /// Half of the hits around that of a preemption. Their lengths vary, since the window of a race has an end too.
 fn around(model: &ListedPreemption, draws: &mut Sequence) -> Vec<ListedPreemption> {
-    let hits = model.hit.saturating_sub(HITS_AROUND).max(1)..model.hit + HITS_AROUND;
     let preempt = |hit| {
         let lengths = [model.lasts.nanos(), model.lasts.nanos(), 20_000, 1_000_000];
         let length = lengths.get(draws.draw().below(2 * lengths.len() as u64) as usize)?;
         Some(ListedPreemption { hit, lasts: Time::from_nanos(*length), ..model.clone() })
     };
-    hits.filter_map(preempt).collect()
+    hits_around(model).filter_map(preempt).collect()
+}
+
+fn hits_around(model: &ListedPreemption) -> Range<u64> {
+    model.hit.saturating_sub(HITS_AROUND).max(1)..model.hit + HITS_AROUND
 }
 
 /// Removes all preemptions of this many sites.
