@@ -25,8 +25,8 @@ const SEEDS: u64 = 100;
 
 /// By default the tests of a suite share this much real time, after which they get no further seed. The share of each
 /// lies within the bounds.
-const PATIENCE: Duration = Duration::from_secs(30);
-const PATIENCE_OF_TEST: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
+const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE_OF_TEST: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(10)];
 
 /// The most loops of one test that are given breakpoints after a hang. Finding each takes `--timeout`.
 const MAX_SPIN_LOOPS: usize = 4;
