@@ -35,7 +35,7 @@ const MAX_CHUNK: usize = 1 << 15;
 pub(crate) fn passes() -> Vec<Box<dyn Pass>> {
     let sizes = || std::iter::successors(Some(MAX_CHUNK), |size| (*size > 1).then_some(size / 2));
     let mut all: Vec<Box<dyn Pass>> = vec![Box::new(Breakpoints), Box::new(List), Box::new(Prefix)];
-    all.push(Box::new(EveryHit));
+    all.extend([Box::new(Single) as Box<dyn Pass>, Box::new(EveryHit)]);
     all.extend([Box::new(OneSite) as Box<dyn Pass>, Box::new(Afresh), Box::new(List), Box::new(Prefix)]);
     all.extend(sizes().map(|size| Box::new(Sites { size }) as Box<dyn Pass>));
     all.extend(sizes().map(|size| Box::new(Chunks { size }) as Box<dyn Pass>));
@@ -96,6 +96,16 @@ impl Pass for Prefix {
         let listed = case.preemptions.as_deref().unwrap_or_default();
         let removed = (1..usize::BITS).map(|halvings| listed.len() >> halvings).take_while(|count| *count > 0);
         removed.map(|count| with(case, listed[..listed.len() - count].to_vec())).collect()
+    }
+}
+
+/// Keeps only one of the last preemptions, which is all that most races need.
+struct Single;
+
+impl Pass for Single {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > 1).unwrap_or_default();
+        listed.iter().rev().take(2 * FEW).map(|preemption| with(case, [preemption.clone()])).collect()
     }
 }
 
