@@ -134,9 +134,9 @@ fn in_markdown(line: &str) -> Vec<String> {
 /// Runs the commands of a text one after the other, in a folder of their own. Returns how many there were.
 fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     // Each adapter is a program of its own, and `.ci/run adapters` runs their examples. A node for Maelstrom has to be
-    // built, which `.ci/run programs_maelstrom` does.
+    // built, which `.ci/run programs_maelstrom` does, and `.ci/run programs_go` has the compiler of Go.
     let is_elsewhere =
-        |command: &str| command.starts_with("cd systems/adapters/") || command.starts_with("maelstrom -");
+        |command: &str| ["cd systems/adapters/", "maelstrom -", "test ./"].iter().any(|it| command.starts_with(it));
     let is_ours = |command: &String| !command.contains(['{', '<']) && !is_elsewhere(command);
     let commands: Vec<String> = commands.filter(is_ours).collect();
     if commands.is_empty() {
@@ -271,6 +271,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
             remove("--seeds");
             &["--seeds", "1"]
         }
+        ["test", "--", command] if command.contains('/') => &[],
         ["test", ..] => {
             remove("--seeds");
             args.splice(1..1, ["--seeds", "1", "good"].map(str::to_owned));

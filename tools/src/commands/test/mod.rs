@@ -76,7 +76,7 @@ Examples:
   cargo dst test                                 run the tests of this package with many seeds
   cargo dst test --seeds 5000 --workspace --lib  run all unit tests with more
   cargo dst test sleeps -- --nocapture           run some tests, and show what their first seed prints
-  cargo dst test ./... -run Election -v          run some tests of a Go module
+  cargo dst test ./... -run Sleeps -v            run some tests of a Go module
   cargo dst test -- ./run-tests.sh               run any command, which passes if its exit code is 0
 
 A test that fails with every seed is run once on the host, to tell a bug from a shortcoming of the simulator. Doctests \

@@ -48,6 +48,15 @@ fn good_tests_pass_as_under_go_test() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
+fn the_example_of_the_help_works() {
+    let module = Module::new();
+    let help = module.dst("test --help", 0);
+    let example = help.lines().find_map(|line| line.trim().strip_prefix("cargo dst test ./")).unwrap();
+    assert_has(&module.dst(&format!("test ./{}", example.split("  ").next().unwrap()), 0), &["--- PASS: TestSleeps"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
 fn allocation_takes_virtual_time() {
     assert_has(&Module::new().dst("test ./busy -count 3", 0), &["1 passed (3 runs, "]);
 }

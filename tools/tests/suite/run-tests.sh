@@ -1,0 +1,3 @@
+#!/bin/sh
+# The test command of the example in the help.
+test -s data/greeting
