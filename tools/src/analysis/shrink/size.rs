@@ -33,10 +33,14 @@ impl Size {
     }
 
     /// Whether no measure is above that of `bound`. A run with fewer preemptions may take longer, since it has another
-    /// schedule and so may meet its race later.
+    /// schedule and so may meet its race later. So may one that has listable preemptions where `bound` has none.
     pub(crate) fn is_within(&self, bound: &Size) -> bool {
         let all = |size: &Size| [size.faults, size.nodes, size.clients, size.operations];
-        let is_shorter = self.virtual_ns <= bound.virtual_ns || self.preemptions < bound.preemptions;
-        is_shorter && all(self).into_iter().zip(all(bound)).all(|(own, most)| own <= most)
+        let has_simpler_schedule = match bound.preemptions {
+            0 => self.preemptions > 0,
+            most => self.preemptions < most,
+        };
+        let is_short_enough = has_simpler_schedule || self.virtual_ns <= bound.virtual_ns;
+        is_short_enough && all(self).into_iter().zip(all(bound)).all(|(own, most)| own <= most)
     }
 }

@@ -65,6 +65,7 @@ fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
     let [first, second] = [(); 2].map(|()| dst(&format!("replay {run}"), 1));
     assert_has(&first, &["an update was lost", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
     assert_has(&dst(&format!("explain {run} --text"), 0), &["was preempted for", "s  the test prints: left: "]);
+    assert_has(&dst(&format!("shrink {run}"), 0), &["preemptions = [\n  { on = "]);
     let scenario = fs::read_to_string(format!("{SUITE}/{}", run.split(' ').next().unwrap())).unwrap();
     assert!(scenario.contains("CARGO_PKG_NAME") && !scenario.contains("SECRET"), "{scenario}");
 }
