@@ -22,7 +22,7 @@ on:
         description: The number of minutes after which a shard is stopped; must be longer than `--for`, and at most 350
         type: number
         default: 60
-      folder:
+      directory:
         description: The directory of the repository in which to run `cargo dst-release`
         type: string
         default: .
@@ -44,7 +44,7 @@ jobs:
     timeout-minutes: 60
     defaults:
       run:
-        working-directory: ${{ inputs.folder }}
+        working-directory: ${{ inputs.directory }}
     outputs:
       shards: ${{ steps.shards.outputs.list }}
       # An artifact cannot be replaced, so its name includes the attempt. Later attempts of other jobs need this name.
@@ -89,7 +89,7 @@ jobs:
     timeout-minutes: 360
     defaults:
       run:
-        working-directory: ${{ inputs.folder }}
+        working-directory: ${{ inputs.directory }}
     strategy:
       fail-fast: false
       matrix:
@@ -146,7 +146,7 @@ jobs:
     concurrency: ${{ inputs.name }}-records-${{ github.ref }}
     defaults:
       run:
-        working-directory: ${{ inputs.folder }}
+        working-directory: ${{ inputs.directory }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -164,7 +164,7 @@ jobs:
       # A cache cannot be replaced either: each merge restores the latest one, and saves a new one.
       - uses: actions/cache/restore@v6
         with:
-          path: ${{ inputs.folder }}/target/sweep/results/records
+          path: ${{ inputs.directory }}/target/sweep/results/records
           key: ${{ inputs.name }}-records-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: ${{ inputs.name }}-records-
       - name: Merge
@@ -181,7 +181,7 @@ jobs:
       - uses: actions/cache/save@v6
         if: always()
         with:
-          path: ${{ inputs.folder }}/target/sweep/results/records
+          path: ${{ inputs.directory }}/target/sweep/results/records
           key: ${{ inputs.name }}-records-${{ github.run_id }}-${{ github.run_attempt }}
       - name: Write the job summary and the HTML report
         if: always()
@@ -198,5 +198,5 @@ jobs:
         if: always()
         with:
           name: ${{ inputs.name }}-report-${{ github.run_attempt }}
-          path: ${{ inputs.folder }}/target/sweep
+          path: ${{ inputs.directory }}/target/sweep
           if-no-files-found: error

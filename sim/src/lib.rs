@@ -180,9 +180,9 @@ pub use seedbed_core::base::{
     Addr, Capacity, Counters, Date, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time,
     codec, collections, seed,
 };
-pub use seedbed_core::host::job::{Job, WaitError};
-pub use seedbed_core::host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
-pub use seedbed_core::host::{Injected, Sim};
+pub use seedbed_core::driver::job::{Job, WaitError};
+pub use seedbed_core::driver::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
+pub use seedbed_core::driver::{Injected, Sim};
 pub use seedbed_core::kernel::{CpuModel, ListedPreemption, Policy};
 pub use seedbed_core::observation::history::OpError;
 pub use seedbed_core::world::Mutation;

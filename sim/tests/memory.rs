@@ -71,11 +71,11 @@ fn a_thousand_crashes_of_a_program_leave_nothing() {
 #[test]
 fn nor_do_those_of_several_processes_with_fixed_addresses() {
     let _alone = ALONE.lock();
-    let (folder, source) =
+    let (directory, source) =
         (tempfile::tempdir().unwrap(), "int fork(), pause(); int main() { fork(); fork(); pause(); }");
-    std::fs::write(folder.path().join("main.c"), source).unwrap();
-    assert!(Command::new("cc").args(["-no-pie", "main.c"]).current_dir(&folder).status().unwrap().success());
-    crash_a_thousand_times(Program::new("/bin/sh").args(["-c", "/app/a.out; exit"]).mount(folder.path(), "/app"));
+    std::fs::write(directory.path().join("main.c"), source).unwrap();
+    assert!(Command::new("cc").args(["-no-pie", "main.c"]).current_dir(&directory).status().unwrap().success());
+    crash_a_thousand_times(Program::new("/bin/sh").args(["-c", "/app/a.out; exit"]).mount(directory.path(), "/app"));
 }
 
 fn crash_a_thousand_times(program: Program) {

@@ -1,4 +1,4 @@
-//! A `dst` whose servers run a program: `tests/program/ticker.rs`, which the tests put into a package in the folder
+//! A `dst` whose servers run a program: `tests/program/ticker.rs`, which the tests put into a package in the directory
 //! `program`. That path is relative, so a process with another working directory cannot build it.
 
 use std::process::ExitCode;

@@ -9,7 +9,7 @@
 //!
 //! | layer | directories | contents |
 //! |---|---|---|
-//! | 7 | `host` | tests that drive a world by hand |
+//! | 7 | `driver` | tests that drive a world by hand |
 //! | 6 | `boundary` | the thread of a run, and the interposed functions of the C library |
 //! | 5 | `check`, `fault` | oracles; faults |
 //! | 4 | `api` | the modules that code on a node calls |
@@ -23,8 +23,8 @@ pub mod base;
 pub mod boundary;
 pub mod check;
 pub mod devices;
+pub mod driver;
 pub mod fault;
-pub mod host;
 pub mod kernel;
 pub mod observation;
 pub mod trace;

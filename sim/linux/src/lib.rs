@@ -17,7 +17,7 @@
 //! | 4 | `monitor` | notices and explains the failures of programs |
 //! | 3 | `process` | processes and threads, with their memory, signals and futexes |
 //! | 2 | `fd` | open files of all kinds, and the table of descriptors |
-//! | 1 | `machine`, `time` | the files of the host and the calls that were declined; clocks and timers |
+//! | 1 | `host`, `time` | the files of the host and the calls that were declined; clocks and timers |
 //! | 0 | `abi` | Linux's constants and structures |
 
 #![forbid(unsafe_code)]
@@ -31,7 +31,7 @@ mod exec;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod fd;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod machine;
+mod host;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod monitor;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

@@ -1,7 +1,7 @@
 //! The procedural macros of `seedbed`, which re-exports and documents them. They only declare tests: `seedbed::testing`
 //! runs them.
 
-mod folder;
+mod directory;
 mod function;
 mod options;
 
@@ -21,7 +21,7 @@ pub fn scenario_tests(input: TokenStream) -> TokenStream {
     let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
     // An editor may not know the file.
     let source = Span::call_site().local_file().unwrap_or_else(|| package.join("Cargo.toml"));
-    let items = folder::expand(input.into(), &source, &package).unwrap_or_else(syn::Error::into_compile_error);
+    let items = directory::expand(input.into(), &source, &package).unwrap_or_else(syn::Error::into_compile_error);
     // The program itself builds without its scenarios.
     quote::quote!(#[cfg(test)] #items).into()
 }

@@ -231,7 +231,7 @@ fn randomness_comes_from_the_seed() {
         assert_ne!(value(1, way), value(2, way));
         assert!(value(1, way).len() > 6);
     }
-    // Not for ever: outside of a run they are the machine's.
+    // Not for ever: outside of a run they are the host's.
     assert_ne!(by_number(16), by_number(16));
 }
 
@@ -294,7 +294,7 @@ fn the_system_has_a_virtual_name() {
 }
 
 #[test]
-fn who_and_where_a_process_is_does_not_depend_on_the_machine() {
+fn who_and_where_a_process_is_does_not_depend_on_the_host() {
     assert_eq!(value(1, || std::process::id().to_string()), "1");
     assert_ne!(std::process::id(), 1);
     let parallelism = || std::thread::available_parallelism().unwrap().to_string();

@@ -41,12 +41,12 @@ fn sources(path: &Path) -> Vec<PathBuf> {
 /// The lines of a file that import from the same layer, from above, or through the exports of the crate's root.
 /// Comments, tests and macros do not count.
 fn upward<'a>(layers: &Layers, file: &Path, code: &'a str) -> Vec<&'a str> {
-    let folder = file.iter().next().unwrap().to_str().unwrap();
-    let own = *layers.get(folder).unwrap_or_else(|| panic!("`{folder}` is missing from the layers in lib.rs"));
+    let directory = file.iter().next().unwrap().to_str().unwrap();
+    let own = *layers.get(directory).unwrap_or_else(|| panic!("`{directory}` is missing from the layers in lib.rs"));
     let to_root = "super::".repeat(file.iter().count() - usize::from(file.ends_with("mod.rs")));
     let is_allowed = |path: &str| {
         let (name, rest) = path.split_at(path.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(path.len()));
-        rest.starts_with('!') || name == folder || layers.get(name).is_some_and(|layer| *layer < own)
+        rest.starts_with('!') || name == directory || layers.get(name).is_some_and(|layer| *layer < own)
     };
     let code = code
         .lines()

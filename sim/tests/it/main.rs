@@ -9,7 +9,7 @@
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`metrics`] | what a run measures |
 //! | [`mutations`] | mutations of the simulated environment |
-//! | [`layers`] | the imports between the folders of the crate |
+//! | [`layers`] | the imports between the directories of the crate |
 
 #![allow(clippy::disallowed_methods, reason = "std's clocks, threads and files are what some of the tests are about")]
 

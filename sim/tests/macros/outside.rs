@@ -100,9 +100,9 @@ fn a_failed_scenario_has_the_commands_of_dst() {
 #[track_caller]
 fn with_new_file(name: &str, text: &str, line: &str, code: i32) -> String {
     let package = tempfile::tempdir().unwrap();
-    let folder = package.path().join("tests/macros/scenarios/deep");
-    fs::create_dir_all(&folder).unwrap();
-    fs::write(folder.join(name), text).unwrap();
+    let directory = package.path().join("tests/macros/scenarios/deep");
+    fs::create_dir_all(&directory).unwrap();
+    fs::write(directory.join(name), text).unwrap();
     run(&format!("CARGO_MANIFEST_DIR='{}' {line} subjects::scenario::added", package.path().display()), code)
 }
 
@@ -136,7 +136,7 @@ fn an_invalid_scenario_or_a_vacuous_run_is_no_pass() {
 }
 
 #[test]
-fn a_folder_that_is_gone_is_no_pass() {
+fn a_directory_that_is_gone_is_no_pass() {
     let printed = run("CARGO_MANIFEST_DIR=/nowhere cargo test subjects::scenario::", 101);
     assert!(printed.contains("0 passed; 3 failed"), "{printed}");
 }

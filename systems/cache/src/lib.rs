@@ -10,7 +10,7 @@
 //! when it fails (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
 //! Consistency", SOSP 1989).
 //!
-//! Each protocol is a folder, which says what it promises and by which check.
+//! Each protocol is a directory, which says what it promises and by which check.
 
 pub mod client;
 pub mod directory;

@@ -123,8 +123,8 @@ fn part_of(function: &str, line: &str) -> Option<&'static str> {
 }
 
 fn profile(scenario: &Scenario) {
-    let folder = tempfile::tempdir().expect("a folder for the profile");
-    let data = folder.path().join("perf.data");
+    let directory = tempfile::tempdir().expect("a directory for the profile");
+    let data = directory.path().join("perf.data");
     let mut record = Command::new("perf");
     record.args(["record", "--quiet", "--freq", "499", "--call-graph", "dwarf,16384", "--pid"]);
     record.arg(process::id().to_string()).arg("--output").arg(&data).stdout(Stdio::null()).stderr(Stdio::null());

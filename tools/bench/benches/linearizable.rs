@@ -1,9 +1,9 @@
 //! The checker on histories with scans, and on recorded ones against the times of the reference that stand in their
 //! table.
 //!
-//! `DST_HISTORIES=folder cargo bench -p seedbed-bench --bench linearizable`. A time is the median of some checks, each
-//! from the parsed history to the verdict and, where that is a violation, its explanation. The reference gives verdicts
-//! only.
+//! `DST_HISTORIES=directory cargo bench -p seedbed-bench --bench linearizable`. A time is the median of some checks,
+//! each from the parsed history to the verdict and, where that is a violation, its explanation. The reference gives
+//! verdicts only.
 
 // This module belongs to the tests of the checker, and knows it by the name of its package.
 extern crate check as seedbed_check;
@@ -29,16 +29,16 @@ const SEEDS: u64 = 10;
 
 fn main() {
     with_scans();
-    let Some(folder) = recorded::folder() else {
-        println!("skipped: DST_HISTORIES does not name the folder of recorded histories");
+    let Some(directory) = recorded::directory() else {
+        println!("skipped: DST_HISTORIES does not name the directory of recorded histories");
         return;
     };
     println!("{:24} {:18} {:12} {:>12} {:>12} {:>8}", "file", "mode", "verdict", "ours ms", "reference ms", "ratio");
     let (mut ours, mut reference, mut slower) = (0.0, 0.0, 0);
     // As with other benches: a word that the names of the files have.
     let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).unwrap_or_default();
-    for row in recorded::table(&folder).into_iter().filter(|row| row.file.contains(&filter)) {
-        let path = folder.join(&row.file);
+    for row in recorded::table(&directory).into_iter().filter(|row| row.file.contains(&filter)) {
+        let path = directory.join(&row.file);
         let (accepted, ms) = match row.mode.as_str() {
             "single register" => time::<Register>(&recorded::etcd(&path)),
             "per-key partition" => time::<Kv>(&recorded::kv(&path)),

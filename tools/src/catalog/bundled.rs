@@ -72,10 +72,10 @@ impl Manifest {
 ///
 /// If a file has changed since the run, or cannot be copied.
 pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, others: &[PathBuf]) -> Result<()> {
-    if report.machine_files.is_empty() {
+    if report.host_files.is_empty() {
         return Ok(());
     }
-    for (path, expected) in &report.machine_files {
+    for (path, expected) in &report.host_files {
         let shown = path.display();
         ensure!(stays_below(path), "`{shown}` is outside the working directory; mount it by its absolute path");
         let copy = copy_in(bundle, path);
@@ -90,15 +90,15 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
     }
     let link = |path: &PathBuf| {
         let target = path.canonicalize().ok()?;
-        (target != *path && report.machine_files.contains_key(&target)).then(|| (path.clone(), target))
+        (target != *path && report.host_files.contains_key(&target)).then(|| (path.clone(), target))
     };
     let is_runnable = |path: &&PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0);
     let manifest = Manifest {
         executables: executables::prepare([system], &Silent)?,
-        files: report.machine_files.clone(),
+        files: report.host_files.clone(),
         unread: report.unread_files.clone(),
         modified: report.file_times.clone(),
-        links: report.machine_files.keys().chain(report.unread_files.keys()).filter_map(link).collect(),
+        links: report.host_files.keys().chain(report.unread_files.keys()).filter_map(link).collect(),
         runnable: report.file_times.keys().filter(is_runnable).cloned().collect(),
     };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)

@@ -115,7 +115,7 @@ pub(crate) fn adopt(built: &BTreeMap<String, Built>) {
     executables.provide();
 }
 
-/// The XXH3-128 of a file in hexadecimal, as in [`seedbed::Report::machine_files`].
+/// The XXH3-128 of a file in hexadecimal, as in [`seedbed::Report::host_files`].
 pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
     Ok(if path.is_dir() { DIRECTORY.to_owned() } else { format!("{:032x}", XxHash3_128::oneshot(&fs::read(path)?)) })
 }

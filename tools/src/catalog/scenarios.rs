@@ -312,8 +312,9 @@ mod tests {
         let draft = Draft::new(Source::new("s.toml", "[system]\nname = \"programs\"\n"));
         let mut system = Registry::new(&[]).of(&draft).unwrap().description.clone();
         system.packages = vec!["one".to_owned(), "two".to_owned()];
-        system.mounts = vec!["/no/such/folder".into(), "/no/other/folder".into()];
-        for (command, title) in [(None, "cannot mount `/no/such/folder`"), (Some("no-such-command"), "no-such-command")]
+        system.mounts = vec!["/no/such/directory".into(), "/no/other/directory".into()];
+        for (command, title) in
+            [(None, "cannot mount `/no/such/directory`"), (Some("no-such-command"), "no-such-command")]
         {
             system.executables.extend(command.map(Executable::installed));
             let error = ScenarioError::new(draft.source().clone(), unusable(&draft, &system)).to_string();

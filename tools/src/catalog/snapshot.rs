@@ -110,7 +110,7 @@ impl Snapshot {
 
     /// Adds what a run has read and found.
     pub(crate) fn add_run(&mut self, report: &Report) {
-        self.manifest.files.extend(report.machine_files.clone());
+        self.manifest.files.extend(report.host_files.clone());
         self.manifest.unread.extend(report.unread_files.clone());
         self.manifest.modified.extend(report.file_times.clone());
     }

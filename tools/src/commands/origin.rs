@@ -131,7 +131,7 @@ pub(crate) fn or_other_processor(frozen: &Frozen, report: &Report) -> String {
 /// If the world digest of `report` differs from the bundle's.
 pub(crate) fn check_bundle(subject: &Subject<'_>, args: &RunArgs, report: &Report) -> Result<()> {
     let Some(frozen) = subject.loaded.frozen.as_ref().filter(|_| args.scenario.is_dir()) else { return Ok(()) };
-    if frozen.world == report.world || args.build.is_current && !report.machine_files.is_empty() {
+    if frozen.world == report.world || args.build.is_current && !report.host_files.is_empty() {
         return Ok(());
     }
     let title = format!("the bundle `{}` no longer reproduces its recorded run", args.scenario.display());

@@ -91,7 +91,7 @@ impl Recording {
 
     /// Whether any node has run a program.
     pub(crate) fn has_programs(&self) -> bool {
-        !self.report.machine_files.is_empty()
+        !self.report.host_files.is_empty()
     }
 
     /// The number of a node.

@@ -157,8 +157,8 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "metrics": Figures::from(&report.metrics),
         "sometimes": report.held_probes,
     });
-    if !report.machine_files.is_empty() {
-        object["machine_files"] = json!(report.machine_files);
+    if !report.host_files.is_empty() {
+        object["host_files"] = json!(report.host_files);
         object["processor"] = json!(report.processor);
     }
     if !report.declined.is_empty() {

@@ -8,7 +8,7 @@
 //! | [`layers`] | the imports of the source |
 //! | [`workers`] | sweeps in processes, over a system that misbehaves |
 
-#![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the machine's own files")]
+#![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the host's own files")]
 
 mod browser;
 mod dst;

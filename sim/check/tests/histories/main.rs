@@ -7,8 +7,8 @@ use seedbed_check::jepsen::{History, Model, Options, Validity, Value};
 
 #[test]
 fn every_verdict_is_right() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
-    let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
+    let read = |name: &str| fs::read_to_string(directory.join(name)).unwrap();
     let table = read("expected.tsv");
     let mut wrong = Vec::new();
     for row in table.lines().skip(1) {
@@ -28,6 +28,6 @@ fn every_verdict_is_right() {
         }
     }
     assert_eq!(wrong, [""; 0]);
-    let files = fs::read_dir(&folder).unwrap().count();
+    let files = fs::read_dir(&directory).unwrap().count();
     assert_eq!(table.lines().count() - 1, files - 2, "each history has a row");
 }

@@ -1,7 +1,7 @@
 //! Recorded histories with known verdicts: how they are read. Shared by a test and a bench.
 //!
-//! The folder is named by `DST_HISTORIES`. The verdicts are those of the table in its README, so a file without a row
-//! is not checked, and a row without a file fails.
+//! The directory is named by `DST_HISTORIES`. The verdicts are those of the table in its README, so a file without a
+//! row is not checked, and a row without a file fails.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use seedbed_check::linearizable::{Operation, Outcome};
 use seedbed_check::models::{KvOp, KvRet, RegisterOp, RegisterRet};
 
-/// A row of the table in the folder's README: `| file | mode | verdict | reference ms |`.
+/// A row of the table in the directory's README: `| file | mode | verdict | reference ms |`.
 pub(crate) struct Row {
-    /// The file, relative to the folder.
+    /// The file, relative to the directory.
     pub file: String,
     /// How it is checked.
     pub mode: String,
@@ -21,13 +21,13 @@ pub(crate) struct Row {
     pub reference_ms: f64,
 }
 
-/// The folder that `DST_HISTORIES` names.
-pub(crate) fn folder() -> Option<PathBuf> {
+/// The directory that `DST_HISTORIES` names.
+pub(crate) fn directory() -> Option<PathBuf> {
     std::env::var_os("DST_HISTORIES").map(PathBuf::from)
 }
 
 /// The rows of the table.
-pub(crate) fn table(folder: &Path) -> Vec<Row> {
+pub(crate) fn table(directory: &Path) -> Vec<Row> {
     let row = |line: &str| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let &[_, file, mode, verdict, reference, _] = cells.as_slice() else { return None };
@@ -39,15 +39,15 @@ pub(crate) fn table(folder: &Path) -> Vec<Row> {
         };
         Some(Row { file: file.to_owned(), mode: mode.to_owned(), legal, reference_ms })
     };
-    read(&folder.join("README.md")).lines().filter_map(row).collect()
+    read(&directory.join("README.md")).lines().filter_map(row).collect()
 }
 
-/// The history in a file of the `etcd` folder.
+/// The history in a file of the `etcd` directory.
 pub(crate) fn etcd(path: &Path) -> Vec<Operation<RegisterOp, RegisterRet>> {
     pair(read(path).lines().map(parse_etcd_line))
 }
 
-/// The history in a file of the `kv` folder.
+/// The history in a file of the `kv` directory.
 pub(crate) fn kv(path: &Path) -> Vec<Operation<KvOp, KvRet>> {
     pair(read(path).lines().map(parse_kv_line))
 }

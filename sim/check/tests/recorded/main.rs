@@ -27,13 +27,13 @@ fn kv_verdicts_are_right_without_partition() {
 }
 
 fn every_verdict_is_right<M: Model>(mode: &str, read: impl Fn(&Path) -> Vec<Operation<M::Op, M::Ret>>) {
-    let Some(folder) = files::folder() else {
-        println!("skipped: DST_HISTORIES does not name the folder of recorded histories");
+    let Some(directory) = files::directory() else {
+        println!("skipped: DST_HISTORIES does not name the directory of recorded histories");
         return;
     };
     let mut checked = 0;
-    for row in files::table(&folder).into_iter().filter(|row| row.mode == mode) {
-        let history = read(&folder.join(&row.file));
+    for row in files::table(&directory).into_iter().filter(|row| row.mode == mode) {
+        let history = read(&directory.join(&row.file));
         let verdict = check::<M>(&history, BUDGET);
         println!("{}: {} operations, {} ms by the reference", row.file, history.len(), row.reference_ms);
         match &verdict {

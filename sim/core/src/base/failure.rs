@@ -118,8 +118,8 @@ pub fn is_of(signature: &str, name: &str) -> bool {
 
 /// Drops the path above the crate, which differs between hosts.
 pub fn short(file: &str) -> &str {
-    let folders = ["/src/", "/tests/", "/examples/", "/benches/"];
-    match folders.iter().filter_map(|folder| file.rfind(folder)).max() {
+    let directories = ["/src/", "/tests/", "/examples/", "/benches/"];
+    match directories.iter().filter_map(|directory| file.rfind(directory)).max() {
         Some(at) => file[..at].rfind('/').map_or(file, |cut| &file[cut + 1..]),
         None => file,
     }

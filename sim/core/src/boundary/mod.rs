@@ -75,7 +75,7 @@ pub enum HarnessError {
     HashKeys,
     /// The host denied a call or lacks a file that a program needs. The message explains how to fix the problem.
     #[error("{0}")]
-    Machine(String),
+    Host(String),
     /// The simulator's own code panicked.
     #[error("the simulator panicked: {0}")]
     Panic(String),
@@ -117,8 +117,8 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
         let _entered = world::enter(config);
         let ended = panics::catch(program);
         world::end();
-        if let Some(why) = world::with(|world| world.machine.error.take()) {
-            return Err(HarnessError::Machine(why));
+        if let Some(why) = world::with(|world| world.host.error.take()) {
+            return Err(HarnessError::Host(why));
         }
         ended.map_err(|panic| HarnessError::Panic(panic.message()))
     })

@@ -14,7 +14,7 @@ pub(super) enum Kind {
     Processes,
     Sleeps,
     Clocks,
-    Machine,
+    Host,
     Unknown,
 }
 
@@ -36,7 +36,7 @@ impl Kind {
                 "it blocks the simulator in real time, and no virtual time passes: use `seedbed::time::sleep`"
             }
             Kind::Clocks => fatal::CLOCK_HELP,
-            Kind::Machine => {
+            Kind::Host => {
                 "a run must not depend on the host, its users or its load: make the value a parameter of the system"
             }
             Kind::Unknown => "this call is not simulated and would reach the host: look for a setting that avoids it",

@@ -142,7 +142,7 @@ impl Display for Backtrace {
 }
 
 fn is_library(file: &str) -> bool {
-    ["/registry/src/", "/git/checkouts/", "/vendor/"].iter().any(|folder| file.contains(folder))
+    ["/registry/src/", "/git/checkouts/", "/vendor/"].iter().any(|directory| file.contains(directory))
 }
 
 impl Caller {

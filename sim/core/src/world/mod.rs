@@ -12,7 +12,7 @@
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `outputs` | the messages and results after which crash images are taken |
-//! | `machine` | what programs have used of the host |
+//! | `host` | what programs have used of the host |
 //! | `failures` | the failures of the run, and the violations that are tolerated |
 //! | `mutation`, `requests` | mutations: planted bugs in the simulated environment, and their effects on sockets |
 //! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
@@ -43,9 +43,9 @@ mod events;
 mod failures;
 pub mod fatal;
 pub(crate) mod hook;
+pub mod host;
 mod lifecycle;
 pub mod log;
-pub mod machine;
 mod mutation;
 mod network;
 mod nodes;
@@ -67,8 +67,8 @@ pub(crate) use events::observe_named;
 pub use events::subscribe_by_name;
 pub(crate) use events::{format_if_shown, subscribe, subscribe_to_notes};
 pub use failures::has_failed;
+pub use host::fail_host;
 pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
-pub use machine::fail_machine;
 pub use mutation::Mutation;
 pub use nodes::{RoleMain, RunningProgram, programs, server_processes};
 pub use outputs::Outputs;
@@ -88,7 +88,7 @@ use crate::trace::record::{Kind, Recorder};
 use disks::Disks;
 use drive::StdClock;
 use failures::Failures;
-use machine::MachineUse;
+use host::HostUse;
 use mutation::Mutations;
 use nodes::{Group, Node};
 use transport::Transport;
@@ -185,7 +185,7 @@ pub struct World {
     /// Why the kernel returns early to its driver.
     pub halts: Halts,
     /// What programs have used of the host.
-    pub machine: MachineUse,
+    pub host: HostUse,
     std_clock: StdClock,
     window: runaway::Window,
 }
@@ -235,7 +235,7 @@ impl World {
             failures: Failures::new(config.checks, config.known),
             faults: Faults::default(),
             halts: Halts::default(),
-            machine: MachineUse::default(),
+            host: HostUse::default(),
             std_clock: StdClock::new(),
             window: runaway::Window::first(config.event_budget),
         });

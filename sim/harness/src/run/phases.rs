@@ -36,7 +36,7 @@ pub(super) struct Ended<'a> {
     pub missed_probes: Vec<MissedProbe>,
     pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
-    pub machine_files: world::machine::MachineFiles,
+    pub host_files: world::host::HostFiles,
 }
 
 impl Ended<'_> {
@@ -206,7 +206,7 @@ impl<'a> Prepared<'a> {
                 held_probes,
                 missed_probes: world.probes.of_programs.missed(),
                 warnings,
-                machine_files: std::mem::take(&mut world.machine.files),
+                host_files: std::mem::take(&mut world.host.files),
             }
         });
         world::with(|world| world.assert_invariants());

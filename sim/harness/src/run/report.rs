@@ -112,7 +112,7 @@ pub struct Report {
     /// contents in hexadecimal. For a directory, the hash is 32 zeros. The digest is reproducible only with the same
     /// files.
     #[serde(default)]
-    pub machine_files: BTreeMap<PathBuf, String>,
+    pub host_files: BTreeMap<PathBuf, String>,
     /// The host files that programs listed or looked up but did not read, each with its length.
     #[serde(default)]
     pub unread_files: BTreeMap<PathBuf, u64>,
@@ -133,7 +133,7 @@ pub struct Report {
 }
 
 /// Only the runs of programs depend on the processor.
-fn processor_of(files: &seedbed_core::world::machine::MachineFiles) -> Option<String> {
+fn processor_of(files: &seedbed_core::world::host::HostFiles) -> Option<String> {
     (!files.read.is_empty()).then(|| seedbed_linux::program::processor().to_owned())
 }
 
@@ -167,7 +167,7 @@ impl Report {
             first_loss_ns: None,
             skipped_faults: Vec::new(),
             expect_sweep: BTreeMap::new(),
-            machine_files: BTreeMap::new(),
+            host_files: BTreeMap::new(),
             unread_files: BTreeMap::new(),
             file_times: BTreeMap::new(),
             processor: None,
@@ -201,7 +201,7 @@ impl Judged<'_> {
             missed_probes,
             coverage,
             warnings,
-            machine_files,
+            host_files,
         } = self.ended;
         let faults = injector.lines();
         let mut failures = self.failures.into_iter();
@@ -240,11 +240,11 @@ impl Judged<'_> {
             first_loss_ns: seedbed_core::world::with(|world| world.disks.first_loss_ns),
             skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),
-            processor: processor_of(&machine_files),
-            machine_files: machine_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
-            unread_files: machine_files.unread,
-            file_times: machine_files.modified,
-            declined: seedbed_core::world::with(|world| std::mem::take(&mut world.machine.declined)),
+            processor: processor_of(&host_files),
+            host_files: host_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
+            unread_files: host_files.unread,
+            file_times: host_files.modified,
+            declined: seedbed_core::world::with(|world| std::mem::take(&mut world.host.declined)),
             frozen: None,
             history: None,
         }
@@ -259,7 +259,7 @@ impl Judged<'_> {
             planted: run.planted.clone(),
             buggify: buggify.clone(),
             world: format!("{world:032x}"),
-            processor: processor_of(&self.ended.machine_files),
+            processor: processor_of(&self.ended.host_files),
         };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or

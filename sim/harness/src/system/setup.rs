@@ -39,7 +39,7 @@ pub fn refuse(problem: Diagnostic) {
 /// The diagnostic of [`refuse`], with a list of what the run's programs requested but were denied.
 pub(crate) fn take_refusal() -> Option<Diagnostic> {
     let mut problem = REFUSAL.take()?;
-    let declined = world::with(|world| Vec::from_iter(world.machine.declined.iter().cloned()));
+    let declined = world::with(|world| Vec::from_iter(world.host.declined.iter().cloned()));
     if !declined.is_empty() {
         let note = format!("programs made requests that the simulator declined: {}", declined.join(", "));
         problem.help = Some(problem.help.map_or(note.clone(), |help| format!("{help}\n{note}")));

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::pin::Pin;
 use std::time::Duration;
 
-use seedbed_core::host::Sim;
-use seedbed_core::host::simulation::SimulationBuilder;
+use seedbed_core::driver::Sim;
+use seedbed_core::driver::simulation::SimulationBuilder;
 use seedbed_core::world::panics;
 
 use super::{Ran, Test, describe};

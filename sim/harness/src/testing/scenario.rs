@@ -23,13 +23,13 @@ impl Test {
         }
     }
 
-    /// Runs the scenarios in `folder` that are not among the `known` ones.
+    /// Runs the scenarios in `directory` that are not among the `known` ones.
     #[doc(hidden)]
     #[track_caller]
-    pub fn other_scenarios(&self, systems: &[&dyn DynSystem], home: &Path, folder: &str, known: &[&str]) {
-        let files = files(&home.join(folder)).unwrap_or_else(|error| panic!("cannot read `{folder}`: {error}"));
+    pub fn other_scenarios(&self, systems: &[&dyn DynSystem], home: &Path, directory: &str, known: &[&str]) {
+        let files = files(&home.join(directory)).unwrap_or_else(|error| panic!("cannot read `{directory}`: {error}"));
         for file in files.iter().filter(|file| !known.iter().any(|known| Path::new(known) == *file)) {
-            self.scenario(systems, home, &Path::new(folder).join(file).display().to_string());
+            self.scenario(systems, home, &Path::new(directory).join(file).display().to_string());
         }
     }
 
@@ -68,9 +68,9 @@ fn one_run(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Ran {
 }
 
 /// The scenario files below a directory, relative to it and sorted.
-fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let (name, path) = (PathBuf::from(entry.file_name()), entry.path());
         if entry.file_type()?.is_dir() {

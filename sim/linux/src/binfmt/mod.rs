@@ -21,7 +21,7 @@ use seedbed_core::world::{self, Passthrough, fatal};
 use twox_hash::XxHash3_128;
 
 use crate::abi::USER;
-use crate::machine::files::{self, Root, to_path};
+use crate::host::files::{self, Root, to_path};
 use crate::paths::mounts;
 use crate::process::{Exe, ExecFile, Loaded, Spawn, random_words};
 
@@ -53,7 +53,7 @@ impl Invocation {
         let in_script = |why| LoadError::Program(format!("{} is a script, and {why}", program.path.display()));
         for _ in 0..=MAX_SCRIPTS {
             let Some(interpreter) = invocation.pass_to_interpreter() else { return Ok(invocation) };
-            invocation.exe.file = of_machine(program, &interpreter, &to_path(&interpreter))
+            invocation.exe.file = of_host(program, &interpreter, &to_path(&interpreter))
                 .map_err(|error| in_script(format!("its interpreter {error}; install it, or correct the `#!` line")))?;
         }
         Err(in_script("so is each of its interpreters: specify a binary after `#!`".to_owned()))
@@ -115,7 +115,7 @@ fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
 
 /// A file of the host that programs see at `path`. Its links are followed, since a program looks for its libraries
 /// and its data beside the file itself.
-pub(crate) fn of_machine(program: &Spawn, path: &str, real: &Path) -> Result<ExecFile, LoadError> {
+pub(crate) fn of_host(program: &Spawn, path: &str, real: &Path) -> Result<ExecFile, LoadError> {
     let real = files::follow_links(&program.root, real);
     let path = mounts::mounted_path(program, &real).unwrap_or_else(|| path.trim_start_matches('/').to_owned());
     Ok(ExecFile { path, contents: read(&program.root, &real)?, real: Some(real) })

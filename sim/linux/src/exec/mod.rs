@@ -22,15 +22,15 @@ use crate::binfmt::Invocation;
 use crate::fd::Object;
 use crate::fd::console::{Output, StdoutUse};
 use crate::fd::pipe::PipeEnd;
-use crate::machine::{files, processor};
+use crate::host::{files, processor};
 use crate::paths;
 use crate::process::{Process, ProcessTable, ProcessTree, Spawn, Thread, random_stream};
 
 /// Starts a program on the running node, and returns its main process.
 pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
-    for (folder, _) in &program.mounts {
-        let missing = |error| format!("cannot mount `{}`: {error}; correct the path", folder.display());
-        files::open(&program.root, folder).map_err(|error| LoadError::Machine(missing(error)))?;
+    for (directory, _) in &program.mounts {
+        let missing = |error| format!("cannot mount `{}`: {error}; correct the path", directory.display());
+        files::open(&program.root, directory).map_err(|error| LoadError::Host(missing(error)))?;
     }
     processor::hide_features(&mut program.env);
     let tree = ProcessTree::new(program);

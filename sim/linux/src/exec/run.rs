@@ -16,7 +16,7 @@ use super::polling::CallEffect;
 use super::slices::Slices;
 use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::monitor::{failures, goroutines, runtimes};
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::memory::VirtualMemory;

@@ -12,7 +12,7 @@ use seedbed_core::world;
 
 use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce};
 use crate::abi::Result;
-use crate::machine::declined;
+use crate::host::declined;
 
 /// The number of lines that a failure shows.
 const TAIL: usize = 12;

@@ -12,7 +12,7 @@ use crate::abi::errno::*;
 use crate::abi::iovec::{Buffers, Bytes};
 use crate::abi::stat::{BLOCK, SECTOR};
 use crate::abi::{Result, require};
-use crate::machine::files;
+use crate::host::files;
 
 /// An open file on the node's disk.
 pub(crate) struct Regular {
@@ -30,7 +30,7 @@ pub(crate) struct ReadOnly {
 
 #[derive(Clone)]
 pub(crate) enum Contents {
-    Machine(files::File),
+    Host(files::File),
     /// The text of a file in `/proc` is replaced whenever its beginning is read.
     Generated(RefCell<Vec<u8>>),
 }
@@ -40,13 +40,13 @@ impl ReadOnly {
     pub(crate) fn library(path: &str, file: files::File) -> Result<ReadOnly> {
         let inode = metadata::hashed_inode(file.hash()?.unwrap_or_default() as u64);
         let metadata = metadata::new(S_IFREG | 0o555, file.len, inode, 0);
-        Ok(ReadOnly { path: path.trim_start_matches('/').to_owned(), metadata, contents: Contents::Machine(file) })
+        Ok(ReadOnly { path: path.trim_start_matches('/').to_owned(), metadata, contents: Contents::Host(file) })
     }
 
     /// A file that a program sees at this path. Its status must not depend on contents that the program never reads.
     pub(crate) fn mounted(path: &str, file: files::File, modified: i64) -> ReadOnly {
         let metadata = metadata::at_path(path, S_IFREG | 0o555, file.len, modified);
-        ReadOnly { path: path.to_owned(), metadata, contents: Contents::Machine(file) }
+        ReadOnly { path: path.to_owned(), metadata, contents: Contents::Host(file) }
     }
 
     /// A file that the simulator has written at the start of the run.
@@ -63,7 +63,7 @@ impl ReadOnly {
             into.extend(&rest[..limit.min(rest.len())]);
         };
         match &self.contents {
-            Contents::Machine(file) => append(file.read()?.bytes()),
+            Contents::Host(file) => append(file.read()?.bytes()),
             Contents::Generated(text) => append(&text.borrow()),
         }
         Ok(())
@@ -121,7 +121,7 @@ impl Regular {
     /// Notes that the contents are about to be read, in case the file is a copy of one of the host.
     pub(crate) fn note_read(&self) {
         let original = world::with(|world| match self.file.entry() {
-            (Entry::File(inode), _) => world.machine.files.copies.remove(&(world.kernel.here(), inode.number)),
+            (Entry::File(inode), _) => world.host.files.copies.remove(&(world.kernel.here(), inode.number)),
             (Entry::Dir(_), _) => None,
         });
         if let Some(original) = original {

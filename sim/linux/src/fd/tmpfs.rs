@@ -22,7 +22,7 @@ use crate::abi::errno::*;
 use crate::abi::stat::TMPFS_INODES;
 use crate::abi::types::SegmentStatus;
 use crate::abi::{Result, require};
-use crate::machine::files::memory_file;
+use crate::host::files::memory_file;
 
 /// The largest file. A larger one could not be mapped.
 const MAX_LEN: u64 = 1 << 44;
@@ -61,8 +61,8 @@ pub(crate) struct MemoryFile {
 }
 
 /// Voids the run, since a program must not learn that the host lacks memory or descriptors.
-fn blame_machine(error: io::Error) -> Errno {
-    world::fail_machine(LoadError::denied("memfd_create for each in-memory file", &error));
+fn blame_host(error: io::Error) -> Errno {
+    world::fail_host(LoadError::denied("memfd_create for each in-memory file", &error));
     EIO
 }
 
@@ -76,7 +76,7 @@ impl Tmpfs {
     /// An empty file without a name.
     pub(crate) fn create(&self, path: String, mode: u32, seals: i32) -> Result<Rc<MemoryFile>> {
         Ok(Rc::new(MemoryFile {
-            contents: memory_file().map_err(blame_machine)?,
+            contents: memory_file().map_err(blame_host)?,
             path,
             inode: TMPFS_INODES + self.created.replace(self.created.get() + 1),
             attributes: Cell::new(Attributes::new(S_IFREG | mode, world::with(wall_clock))),
@@ -143,7 +143,7 @@ impl MemoryFile {
     pub(crate) fn read_at(&self, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         let (start, len) = (into.len(), limit.min(self.len.get().saturating_sub(offset) as usize));
         into.resize(start + len, 0);
-        self.contents.read_exact_at(&mut into[start..], offset).map_err(blame_machine)
+        self.contents.read_exact_at(&mut into[start..], offset).map_err(blame_host)
     }
 
     pub(crate) fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
@@ -151,14 +151,14 @@ impl MemoryFile {
         if !bytes.is_empty() {
             self.set_len(self.len.get().max(offset.saturating_add(bytes.len() as u64)))?;
         }
-        self.contents.write_all_at(bytes, offset).map_err(blame_machine)
+        self.contents.write_all_at(bytes, offset).map_err(blame_host)
     }
 
     pub(crate) fn set_len(&self, len: u64) -> Result<()> {
         require(len <= MAX_LEN, EFBIG)?;
         if len != self.len.get() {
             require(self.seals.get() & if len < self.len.get() { F_SEAL_SHRINK } else { F_SEAL_GROW } == 0, EPERM)?;
-            self.contents.set_len(len).map_err(blame_machine)?;
+            self.contents.set_len(len).map_err(blame_host)?;
             self.len.set(len);
         }
         let now = world::with(wall_clock);

@@ -98,9 +98,7 @@ pub(super) fn fail_run(process: &Process, signature: String, text: &str) {
 pub(crate) fn fail_linking(process: &Process) {
     let (name, output) = (process.name(), last_output(process));
     if process.is_main() || output.contains("cannot open shared object file: No such file") {
-        world::fail_machine(format!(
-            "the dynamic linker cannot load {name}: install the libraries that it needs{output}"
-        ));
+        world::fail_host(format!("the dynamic linker cannot load {name}: install the libraries that it needs{output}"));
     }
 }
 

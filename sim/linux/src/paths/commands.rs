@@ -4,7 +4,7 @@
 
 use super::Resolved;
 use crate::fd::regular::ReadOnly;
-use crate::machine::files::{self, to_path};
+use crate::host::files::{self, to_path};
 use crate::process::Thread;
 
 /// The default of the variable `PATH`, which lists their directories.

@@ -11,7 +11,7 @@ use crate::abi::{Fd, Result};
 use crate::fd::directory::Directory;
 use crate::fd::metadata;
 use crate::fd::regular::ReadOnly;
-use crate::machine::files::{self, to_path, to_text};
+use crate::host::files::{self, to_path, to_text};
 use crate::monitor::assertions;
 use crate::process::Thread;
 

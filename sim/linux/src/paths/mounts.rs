@@ -7,14 +7,14 @@ use crate::abi::Result;
 use crate::fd::directory::Directory;
 use crate::fd::metadata;
 use crate::fd::regular::ReadOnly;
-use crate::machine::files::{self, Found, to_path, to_text};
+use crate::host::files::{self, Found, to_path, to_text};
 use crate::process::{Spawn, Thread};
 
 /// The path on the host, if a normalized path is in a mounted directory. A later mount hides an earlier one.
 pub(super) fn real_path(thread: &Thread, path: &str) -> Option<PathBuf> {
-    thread.process.program().mounts.iter().rev().find_map(|(folder, at)| {
+    thread.process.program().mounts.iter().rev().find_map(|(directory, at)| {
         let rest = to_path(below(path, &normalize(at))?);
-        Some(folder.iter().chain(&rest).collect())
+        Some(directory.iter().chain(&rest).collect())
     })
 }
 
@@ -25,7 +25,7 @@ fn default_path(program: &Spawn) -> String {
 
 /// The normalized path of a file of the host, if a mounted directory or an overlay has it.
 pub(crate) fn mounted_path(program: &Spawn, real: &Path) -> Option<String> {
-    let in_mount = |(folder, at): &(PathBuf, String)| Some(Path::new(at).join(real.strip_prefix(folder).ok()?));
+    let in_mount = |(directory, at): &(PathBuf, String)| Some(Path::new(at).join(real.strip_prefix(directory).ok()?));
     let in_overlay = || program.overlays.iter().any(|it| real.starts_with(it)).then(|| real.to_owned());
     program.mounts.iter().rev().find_map(in_mount).or_else(in_overlay).map(|path| normalize(&to_text(&path)))
 }
@@ -38,8 +38,8 @@ pub(crate) fn executable_path(program: &Spawn) -> String {
 /// The path that a program sees for a file of the host that it has mapped. A library outside of the mounts seems to
 /// be in `/lib`, so that a run does not depend on where it is.
 pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
-    let relative = real.strip_prefix(&program.root.directory).ok().filter(|_| program.root.folder.is_none());
-    let below_root = real.strip_prefix("/").ok().filter(|_| program.root.folder.is_some());
+    let relative = real.strip_prefix(&program.root.directory).ok().filter(|_| program.root.copy.is_none());
+    let below_root = real.strip_prefix("/").ok().filter(|_| program.root.copy.is_some());
     let mounted = [Some(real), relative, below_root].into_iter().flatten().find_map(|real| mounted_path(program, real));
     let in_lib = || format!("lib/{}", to_text(real.file_name().unwrap_or_default().as_ref()));
     format!("/{}", mounted.unwrap_or_else(in_lib))
@@ -54,13 +54,13 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
 /// An executable that has been loaded. Unless it is mounted it has no date, which would change with each build.
 pub(super) fn executable(thread: &Thread, path: &str, real: &Path) -> Result<Resolved> {
     if let Some(real) = real_path(thread, path) {
-        return of_machine(thread, &real, path);
+        return of_host(thread, &real, path);
     }
     let file = files::open(thread.process.root(), real)?.expect("the executable was loaded");
     Ok(Resolved::File(ReadOnly::mounted(path, file, 0)))
 }
 
-fn of_machine(thread: &Thread, real: &Path, path: &str) -> Result<Resolved> {
+fn of_host(thread: &Thread, real: &Path, path: &str) -> Result<Resolved> {
     let Found { file, modified, .. } = files::open_with_time(thread.process.root(), real)?;
     let directory =
         || Directory::over_disk(path.to_owned(), metadata::at_path(path, libc::S_IFDIR | 0o555, 0, modified));
@@ -80,7 +80,7 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
         return Some(Ok(Resolved::File(file)));
     }
     if let Some(real) = real_path(thread, path) {
-        return Some(of_machine(thread, &real, path));
+        return Some(of_host(thread, &real, path));
     }
     (path.strip_prefix("bin/") == Some(&program.name))
         .then(|| executable(thread, &executable_path(program), &program.path))

@@ -7,8 +7,8 @@ use seedbed_core::world;
 
 use super::{commands, generated, over_disk, path_of_name, walk};
 use crate::abi::Fd;
-use crate::machine::declined;
-use crate::machine::files::{self, Found, to_path, to_text};
+use crate::host::declined;
+use crate::host::files::{self, Found, to_path, to_text};
 use crate::process::Thread;
 
 fn overlays(thread: &Thread) -> &[PathBuf] {
@@ -21,7 +21,7 @@ pub(super) fn copy_up(thread: &Thread, at: &Dentry) -> bool {
         return false;
     }
     let path = Path::new("/").join(to_path(&path_of_name(at)));
-    if !overlays(thread).iter().any(|folder| path.starts_with(folder) || folder.starts_with(&path)) {
+    if !overlays(thread).iter().any(|directory| path.starts_with(directory) || directory.starts_with(&path)) {
         let named = at.path.trim_start_matches('/');
         if !generated::is_of_kernel(named) && !commands::is_command(named) && over_disk(thread, named).is_none() {
             declined::note_hidden(&Path::new("/").join(&*at.path));
@@ -39,9 +39,9 @@ pub(crate) fn copy_entries(thread: &Thread, dir: DirNo, depth: usize) {
         return;
     }
     let path = path_of(dir);
-    let inner = overlays(thread).iter().filter_map(|folder| folder.strip_prefix(&path).ok()?.iter().next());
+    let inner = overlays(thread).iter().filter_map(|directory| directory.strip_prefix(&path).ok()?.iter().next());
     let mut entries: Vec<PathBuf> = inner.map(|name| path.join(name)).collect();
-    if overlays(thread).iter().any(|folder| path.starts_with(folder)) {
+    if overlays(thread).iter().any(|directory| path.starts_with(directory)) {
         entries.extend(
             files::list(thread.process.root(), &path).into_iter().flatten().map(|name| path.join(to_path(&name))),
         );
@@ -62,7 +62,7 @@ fn provide(at: &Dentry, Found { file, modified, is_executable }: &Found) -> std:
     let (bytes, original) = file.copy()?;
     world::with(|world| {
         let inode = world.disk().provide_file(at, &bytes, if *is_executable { 0o755 } else { 0o644 }, *modified)?;
-        world.machine.files.copies.insert((world.kernel.here(), inode), original);
+        world.host.files.copies.insert((world.kernel.here(), inode), original);
         Ok(true)
     })
 }

@@ -14,7 +14,7 @@ use super::mappings::{Mapping, Mappings, pages};
 use crate::abi::errno::*;
 use crate::abi::{Result, require};
 use crate::fd::{Object, OpenFile};
-use crate::machine::files::memory_file;
+use crate::host::files::memory_file;
 
 /// The default is that of a process which has ended.
 #[derive(Default)]
@@ -39,7 +39,7 @@ impl VirtualMemory {
         let _passthrough = Passthrough::begin();
         let mut own = self.space.borrow_mut();
         let own = own.as_mut().expect("a process ends after its threads");
-        let space = own.fork().map_err(world::fail_machine).map_err(|()| ENOMEM)?;
+        let space = own.fork().map_err(world::fail_host).map_err(|()| ENOMEM)?;
         let mappings = self.mappings.clone();
         own.areas().filter(|(_, area)| area.on_fork.is_omitted).for_each(|(range, _)| mappings.remove(range));
         Ok(Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings }))
@@ -65,7 +65,7 @@ impl VirtualMemory {
         if let Err(errno) = result
             && loader::is_denial(errno)
         {
-            world::fail_machine(explain_denial(errno));
+            world::fail_host(explain_denial(errno));
         }
         result.map_err(Errno)
     }
@@ -78,7 +78,7 @@ impl VirtualMemory {
             space.mmap(request, source)
         };
         let address = match source {
-            Source::Machine(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
+            Source::Host(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
             Source::Zeros | Source::Memory(..) => self.change("mmap", map)?,
         };
         self.mappings.remove(&pages(address, request.len));
@@ -90,7 +90,7 @@ impl VirtualMemory {
         let (mirror, name) = match &open.object {
             Object::Regular(regular) => {
                 let mirror = regular.file.mirror(memory_file).map_err(|error| {
-                    world::fail_machine(LoadError::denied("memfd_create for each mapped file", &error));
+                    world::fail_host(LoadError::denied("memfd_create for each mapped file", &error));
                     ENODEV
                 })?;
                 (Some(mirror), format!("/{}", regular.file.path()))

@@ -48,7 +48,7 @@ use crate::fd::directory::Directory;
 use crate::fd::locks::RecordLocks;
 use crate::fd::table::{Descriptor, Descriptors};
 use crate::fd::{Object, OpenFile};
-use crate::machine::files::Root;
+use crate::host::files::Root;
 
 /// How a process has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

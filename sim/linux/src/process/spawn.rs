@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::fd::console::StdoutUse;
-use crate::machine::files;
+use crate::host::files;
 
 /// What a program is started with.
 #[derive(Clone, Debug, Default)]

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use super::{Process, Thread};
 use crate::abi::errno::{EAGAIN, EPERM, ESRCH};
 use crate::abi::{INIT, Result, require};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 
 /// The most processes of a node, with zombies. It stands for the `pids.max` of a container, but counts no threads.
 const MAX_PROCESSES: usize = 256;

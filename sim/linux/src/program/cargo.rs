@@ -25,7 +25,7 @@ const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 /// A workspace that is ready to be built.
 pub(super) struct Workspace {
-    folder: PathBuf,
+    directory: PathBuf,
     /// What `cargo metadata` says about its members.
     pub metadata: Value,
     /// The target directory of these builds, which has the wrapper too.
@@ -34,11 +34,11 @@ pub(super) struct Workspace {
 
 impl Workspace {
     /// The workspace that Cargo finds in a directory, or by a flag `--manifest-path=PATH` among `flags`.
-    pub(super) fn open(folder: &Path, flags: &[String]) -> Result<Workspace, String> {
-        if !folder.is_dir() {
+    pub(super) fn open(directory: &Path, flags: &[String]) -> Result<Workspace, String> {
+        if !directory.is_dir() {
             return Err("no such directory, expected a directory with a Cargo.toml".to_owned());
         }
-        let mut cargo = tool("cargo", folder);
+        let mut cargo = tool("cargo", directory);
         cargo.args(["metadata", "--no-deps", "--format-version=1"]);
         let metadata = output(cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path="))), "")?;
         let metadata: Value = serde_json::from_str(&metadata).map_err(|error| error.to_string())?;
@@ -54,13 +54,13 @@ impl Workspace {
         for (name, bytes) in [("atomics.o", platform::loader::ATOMICS_OBJECT), ("wrapper", wrapper.as_bytes())] {
             write_once(&target.join(name), bytes).map_err(|error| format!("{}: {error}", target.display()))?;
         }
-        check_pass(tool("rustc", folder).arg("--out-dir").arg(&target))?;
-        Ok(Workspace { folder: folder.to_owned(), metadata, target })
+        check_pass(tool("rustc", directory).arg("--out-dir").arg(&target))?;
+        Ok(Workspace { directory: directory.to_owned(), metadata, target })
     }
 
     /// A command of Cargo that builds with counted atomics.
     pub(super) fn cargo(&self, command: &str) -> Command {
-        let mut cargo = tool("cargo", &self.folder);
+        let mut cargo = tool("cargo", &self.directory);
         cargo.args([command, "--target", TARGET, "--target-dir"]).arg(&self.target);
         cargo.env("RUSTC_WRAPPER", self.target.join("wrapper"));
         cargo
@@ -68,16 +68,16 @@ impl Workspace {
 }
 
 /// `cargo` or `rustc`, or what the variable of that name says.
-fn tool(name: &str, folder: &Path) -> Command {
+fn tool(name: &str, directory: &Path) -> Command {
     let mut command = Command::new(env::var_os(name.to_uppercase()).unwrap_or(name.into()));
-    command.current_dir(folder).stderr(Stdio::piped());
+    command.current_dir(directory).stderr(Stdio::piped());
     command
 }
 
 /// Builds a binary, and returns its path. A terminal shows Cargo's progress.
-pub(super) fn build(folder: &Path, bin: &str) -> Result<PathBuf, ExecutableError> {
-    let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", folder.display()));
-    let workspace = Workspace::open(folder, &[]).map_err(failed)?;
+pub(super) fn build(directory: &Path, bin: &str) -> Result<PathBuf, ExecutableError> {
+    let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", directory.display()));
+    let workspace = Workspace::open(directory, &[]).map_err(failed)?;
     let mut cargo = workspace.cargo("build");
     cargo.args(["--package", package_of(&workspace.metadata, bin).map_err(failed)?, "--bin", bin]);
     if io::stderr().is_terminal() {

@@ -17,7 +17,7 @@ use super::executable::file_name;
 use crate::abi::INIT;
 use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
-use crate::machine::files::Root;
+use crate::host::files::Root;
 use crate::monitor::{assertions, failures};
 use crate::paths::commands;
 use crate::process::{ExitStatus, Process, Spawn};
@@ -79,9 +79,10 @@ impl Program {
     /// have their real modification times, and a symbolic link appears as its target. If the executable is inside a
     /// mounted directory, `/proc/self/exe` refers to its mounted path.
     ///
-    /// If `folder` is relative, it is resolved from the working directory of the command or test that performs the run.
-    pub fn mount(mut self, folder: impl Into<PathBuf>, at: &str) -> Program {
-        self.0.mounts.push((folder.into(), at.to_owned()));
+    /// If `directory` is relative, it is resolved from the working directory of the command or test that performs the
+    /// run.
+    pub fn mount(mut self, directory: impl Into<PathBuf>, at: &str) -> Program {
+        self.0.mounts.push((directory.into(), at.to_owned()));
         self
     }
 
@@ -90,8 +91,8 @@ impl Program {
     ///
     /// A copy is durable immediately. It has mode 644 or 755 and the real modification time. A symbolic link is
     /// replaced by a copy of its target.
-    pub fn overlay(mut self, folder: impl Into<PathBuf>) -> Program {
-        self.0.overlays.push(folder.into());
+    pub fn overlay(mut self, directory: impl Into<PathBuf>) -> Program {
+        self.0.overlays.push(directory.into());
         self
     }
 
@@ -240,7 +241,7 @@ impl Program {
         let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
         let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
         let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
-            (self.0.path, self.0.root) = (path, Root { folder: root, directory, unread, modified, links, runnable });
+            (self.0.path, self.0.root) = (path, Root { copy: root, directory, unread, modified, links, runnable });
             exec::spawn(self.0)
         });
         Child(process.map_err(|why| fail_to_load(&name, why)).ok())
@@ -248,8 +249,8 @@ impl Program {
 }
 
 fn fail_to_load(name: &str, why: LoadError) {
-    if let LoadError::Machine(why) = why {
-        return world::fail_machine(why);
+    if let LoadError::Host(why) = why {
+        return world::fail_host(why);
     }
     let text = format!("{} cannot start {name}: {why}", node::this().name());
     world::with(|world| world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text)));

@@ -41,7 +41,7 @@ pub struct Executables {
     /// of the process that prepared the executables.
     pub directory: PathBuf,
     /// A directory that stands in for `/` when executables, libraries and mounted directories are looked up. If it
-    /// contains copies of a run's `Report::machine_files`, that run can be replayed on another host.
+    /// contains copies of a run's `Report::host_files`, that run can be replayed on another host.
     pub root: Option<PathBuf>,
     /// The `Report::unread_files` of the run that is being replayed. There are no copies of these files, but programs
     /// see them with the given lengths. Reading one of them stops the run with an error.
@@ -72,14 +72,14 @@ impl Executables {
 impl Executable {
     /// A binary target of the Cargo package or workspace in the given directory. It is built with the `dev` profile,
     /// counted atomics and the package's own `rustflags`, in the subdirectory `programs` of its target directory.
-    pub fn cargo(folder: impl Into<PathBuf>, bin: &str) -> Executable {
-        Executable { name: bin.to_owned(), source: Source::Cargo(folder.into(), bin.to_owned()) }
+    pub fn cargo(directory: impl Into<PathBuf>, bin: &str) -> Executable {
+        Executable { name: bin.to_owned(), source: Source::Cargo(directory.into(), bin.to_owned()) }
     }
 
     /// The executable of the [`TestTarget`](super::TestTarget) with this name, built as `cargo test` would build it in
     /// the given directory with the given options.
-    pub fn cargo_test(folder: impl Into<PathBuf>, flags: &[String], name: &str) -> Executable {
-        Executable { name: name.to_owned(), source: Source::Tests(folder.into(), flags.to_vec()) }
+    pub fn cargo_test(directory: impl Into<PathBuf>, flags: &[String], name: &str) -> Executable {
+        Executable { name: name.to_owned(), source: Source::Tests(directory.into(), flags.to_vec()) }
     }
 
     /// The tests of a Go package, built as `go test` would build them. The executable is named after the import path.
@@ -136,16 +136,18 @@ impl Executable {
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
         platform::loader::check_platform().map_err(|error| ExecutableError(error.to_string()))?;
         let path = match &self.source {
-            Source::Cargo(folder, bin) => super::cargo::build(folder, bin)?,
-            Source::Tests(folder, flags) => {
-                let found = super::TestTarget::build(folder, flags)?.into_iter().find(|it| it.name == self.name);
+            Source::Cargo(directory, bin) => super::cargo::build(directory, bin)?,
+            Source::Tests(directory, flags) => {
+                let found = super::TestTarget::build(directory, flags)?.into_iter().find(|it| it.name == self.name);
                 found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
             }
             Source::GoTests(go, import_path) => go.build(import_path)?,
             Source::Installed(path) if path.components().count() > 1 => path.clone(),
             Source::Installed(name) => {
-                let folders = std::env::var_os("PATH").unwrap_or_default();
-                let found = std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file());
+                let directories = std::env::var_os("PATH").unwrap_or_default();
+                let found = std::env::split_paths(&directories)
+                    .map(|directory| directory.join(name))
+                    .find(|path| path.is_file());
                 found.ok_or_else(|| ExecutableError(format!("`{}` is not in PATH: install it", self.name)))?
             }
         };

@@ -4,7 +4,7 @@ use std::io;
 
 use seedbed_core::api::fs;
 use seedbed_core::devices::disk::{Caller, Follow, ROOT};
-use seedbed_core::world::{self, machine::MachineFiles};
+use seedbed_core::world::{self, host::HostFiles};
 
 /// A copy of the files, directories and symbolic links on a node's disk, with their modes and modification times. Use
 /// it to perform an expensive setup step, such as `initdb`, only once in a separate simulation, and to start other runs
@@ -28,7 +28,7 @@ pub struct DiskImage {
     /// Each directory comes before its entries.
     entries: Vec<Entry>,
     /// What the programs that have prepared the disk have used of the host.
-    machine_files: MachineFiles,
+    host_files: HostFiles,
 }
 
 struct Entry {
@@ -70,7 +70,7 @@ impl DiskImage {
                 entries.push(Entry { path, mode, modified, contents });
             }
         }
-        Ok(DiskImage { entries, machine_files: world::with(|world| std::mem::take(&mut world.machine.files)) })
+        Ok(DiskImage { entries, host_files: world::with(|world| std::mem::take(&mut world.host.files)) })
     }
 
     /// Writes the image to the current node's disk, which should be empty. Files and directories are durable
@@ -81,7 +81,7 @@ impl DiskImage {
     ///
     /// Fails if the disk is too small, or if one of the image's paths already exists on it.
     pub async fn restore(&self) -> io::Result<()> {
-        world::with(|world| world.machine.files.include(&self.machine_files));
+        world::with(|world| world.host.files.include(&self.host_files));
         for Entry { path, mode, modified, contents } in &self.entries {
             let caller = Caller { now: *modified, is_unprivileged: false };
             let at = world::with(|world| world.disk().namespace().walk(ROOT, path, Follow::Never, caller))?;

@@ -168,7 +168,7 @@
 //!
 //! A problem with the host does not count as a failure of the program. If the host denies a call that the simulator
 //! needs, refuses to map a file as executable code, or lacks a library, the run produces no report and returns
-//! [`HarnessError::Machine`](seedbed_core::boundary::HarnessError::Machine).
+//! [`HarnessError::Host`](seedbed_core::boundary::HarnessError::Host).
 //!
 //! # Panics
 //!
@@ -226,7 +226,7 @@
 //!   further 16 TiB.
 //! - The maximum file size is 16 GiB.
 //! - A digest is reproducible only with the same executables, libraries and `/etc/ld.so.cache`. See
-//!   `Report::machine_files`.
+//!   `Report::host_files`.
 //! - A host process can execute only one run with programs at a time, because programs are loaded at fixed addresses.
 //!   Other runs wait for their turn.
 

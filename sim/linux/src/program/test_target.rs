@@ -44,9 +44,9 @@ impl TestTarget {
     /// # Errors
     ///
     /// Fails if there is no workspace or the build fails.
-    pub fn build(folder: &Path, flags: &[String]) -> Result<Vec<TestTarget>, ExecutableError> {
-        let failed = |why: String| ExecutableError(format!("cannot build the tests in {}: {why}", folder.display()));
-        let workspace = Workspace::open(folder, flags).map_err(failed)?;
+    pub fn build(directory: &Path, flags: &[String]) -> Result<Vec<TestTarget>, ExecutableError> {
+        let failed = |why: String| ExecutableError(format!("cannot build the tests in {}: {why}", directory.display()));
+        let workspace = Workspace::open(directory, flags).map_err(failed)?;
         let mut build = workspace.cargo("test");
         build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]);
         let messages = output(build.stderr(Stdio::inherit()), "").map_err(failed)?;

@@ -7,7 +7,7 @@ use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::Object;
 use crate::fd::eventfd::EventFd;
 use crate::fd::pipe::PipeEnd;
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::Thread;
 
 /// The flags that each call which creates a descriptor takes.

@@ -66,8 +66,8 @@ async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
     caller().may(libc::X_OK, metadata.attributes)?;
     let open = open_existing(thread, resolved, O_RDONLY).await?;
     let path = match &open.object {
-        Object::ReadOnly(ReadOnly { path, contents: Contents::Machine(file), .. }) => {
-            return binfmt::of_machine(thread.process.program(), path, file.path()).map_err(errno_of);
+        Object::ReadOnly(ReadOnly { path, contents: Contents::Host(file), .. }) => {
+            return binfmt::of_host(thread.process.program(), path, file.path()).map_err(errno_of);
         }
         Object::ReadOnly(generated) => generated.path.clone(),
         Object::Regular(regular) => regular.file.current_path().to_string(),
@@ -82,8 +82,8 @@ async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
 
 /// Trouble on the host also voids the run.
 fn errno_of(error: LoadError) -> Errno {
-    if let LoadError::Machine(why) = error {
-        world::fail_machine(why);
+    if let LoadError::Host(why) = error {
+        world::fail_host(why);
     }
     ENOEXEC
 }

@@ -10,7 +10,7 @@ use crate::abi::{Fd, Ptr, Result, names, require};
 use crate::fd::pipe::PipeEnd;
 use crate::fd::table::Descriptor;
 use crate::fd::{Object, OpenFile};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::Thread;
 use crate::process::signals::sigio;
 

@@ -10,7 +10,7 @@ use libc::{
 use crate::abi::errno::*;
 use crate::abi::signal::SIGNALS;
 use crate::abi::{Ptr, Result, names, require};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::{Process, Sequel, Thread};
 
 /// What the threads of a process must share.

@@ -5,7 +5,7 @@ use libc::{FUTEX_CLOCK_REALTIME, FUTEX_OWNER_DIED, FUTEX_PRIVATE_FLAG, FUTEX_TID
 use crate::abi::errno::*;
 use crate::abi::time::Timespec;
 use crate::abi::{Ptr, Result, names, require};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::monitor::failures::check_for_deadlock;
 use crate::process::Thread;
 use crate::process::futex::{ANY_BITS, Key, Waiter};

@@ -11,7 +11,7 @@ use crate::abi::socket::Address;
 use crate::abi::{Fd, Ptr, Result, names, structures, text_field};
 use crate::fd::socket::interfaces::{self, Interface};
 use crate::fd::stream::StreamKind;
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::Thread;
 
 structures! {

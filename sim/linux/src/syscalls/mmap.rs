@@ -11,7 +11,7 @@ use crate::fd::device::Device;
 use crate::fd::regular::{Contents, ReadOnly};
 use crate::fd::tmpfs::Tmpfs;
 use crate::fd::{Object, OpenFile};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::Thread;
 use crate::process::mappings::pages;
 
@@ -65,8 +65,8 @@ pub(super) async fn mmap(thread: &Thread, request: MapRequest, fd: Fd, offset: u
         }
         Object::Memory(sealed) if stores && sealed.is_sealed_for_writing() => Err(EPERM),
         Object::Memory(_) => memory.map_file(request, &file, offset),
-        Object::ReadOnly(ReadOnly { contents: Contents::Machine(file), .. }) => {
-            memory.map(request, Source::Machine(file.read()?, offset))
+        Object::ReadOnly(ReadOnly { contents: Contents::Host(file), .. }) => {
+            memory.map(request, Source::Host(file.read()?, offset))
         }
         // The text never changes, so a copy will do.
         Object::ReadOnly(generated) => {

@@ -7,7 +7,7 @@ use seedbed_core::devices::disk::{Dentry, Follow, Rename, path_to_bytes};
 use crate::abi::errno::*;
 use crate::abi::{Ptr, Result, require};
 use crate::fd::tmpfs::Tmpfs;
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::paths::overlay::copy_entries;
 use crate::paths::{Name, PathArg, Resolved, read_path};
 use crate::process::Thread;

@@ -22,7 +22,7 @@ use crate::fd::regular::Regular;
 use crate::fd::stream::Pollable;
 use crate::fd::tmpfs::{MemoryFile, Tmpfs};
 use crate::fd::{Object, OpenFile};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::paths::generated::Comm;
 use crate::paths::{self, PathArg, Resolved, caller};
 use crate::process::Thread;

@@ -11,7 +11,7 @@ use crate::fd::pipe::PipeEnd;
 use crate::fd::socket::Envelope;
 use crate::fd::stream::{Pollable, Stream, StreamKind};
 use crate::fd::{Object, OpenFile};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::paths::generated;
 use crate::process::Thread;
 

@@ -12,7 +12,7 @@ use crate::abi::types::SegmentStatus;
 use crate::abi::{MEMORY, Ptr, Result, USER, require};
 use crate::fd::tmpfs::{Segment, Tmpfs};
 use crate::fd::{Object, OpenFile};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::mappings::Mapping;
 use crate::process::{Process, Thread};
 use crate::time::Clock;

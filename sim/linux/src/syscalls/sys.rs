@@ -6,7 +6,7 @@ use super::time::TIMER_SLACK;
 use crate::abi::errno::*;
 use crate::abi::types::Rlimit;
 use crate::abi::{FREE_MEMORY, MEMORY, Ptr, RELEASE, Result, USER, names, require, structures, text_field};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::Thread;
 use crate::time::Clock;
 

@@ -151,7 +151,7 @@ impl AddressSpace {
             let (page, next) = (start - start % PAGE, filled.next_multiple_of(PAGE));
             if filled > page {
                 let offset = load.p_offset(Le) - (start - page) as u64;
-                self.mmap(MapRequest::fixed(page..filled, protection), Source::Machine(file, offset))?;
+                self.mmap(MapRequest::fixed(page..filled, protection), Source::Host(file, offset))?;
             }
             if end > filled {
                 self.memory().write_bytes(filled, &[0; PAGE][..next - filled]).map_err(|_| libc::ENOEXEC)?;

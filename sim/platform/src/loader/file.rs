@@ -198,7 +198,7 @@ impl MappedFile {
             return LoadError::denied("an executable mmap of a memfd_create file", &error);
         }
         let help = "move it to a file system that is not mounted with `noexec`, or change the security policy";
-        LoadError::Machine(format!("the host refuses to map {} as code: {error}; {help}", self.path.display()))
+        LoadError::Host(format!("the host refuses to map {} as code: {error}; {help}", self.path.display()))
     }
 
     pub(crate) fn elf(&self) -> Result<Elf<'_>, LoadError> {

@@ -88,7 +88,7 @@ pub enum LoadError {
     Program(String),
     /// The host lacks or denies something that any program would need.
     #[error("{0}")]
-    Machine(String),
+    Host(String),
 }
 
 impl LoadError {
@@ -99,7 +99,7 @@ impl LoadError {
             Some(libc::EPERM | libc::EACCES | libc::ENOSYS) => "allow it in the seccomp filter or the security policy",
             _ => "use another host",
         };
-        LoadError::Machine(format!("programs need {call}, but the host returned \"{error}\": {help}"))
+        LoadError::Host(format!("programs need {call}, but the host returned \"{error}\": {help}"))
     }
 }
 

@@ -212,7 +212,7 @@ fn has_two_errors(from: &str, to: &str) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
-    fn a_simulated_disk_does_what_the_machine_does(steps in prop::collection::vec(step(), 1..150)) {
+    fn a_simulated_disk_does_what_the_host_does(steps in prop::collection::vec(step(), 1..150)) {
         let root = tempfile::tempdir().unwrap();
         let mut slots: [Option<real::File>; SLOTS] = Default::default();
         let expected: Vec<_> = steps.iter().map(|step| really(root.path(), &mut slots, step)).collect();

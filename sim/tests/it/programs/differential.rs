@@ -182,7 +182,7 @@ impl Scripts {
         let simulated = self.simulated();
         for ((number, real), simulated) in self.numbers.clone().zip(self.on_linux()).zip(&simulated) {
             let script = Scripts { numbers: number..number + 1, ..self.clone() };
-            // On a busy machine a packet may be late, or a timer may end. A fault of the model shows each time.
+            // On a busy host a packet may be late, or a timer may end. A fault of the model shows each time.
             if real != *simulated && (0..3).all(|_| script.on_linux()[0] != *simulated) {
                 return Err((script, [real, simulated.clone()]));
             }
@@ -231,7 +231,7 @@ fn unix_sockets_agree_with_linux() {
     agree("unix", 200, UNIX);
 }
 
-/// The family of scripts on UDP that this machine can run.
+/// The family of scripts on UDP that this host can run.
 fn udp() -> &'static str {
     if std::net::UdpSocket::bind("[::1]:0").is_ok() { "udp" } else { "udp4" }
 }

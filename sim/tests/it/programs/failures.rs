@@ -73,7 +73,7 @@ fn two_executables_of_one_name_are_an_error() {
 
 #[test]
 fn what_cannot_be_loaded_is_one_clear_error() {
-    let (folder, whole) = (tempfile::tempdir().unwrap(), std::fs::read(built("subject")).unwrap());
+    let (directory, whole) = (tempfile::tempdir().unwrap(), std::fs::read(built("subject")).unwrap());
     let patched = |at: usize, byte: u8| [&whole[..at], &[byte], &whole[at + 1..]].concat();
     let rows = [
         ("script", b"#!/no/sh\n".to_vec(), "is a script, and its interpreter /no/sh cannot be read"),
@@ -83,7 +83,7 @@ fn what_cannot_be_loaded_is_one_clear_error() {
         ("truncated", whole[..5000].to_vec(), "is truncated or damaged"),
     ];
     for (name, bytes, text) in rows {
-        let path = folder.path().join(name);
+        let path = directory.path().join(name);
         std::fs::write(&path, bytes).unwrap();
         let error = Executable::installed(&path).prepare().unwrap_err().to_string();
         let failure = failure_of(Program::new(&path));

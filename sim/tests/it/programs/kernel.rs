@@ -67,10 +67,10 @@ fn the_file_of_a_unix_socket_outlives_its_process() {
 
 #[test]
 fn a_node_has_the_files_that_runtimes_read_and_the_date_of_its_run() {
-    let folder = tempfile::tempdir().unwrap();
-    let settings = std::fs::File::create(folder.path().join("settings")).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let settings = std::fs::File::create(directory.path().join("settings")).unwrap();
     settings.set_modified(std::time::UNIX_EPOCH + 1234 * SECOND).unwrap();
-    let program = subject("furniture").cpus(3).mount(folder.path(), "/app");
+    let program = subject("furniture").cpus(3).mount(directory.path(), "/app");
     let simulation = Simulation::builder().date("2030-01-01".parse().unwrap()).build().unwrap();
     let lines = simulation.run(|sim| sim.wait(sim.client("a", output(program)), SECOND).unwrap().0).unwrap().value;
     assert!(lines[0].starts_with("nobody:"), "{lines:?}");
@@ -79,9 +79,9 @@ fn a_node_has_the_files_that_runtimes_read_and_the_date_of_its_run() {
 
 #[test]
 fn a_mount_that_does_not_exist_is_no_failure_of_the_program() {
-    let program = subject("furniture").mount("/no/such/folder", "/app");
+    let program = subject("furniture").mount("/no/such/directory", "/app");
     let run = seedbed::simulate(1, |sim| sim.wait(sim.client("a", output(program)), SECOND).is_ok());
-    assert!(run.unwrap_err().to_string().contains("cannot mount `/no/such/folder`"));
+    assert!(run.unwrap_err().to_string().contains("cannot mount `/no/such/directory`"));
 }
 
 /// Runs a program to its end, and returns its system calls as the trace shows them.

@@ -1,4 +1,4 @@
-//! A program sees what it sees on Linux, and nothing of the real machine.
+//! A program sees what it sees on Linux, and nothing of the real host.
 
 use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
@@ -6,10 +6,10 @@ use std::process::Command;
 
 use super::*;
 
-/// The same executable prints the same on the real machine, and under each policy.
+/// The same executable prints the same on the real host, and under each policy.
 fn as_on_linux(command: &str) {
-    let folder = tempfile::tempdir().unwrap();
-    let real = Command::new(built("subject")).arg(command).current_dir(&folder).output().unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let real = Command::new(built("subject")).arg(command).current_dir(&directory).output().unwrap();
     let lines: Vec<String> = String::from_utf8(real.stdout).unwrap().lines().map(str::to_owned).collect();
     assert!(lines.len() >= 5, "{}", String::from_utf8_lossy(&real.stderr));
     let real = (lines, real.status.code().or(real.status.signal().map(|signal| 128 + signal)).unwrap());
@@ -75,11 +75,11 @@ fn the_machine_is_the_node() {
 }
 
 #[test]
-fn a_mounted_folder_is_read_only_and_no_other_is_seen() {
-    let folder = tempfile::tempdir().unwrap();
-    let settings = folder.path().join("inner/settings");
-    std::fs::create_dir(folder.path().join("inner")).and_then(|()| std::fs::write(&settings, "port 80")).unwrap();
-    let program = subject("mounted").arg(settings.display()).mount(folder.path(), "/etc/app");
+fn a_mounted_directory_is_read_only_and_no_other_is_seen() {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = directory.path().join("inner/settings");
+    std::fs::create_dir(directory.path().join("inner")).and_then(|()| std::fs::write(&settings, "port 80")).unwrap();
+    let program = subject("mounted").arg(settings.display()).mount(directory.path(), "/etc/app");
     let refused = "[ReadOnlyFilesystem, ReadOnlyFilesystem, ReadOnlyFilesystem]";
     assert_eq!(
         run(&program, 1, Policy::Random).value.0,

@@ -1,4 +1,4 @@
-//! What crashes, kills and other programs see of shared mappings. `linux.rs` compares their calls with the machine's.
+//! What crashes, kills and other programs see of shared mappings. `linux.rs` compares their calls with the host's.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
@@ -124,9 +124,9 @@ const DIALOGUE: [(usize, &str); 17] = [
 
 #[test]
 fn two_programs_share_pages_futexes_and_record_locks_as_on_linux() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new(built("subject"));
-    command.arg("neighbour").current_dir(&folder).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.arg("neighbour").current_dir(&directory).stdin(Stdio::piped()).stdout(Stdio::piped());
     let (mut children, mut real) = ([0, 1].map(|_| command.spawn().unwrap()), Vec::new());
     let mut outputs = children.each_mut().map(|child| BufReader::new(child.stdout.take().unwrap()).lines());
     for (who, line) in DIALOGUE {

@@ -48,8 +48,8 @@ fn a_place_in_std_gives_way_to_its_caller() {
 
 #[test]
 fn symbols_are_not_needed_and_other_threads_may_print_in_between() {
-    let folder = tempfile::tempdir().unwrap();
-    let stripped = folder.path().join("subject");
+    let directory = tempfile::tempdir().unwrap();
+    let stripped = directory.path().join("subject");
     assert!(Command::new("strip").arg("-o").arg(&stripped).arg(built("subject")).status().unwrap().success());
     assert_noticed(&stripped, IDENTITY);
     for seed in 0..20 {
@@ -73,18 +73,18 @@ fn allowed_panics_are_only_output() {
 #[test]
 #[ignore = "compiles with each rustc in the variable COMPILERS: .ci/run programs_panics"]
 fn panics_are_noticed_with_other_compilers_and_flags() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/src/bin/subject/panics.rs");
-    std::fs::copy(source, folder.path().join("panics.rs")).unwrap();
+    std::fs::copy(source, directory.path().join("panics.rs")).unwrap();
     let main = "mod panics; fn main() { panics::panics(&std::env::args().nth(2).unwrap()) }";
-    std::fs::write(folder.path().join("subject.rs"), main).unwrap();
+    std::fs::write(directory.path().join("subject.rs"), main).unwrap();
     for rustc in std::env::var("COMPILERS").unwrap_or("rustc".to_owned()).split_whitespace() {
         for flags in ["-g", "-O -Cpanic=abort", "-O -Clto -Cstrip=symbols", "-O -Ctarget-feature=+crt-static"] {
             println!("{rustc} {flags}");
             let mut build = Command::new(rustc);
-            build.current_dir(folder.path()).args(["--edition=2021", "subject.rs"]).args(flags.split(' '));
+            build.current_dir(directory.path()).args(["--edition=2021", "subject.rs"]).args(flags.split(' '));
             assert!(build.status().unwrap().success());
-            assert_noticed(&folder.path().join("subject"), "program:subject:panic:panics.rs:8");
+            assert_noticed(&directory.path().join("subject"), "program:subject:panic:panics.rs:8");
         }
     }
 }

@@ -11,8 +11,8 @@ const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/probe
 const DECLINED: [(&str, &str); 2] = [("sparse_terabyte", "EFBIG 1 small=1 0"), ("sparse_seek_data", "ENXIO")];
 
 /// Builds the probes with the compiler that also links Rust's programs, and lists each with Linux's answer.
-fn build(folder: &std::path::Path, linking: &str) -> (PathBuf, Vec<(&'static str, &'static str)>) {
-    let path = folder.join("probe");
+fn build(directory: &std::path::Path, linking: &str) -> (PathBuf, Vec<(&'static str, &'static str)>) {
+    let path = directory.join("probe");
     let mut compiler = Command::new("cc");
     compiler
         .args(["-O1", "-w", "-fpie", linking, "probes.c", "-lm", "-pthread", "-ldl", "-Wl,-z,now", "-o"])
@@ -40,8 +40,8 @@ fn so_does_each_with_fixed_addresses() {
 }
 
 fn compare(linking: &str) {
-    let folder = tempfile::tempdir().unwrap();
-    let (path, answers) = build(folder.path(), linking);
+    let directory = tempfile::tempdir().unwrap();
+    let (path, answers) = build(directory.path(), linking);
     for (name, of_linux) in answers {
         let expected = DECLINED.iter().find(|(declined, _)| *declined == name).map_or(of_linux, |(_, answer)| answer);
         let lines = run(&Program::new(&path).arg(name), 0, Policy::Random).value.0;
@@ -54,15 +54,15 @@ fn compare(linking: &str) {
 fn the_recorded_answers_are_those_of_this_kernel() {
     use std::os::unix::fs::PermissionsExt;
 
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o777)).unwrap();
-    let (path, answers) = build(folder.path(), "-pie");
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::set_permissions(&directory, std::fs::Permissions::from_mode(0o777)).unwrap();
+    let (path, answers) = build(directory.path(), "-pie");
     // A probe opens `/dev/stdout`, which must be a pipe of the same user.
     let line = r#"ip link set lo up && exec setpriv --reuid 65534 --regid 65534 --clear-groups \
                   sh -c 'mkdir "$1" && cd "$1" && "$0" "$1" 2>&1 | cat' "$0" "$1""#;
     for (name, expected) in answers {
         let mut command = Command::new("unshare");
-        let output = command.args(["--net", "sh", "-c", line]).arg(&path).arg(name).current_dir(&folder).output();
+        let output = command.args(["--net", "sh", "-c", line]).arg(&path).arg(name).current_dir(&directory).output();
         assert_eq!(answer_in(&String::from_utf8_lossy(&output.unwrap().stdout)), expected, "{name}");
     }
 }

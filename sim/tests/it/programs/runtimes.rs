@@ -130,9 +130,11 @@ fn hides_avx2(program: Program, (name, value): (&str, &str), shows_it: fn(&str) 
 
 #[test]
 fn glibc_sees_a_fixed_processor() {
-    let (folder, source) = (tempfile::tempdir().unwrap(), format!("{SOURCES}/probes/features.c"));
-    assert!(Command::new("cc").arg(source).current_dir(&folder).status().unwrap().success());
-    hides_avx2(Program::new(folder.path().join("a.out")), ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-RTM,"), |it| it == "1");
+    let (directory, source) = (tempfile::tempdir().unwrap(), format!("{SOURCES}/probes/features.c"));
+    assert!(Command::new("cc").arg(source).current_dir(&directory).status().unwrap().success());
+    hides_avx2(Program::new(directory.path().join("a.out")), ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-RTM,"), |it| {
+        it == "1"
+    });
 }
 
 #[test]

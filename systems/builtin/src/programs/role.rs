@@ -161,8 +161,8 @@ impl<'a> Source<'a> {
     pub(crate) fn executable(self) -> Option<Executable> {
         match self {
             Source { command: Some(command), .. } => Some(super::installed(command)),
-            Source { bin: Some(bin), workspace: Some(folder), .. } => {
-                Some(Executable::cargo(folder, bin).named(&format!("{folder}/{bin}")))
+            Source { bin: Some(bin), workspace: Some(directory), .. } => {
+                Some(Executable::cargo(directory, bin).named(&format!("{directory}/{bin}")))
             }
             Source { bin, .. } => bin.map(|bin| Executable::cargo(".", bin)),
         }

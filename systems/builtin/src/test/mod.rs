@@ -31,7 +31,7 @@ const LIVELOCK: Duration = Duration::from_secs(60);
 #[serde(default)]
 pub(crate) struct Test {
     runner: Runner,
-    folder: String,
+    project: String,
     flags: Vec<String>,
     target: String,
     env: BTreeMap<String, String>,
@@ -45,7 +45,7 @@ pub(crate) struct Params {
     /// The kind of test, which determines how it is built and how its verdict is read.
     runner: Runner,
     /// The directory in which `cargo test` or `go test` builds the test.
-    folder: String,
+    project: String,
     /// The build options for `cargo test` or `go test`, one word per element.
     flags: Vec<String>,
     /// The Cargo target as `PACKAGE/KIND/NAME`, the import path of the Go package, or the name of the command.
@@ -79,11 +79,11 @@ impl System for Test {
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
-        let Test { runner, folder, flags, target, env } = self;
+        let Test { runner, project, flags, target, env } = self;
         if !target.is_empty() {
             m.executable(match runner {
-                Runner::Cargo => Executable::cargo_test(folder, flags, target),
-                Runner::Go => Executable::go_test(GoCommand::new(folder, flags, env.clone()), target),
+                Runner::Cargo => Executable::cargo_test(project, flags, target),
+                Runner::Go => Executable::go_test(GoCommand::new(project, flags, env.clone()), target),
                 // It starts the command as a shell would, by the name and the PATH that the user has given.
                 Runner::Command => Executable::installed("/usr/bin/env").named(target),
             });
@@ -91,9 +91,9 @@ impl System for Test {
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
-        let Params { runner, folder, flags, target, env, .. } = params.clone();
-        if *self != (Test { runner, folder, flags, target, env }) {
-            cluster.refuse(Diagnostic::error("`runner`, `folder`, `flags`, `target` and `env` cannot be drawn"));
+        let Params { runner, project, flags, target, env, .. } = params.clone();
+        if *self != (Test { runner, project, flags, target, env }) {
+            cluster.refuse(Diagnostic::error("`runner`, `project`, `flags`, `target` and `env` cannot be drawn"));
         }
         if let Some(name) = params.pass_env.iter().find(|name| variables::get(name).is_none()) {
             cluster.refuse(Diagnostic::error(format!(

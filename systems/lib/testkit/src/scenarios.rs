@@ -1,4 +1,4 @@
-//! A system with its folder of scenarios.
+//! A system with its directory of scenarios.
 
 use std::path::{Path, PathBuf};
 
@@ -19,13 +19,13 @@ impl Scenarios {
         Scenarios(system)
     }
 
-    fn folder(self) -> PathBuf {
+    fn directory(self) -> PathBuf {
         root().join("scenarios").join(self.0().description().name)
     }
 
     /// The names of the files without `.toml`, sorted.
     pub(crate) fn names(self) -> Vec<String> {
-        let files = std::fs::read_dir(self.folder()).expect("the system has a folder of scenarios");
+        let files = std::fs::read_dir(self.directory()).expect("the system has a directory of scenarios");
         let mut names: Vec<String> =
             files.filter_map(|entry| Some(entry.ok()?.file_name().to_str()?.strip_suffix(".toml")?.into())).collect();
         names.sort();
@@ -34,7 +34,7 @@ impl Scenarios {
 
     /// The scenario of that name.
     pub fn load(self, name: &str) -> Scenario {
-        Scenario::load(&self.folder().join(format!("{name}.toml"))).unwrap_or_else(|error| panic!("{error}"))
+        Scenario::load(&self.directory().join(format!("{name}.toml"))).unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// Runs a scenario.

@@ -127,7 +127,7 @@ fn corners_pass(of: Scenarios, name: &str) {
         let report = of.run_with(&corners, seed, RunOptions { freeze: true, ..RunOptions::default() });
         let file = format!("target/tmp/corners/{system}-{name}-{seed}.toml");
         let path = root().join(&file);
-        std::fs::create_dir_all(path.parent().expect("the file is in a folder"))
+        std::fs::create_dir_all(path.parent().expect("the file is in a directory"))
             .and_then(|()| std::fs::write(&path, report.frozen.expect("a frozen text was asked for")))
             .unwrap_or_else(|error| panic!("cannot write `{file}`: {error}"));
         let signature = report.failure.map(|failure| failure.signature).unwrap_or_default();

@@ -33,17 +33,22 @@ fn the_overview_of_all_systems_fits_one_screen() {
 }
 
 #[test]
-fn folders_without_files_are_no_reason_to_fail_or_to_wait() {
-    let folder = tempfile::tempdir().unwrap();
-    let in_folder = |args: &[&str]| {
-        Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(&folder).args(args).stdin(Stdio::null()).output().unwrap()
+fn directories_without_files_are_no_reason_to_fail_or_to_wait() {
+    let directory = tempfile::tempdir().unwrap();
+    let in_directory = |args: &[&str]| {
+        Command::new(env!("CARGO_BIN_EXE_dst"))
+            .current_dir(&directory)
+            .args(args)
+            .stdin(Stdio::null())
+            .output()
+            .unwrap()
     };
-    std::fs::create_dir(folder.path().join("scenarios")).unwrap();
-    assert_eq!(in_folder(&["list"]).status.code(), Some(0));
+    std::fs::create_dir(directory.path().join("scenarios")).unwrap();
+    assert_eq!(in_directory(&["list"]).status.code(), Some(0));
     // Nobody ever writes into the pipe.
-    std::fs::create_dir(folder.path().join("seeds")).unwrap();
-    assert!(Command::new("mkfifo").arg(folder.path().join("seeds/a.toml")).status().unwrap().success());
-    assert_eq!(in_folder(&["sweep", "seeds"]).status.code(), Some(2));
+    std::fs::create_dir(directory.path().join("seeds")).unwrap();
+    assert!(Command::new("mkfifo").arg(directory.path().join("seeds/a.toml")).status().unwrap().success());
+    assert_eq!(in_directory(&["sweep", "seeds"]).status.code(), Some(2));
 }
 
 #[test]

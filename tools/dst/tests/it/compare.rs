@@ -37,8 +37,8 @@ fn one_store_stays_available_and_the_other_one_consistent() {
 
 #[test]
 fn a_scenario_must_fit_both_systems_and_have_a_partition() {
-    let folder = tempfile::tempdir().unwrap();
-    let calm = folder.path().join("calm.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let calm = directory.path().join("calm.toml");
     std::fs::write(&calm, "[system]\nname = \"ring\"\n\n[run]\nmain = \"1s\"\n\n[[workload]]\nname = \"registers\"\n")
         .unwrap();
     let of_calm = format!("{} --with kv --seeds 1", calm.display());

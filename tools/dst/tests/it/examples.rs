@@ -94,12 +94,12 @@ fn of_small_scenarios() {
     let text = fs::read_to_string(root().join("tools/book/guides/small-scenarios.md")).unwrap();
     let blocks = text.split("```toml\n").filter_map(|block| block.split("```").next());
     let commands = blocks.filter_map(|block| Some((block, block.strip_prefix("# cargo dst ")?.lines().next()?)));
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut bugs = 0;
     for (scenario, command) in commands {
-        fs::write(folder.path().join("FILE"), scenario).unwrap();
+        fs::write(directory.path().join("FILE"), scenario).unwrap();
         let args: Vec<String> = command.split(' ').map(str::to_owned).chain(["--json".to_owned()]).collect();
-        let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(folder.path()).args(args).output().unwrap();
+        let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(directory.path()).args(args).output().unwrap();
         let last = String::from_utf8(output.stdout).unwrap().lines().last().expect(command).to_owned();
         let summary: serde_json::Value = serde_json::from_str(&last).unwrap();
         assert_eq!(summary["planted"][0]["found"], true, "{command}");
@@ -110,9 +110,9 @@ fn of_small_scenarios() {
 
 #[test]
 fn of_docs() {
-    let folders = ["sim", "systems", "tools/src"];
+    let directories = ["sim", "systems", "tools/src"];
     let mut commands = 0;
-    for file in folders.iter().flat_map(|folder| files(&root().join(folder), "rs")) {
+    for file in directories.iter().flat_map(|directory| files(&root().join(directory), "rs")) {
         let text = fs::read_to_string(file).unwrap();
         let docs = text.lines().filter_map(|line| {
             let line = line.trim_start();
@@ -140,7 +140,7 @@ fn in_markdown(line: &str) -> Vec<String> {
     }
 }
 
-/// Runs the commands of a text one after the other, in a folder of their own. Returns how many there were.
+/// Runs the commands of a text one after the other, in a directory of their own. Returns how many there were.
 fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     // Each adapter is a program of its own, and `.ci/run adapters` runs their examples. A node for Maelstrom has to be
     // built, which `.ci/run programs_maelstrom` does, and `.ci/run programs_go` has the compiler of Go.
@@ -151,10 +151,10 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     if commands.is_empty() {
         return 0;
     }
-    let folder = scratch();
+    let directory = scratch();
     // Of another program.
     let written = "{:process 0, :type :invoke, :f :write, :value 3}\n{:process 0, :type :ok, :f :write, :value 3}\n";
-    fs::write(folder.path().join("etcd.edn"), written).unwrap();
+    fs::write(directory.path().join("etcd.edn"), written).unwrap();
     let mut done = BTreeSet::new();
     let mut replayed = None;
     for command in &commands {
@@ -163,15 +163,15 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
         // The text says elsewhere how the file is made.
         if let [replay, file] = &args[..]
             && replay == "replay"
-            && !folder.path().join(file).exists()
+            && !directory.path().join(file).exists()
             && text.contains(&format!("--freeze {file}"))
         {
             let last: &Vec<String> = replayed.as_ref().expect("a run to freeze");
-            run(folder.path(), &[&last[..], &["--freeze".to_owned(), file.clone()]].concat(), command);
+            run(directory.path(), &[&last[..], &["--freeze".to_owned(), file.clone()]].concat(), command);
         }
         // Once is enough for what leaves nothing behind.
         if done.insert(args.clone()) {
-            example.run(folder.path(), command);
+            example.run(directory.path(), command);
         }
         if args.first().is_some_and(|first| first == "replay") {
             replayed = Some(args.clone());
@@ -197,7 +197,7 @@ impl Example {
             *arg = place.map_or(arg.clone(), |(_, example)| (*example).to_owned());
         }
         if args.starts_with(&["new", "system"].map(str::to_owned)) {
-            // The name of a crate has no hyphen here, and what is beside this workspace is inside of the folder.
+            // The name of a crate has no hyphen here, and what is beside this workspace is inside of the directory.
             args.iter_mut().for_each(|arg| *arg = arg.replace('-', "_").replace("__", "--").replace("../", "beside/"));
         }
         // What a new system can do is shown by the example that it is made from.
@@ -213,10 +213,10 @@ impl Example {
         Example { args: cheaper(args), into }
     }
 
-    fn run(&self, folder: &Path, shown: &str) {
-        let out = run(folder, &self.args.iter().map(|arg| expanded(folder, arg)).collect::<Vec<_>>(), shown);
+    fn run(&self, directory: &Path, shown: &str) {
+        let out = run(directory, &self.args.iter().map(|arg| expanded(directory, arg)).collect::<Vec<_>>(), shown);
         if let Some(into) = &self.into {
-            fs::write(folder.join(into), out).unwrap();
+            fs::write(directory.join(into), out).unwrap();
         }
         // The other machines.
         if let Some(at) = self.args.iter().position(|arg| arg.starts_with("slice:")) {
@@ -224,16 +224,16 @@ impl Example {
             for part in 1..=parts {
                 let mut args = self.args.clone();
                 args[at] = format!("slice:{part}/{parts}");
-                run(folder, &args, shown);
+                run(directory, &args, shown);
             }
         }
     }
 }
 
-/// `FOLDER/*` as a shell expands it, if the folder has one entry.
-fn expanded(folder: &Path, word: &str) -> String {
+/// `DIRECTORY/*` as a shell expands it, if the directory has one entry.
+fn expanded(directory: &Path, word: &str) -> String {
     let Some(parent) = word.strip_suffix("/*") else { return word.to_owned() };
-    let entries: Vec<_> = fs::read_dir(folder.join(parent)).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let entries: Vec<_> = fs::read_dir(directory.join(parent)).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(entries.len(), 1, "{word}");
     entries[0].display().to_string()
 }
@@ -295,14 +295,14 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
 }
 
 /// Runs it, and returns what it printed. It may find a bug where that is what it is for, and nothing else may be wrong.
-fn run(folder: &Path, args: &[String], shown: &str) -> Vec<u8> {
+fn run(directory: &Path, args: &[String], shown: &str) -> Vec<u8> {
     let dst = Path::new(env!("CARGO_BIN_EXE_dst"));
-    let (program, folder) = match args.iter().any(|arg| arg == "scenarios/first_lock") {
+    let (program, directory) = match args.iter().any(|arg| arg == "scenarios/first_lock") {
         true => (dst.with_file_name("examples/first_lock"), root().join("tools/template")),
         false if args[0] == "test" => (dst.to_owned(), root().join("tools/tests/suite")),
-        false => (dst.to_owned(), folder.to_owned()),
+        false => (dst.to_owned(), directory.to_owned()),
     };
-    let output = Command::new(program).current_dir(folder).args(args).output().unwrap();
+    let output = Command::new(program).current_dir(directory).args(args).output().unwrap();
     let may_fail = ["sweep", "replay", "merge", "resume"].contains(&args.first().map_or("", String::as_str));
     let code = output.status.code();
     let has = |flag: &str| args.iter().any(|arg| arg == flag);

@@ -14,7 +14,7 @@
 //! | [`examples`] | the commands in help texts, READMEs and docs |
 //! | [`book`] | the output, scenarios and code that the README and the book show; links |
 
-#![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the machine's own files")]
+#![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the host's own files")]
 
 mod binary;
 mod book;
@@ -46,10 +46,10 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }
 
-/// The files with this extension below a folder, in order, without those of builds and of git.
-fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
+/// The files with this extension below a directory, in order, without those of builds and of git.
+fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
         let path = entry.path();
         if entry.file_type().unwrap().is_dir() && !path.ends_with("target") && !path.ends_with(".git") {
             found.extend(files(&path, extension));
@@ -61,15 +61,15 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
     found
 }
 
-/// A folder with copies of the scenarios and the kept runs, for commands that write.
+/// A directory with copies of the scenarios and the kept runs, for commands that write.
 fn scratch() -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (name, extension) in [("scenarios", "toml"), ("seeds", "toml"), ("seeds", "lock")] {
         for file in files(&root().join(name), extension) {
-            let copy = folder.path().join(file.strip_prefix(root()).unwrap());
+            let copy = directory.path().join(file.strip_prefix(root()).unwrap());
             fs::create_dir_all(copy.parent().unwrap()).unwrap();
             fs::copy(file, copy).unwrap();
         }
     }
-    folder
+    directory
 }

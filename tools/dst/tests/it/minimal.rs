@@ -155,8 +155,8 @@ fault = [
 
 #[test]
 fn a_failure_that_depends_on_exact_timing_shrinks() {
-    let (folder, name) = (tempfile::tempdir().unwrap(), "wal.ignore-sync-error");
-    let file = folder.path().join("narrow.toml");
+    let (directory, name) = (tempfile::tempdir().unwrap(), "wal.ignore-sync-error");
+    let file = directory.path().join("narrow.toml");
     fs::write(&file, NARROW_WINDOW).unwrap();
     let (system, scenario) = (journal::system(), Scenario::load(&file).unwrap());
     let fails = |seed: &u64| {
@@ -187,8 +187,8 @@ fn needless_faults_nodes_and_clients_are_noticed() {
 #[test]
 #[ignore = "shrinks every planted bug"]
 fn table() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("minimal");
-    fs::create_dir_all(&folder).unwrap();
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("minimal");
+    fs::create_dir_all(&directory).unwrap();
     println!(
         "\n| bug | scenario | seed | faults | nodes | clients | operations | virtual s | replays | CPU s | 1-minimal |"
     );
@@ -198,7 +198,7 @@ fn table() {
         let Bug { name, scenario, seed } = &bug;
         let Ok(shrunk) = shrink(&bug, "1").map_err(|error| problems.push(format!("{name}: {error}"))) else { continue };
         let file = format!("{}-{name}.toml", shrunk["system"].as_str().unwrap());
-        fs::write(folder.join(file), shrunk["scenario"].as_str().unwrap()).unwrap();
+        fs::write(directory.join(file), shrunk["scenario"].as_str().unwrap()).unwrap();
         let (before, after, replays) = (&shrunk["before"], &shrunk["after"], &shrunk["candidates"]);
         let sizes = ["faults", "nodes", "clients", "operations"]
             .map(|key| format!("{} → {}", before[key], after[key]))

@@ -1,4 +1,4 @@
-//! `dst new` for the systems of this workspace, each in a folder of its own.
+//! `dst new` for the systems of this workspace, each in a directory of its own.
 
 use std::fs;
 use std::path::Path;
@@ -6,14 +6,14 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
-fn dst(folder: &Path, line: &str) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(folder).args(line.split_whitespace()).output().unwrap()
+fn dst(directory: &Path, line: &str) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(directory).args(line.split_whitespace()).output().unwrap()
 }
 
 /// What was printed, if it ended with that code.
 #[track_caller]
-fn ended(folder: &Path, line: &str, code: i32) -> String {
-    let output = dst(folder, line);
+fn ended(directory: &Path, line: &str, code: i32) -> String {
+    let output = dst(directory, line);
     let text = |bytes| String::from_utf8(bytes).unwrap();
     let (out, err) = (text(output.stdout), text(output.stderr));
     assert_eq!(output.status.code(), Some(code), "{line}\n{out}\n{err}");
@@ -31,50 +31,50 @@ fn systems() -> Vec<String> {
 
 #[test]
 fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
     for client in ["connect", "redis", "http", "cat"] {
-        ended(folder, &format!("new scenario programs {client} --port 80 --client {client} -- sleep 5"), 0);
-        let text = fs::read_to_string(folder.join(format!("scenarios/programs/{client}.toml"))).unwrap();
+        ended(directory, &format!("new scenario programs {client} --port 80 --client {client} -- sleep 5"), 0);
+        let text = fs::read_to_string(directory.join(format!("scenarios/programs/{client}.toml"))).unwrap();
         assert!(text.lines().count() <= 30, "{text}");
     }
-    assert_eq!(ended(folder, "check --deny-warnings", 0), "4 scenarios: all right\n");
-    let replayed = ended(folder, "replay scenarios/programs/redis.toml 1", 1);
+    assert_eq!(ended(directory, "check --deny-warnings", 0), "4 scenarios: all right\n");
+    let replayed = ended(directory, "replay scenarios/programs/redis.toml 1", 1);
     assert!(replayed.contains("FAIL program:sleep:exit-0 at 5.0"), "{replayed}");
-    assert!(ended(folder, "new scenario programs none", 2).contains("expected the command of a server"));
-    assert!(ended(folder, "new scenario kv one --port 80 -- sleep", 2).contains("does not take a command"));
+    assert!(ended(directory, "new scenario programs none", 2).contains("expected the command of a server"));
+    assert!(ended(directory, "new scenario kv one --port 80 -- sleep", 2).contains("does not take a command"));
 }
 
 #[test]
 fn a_preset_is_short_and_names_its_packages_if_the_server_is_missing() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for preset in ["etcd", "nats", "zookeeper", "postgres", "redis-sentinel", "redis-cluster"] {
-        assert!(ended(folder.path(), "new scenario --help", 0).contains(preset));
-        ended(folder.path(), &format!("new scenario {preset} first"), 0);
-        let path = folder.path().join(format!("scenarios/{preset}/first.toml"));
+        assert!(ended(directory.path(), "new scenario --help", 0).contains(preset));
+        ended(directory.path(), &format!("new scenario {preset} first"), 0);
+        let path = directory.path().join(format!("scenarios/{preset}/first.toml"));
         let text = fs::read_to_string(&path).unwrap();
         assert!(text.lines().count() <= 80 && text.contains("\ndate = "), "{text}");
         // Commands and mounts are looked for only in a scenario that has no other error.
         fs::write(&path, text.replace("\ncommand = \"", "\ncommand = \"/missing/")).unwrap();
-        let error = ended(folder.path(), &format!("check scenarios/{preset}"), 2);
+        let error = ended(directory.path(), &format!("check scenarios/{preset}"), 2);
         assert!(error.contains("install the packages of the scenario: "), "{error}");
     }
-    assert!(ended(folder.path(), "new scenario etdc first", 2).contains("`etcd`"));
+    assert!(ended(directory.path(), "new scenario etdc first", 2).contains("`etcd`"));
 }
 
 #[test]
 fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
     for system in systems() {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path();
         let path = format!("scenarios/{system}/first.toml");
-        let said = ended(folder, &format!("new scenario {system} first"), 0);
+        let said = ended(directory, &format!("new scenario {system} first"), 0);
         for next in ["check", "replay", "sweep"] {
             assert!(said.contains(&format!("cargo dst {next} {path}")), "{said}");
         }
-        assert_eq!(ended(folder, &format!("check {path} --deny-warnings"), 0), "1 scenario: all right\n");
-        let swept = ended(folder, &format!("sweep {path} --seeds 10 --strict --json"), 0);
-        // On a slow machine, lines about its progress follow.
+        assert_eq!(ended(directory, &format!("check {path} --deny-warnings"), 0), "1 scenario: all right\n");
+        let swept = ended(directory, &format!("sweep {path} --seeds 10 --strict --json"), 0);
+        // On a slow host, lines about its progress follow.
         let summary = swept.lines().rfind(|line| line.starts_with('{')).unwrap();
         let summary: Value = serde_json::from_str(summary).unwrap();
         assert_eq!(summary["passed"], 10, "{swept}");
@@ -84,13 +84,14 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
 
 #[test]
 fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    systems().iter().for_each(|system| drop(ended(folder, &format!("new scenario {system} plain --swarm"), 0)));
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    systems().iter().for_each(|system| drop(ended(directory, &format!("new scenario {system} plain --swarm"), 0)));
     let path = Path::new(env!("CARGO_BIN_EXE_dst")).parent().unwrap();
-    let checked = Command::new("dst").env("PATH", path).current_dir(folder).args(["check", "--deny-warnings"]).output();
+    let checked =
+        Command::new("dst").env("PATH", path).current_dir(directory).args(["check", "--deny-warnings"]).output();
     assert!(checked.as_ref().unwrap().status.success(), "{checked:?}");
-    let swept = ended(folder, "sweep --seeds 6 --strict --json", 0);
+    let swept = ended(directory, "sweep --seeds 6 --strict --json", 0);
     for counter in ["crash", "net.partitioned", "pause", "disk.sync_errors"] {
         assert!(swept.contains(&format!("\"{counter}\":")), "{counter}: {swept}");
     }
@@ -99,11 +100,11 @@ fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
 #[test]
 fn the_ideas_in_its_comments_are_right_too() {
     for system in systems() {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
-        ended(folder, &format!("new scenario {system} first"), 0);
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path();
+        ended(directory, &format!("new scenario {system} first"), 0);
         let named = format!("scenarios/{system}/first.toml");
-        let path = folder.join(&named);
+        let path = directory.join(&named);
         let text = fs::read_to_string(&path).unwrap();
         let is_toml = |line: &str| line.strip_prefix('#').is_some_and(|rest| !rest.starts_with(' '));
         assert!(text.lines().filter(|line| is_toml(line)).count() > 8, "{text}");
@@ -113,7 +114,7 @@ fn the_ideas_in_its_comments_are_right_too() {
             .flat_map(|line| [line, "\n"])
             .collect();
         fs::write(&path, all).unwrap();
-        assert_eq!(ended(folder, &format!("check {named} --deny-warnings"), 0), "1 scenario: all right\n");
+        assert_eq!(ended(directory, &format!("check {named} --deny-warnings"), 0), "1 scenario: all right\n");
     }
 }
 
@@ -125,32 +126,34 @@ fn the_shipped_scenarios_have_no_warnings() {
 
 #[test]
 fn it_replaces_nothing_and_writes_nowhere_else() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    ended(folder, "new scenario primary_backup first", 0);
-    let path = folder.join("scenarios/primary_backup/first.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    ended(directory, "new scenario primary_backup first", 0);
+    let path = directory.join("scenarios/primary_backup/first.toml");
     fs::write(&path, "mine").unwrap();
     for name in ["first", "first.toml"] {
-        assert!(ended(folder, &format!("new scenario primary_backup {name}"), 2).contains("already exists"));
+        assert!(ended(directory, &format!("new scenario primary_backup {name}"), 2).contains("already exists"));
     }
     assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
     for name in ["../x", "a/b", ".hidden", ".toml", "x\\y"] {
-        assert!(ended(folder, &format!("new scenario primary_backup {name}"), 2).contains("not a valid scenario name"));
+        assert!(
+            ended(directory, &format!("new scenario primary_backup {name}"), 2).contains("not a valid scenario name")
+        );
     }
-    let said = ended(folder, "new scenario primary_backop x", 2);
+    let said = ended(directory, "new scenario primary_backop x", 2);
     assert!(
         said.contains("unknown system `primary_backop`") && said.contains("did you mean `primary_backup`?"),
         "{said}"
     );
-    let files = fs::read_dir(folder.join("scenarios/primary_backup")).unwrap().count();
+    let files = fs::read_dir(directory.join("scenarios/primary_backup")).unwrap().count();
     assert_eq!(files, 1, "nothing is left lying around");
 }
 
 /// What it is made from is an example of this crate, which is built with the tests.
 fn first_lock(line: &str) -> (Option<i32>, String) {
     let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/first_lock");
-    let folder = crate::root().join("tools/template");
-    let output = Command::new(program).current_dir(folder).args(line.split(' ')).output().unwrap();
+    let directory = crate::root().join("tools/template");
+    let output = Command::new(program).current_dir(directory).args(line.split(' ')).output().unwrap();
     (output.status.code(), String::from_utf8(output.stdout).unwrap())
 }
 
@@ -167,53 +170,53 @@ fn the_system_of_a_new_crate_holds_and_its_planted_bug_is_found() {
 #[test]
 #[ignore = "checks all dependencies again: `.ci/run template`"]
 fn a_new_crate_compiles() {
-    let folder = tempfile::tempdir().unwrap();
-    let said = ended(folder.path(), "new system my_lock", 0);
-    let crate_folder = folder.path().join("my_lock");
+    let directory = tempfile::tempdir().unwrap();
+    let said = ended(directory.path(), "new system my_lock", 0);
+    let crate_directory = directory.path().join("my_lock");
     assert!(said.contains("wrote my_lock") && said.contains("--planted my_lock.token-in-memory"), "{said}");
     let target = Path::new(env!("CARGO_BIN_EXE_dst")).ancestors().nth(2).unwrap();
     let checked = Command::new(env!("CARGO"))
         .args(["check", "--all-targets", "--offline", "--quiet"])
-        .current_dir(&crate_folder)
+        .current_dir(&crate_directory)
         .env("CARGO_TARGET_DIR", target)
         .env_remove("RUSTFLAGS")
         .output()
         .unwrap();
     assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
-    assert!(crate_folder.join("scenarios/my_lock/swarm.toml").exists());
-    let text = fs::read_to_string(crate_folder.join("src/main.rs")).unwrap();
+    assert!(crate_directory.join("scenarios/my_lock/swarm.toml").exists());
+    let text = fs::read_to_string(crate_directory.join("src/main.rs")).unwrap();
     assert!(text.contains("struct MyLock;") && !text.contains("first_lock") && !text.contains("FirstLock"));
 }
 
 #[test]
 fn a_new_system_replaces_nothing_and_has_a_name_of_a_crate() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    fs::create_dir(folder.join("there")).unwrap();
-    assert!(ended(folder, "new system there", 2).contains("`there` already exists"));
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    fs::create_dir(directory.join("there")).unwrap();
+    assert!(ended(directory, "new system there", 2).contains("`there` already exists"));
     for name in ["My", "self", "a-b", "../x"] {
-        assert!(ended(folder, &format!("new system {name}"), 2).contains("is not a valid system name"));
+        assert!(ended(directory, &format!("new system {name}"), 2).contains("is not a valid system name"));
     }
-    let said = ended(folder, "new system lock --source .", 2);
+    let said = ended(directory, "new system lock --source .", 2);
     assert!(said.contains("expected the source of Seedbed in `.`"), "{said}");
-    let said = ended(folder, "new system lock --git git@example.com:seedbed.git", 2);
+    let said = ended(directory, "new system lock --git git@example.com:seedbed.git", 2);
     assert!(said.contains("expected the URL of a git repository"), "{said}");
-    assert_eq!(fs::read_dir(folder).unwrap().count(), 1, "nothing half-written");
-    ended(folder, "new system lock --into deep/er", 0);
-    assert!(folder.join("deep/er/scenarios/lock/swarm.toml").exists());
+    assert_eq!(fs::read_dir(directory).unwrap().count(), 1, "nothing half-written");
+    ended(directory, "new system lock --into deep/er", 0);
+    assert!(directory.join("deep/er/scenarios/lock/swarm.toml").exists());
 }
 
 #[test]
-fn a_new_system_has_the_harness_from_a_folder_or_from_git() {
-    let folder = tempfile::tempdir().unwrap();
+fn a_new_system_has_the_harness_from_a_directory_or_from_git() {
+    let directory = tempfile::tempdir().unwrap();
     let dependencies = |name: &str, flags: &str| {
-        ended(folder.path(), &format!("new system {name} {flags}"), 0);
-        let text = fs::read_to_string(folder.path().join(name).join("Cargo.toml")).unwrap();
+        ended(directory.path(), &format!("new system {name} {flags}"), 0);
+        let text = fs::read_to_string(directory.path().join(name).join("Cargo.toml")).unwrap();
         assert_eq!(text.contains("path ="), flags.is_empty(), "{text}");
         text.parse::<toml::Table>().unwrap().remove("dependencies").unwrap()
     };
     assert_eq!(dependencies("here", "")["seedbed"]["path"].as_str(), crate::root().join("sim").to_str());
-    assert!(folder.path().join("here/Cargo.lock").exists());
+    assert!(directory.path().join("here/Cargo.lock").exists());
     let url = "https://example.com/first_lock.git";
     assert_eq!(dependencies("anywhere", &format!("--git {url}"))["seedbed"]["git"].as_str(), Some(url));
 }

@@ -125,7 +125,7 @@ pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one
         return how;
     }
     let event = first_event(first, second, run).unwrap_or_else(|why| why);
-    let has_programs = !one.machine_files.is_empty();
+    let has_programs = !one.host_files.is_empty();
     if has_programs { format!("{how}\n{event}\n{UNTRAPPED}") } else { format!("{how}\n{event}") }
 }
 

@@ -74,7 +74,7 @@ impl Watched {
     ///
     /// Names a file that has changed.
     pub(super) fn check(&self, report: Option<&Report>) -> Result<(), String> {
-        if report.is_some_and(|report| report.machine_files.is_empty() && report.outcome == Outcome::Pass) {
+        if report.is_some_and(|report| report.host_files.is_empty() && report.outcome == Outcome::Pass) {
             return Ok(());
         }
         let changed = |path: &Path| {
@@ -82,9 +82,7 @@ impl Watched {
             format!("`{}` changed while runs were using it; {help}", path.display())
         };
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-        for (path, hash) in
-            report.iter().flat_map(|report| &report.machine_files).filter(|(_, hash)| *hash != DIRECTORY)
-        {
+        for (path, hash) in report.iter().flat_map(|report| &report.host_files).filter(|(_, hash)| *hash != DIRECTORY) {
             let path = self.real(path);
             if seen(&mut all, &path).hash.get_or_insert_with(|| hash.clone()) != hash {
                 return Err(changed(&path));

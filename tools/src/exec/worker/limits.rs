@@ -43,7 +43,7 @@ impl Limits {
 
 /// The limit of the host that may have made an allocation fail, as the shell names it. Both also count addresses
 /// that are only reserved, so neither has a safe size.
-pub(super) fn limit_of_machine() -> Option<&'static str> {
+pub(super) fn limit_of_host() -> Option<&'static str> {
     let is_set = |resource| getrlimit(resource).is_ok_and(|(soft, _)| soft != RLIM_INFINITY);
     let limits = [(Resource::RLIMIT_AS, "ulimit -v"), (Resource::RLIMIT_DATA, "ulimit -d")];
     limits.into_iter().find(|(resource, _)| is_set(*resource)).map(|(_, name)| name)

@@ -147,7 +147,7 @@ impl<'a> Remote<'a> {
             if self.may_have_leaked() {
                 return None;
             }
-            if let Some(limit) = limits::limit_of_machine() {
+            if let Some(limit) = limits::limit_of_host() {
                 return Some(RunResult::Broken(format!(
                     "the host refused to allocate memory for the run: raise `{limit}`"
                 )));

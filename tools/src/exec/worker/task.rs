@@ -73,7 +73,7 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
     match catch_unwind(AssertUnwindSafe(|| seedbed::run(task.system, &task.scenario, seed, options))) {
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),
-        Ok(Err(RunError::Harness(HarnessError::Machine(why)))) => RunResult::NoWorker(why),
+        Ok(Err(RunError::Harness(HarnessError::Host(why)))) => RunResult::NoWorker(why),
         Ok(Err(error)) => RunResult::Broken(error.to_string()),
         Err(payload) => RunResult::Broken(format!("the harness panicked: {}", message(payload.as_ref()))),
     }

@@ -156,11 +156,11 @@ impl Case<'_> {
     /// If the time limit is none that a scenario can have.
     pub(crate) fn scenario(&self) -> Result<Scenario> {
         let Suite { name, runner, flags, directory, overlays, .. } = self.suite;
-        let Settings { directory: folder, time_limit, varies_loopback, .. } = self.settings;
+        let Settings { directory: project, time_limit, varies_loopback, .. } = self.settings;
         let own = overlays.iter().chain([directory]).map(PathBuf::as_path);
         let overlays: BTreeSet<&Path> = SYSTEM_DIRECTORIES.into_iter().map(Path::new).chain(own).collect();
         let table = serde_json::json!({ "system": {
-            "name": builtin::TEST, "runner": runner, "folder": folder, "flags": flags, "target": name,
+            "name": builtin::TEST, "runner": runner, "project": project, "flags": flags, "target": name,
             "test": self.name(), "args": self.framework.args(self.tests), "directory": directory,
             "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": self.env(), "pass_env": self.passed_on(),
         }});

@@ -134,7 +134,7 @@ fn a_frame_of_a_long_run_draws_only_what_fits_the_window_of_a_browser() {
     browser.ask("Performance.enable", json!({ "timeDomain": "threadTicks" }));
     browser.open(&url, (1600, 1000), "light");
     assert!(browser.value("ready.then(() => page.run.count)").as_u64().unwrap() > 200_000);
-    // CPU time, unlike real time, does not depend on the machine's load.
+    // CPU time, unlike real time, does not depend on the host's load.
     let metrics = browser.ask("Performance.getMetrics", json!({}));
     let tasks = metrics["metrics"].as_array().unwrap().iter().find(|metric| metric["name"] == "TaskDuration");
     let loading = tasks.unwrap()["value"].as_f64().unwrap();

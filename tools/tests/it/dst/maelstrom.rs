@@ -259,7 +259,7 @@ fn each_mistake_is_one_error() {
         "--node-count 1 --nemesis partition",
         "--concurrency n",
         "--nodes a,b",
-        "--mount /no/such/folder",
+        "--mount /no/such/directory",
         "-w txn-list-append --consistency-models repeatable-read,snapshot-isolation",
     ];
     let errors = mistakes.map(|flags| test.maelstrom(flags).expect(Exit::BadInput).err);

@@ -8,7 +8,7 @@ use seedbed_tools::Exit;
 use super::dst;
 use super::merge::Results;
 
-/// Sweeps, and returns both pages without what depends on the machine.
+/// Sweeps, and returns both pages without what depends on the host.
 fn pages(flags: &str, exit: Exit) -> (String, String) {
     let directory = tempfile::tempdir().unwrap();
     let (junit, markdown) = (directory.path().join("report.xml"), directory.path().join("summary.md"));

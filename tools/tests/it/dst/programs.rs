@@ -335,7 +335,7 @@ fn each_mistake_is_one_error() {
     let cat = |keys: &str| server(&format!("command = \"cat\"\n{keys}"));
     let mistakes = [
         server("command = \"no-such-command\""),
-        cat("mounts = [\"/usr\", \"no-such-folder:/app\"]"),
+        cat("mounts = [\"/usr\", \"no-such-directory:/app\"]"),
         server("comand = \"cat\""),
         server("command = { one_of = [\"cat\", \"date\"] }"),
         cat("bin = \"cat\""),

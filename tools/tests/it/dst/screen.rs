@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::{Ended, dst};
 
-/// The sweep without what depends on the machine.
+/// The sweep without what depends on the host.
 fn redacted(ended: &Ended) -> String {
     let lines = ended.out.lines().map(|line| if line.contains(" runs/s, ") { "[throughput]" } else { line });
     lines.collect::<Vec<_>>().join("\n")

@@ -70,7 +70,7 @@ fn only_what_the_failure_needs_is_left() {
     let small = directory.path().join("small.toml");
     let ended = dst(&format!("shrink {scenario} 5 -o {}", small.display())).expect(Exit::Passed);
     let text = fs::read_to_string(&small).unwrap();
-    let shown = text.replace(&directory.path().display().to_string(), "FOLDER");
+    let shown = text.replace(&directory.path().display().to_string(), "DIRECTORY");
     insta::assert_snapshot!(shown);
     assert!(ended.out.contains("faults") && ended.out.contains(&replay(&small)), "{}", ended.out);
 

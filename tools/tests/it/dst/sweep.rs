@@ -10,7 +10,7 @@ use super::merge::Results;
 use super::system::Misdeclared;
 use super::{Ended, dst, dst_of};
 
-/// The summary without what depends on the machine.
+/// The summary without what depends on the host.
 pub(crate) fn lasting(ended: &Ended) -> Value {
     let mut summary = ended.last();
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {

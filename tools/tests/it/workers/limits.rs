@@ -1,4 +1,4 @@
-//! A limit of the harness or of the machine is never a bug of the system.
+//! A limit of the harness or of the host is never a bug of the system.
 
 use std::fs;
 use std::process::Command;
@@ -59,7 +59,7 @@ fn a_hang_that_does_not_repeat_is_unknown() {
     );
 }
 
-/// A worker that is stopped gets as little CPU time as one on a very busy machine.
+/// A worker that is stopped gets as little CPU time as one on a very busy host.
 #[test]
 fn time_without_a_processor_does_not_count() {
     let directory = scenarios(&[("s", "seeds = { slow = [0] }")]);
@@ -86,7 +86,7 @@ fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
 }
 
 #[test]
-fn a_limit_of_the_machine_is_named() {
+fn a_limit_of_the_host_is_named() {
     for (how, limit, cause) in [("allocate", "-d 400000", "`ulimit -d`"), ("hang", "-S -t 1", "`ulimit -t`")] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0] }}"))]);
         let mut shell = Command::new("sh");

@@ -8,11 +8,11 @@ mod clusters;
 mod deaths;
 mod determinism;
 mod endings;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod host;
 mod interruption;
 mod kept;
 mod limits;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
-mod machine;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;

@@ -137,7 +137,7 @@ fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
     let kept: Value = serde_json::from_str(&project.read(&format!("{bundle}/report.json"))).unwrap();
     // The program has listed this file, and has read only its neighbour.
     let listed = format!("{}/tests/program/ticker.rs", env!("CARGO_MANIFEST_DIR"));
-    assert!(!project.path(format!("{bundle}/root{listed}")).exists() && kept["machine_files"][&listed].is_null());
+    assert!(!project.path(format!("{bundle}/root{listed}")).exists() && kept["host_files"][&listed].is_null());
     assert!(project.read(&format!("{bundle}/trace.txt")).contains("stdout: 2 files"));
     project.change_program();
     let current = project.dst(&format!("replay {bundle}/frozen.toml --json --current-build")).expect(1);
@@ -164,7 +164,7 @@ fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
 }
 
 #[test]
-fn bundles_share_their_copies_with_each_other_but_not_with_the_machine() {
+fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
     let project = Project::new();
     let bundle = project.bundle("--no-shrink");
     fs::rename(project.path(&bundle), project.path("out/other")).unwrap();

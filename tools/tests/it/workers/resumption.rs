@@ -16,7 +16,7 @@ fn directory() -> TempDir {
     scenarios(&[("a", "seeds = { panic = [7, 290] }"), ("b", "seeds = {}")])
 }
 
-/// The summary without what depends on the machine, or on a results directory.
+/// The summary without what depends on the host, or on a results directory.
 fn lasting(directory: &TempDir, line: &str) -> Value {
     let mut summary = dst(directory, &format!("{line} --json")).end().expect(1).summary();
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
@@ -43,7 +43,7 @@ fn a_sweep_that_was_cut_resumes() {
         let partial = lasting(&directory, "merge results");
         assert_eq!(partial["failures"][0]["seed"], 7);
         let second = dst(&directory, &format!("{SWEEP} --results results --json")).end().expect(1);
-        // The signal may have come too late, on a busy machine.
+        // The signal may have come too late, on a busy host.
         if partial["complete"] == false {
             assert!(
                 second.err.concat().contains(&format!("resuming after {} runs", partial["runs"])),

@@ -1,4 +1,4 @@
-//! Programs on a cluster: the shards run copies of the files of the machine that submits.
+//! Programs on a cluster: the shards run copies of the files of the host that submits.
 
 use std::fs;
 
@@ -42,7 +42,7 @@ fn project(script: &str, mount: &str) -> TempDir {
     directory
 }
 
-/// Sweeps on a Slurm whose node differs from this machine by what `before` does, and `after` undoes.
+/// Sweeps on a Slurm whose node differs from this host by what `before` does, and `after` undoes.
 fn on_slurm(directory: &TempDir, line: &str, before: &str, after: &str) -> Ended {
     with(directory, line, &[("sbatch", &format!("{before}\n{SBATCH}\n{after}")), ("squeue", "")]).end()
 }
@@ -101,7 +101,7 @@ fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
 }
 
 #[test]
-fn a_bug_of_a_shard_must_repeat_on_this_machine() {
+fn a_bug_of_a_shard_must_repeat_on_this_host() {
     let directory = project("grep -q good /app/word && exit 3; exec sleep 99", "app");
     let summary = on_slurm(&directory, &format!("{SLURM} --bundles bugs"), "", "").expect(1).summary();
     assert_eq!(summary["failures"][0]["repeats"], true);

@@ -152,7 +152,7 @@ fn the_value_of_a_variable_is_in_no_file() {
 }
 
 #[test]
-fn no_process_of_a_run_on_the_machine_survives() {
+fn no_process_of_a_run_on_the_host_survives() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("daemon");
     let line = |flags| format!("test a_daemon --seeds 1 --env DAEMON={} {flags} -- --ignored", file.display());

@@ -8,7 +8,7 @@ fn limited_time_is_shared_and_not_the_runs() {
     let summary = sweep(&directory, "--for 4s --json --jobs 2").end().expect(0).summary();
     let row = |n: usize, field: &str| summary["scenarios"][n][field].as_f64().unwrap();
     let (fast, slow) = (row(0, "run_seconds"), row(1, "run_seconds"));
-    // Taken in turn, the slow one would have nearly all of it. On a busy machine the last runs may be long ones.
+    // Taken in turn, the slow one would have nearly all of it. On a busy host the last runs may be long ones.
     assert!(fast.min(slow) >= (fast + slow) / 4.0, "{summary}");
     assert!(row(0, "runs") > row(1, "runs"), "{summary}");
 }

@@ -201,7 +201,7 @@ mod careless {
         assert_eq!(token, "", "of {} bytes", token.len());
     }
 
-    /// It fails in the simulator, so it is run on the real machine. There it starts a daemon, which writes its id to
+    /// It fails in the simulator, so it is run on the real host. There it starts a daemon, which writes its id to
     /// the file `$DAEMON`, and then waits for `$LINGER` seconds.
     #[test]
     #[ignore]
@@ -267,7 +267,7 @@ mod unsupported {
     }
 }
 
-/// How often the real machine shows the race: `cargo test rate -- --ignored --nocapture`.
+/// How often the real host shows the race: `cargo test rate -- --ignored --nocapture`.
 #[test]
 #[ignore]
 fn rate() {

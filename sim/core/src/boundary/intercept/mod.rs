@@ -318,7 +318,7 @@ unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
         S::clock_gettime => Kind::Clocks,
         S::socket | S::pipe2 | S::ppoll | S::pselect6 | S::epoll_pwait => Kind::Sockets,
         S::clone | S::clone3 | S::fork | S::vfork | S::execve | S::execveat => Kind::Processes,
-        S::sysinfo => Kind::Machine,
+        S::sysinfo => Kind::Host,
         S::memfd_create | S::io_uring_setup | S::io_setup | S::getcwd => Kind::Files,
         _ => Kind::Unknown,
     };

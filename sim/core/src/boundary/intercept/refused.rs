@@ -46,12 +46,12 @@ refuse! {
     Clocks => 0, alarm ualarm;
 
     // The host's resources and settings.
-    Machine => -1, sysinfo getloadavg get_nprocs get_nprocs_conf get_phys_pages get_avphys_pages gethostid getdomainname
+    Host => -1, sysinfo getloadavg get_nprocs get_nprocs_conf get_phys_pages get_avphys_pages gethostid getdomainname
         sethostname setdomainname getpriority setpriority nice sched_setaffinity sched_setscheduler setrlimit setrlimit64
         prlimit prlimit64 setuid setgid getgrouplist;
-    Machine => 0, getlogin getpwnam getpwuid getpwent getgrnam getgrgid getgrent getservbyname getservbyport getprotobyname
+    Host => 0, getlogin getpwnam getpwuid getpwent getgrnam getgrgid getgrent getservbyname getservbyport getprotobyname
         getprotobynumber;
-    Machine => libc::EPERM, getlogin_r getpwnam_r getpwuid_r getgrnam_r getgrgid_r;
+    Host => libc::EPERM, getlogin_r getpwnam_r getpwuid_r getgrnam_r getgrgid_r;
 
     // Calls on files whose first argument is not a path.
     Files => -1, mkfifoat mknodat mkstemps mkstemps64 mkostemps

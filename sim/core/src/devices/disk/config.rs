@@ -48,7 +48,7 @@ pub struct DiskConfig {
     /// Settings that apply before and after the main phase of a scenario. In those phases, the error probabilities,
     /// `corrupt_read` and `misdirect` are 0 unless this table sets them.
     ///
-    /// A [`Simulation`](crate::host::simulation::Simulation) has no phases and ignores this table.
+    /// A [`Simulation`](crate::driver::simulation::Simulation) has no phases and ignores this table.
     #[serde(skip_serializing_if = "DiskPatch::is_empty")]
     pub quiet: DiskPatch,
     #[doc(hidden)]

@@ -35,7 +35,7 @@ impl Mirror {
     #[inline]
     fn follow(&self, change: impl FnOnce(&File) -> io::Result<()>) {
         if let Some(file) = self.0.upgrade() {
-            change(&file).expect("the machine has memory for a mapped file");
+            change(&file).expect("the host has memory for a mapped file");
         }
     }
 }

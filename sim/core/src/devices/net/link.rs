@@ -42,13 +42,13 @@ pub struct LinkConfig {
     pub loopback: bool,
     /// Settings for the links to and from the clients of a scenario.
     ///
-    /// A [`Simulation`](crate::host::simulation::Simulation) ignores this table.
+    /// A [`Simulation`](crate::driver::simulation::Simulation) ignores this table.
     #[serde(skip_serializing_if = "LinkPatch::is_empty")]
     pub clients: LinkPatch,
     /// Settings that apply before and after the main phase of a scenario. In those phases, `loss`, `duplicate`,
     /// `reorder` and `corrupt` are 0 unless this table sets them.
     ///
-    /// A [`Simulation`](crate::host::simulation::Simulation) has no phases and ignores this table.
+    /// A [`Simulation`](crate::driver::simulation::Simulation) has no phases and ignores this table.
     #[serde(skip_serializing_if = "LinkPatch::is_empty")]
     pub quiet: LinkPatch,
     #[doc(hidden)]

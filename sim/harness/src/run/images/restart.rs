@@ -85,14 +85,14 @@ impl Run<'_> {
         }
         let (mut opened, mut shown, mut known, mut digests) = (0, None, Vec::<Failure>::new(), XxHash3_128::new());
         // A replay makes all executions again, so it needs the files of each.
-        let (mut read, mut unread) = (report.machine_files.clone(), report.unread_files.clone());
+        let (mut read, mut unread) = (report.host_files.clone(), report.unread_files.clone());
         let mut times = report.file_times.clone();
         while let Some(loss) = losses.get(opened).filter(|_| !has_failed(&report)) {
             on_image.inspect(|on_image| on_image());
             let restart = Some(Restart { loss, faults: &faults });
             let (mut again, _) = self.execute(None, restart, plain())?;
             opened += 1;
-            read.append(&mut again.machine_files);
+            read.append(&mut again.host_files);
             unread.append(&mut again.unread_files);
             times.append(&mut again.file_times);
             digests.write(again.digest.as_bytes());
@@ -113,7 +113,7 @@ impl Run<'_> {
         unread.retain(|path, _| !read.contains_key(path));
         Ok(Report {
             digest: format!("{:032x}", digests.finish_128()),
-            machine_files: read,
+            host_files: read,
             unread_files: unread,
             file_times: times,
             ..report

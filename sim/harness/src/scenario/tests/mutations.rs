@@ -104,12 +104,12 @@ fn rename(source: &str, at: usize) -> String {
 
 /// The shipped scenarios.
 static SHIPPED: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
-    let mut folders = vec![PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios")];
+    let mut directories = vec![PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios")];
     let mut files = Vec::new();
-    while let Some(folder) = folders.pop() {
-        for path in fs::read_dir(folder).unwrap().flatten().map(|entry| entry.path()) {
+    while let Some(directory) = directories.pop() {
+        for path in fs::read_dir(directory).unwrap().flatten().map(|entry| entry.path()) {
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if path.extension().is_some_and(|extension| extension == "toml") {
                 files.push((
                     path.file_name().unwrap().to_string_lossy().into_owned(),

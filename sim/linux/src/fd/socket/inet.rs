@@ -15,7 +15,7 @@ use crate::abi::errno::*;
 use crate::abi::socket::{Address, Control, bytes_at};
 use crate::abi::{Result, require};
 use crate::fd::stream::{Pollable, announce};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 
 /// The only algorithm of congestion control, in the 16 bytes that Linux has for its name.
 const CONGESTION_CONTROL: [u8; 16] = *b"reno\0\0\0\0\0\0\0\0\0\0\0\0";

@@ -17,7 +17,7 @@ use crate::abi::errno::*;
 use crate::abi::socket::Address;
 use crate::abi::{Result, require, structures};
 use crate::fd::stream::{Pollable, announce, when};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 
 /// The number of datagrams that may be unread.
 const MAX_UNREAD: usize = 64;

@@ -3,12 +3,12 @@
 //! | file | contents |
 //! |---|---|
 //! | `etc` | the users, the hosts and the other databases of the C library |
-//! | `machine` | what `/proc` and `/sys` say about the node |
+//! | `system` | what `/proc` and `/sys` say about the node |
 //! | `process` | `/proc/PID` |
 
 mod etc;
-mod machine;
 mod process;
+mod system;
 
 use super::{Resolved, below, next_name};
 use crate::abi::errno::ENOENT;
@@ -18,7 +18,7 @@ use crate::fd::directory::Directory;
 use crate::fd::metadata;
 use crate::fd::regular::{Contents, ReadOnly};
 use crate::fd::tmpfs::Tmpfs;
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::monitor::assertions;
 use crate::process::Thread;
 pub(crate) use process::Comm;
@@ -61,7 +61,7 @@ pub(super) fn is_of_kernel(path: &str) -> bool {
 
 /// The paths that are the same for each process.
 fn fixed_paths() -> impl Iterator<Item = &'static str> {
-    let files = etc::FILES.iter().chain(machine::FILES).chain(&LINKS).map(|(path, _)| *path);
+    let files = etc::FILES.iter().chain(system::FILES).chain(&LINKS).map(|(path, _)| *path);
     files.chain(DEVICES.iter().map(|(path, _)| *path)).chain([SHARED_MEMORY])
 }
 
@@ -71,7 +71,7 @@ fn link_at(thread: &Thread, path: &str) -> Option<String> {
 }
 
 fn text_at(thread: &Thread, path: &str) -> Option<String> {
-    let fixed = etc::FILES.iter().chain(machine::FILES).find(|(file, _)| *file == path).map(|(_, text)| text(thread));
+    let fixed = etc::FILES.iter().chain(system::FILES).find(|(file, _)| *file == path).map(|(_, text)| text(thread));
     fixed.or_else(|| process::text_at(thread, path))
 }
 

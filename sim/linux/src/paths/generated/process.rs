@@ -9,7 +9,7 @@ use platform::loader::{Area, Backing, PAGE};
 use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::world;
 
-use super::{Generated, machine};
+use super::{Generated, system};
 use crate::abi::Result;
 use crate::abi::errno::ESRCH;
 use crate::abi::signal::{SIGNALS, set_of};
@@ -248,7 +248,7 @@ fn status(thread: &Thread) -> String {
         ("SigIgn", format!("{:016x}", signals(&|signal| process.signals.action(signal).handler == libc::SIG_IGN))),
         ("SigCgt", format!("{:016x}", signals(&|signal| process.signals.is_handled(signal)))),
         ("CapEff", format!("{:016x}", 0)),
-        ("Cpus_allowed_list", machine::cpu_list(thread)),
+        ("Cpus_allowed_list", system::cpu_list(thread)),
     ];
     fields.map(|(name, value)| format!("{name}:\t{}\n", value.trim_end())).concat()
 }

@@ -20,7 +20,7 @@ use crate::abi::{Fd, Ptr, Result, names, require};
 use crate::fd::OpenFile;
 use crate::fd::socket::{Envelope, Received, Socket, Target};
 use crate::fd::table::Descriptor;
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::Thread;
 use crate::syscalls::read_write::{blocks, has_error, until_ready, write_all};
 

@@ -31,7 +31,7 @@ use crate::fd::socket::inet::InetSocket;
 use crate::fd::socket::netlink::NetlinkSocket;
 use crate::fd::socket::unix::UnixSocket;
 use crate::fd::socket::{Socket, Target};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::paths::{self, caller};
 use crate::process::Thread;
 

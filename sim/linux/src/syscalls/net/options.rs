@@ -17,7 +17,7 @@ use crate::abi::time::Timeval;
 use crate::abi::{Fd, Ptr, Result, names, require};
 use crate::fd::OpenFile;
 use crate::fd::socket::{OptionName, Socket};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 use crate::process::Thread;
 
 /// No option that is simulated has a longer value.

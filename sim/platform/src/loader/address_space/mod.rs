@@ -52,7 +52,7 @@ pub enum Source<'a> {
     /// Zeros.
     Zeros,
     /// A file of the host, which stores never change.
-    Machine(&'a Arc<MappedFile>, u64),
+    Host(&'a Arc<MappedFile>, u64),
     /// A [`memory_file`](crate::loader::memory_file), and its name in the list of [areas](AddressSpace::areas).
     Memory(&'a File, u64, &'a str),
 }
@@ -156,8 +156,7 @@ impl AddressSpace {
     /// From now on the calling thread gets no asynchronous signal but `interrupt`, which ends
     /// [`Context::resume`](crate::loader::Context::resume), and otherwise goes to the handler that it has now.
     pub fn new(slots: impl Iterator<Item = usize>, interrupt: Option<i32>) -> Result<AddressSpace, LoadError> {
-        let exhausted =
-            || LoadError::Machine("no address space is left for another program: run fewer at a time".into());
+        let exhausted = || LoadError::Host("no address space is left for another program: run fewer at a time".into());
         let regions = Regions::new(Turn::take(interrupt)?, slots).ok_or_else(exhausted)?;
         let (banks, slot) = (Rc::<Banks>::default(), regions.all.borrow()[0].clone());
         Ok(AddressSpace {
@@ -314,7 +313,7 @@ impl AddressSpace {
         let reopened;
         let (kind, descriptor, offset, backing) = match source {
             Source::Zeros => (sharing | MAP_ANONYMOUS, -1, 0, Backing::Anonymous),
-            Source::Machine(file, offset) => {
+            Source::Host(file, offset) => {
                 let open = if let Some(open) = &file.file {
                     open
                 } else {
@@ -332,7 +331,7 @@ impl AddressSpace {
             let mapped = unsafe { libc::mmap(range.start as _, len, protection, flags, descriptor, offset as i64) };
             allocated(mapped, len).map(|()| space.areas.insert(range.clone(), area))
         })?;
-        if let Source::Machine(file, offset) = source
+        if let Source::Host(file, offset) = source
             && protection & libc::PROT_EXEC != 0
         {
             self.texts.push(Text { range: range.clone(), file: file.clone(), offset, breakpoints: Rc::default() });

@@ -28,7 +28,7 @@ pub(crate) unsafe fn prepare_thread(_: Option<i32>) -> Result<Ticks, LoadError> 
 /// Checks that this host can run programs.
 pub fn check_platform() -> Result<(), LoadError> {
     let found = std::env::consts::ARCH;
-    Err(LoadError::Machine(format!("programs run only on x86-64, but this host is {found}: use an x86-64 host")))
+    Err(LoadError::Host(format!("programs run only on x86-64, but this host is {found}: use an x86-64 host")))
 }
 
 pub(crate) unsafe fn switch(_: &mut Context, _: &mut Counters) -> Option<Fault> {

@@ -181,9 +181,9 @@ impl Fjall {
     }
 }
 
-fn sync_folders(path: &Path) -> Result {
+fn sync_directories(path: &Path) -> Result {
     if path.is_dir() {
-        fs::read_dir(path)?.try_for_each(|entry| sync_folders(&entry?.path()))?;
+        fs::read_dir(path)?.try_for_each(|entry| sync_directories(&entry?.path()))?;
         File::open(path)?.sync_all()?;
     }
     Ok(())
@@ -197,7 +197,7 @@ impl Engine for Fjall {
             shell::create_once(path, |path| Fjall::open_at(path, settings).map(drop))?;
         }
         if settings.sync_before_open {
-            sync_folders(Path::new(path))?;
+            sync_directories(Path::new(path))?;
         }
         Fjall::open_at(path, settings)
     }

@@ -60,9 +60,9 @@ pub struct Settings {
     pub plain: bool,
     /// Whether the adapter creates the database atomically. That avoids a bug: see `found/fjall.md`.
     pub create_once: bool,
-    /// Whether the adapter syncs all folders before each open. So does that.
+    /// Whether the adapter syncs all directories before each open. So does that.
     pub sync_before_open: bool,
-    /// Whether the adapter syncs the folder `keyspaces` after it has created a keyspace. That avoids a third bug.
+    /// Whether the adapter syncs the directory `keyspaces` after it has created a keyspace. That avoids a third bug.
     pub sync_new_keyspaces: bool,
 }
 

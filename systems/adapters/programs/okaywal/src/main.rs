@@ -28,14 +28,14 @@ struct Settings {
     /// An open writes the header of each segment, syncs it, and skips an entry with a wrong checksum.
     #[serde(default)]
     repair: bool,
-    /// A commit also syncs the folder of the log.
+    /// A commit also syncs the directory of the log.
     #[serde(default)]
-    sync_folder: bool,
+    sync_directory: bool,
 }
 
 struct Log {
     log: WriteAheadLog,
-    folder: File,
+    directory: File,
     chunks: Arc<Mutex<Chunks>>,
     settings: Settings,
 }
@@ -60,7 +60,7 @@ impl Engine for Log {
             .preallocate_bytes(settings.preallocate)
             .checkpoint_after_bytes(settings.checkpoint_after)
             .buffer_bytes(settings.buffer);
-        Ok(Log { folder: File::open(path)?, log: log.open(store)?, chunks, settings: settings.clone() })
+        Ok(Log { directory: File::open(path)?, log: log.open(store)?, chunks, settings: settings.clone() })
     }
 
     fn commit(&self, batch: &Batch) -> Result {
@@ -71,8 +71,8 @@ impl Engine for Log {
         let records = chunks.iter().map(|chunk| entry.write_chunk(chunk)).collect::<io::Result<Vec<_>>>()?;
         let id = entry.commit()?;
         self.chunks.lock().unwrap().add(id, chunks.clone());
-        if self.settings.sync_folder {
-            self.folder.sync_all()?;
+        if self.settings.sync_directory {
+            self.directory.sync_all()?;
         }
         let mut written = records.iter().zip(&chunks).filter(|_| self.settings.read_back);
         written.try_for_each(|(record, chunk)| self.compare(record.position, chunk))

@@ -18,12 +18,12 @@ use shell::{Batch, Contents, Engine, Result, Snapshot};
 struct Settings {
     /// The crate's own settings. Recycling and prefilling are off where the others do not allow them.
     config: Config,
-    /// There is a second folder, for the time when the first is full.
+    /// There is a second directory, for the time when the first is full.
     spill: bool,
     /// A commit calls `Engine::sync` after its write, which does not sync.
     separate_sync: bool,
-    /// The folders are synced after each open.
-    sync_folders: bool,
+    /// The directories are synced after each open.
+    sync_directories: bool,
     /// The writes of `maintain` do not sync.
     lazy_chores: bool,
     /// A removal deletes its key. Otherwise it writes an empty value: all others begin with a mark.
@@ -82,10 +82,11 @@ impl Engine for Log {
         let mut config = Config { dir: path.to_owned(), spill_dir, ..settings.config.clone() };
         config.enable_log_recycle &= config.format_version != Version::V1;
         config.prefill_for_recycle &= config.enable_log_recycle;
-        let folders = Vec::from_iter(config.spill_dir.clone().into_iter().chain([path.into(), format!("{path}/..")]));
+        let directories =
+            Vec::from_iter(config.spill_dir.clone().into_iter().chain([path.into(), format!("{path}/..")]));
         let engine = raft_engine::Engine::open_with_listeners(config, vec![Arc::new(Events)])?;
-        for folder in folders.iter().filter(|_| settings.sync_folders) {
-            std::fs::File::open(folder)?.sync_all()?;
+        for directory in directories.iter().filter(|_| settings.sync_directories) {
+            std::fs::File::open(directory)?.sync_all()?;
         }
         Ok(Log { engine, settings: settings.clone() })
     }

@@ -6,12 +6,12 @@
 //!
 //! # Adding a crate
 //!
-//! 1. Copy the folder `example`, and name the folder and the package after the crate, as in `fjall` and
-//!    `fjall-adapter`. The binary has the name of the folder.
+//! 1. Copy the directory `example`, and name the directory and the package after the crate, as in `fjall` and
+//!    `fjall-adapter`. The binary has the name of the directory.
 //! 2. Implement [`Engine`] in `src/main.rs`.
 //! 3. Set `bin` in the scenarios, and draw the engine's settings in `[system.settings]`. In `swarm.toml`, the table
 //!    `[swarm]` generates the rest: the number of writers, the operations, the sizes of values, and the faults.
-//! 4. Run `cargo dst sweep --seeds 1000` in the folder. It builds the program.
+//! 4. Run `cargo dst sweep --seeds 1000` in the directory. It builds the program.
 //!
 //! | key of `[system]` | meaning |
 //! |---|---|

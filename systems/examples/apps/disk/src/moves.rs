@@ -1,4 +1,4 @@
-//! Each state is written in a folder of drafts, and then moved to its place. The next draft is opened ahead.
+//! Each state is written in a directory of drafts, and then moved to its place. The next draft is opened ahead.
 //!
 //! The bug: it truncates a draft that is left over. After a power loss that may be a second name of the state,
 //! since a move between directories is not atomic on Btrfs. The mended form removes the name, and creates a new file.

@@ -79,19 +79,19 @@ fn a_job_that_cannot_run_is_one_error() {
 #[ignore = "needs a cluster"]
 fn a_shard_that_fails_shows_its_error() {
     project().fails("--volume /var/log", "expected the directory of a sweep");
-    // The pods get a folder whose sweep is of another commit.
+    // The pods get a directory whose sweep is of another commit.
     let (project, other) = (project(), project());
     other.submit(&format!("{PASSING} --tasks 2 --print")).end(0);
     let definition = other.sweep().join("sweep.json");
     fs::write(&definition, fs::read_to_string(&definition).unwrap().replace(r#""commit":""#, r#""commit":"0"#))
         .unwrap();
-    fs::rename(other.folder.path().join(RESULTS), other.folder.path().join("results")).unwrap();
-    project.fails(&format!("--volume {}/results", other.folder.path().display()), "belongs to a different build");
+    fs::rename(other.directory.path().join(RESULTS), other.directory.path().join("results")).unwrap();
+    project.fails(&format!("--volume {}/results", other.directory.path().display()), "belongs to a different build");
 }
 
 #[test]
 #[ignore = "needs a cluster"]
-fn a_printed_job_uses_a_folder_of_a_claim() {
+fn a_printed_job_uses_a_directory_of_a_claim() {
     let project = project();
     let flags = format!("{PASSING} --tasks 2 --volume results/nightly --print");
     project.submit(&flags).end(0);
@@ -99,8 +99,8 @@ fn a_printed_job_uses_a_folder_of_a_claim() {
     chown(project.sweep(), Some(1234), Some(1234)).unwrap();
     let (mut print, name) = (project.submit(&flags), project.sweep().file_name().unwrap().to_owned());
     print.end(0);
-    let (folder, file) = (project.folder.path(), print.output.path().join("out"));
-    fs::rename(folder.join(RESULTS), folder.join("nightly")).unwrap();
+    let (directory, file) = (project.directory.path(), print.output.path().join("out"));
+    fs::rename(directory.join(RESULTS), directory.join("nightly")).unwrap();
     let job = shell(&format!(
         "kubectl create -f - >/dev/null <<END
 apiVersion: v1
@@ -114,10 +114,10 @@ metadata: {{name: results}}
 spec: {{accessModes: [ReadWriteMany], resources: {{requests: {{storage: 1Gi}}}}}}
 END
 kubectl create -o name -f {}",
-        folder.display(),
+        directory.display(),
         file.display()
     ));
     shell(&format!("kubectl wait --for condition=Complete --timeout 5m {job}"));
     project.assert_as_alone(&project.start(["merge", "nightly", "--json"]).summary(0), PASSING);
-    assert_eq!(fs::metadata(folder.join("nightly/sweeps").join(name).join("1.done")).unwrap().uid(), 1234);
+    assert_eq!(fs::metadata(directory.join("nightly/sweeps").join(name).join("1.done")).unwrap().uid(), 1234);
 }

@@ -26,12 +26,12 @@ const ENDLESS: &str = "scenarios/kv/crash.toml --seeds 28..1000000 --for 1h --pl
 /// A sweep of the scenario that [`Project::with_programs`] writes.
 const PROGRAMS: &str = "scenarios/programs.toml --seeds 12";
 
-/// The folder of results, with all that a shell, Slurm or YAML could mistake.
+/// The directory of results, with all that a shell, Slurm or YAML could mistake.
 const RESULTS: &str = r#"it's 100%j "$(HOME)" \#"#;
 
-/// A folder with the scenarios, from which sweeps are submitted.
+/// A directory with the scenarios, from which sweeps are submitted.
 struct Project {
-    folder: TempDir,
+    directory: TempDir,
     /// The flags that name the engine.
     on: &'static str,
 }
@@ -46,13 +46,13 @@ struct Running {
 impl Project {
     fn new(on: &'static str) -> Project {
         cluster();
-        Project { folder: scratch(), on }
+        Project { directory: scratch(), on }
     }
 
     /// Adds a scenario whose server is a copy of the shell, and reads a mount.
     fn with_programs(self) -> Project {
-        fs::write(self.folder.path().join("scenarios/programs.toml"), include_str!("programs.toml")).unwrap();
-        shell(&format!("cd {}; cp /bin/sh server; mkdir app; echo good >app/word", self.folder.path().display()));
+        fs::write(self.directory.path().join("scenarios/programs.toml"), include_str!("programs.toml")).unwrap();
+        shell(&format!("cd {}; cp /bin/sh server; mkdir app; echo good >app/word", self.directory.path().display()));
         self
     }
 
@@ -60,7 +60,10 @@ impl Project {
         let output = tempfile::tempdir().unwrap();
         let [out, err] = ["out", "err"].map(|name| File::create(output.path().join(name)).unwrap());
         let mut command = Command::new(env!("CARGO_BIN_EXE_dst"));
-        Running { child: command.args(args).current_dir(&self.folder).stdout(out).stderr(err).spawn().unwrap(), output }
+        Running {
+            child: command.args(args).current_dir(&self.directory).stdout(out).stderr(err).spawn().unwrap(),
+            output,
+        }
     }
 
     fn submit(&self, flags: &str) -> Running {
@@ -69,7 +72,7 @@ impl Project {
         self.start(ours.chain(flags.split_whitespace()))
     }
 
-    /// The summary is that of the same sweep on this machine alone.
+    /// The summary is that of the same sweep on this host alone.
     fn assert_as_alone(&self, summary: &Value, flags: &str) {
         let mut alone = self.start(["sweep", "--json", "--results", "alone"].into_iter().chain(flags.split(' ')));
         let alone = alone.summary(summary["exit_code"].as_i64().unwrap() as i32);
@@ -79,7 +82,7 @@ impl Project {
     }
 
     fn sweep(&self) -> PathBuf {
-        fs::read_dir(self.folder.path().join(RESULTS).join("sweeps")).unwrap().next().unwrap().unwrap().path()
+        fs::read_dir(self.directory.path().join(RESULTS).join("sweeps")).unwrap().next().unwrap().unwrap().path()
     }
 
     /// Returns the name of the job.
@@ -148,7 +151,7 @@ impl Running {
         assert_eq!(self.child.wait().unwrap().code(), Some(code), "{}", self.read("out"));
     }
 
-    /// The summary without what depends on the machine.
+    /// The summary without what depends on the host.
     fn summary(&mut self, code: i32) -> Value {
         self.end(code);
         let mut summary: Value = serde_json::from_str(self.read("out").lines().last().unwrap()).unwrap();
@@ -161,9 +164,12 @@ impl Running {
     }
 }
 
-/// The folder of the test cluster. The tests kill nodes, so they must not meet another one.
+/// The directory of the test cluster. The tests kill nodes, so they must not meet another one.
 fn cluster() -> PathBuf {
-    std::env::var_os("CLUSTER").filter(|folder| Path::new(folder).is_dir()).expect("a cluster of `.ci/run`").into()
+    std::env::var_os("CLUSTER")
+        .filter(|directory| Path::new(directory).is_dir())
+        .expect("a cluster of `.ci/run`")
+        .into()
 }
 
 /// The id of the process that runs a job's first task. The cluster has a namespace of its own for processes.

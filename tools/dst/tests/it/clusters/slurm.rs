@@ -110,7 +110,7 @@ fn a_shard_that_fails_shows_its_error() {
         let project = project();
         let mut sweep = project.submit(&format!("{PASSING} --tasks 2 -- --hold"));
         let job = sweep.job();
-        shell(&format!("cd {}; {change}; scontrol release {job}", project.folder.path().display()));
+        shell(&format!("cd {}; {change}; scontrol release {job}", project.directory.path().display()));
         sweep.end(2);
         assert_eq!(sweep.read("err").matches(error).count(), 1);
         assert_eq!(field(&job, "RestartCnt"), ["0"; 2]);

@@ -48,15 +48,16 @@ impl Storage {
                 }
             }
             "actions/download-artifact@v8" => {
-                let (name, pattern, folder) = (input("name"), input("pattern"), workspace.join(input("path")));
+                let (name, pattern, directory) = (input("name"), input("pattern"), workspace.join(input("path")));
                 if pattern.is_empty() {
-                    result = self.artifacts.get(&name).map(|files| write(&folder, files)).ok_or(format!("no {name}"));
+                    result =
+                        self.artifacts.get(&name).map(|files| write(&directory, files)).ok_or(format!("no {name}"));
                 } else {
-                    // Without it, the folders would depend on the number of matches. No match is no error.
+                    // Without it, the directories would depend on the number of matches. No match is no error.
                     assert_eq!(input("merge-multiple"), "true");
                     let start = pattern.strip_suffix('*').unwrap();
                     let matches = self.artifacts.iter().filter(|(name, _)| name.starts_with(start));
-                    matches.for_each(|(_, files)| write(&folder, files));
+                    matches.for_each(|(_, files)| write(&directory, files));
                 }
             }
             "actions/cache/restore@v6" => {
@@ -81,7 +82,7 @@ impl Storage {
     }
 }
 
-/// A file, or the files below a folder.
+/// A file, or the files below a directory.
 fn read(path: &Path) -> Files {
     let (mut files, mut open) = (Files::new(), vec![path.to_owned()]);
     let base = if path.is_dir() { path } else { path.parent().unwrap() };
@@ -95,9 +96,9 @@ fn read(path: &Path) -> Files {
     files
 }
 
-pub(super) fn write(folder: &Path, files: &Files) {
+pub(super) fn write(directory: &Path, files: &Files) {
     for (path, content) in files {
-        let path = folder.join(path);
+        let path = directory.join(path);
         assert!(!path.exists(), "{} would be written twice, maybe at once", path.display());
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();

@@ -1,4 +1,4 @@
-//! Runs the nightly workflow of a repository: one job after the other, each in a new temporary folder.
+//! Runs the nightly workflow of a repository: one job after the other, each in a new temporary directory.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::actions::Storage;
 use super::workflow::{Context, Job, Step, Workflow};
 
-/// Stands in for a build of ten minutes. It has no folder outside of the repository, and "builds" `$PROGRAM`.
+/// Stands in for a build of ten minutes. It has no directory outside of the repository, and "builds" `$PROGRAM`.
 const CARGO: &str = r#"#!/bin/sh
 case $1 in
   fetch) ! grep -q 'path = "/' Cargo.toml ;;
@@ -121,12 +121,12 @@ impl GitHub {
     fn job(&mut self, workflow: &Workflow, name: &str, mut context: Context, fault: Option<Fault>) -> bool {
         let (job, machine) = (&workflow.jobs[name], tempfile::tempdir().unwrap());
         let machine = machine.path();
-        ["workspace", "temp", "bin"].iter().for_each(|folder| fs::create_dir(machine.join(folder)).unwrap());
+        ["workspace", "temp", "bin"].iter().for_each(|directory| fs::create_dir(machine.join(directory)).unwrap());
         fs::write(machine.join("bin/cargo"), CARGO).unwrap();
         fs::set_permissions(machine.join("bin/cargo"), fs::Permissions::from_mode(0o755)).unwrap();
         context.set("runner.temp", machine.join("temp").display());
         let workspace = machine.join("workspace");
-        let folder = workspace.join(context.expand(&job.defaults["run"]["working-directory"]));
+        let directory = workspace.join(context.expand(&job.defaults["run"]["working-directory"]));
         let mut is_ok = true;
         for step in &job.steps {
             if !context.allows(step.condition.as_deref(), is_ok) {
@@ -134,14 +134,14 @@ impl GitHub {
             }
             self.log += &format!("== {name}: {} {}\n", step.name, step.uses);
             if step.run.is_some() {
-                is_ok &= self.shell(workflow, step, &mut context, machine, &folder);
+                is_ok &= self.shell(workflow, step, &mut context, machine, &directory);
             } else {
                 let inputs = step.with.iter().map(|(name, value)| (name.as_str(), context.expand(value))).collect();
                 let result = self.storage.act(&step.uses, inputs, self.repository.path(), &workspace);
                 is_ok &= result.map_err(|error| self.log += &format!("{error}\n")).is_ok();
             }
             if fault == Some(Fault::TimedOut) && step.timeout_minutes.is_some() {
-                crate::files(&folder.join("target"), "done")
+                crate::files(&directory.join("target"), "done")
                     .iter()
                     .for_each(|it| fs::rename(it, it.with_extension("part")).unwrap());
                 is_ok = false;
@@ -160,7 +160,7 @@ impl GitHub {
         step: &Step,
         context: &mut Context,
         machine: &Path,
-        folder: &Path,
+        directory: &Path,
     ) -> bool {
         let script = step.run.as_deref().unwrap();
         assert!(!script.contains("${{"), "an expression in a script would be run as code: {script}");
@@ -168,7 +168,7 @@ impl GitHub {
         [&outputs, &summary].iter().for_each(|file| fs::write(file, "").unwrap());
         let output = Command::new("bash")
             .args(["-e", "-c", script])
-            .current_dir(folder)
+            .current_dir(directory)
             .env_clear()
             .env("PATH", format!("{}:{}", machine.join("bin").display(), std::env::var("PATH").unwrap()))
             .env("PROGRAM", &self.program)

@@ -29,10 +29,10 @@ do = { wipe = "server" }
 max_down = "all"
 "#;
 
-fn git(folder: &Path, args: &[&str]) {
+fn git(directory: &Path, args: &[&str]) {
     let mut git = Command::new("git");
     git.env("GIT_CONFIG_GLOBAL", "/dev/null").args(["-c", "user.name=test", "-c", "user.email=test@example.com"]);
-    let output = git.args(args).current_dir(folder).output().unwrap();
+    let output = git.args(args).current_dir(directory).output().unwrap();
     assert!(output.status.success(), "git {args:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
@@ -99,8 +99,8 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     assert_has(&github.summary, &["30 runs", "`tokens-ascend` in `first_lock`: new"]);
     assert_eq!(github.remembered(), 2);
     // As the guide says: unpack the artifact into `target/sweep`, and replay.
-    let folder = github.repository.path().join("target/sweep");
-    actions::write(&folder, &github.storage.artifacts["sweep-report-1"]);
+    let directory = github.repository.path().join("target/sweep");
+    actions::write(&directory, &github.storage.artifacts["sweep-report-1"]);
     let replays: Vec<&str> = github.summary.lines().filter_map(|line| line.strip_prefix("cargo dst replay ")).collect();
     assert!(replays.iter().any(|line| line.starts_with("target/sweep/bugs/")), "{}", github.summary);
     for line in replays {
@@ -108,8 +108,8 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
         let output = replay.arg("replay").args(line.split(' ')).current_dir(&github.repository).output().unwrap();
         assert_eq!(output.status.code(), Some(1), "{line}");
     }
-    assert_has(&fs::read_to_string(folder.join("junit.xml")).unwrap(), &["<failure", "wipes.toml"]);
-    assert_has(&fs::read_to_string(folder.join("report.html")).unwrap(), &["<html"]);
+    assert_has(&fs::read_to_string(directory.join("junit.xml")).unwrap(), &["<failure", "wipes.toml"]);
+    assert_has(&fs::read_to_string(directory.join("report.html")).unwrap(), &["<html"]);
 
     github.commit("NOTES.md", "The bug is not fixed yet.\n");
     github.night(&[], &["merge"]);
@@ -138,11 +138,11 @@ fn a_sweep_without_all_shards_is_red_until_a_rerun_has_finished_them() {
 
 #[test]
 #[ignore = "emulates GitHub Actions: .ci/run github"]
-fn the_crate_may_be_in_a_folder_of_the_repository() {
+fn the_crate_may_be_in_a_directory_of_the_repository() {
     let mut github = new_crate_from_git();
     fs::create_dir(github.repository.path().join("simulation")).unwrap();
     git(github.repository.path(), &["mv", "Cargo.toml", ".cargo", "scenarios", "simulation"]);
-    github.edit(NIGHTLY, "shards: 2", "shards: 1\n      folder: simulation\n      name: lock");
+    github.edit(NIGHTLY, "shards: 2", "shards: 1\n      directory: simulation\n      name: lock");
     github.night(&[], &[]);
     assert!(github.storage.artifacts["lock-report-1"].contains_key(Path::new("report.html")));
     assert_eq!(github.remembered(), 1);

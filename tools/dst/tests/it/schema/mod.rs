@@ -20,8 +20,8 @@ fn problem(text: &str) -> Option<String> {
     validator::problem(&SCHEMA, &serde_json::to_value(scenario).unwrap())
 }
 
-fn each_scenario(folder: &Path, visit: &mut impl FnMut(&Path, &str)) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn each_scenario(directory: &Path, visit: &mut impl FnMut(&Path, &str)) {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             each_scenario(&path, visit);
@@ -103,7 +103,7 @@ fn beyond(bound: &Value, step: i64) -> Option<Value> {
 fn a_number_out_of_its_bounds_is_an_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(["list", "--json"]).output().unwrap();
     let listing: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut expected = Vec::new();
     // The built-in systems come last, and have keys without defaults.
     for system in listing["systems"].as_array().unwrap().iter().take_while(|system| system["name"] != "programs") {
@@ -112,7 +112,7 @@ fn a_number_out_of_its_bounds_is_an_error() {
             let (min, max) = (&parameter["min"], &parameter["max"]);
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             for value in [beyond(min, -1), beyond(max, 1)].into_iter().flatten() {
-                let path = folder.path().join(format!("{}.toml", expected.len()));
+                let path = directory.path().join(format!("{}.toml", expected.len()));
                 fs::write(path, format!("[system]\nname = \"{name}\"\n{key} = {value}\n")).unwrap();
                 let bounds = match (min, max) {
                     (_, Value::Null) => format!("{} or more", text(min)),
@@ -124,7 +124,8 @@ fn a_number_out_of_its_bounds_is_an_error() {
         }
     }
     assert!(expected.len() > 100, "{}", expected.len());
-    let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(["check", "--json"]).arg(folder.path()).output().unwrap();
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_dst")).args(["check", "--json"]).arg(directory.path()).output().unwrap();
     let found: Vec<Value> =
         output.stdout.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
     for (number, expected) in expected.iter().enumerate() {

@@ -60,7 +60,7 @@ struct Breakpoints;
 impl Pass for Breakpoints {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let run = case.section("run");
-        let has_programs = !context.report.machine_files.is_empty();
+        let has_programs = !context.report.host_files.is_empty();
         let needs_schedule = run.get("schedule").and_then(Value::as_str) != Some("fifo");
         let has_sites = run.contains_key("breakpoints") || case.preemptions.is_some();
         if !has_programs || !needs_schedule || has_sites || !case.faults.is_empty() {

@@ -9,7 +9,7 @@ use seedbed_core::base::Errno;
 use super::endpoint::Endpoint;
 use crate::abi::Result;
 use crate::abi::errno::{EADDRINUSE, ECONNREFUSED};
-use crate::machine::declined::decline;
+use crate::host::declined::decline;
 
 /// Linux's limit with the usual `RLIMIT_NOFILE`. Sockets can hold each other in a chain, which is closed recursively.
 const MAX_IN_FLIGHT: usize = 1024;

@@ -91,7 +91,7 @@ fn require(has_dispatch: bool) -> Result<(), LoadError> {
     }
     let help = "use Linux 5.11 or later, without valgrind, gVisor or an emulator";
     let text = format!("programs need Syscall User Dispatch and FSGSBASE, but this host lacks one of them: {help}");
-    Err(LoadError::Machine(text))
+    Err(LoadError::Host(text))
 }
 
 /// Maps the page of the simulator, and the vDSO after it.
@@ -103,7 +103,7 @@ fn map_shared_pages() -> Result<(), LoadError> {
         unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
     if pages as usize != PAGE_OF_SIMULATOR {
         let help = "which is in use: run without sanitizers";
-        return Err(LoadError::Machine(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
+        return Err(LoadError::Host(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
     }
     // SAFETY: the page has just been mapped, and has room for the image.
     let result = unsafe {

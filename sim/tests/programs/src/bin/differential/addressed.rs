@@ -46,7 +46,7 @@ pub fn run_unix(s: &mut Script) {
     script::in_new_directory(s, |s| s.run(&[new_listener, new_client, accept], &[COMMON, UNIX].concat()));
 }
 
-/// Without IPv6 on the machine, the scripts leave it out on both sides.
+/// Without IPv6 on the host, the scripts leave it out on both sides.
 pub fn run_udp(s: &mut Script, has_ipv6: bool) {
     // Some sockets bind every address, so each script needs a port of its own.
     let first = 22_000 + ((u64::from(std::process::id()) * 101 + s.number) % 9_000) as u16;

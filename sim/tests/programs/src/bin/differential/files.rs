@@ -1,4 +1,4 @@
-//! Scripts on files and directories, each in a new folder below the working directory.
+//! Scripts on files and directories, each in a new directory below the working directory.
 
 use std::ffi::CStr;
 

@@ -11,7 +11,7 @@ const FILES: &[&str] = &["a", "a", "b", "d/a", "l"];
 const DIRECTORIES: &[&str] = &["d", "d", "e", "d/e", "l"];
 const LINKS: &[&str] = &["l", "l", "b", "e", "d/l"];
 
-/// Each target is below the directory of its link, so no `..` after a name leaves the folder of the script.
+/// Each target is below the directory of its link, so no `..` after a name leaves the directory of the script.
 const TARGETS: &[&str] = &["a", "a", "d", "d", "b", "e", "l", "d/a", "a/", "d/", "d/.", "d/../a", "e/../d", ""];
 
 const ODD: &[&str] = &[

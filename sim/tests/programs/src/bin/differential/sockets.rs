@@ -243,7 +243,7 @@ pub fn option(s: &mut Script) -> Option<()> {
     let (level, options) = s.pick(&[(SOL_SOCKET, &of_socket[..]), (IPPROTO_TCP, &of_tcp)]);
     let (fd, (option, name), value) =
         (s.only(&[Tcp, Listener, Udp])?, s.pick(options), s.pick(&[-1, 0, 30_000, 40_000]));
-    // The defaults of keep-alive are settings of the machine.
+    // The defaults of keep-alive are settings of the host.
     let has_default = level == SOL_SOCKET || option == libc::TCP_USER_TIMEOUT;
     if !has_default || s.one_in(2) && (fd.kind, option) != (Udp, libc::SO_REUSEADDR) {
         s.note(format!("setsockopt({fd}, {name}, {value})"), set(fd, level, option, &[value]))?;

@@ -1,4 +1,4 @@
-//! Files in the working directory, and files of the machine.
+//! Files in the working directory, and files of the host.
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom, Write};

@@ -19,10 +19,10 @@ use crate::base::wait_queue::{Events, Watcher};
 use crate::base::{Errno, Latency, NodeId, Time};
 use crate::devices::net::LinkConfig;
 use crate::devices::net::options::{Family, Setting};
+use crate::driver::Injected;
+use crate::driver::Sim;
+use crate::driver::simulation::Simulation;
 use crate::fault::Fault;
-use crate::host::Injected;
-use crate::host::Sim;
-use crate::host::simulation::Simulation;
 use crate::kernel::Policy;
 use crate::trace::{Kind, Record, Recorder};
 

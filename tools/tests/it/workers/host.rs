@@ -1,4 +1,4 @@
-//! Trouble on the machine is named, and is never a bug of the program. The programs are in `tests/machine`.
+//! Trouble on the host is named, and is never a bug of the program. The programs are in `tests/host`.
 
 use std::fs;
 use std::process::Command;
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::{Ended, children, dst, launch, program};
 
-const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machine");
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/host");
 
 const SCENARIO: &str = r#"
 [system]
@@ -49,7 +49,7 @@ fn project() -> TempDir {
 }
 
 #[track_caller]
-fn blames_machine(ended: Ended, cause: &str) {
+fn blames_host(ended: Ended, cause: &str) {
     let printed = ended.out + &ended.err.join("\n");
     let words = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(matches!(ended.status.code(), Some(2 | 3)) && words.contains(cause), "expected `{cause}` in:\n{printed}");
@@ -85,7 +85,7 @@ fn a_denied_call_is_named() {
         for line in ["sweep s.toml --seeds 1000000 --jobs 1", "replay s.toml 1"] {
             let mut deny = Command::new(directory.path().join("deny"));
             deny.args(format!("{action} {call} {index} {value}").split(' ')).arg(program());
-            blames_machine(launch(deny, &directory, line, "").end(), cause);
+            blames_host(launch(deny, &directory, line, "").end(), cause);
         }
     }
 }
@@ -109,7 +109,7 @@ fn a_file_system_without_execution_is_named() {
         command.args(["sh", "-ec", &script]).arg(program());
         let ended = launch(command, &directory, "sweep s.toml --seeds 3", "").end();
         assert!(ended.out.contains("noexec"), "{}", ended.out);
-        blames_machine(ended, file);
+        blames_host(ended, file);
     }
 }
 
@@ -117,7 +117,7 @@ fn a_file_system_without_execution_is_named() {
 fn a_missing_library_is_named() {
     let directory = project();
     shell(&directory, "rm lib/libcode.so");
-    blames_machine(dst(&directory, "sweep s.toml --seeds 3").end(), "libcode.so: cannot open shared object file");
+    blames_host(dst(&directory, "sweep s.toml --seeds 3").end(), "libcode.so: cannot open shared object file");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_file_that_changes_ends_the_sweep() {
             std::thread::sleep(Duration::from_millis(10));
         }
         shell(&directory, change);
-        blames_machine(running.end(), cause);
+        blames_host(running.end(), cause);
     }
 }
 

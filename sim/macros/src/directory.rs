@@ -20,11 +20,11 @@ const ADDED: &str = "added_since_the_build";
 /// Generates the module of tests. `source` is the file that calls the macro, and `package` is the directory of its
 /// `Cargo.toml`.
 pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Result<TokenStream> {
-    let (folder, systems, options) = arguments.parse2(input)?;
-    let (home, files) = find(&folder.value(), source, package).map_err(|why| Error::new(folder.span(), why))?;
+    let (directory, systems, options) = arguments.parse2(input)?;
+    let (home, files) = find(&directory.value(), source, package).map_err(|why| Error::new(directory.span(), why))?;
     let (seedbed, seeds) = (options.seedbed(), options.seeds());
     let tests = files.iter().zip(names(&files)).map(|(file, name)| {
-        let path = Path::new(&folder.value()).join(file).display().to_string();
+        let path = Path::new(&directory.value()).join(file).display().to_string();
         quote! {
             #[::core::prelude::v1::test]
             fn #name() {
@@ -46,7 +46,7 @@ pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Resul
             fn #added() {
                 // With an empty name, the printed command still runs the file after the next build.
                 super::__scenario_test("", |test, systems, home| {
-                    test.other_scenarios(systems, home, #folder, &[#(#files),*]);
+                    test.other_scenarios(systems, home, #directory, &[#(#files),*]);
                 });
             }
         }
@@ -63,7 +63,7 @@ pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Resul
 
 fn arguments(input: ParseStream<'_>) -> Result<(LitStr, Vec<Expr>, Options)> {
     let usage = "expected a directory and systems, as in `scenario_tests!(\"scenarios\", MySystem, seeds = 10)`";
-    let folder: LitStr = input.parse().map_err(|error| Error::new(error.span(), usage))?;
+    let directory: LitStr = input.parse().map_err(|error| Error::new(error.span(), usage))?;
     let mut systems = Vec::new();
     while !input.is_empty() {
         input.parse::<Token![,]>()?;
@@ -73,41 +73,44 @@ fn arguments(input: ParseStream<'_>) -> Result<(LitStr, Vec<Expr>, Options)> {
         systems.push(input.parse()?);
     }
     if systems.is_empty() {
-        return Err(Error::new(folder.span(), usage));
+        return Err(Error::new(directory.span(), usage));
     }
-    Ok((folder, systems, Options::parse(input, &["seeds", "crate"])?))
+    Ok((directory, systems, Options::parse(input, &["seeds", "crate"])?))
 }
 
-/// Finds the nearest directory above `source` in which `folder` contains scenarios, and returns it with these
+/// Finds the nearest directory above `source` in which `directory` contains scenarios, and returns it with these
 /// scenarios. The directory is relative to `package`, so that a copy of a project does not test the files of the
 /// original.
-fn find(folder: &str, source: &Path, package: &Path) -> std::result::Result<(String, Vec<String>), String> {
-    if !Path::new(folder).components().all(|part| matches!(part, Component::Normal(_))) {
+fn find(directory: &str, source: &Path, package: &Path) -> std::result::Result<(String, Vec<String>), String> {
+    if !Path::new(directory).components().all(|part| matches!(part, Component::Normal(_))) {
         return Err(format!(
-            "expected a path without `.` and `..`, as you would pass it to `cargo dst`, found `{folder}`"
+            "expected a path without `.` and `..`, as you would pass it to `cargo dst`, found `{directory}`"
         ));
     }
-    let unreadable = |error| format!("cannot read the directory `{folder}`: {error}");
+    let unreadable = |error| format!("cannot read the directory `{directory}`: {error}");
     // Cargo passes source paths relative to the workspace root, so the search ends there.
     for home in source.ancestors().skip(1).map(|home| Path::new(".").join(home)) {
         let mut files = BTreeSet::new();
-        if home.join(folder).is_dir() {
-            walk(&home.join(folder), Path::new(""), &mut files).map_err(unreadable)?;
+        if home.join(directory).is_dir() {
+            walk(&home.join(directory), Path::new(""), &mut files).map_err(unreadable)?;
         }
         if !files.is_empty() {
             let home = relative(&home, package).map_err(unreadable)?;
             return Ok((home.display().to_string(), files.into_iter().collect()));
         }
     }
-    Err(format!("no scenario: expected `*.toml` files in a directory `{folder}` beside or above {}", source.display()))
+    Err(format!(
+        "no scenario: expected `*.toml` files in a directory `{directory}` beside or above {}",
+        source.display()
+    ))
 }
 
-fn walk(folder: &Path, below: &Path, files: &mut BTreeSet<String>) -> io::Result<()> {
-    for entry in fs::read_dir(folder.join(below))? {
+fn walk(directory: &Path, below: &Path, files: &mut BTreeSet<String>) -> io::Result<()> {
+    for entry in fs::read_dir(directory.join(below))? {
         let entry = entry?;
         let file = below.join(entry.file_name());
         if entry.file_type()?.is_dir() {
-            walk(folder, &file, files)?;
+            walk(directory, &file, files)?;
         } else if file.extension().is_some_and(|extension| extension == "toml") && entry.path().is_file() {
             files.insert(file.display().to_string());
         }
@@ -151,12 +154,12 @@ mod tests {
     }
 
     #[test]
-    fn the_folder_is_the_nearest_with_scenarios() {
-        let found = |folder| find(folder, Path::new("../tests/macros/main.rs"), Path::new("."));
+    fn the_directory_is_the_nearest_with_scenarios() {
+        let found = |directory| find(directory, Path::new("../tests/macros/main.rs"), Path::new("."));
         let files = || vec!["calm.toml".into(), "more/one-crash.toml".into()];
         assert_eq!(found("scenarios"), Ok(("../tests/macros".into(), files())));
         assert_eq!(found("tests/macros/scenarios"), Ok(("..".into(), files())));
-        for empty_or_missing in ["src", "no/such/folder"] {
+        for empty_or_missing in ["src", "no/such/directory"] {
             assert!(found(empty_or_missing).unwrap_err().starts_with("no scenario: expected `*.toml` files"));
         }
         assert!(found("../scenarios").unwrap_err().starts_with("expected a path without"));

@@ -120,7 +120,7 @@ pub enum WaitError {
     #[error("not done within {0:?}")]
     TimedOut(Duration),
     /// The run has failed, so time no longer advances. See
-    /// [`Simulated::failures`](crate::host::simulation::Simulated::failures).
+    /// [`Simulated::failures`](crate::driver::simulation::Simulated::failures).
     #[error("the run has failed")]
     RunFailed,
 }
@@ -240,7 +240,7 @@ fn not_done(within: Duration) -> WaitError {
 mod tests {
     use super::*;
     use crate::api::time;
-    use crate::host::simulation::simulate;
+    use crate::driver::simulation::simulate;
 
     const SECOND: Duration = Duration::from_secs(1);
 

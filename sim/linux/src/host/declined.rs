@@ -18,9 +18,9 @@ pub(crate) fn decline(what: impl Display, error: Errno) -> Errno {
 #[cold]
 fn note(mut what: String) {
     world::with(|world| {
-        if world.machine.declined.len() < MAX_NOTES {
+        if world.host.declined.len() < MAX_NOTES {
             world.kernel.secrets.mask(&mut what);
-            world.machine.declined.insert(what);
+            world.host.declined.insert(what);
         }
     });
 }

@@ -14,7 +14,7 @@ use std::{fs, io};
 
 use platform::loader::{LoadError, MappedFile};
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
-use seedbed_core::world::machine::Original;
+use seedbed_core::world::host::Original;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
@@ -22,7 +22,8 @@ use twox_hash::XxHash3_128;
 /// Where the paths of the host are looked up: the fields of [`Executables`](crate::program::Executables).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Root {
-    pub folder: Option<PathBuf>,
+    /// The directory that holds a copy of the host's files, and stands in for `/`.
+    pub copy: Option<PathBuf>,
     pub directory: PathBuf,
     pub unread: Arc<BTreeMap<PathBuf, u64>>,
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
@@ -32,7 +33,7 @@ pub(crate) struct Root {
 
 impl Root {
     fn real(&self, path: &Path) -> PathBuf {
-        match &self.folder {
+        match &self.copy {
             Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
             None => self.directory.join(path),
         }
@@ -40,7 +41,7 @@ impl Root {
 
     /// The path by which a program knows a file that was opened below this root.
     pub(crate) fn original(&self, real: &Path) -> PathBuf {
-        let below = self.folder.as_ref().and_then(|root| real.strip_prefix(root).ok());
+        let below = self.copy.as_ref().and_then(|root| real.strip_prefix(root).ok());
         below.map_or_else(|| real.to_owned(), |below| Path::new("/").join(below))
     }
 }
@@ -78,7 +79,7 @@ impl Contents {
             return Ok(mapped);
         }
         let _passthrough = Passthrough::begin();
-        let mapped = MappedFile::open(&self.real).inspect_err(|error| blame_machine(&self.real, error))?;
+        let mapped = MappedFile::open(&self.real).inspect_err(|error| blame_host(&self.real, error))?;
         Ok(self.mapped.get_or_init(|| Arc::new(mapped)))
     }
 
@@ -125,8 +126,8 @@ impl File {
 /// Notes that the run has read a file, or voids the run if the contents are not available.
 pub(crate) fn note_read(path: &Path, hash: Option<u128>) {
     match hash {
-        Some(hash) => _ = world::try_with(|world| world.machine.files.note_read(path, hash)),
-        None => world::fail_machine(format!(
+        Some(hash) => _ = world::try_with(|world| world.host.files.note_read(path, hash)),
+        None => world::fail_host(format!(
             "this run reads {}, which is not in the bundle because the original run did not read it: use \
              --current-build",
             path.display()
@@ -158,14 +159,14 @@ pub(crate) fn open(root: &Root, path: &Path) -> io::Result<Option<File>> {
 pub(crate) fn open_with_time(root: &Root, path: &Path) -> io::Result<Found> {
     let mut found = find(root, path)?;
     // A file that changes during a run keeps the time that the run has first seen.
-    found.modified = world::with(|world| *world.machine.files.modified.entry(path.into()).or_insert(found.modified));
+    found.modified = world::with(|world| *world.host.files.modified.entry(path.into()).or_insert(found.modified));
     Ok(found)
 }
 
 /// An absolute path without its symbolic links. The run depends on the name of the link from now on.
 pub(crate) fn follow_links(root: &Root, path: &Path) -> PathBuf {
     let _passthrough = Passthrough::begin();
-    let target = match root.folder {
+    let target = match root.copy {
         _ if path.is_relative() || open(root, path).is_err() => None,
         Some(_) => root.links.get(path).cloned(),
         None => path.canonicalize().ok(),
@@ -178,21 +179,21 @@ fn find(root: &Root, path: &Path) -> io::Result<Found> {
         Some(&len) => Found { file: Some(File { path: Some(path.into()), len, contents: None }), ..Found::default() },
         None => look_up(path, &root.real(path))?,
     };
-    if root.folder.is_some() {
+    if root.copy.is_some() {
         // The copies of a bundle have the times of their own creation, and an archive may have lost their modes.
         found.modified = root.modified.get(path).copied().unwrap_or(0);
         found.is_executable = root.runnable.contains(path);
     }
     world::try_with(|world| match &found.file {
-        Some(file) => world.machine.files.note_found(path, file.len),
-        None => world.machine.files.note_directory(path),
+        Some(file) => world.host.files.note_found(path, file.len),
+        None => world.host.files.note_directory(path),
     });
     Ok(found)
 }
 
 fn look_up(path: &Path, real: &Path) -> io::Result<Found> {
     let _passthrough = Passthrough::begin();
-    let found = fs::metadata(real).inspect_err(|error| blame_machine(real, error))?;
+    let found = fs::metadata(real).inspect_err(|error| blame_host(real, error))?;
     let modified = found.mtime().saturating_mul(1_000_000_000).saturating_add(found.mtime_nsec());
     if found.is_dir() {
         return Ok(Found { file: None, modified, is_executable: true });
@@ -216,7 +217,7 @@ pub(crate) fn list(root: &Root, path: &Path) -> io::Result<Vec<String>> {
     let real = root.real(path);
     let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
     let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
-    let mut names: Vec<String> = names.inspect_err(|error| blame_machine(&real, error))?;
+    let mut names: Vec<String> = names.inspect_err(|error| blame_host(&real, error))?;
     // A shard may know all of `/usr/lib`. The paths below a directory follow it in the map.
     let below = root.unread.range(path.to_owned()..).map(|(file, _)| file).take_while(|file| file.starts_with(path));
     let left_out = below.filter(|file| file.parent() == Some(path)).filter_map(|file| file.file_name());
@@ -231,7 +232,7 @@ pub(crate) fn list(root: &Root, path: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Voids the run if an error says something about the state of the host, and not about the file.
-fn blame_machine(path: &Path, error: &io::Error) {
+fn blame_host(path: &Path, error: &io::Error) {
     let help = match error.raw_os_error() {
         Some(libc::EMFILE) => "raise `ulimit -n`",
         Some(libc::ENFILE | libc::ENOMEM | libc::EIO | libc::ESTALE | libc::ENOTCONN | libc::ENOSYS) => {
@@ -239,7 +240,7 @@ fn blame_machine(path: &Path, error: &io::Error) {
         }
         _ => return,
     };
-    world::fail_machine(format!("the host cannot read {}: {error}; {help}", path.display()));
+    world::fail_host(format!("the host cannot read {}: {error}; {help}", path.display()));
 }
 
 /// The library that takes frequent calls past the trap.
@@ -253,7 +254,7 @@ pub(crate) fn preloaded_library() -> Option<File> {
         Ok(File { path: None, len, contents: Some(Arc::new(contents)) })
     });
     // Without the library a program would run, but its seeds would give different runs than on other hosts.
-    let library = library.as_ref().inspect_err(|error| world::fail_machine(LoadError::denied("memfd_create", error)));
+    let library = library.as_ref().inspect_err(|error| world::fail_host(LoadError::denied("memfd_create", error)));
     library.ok().cloned()
 }
 

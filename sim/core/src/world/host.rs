@@ -8,25 +8,25 @@ use crate::base::{Failure, NodeId};
 
 /// What the programs of a run have used of the host.
 #[derive(Default)]
-pub struct MachineUse {
+pub struct HostUse {
     /// The files that they have found or read.
-    pub files: MachineFiles,
+    pub files: HostFiles,
     /// The calls that were declined, although the host might have answered them: see `Report::declined`.
     pub declined: BTreeSet<String>,
-    /// The first trouble on the host. It voids the run: see [`fail_machine`].
+    /// The first trouble on the host. It voids the run: see [`fail_host`].
     pub error: Option<String>,
 }
 
 /// Halts the run, if there is one, because the host has failed the simulator. Whatever the code under test does from
 /// now on is not its fault, so the run ends with an error of the harness in place of a report.
 #[cold]
-pub fn fail_machine(why: impl ToString) {
+pub fn fail_host(why: impl ToString) {
     try_with(|world| {
-        if world.machine.error.is_none() {
+        if world.host.error.is_none() {
             let mut why = why.to_string();
             world.kernel.secrets.mask(&mut why);
-            world.machine.error = Some(why.clone());
-            world.fail(Failure::new("machine", world.kernel.now, why));
+            world.host.error = Some(why.clone());
+            world.fail(Failure::new("host", world.kernel.now, why));
         }
     });
 }
@@ -46,7 +46,7 @@ pub struct Original {
 /// The files that programs have found. A copy of the run needs the contents of those that were read, but only the names
 /// and lengths of the others.
 #[derive(Default)]
-pub struct MachineFiles {
+pub struct HostFiles {
     /// The hash of each file that was read.
     pub read: BTreeMap<PathBuf, u128>,
     /// The length of each other file that was found.
@@ -57,9 +57,9 @@ pub struct MachineFiles {
     pub copies: BTreeMap<(NodeId, u64), Original>,
 }
 
-impl MachineFiles {
+impl HostFiles {
     /// Notes the files of another run, on whose results this one builds.
-    pub fn include(&mut self, other: &MachineFiles) {
+    pub fn include(&mut self, other: &HostFiles) {
         other.read.iter().for_each(|(path, hash)| self.note_read(path, *hash));
         other.unread.iter().for_each(|(path, len)| self.note_found(path, *len));
         self.modified.extend(other.modified.clone());

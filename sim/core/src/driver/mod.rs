@@ -17,8 +17,8 @@ use crate::world::{self, Crash, RoleMain, boot, crash, set_main};
 
 /// A handle with which test code drives a simulated world from outside, between polls.
 ///
-/// [`Simulation`](crate::host::simulation::Simulation) creates a world and passes a [`Sim`] to the test, which uses it
-/// to add nodes, advance time and inject faults. For example:
+/// [`Simulation`](crate::driver::simulation::Simulation) creates a world and passes a [`Sim`] to the test, which uses
+/// it to add nodes, advance time and inject faults. For example:
 ///
 /// ```
 /// use std::time::Duration;
