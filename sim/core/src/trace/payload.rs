@@ -190,11 +190,16 @@ pub struct Task {
     pub spawned_at: String,
 }
 
-/// A group of goroutines that have the same stack.
+/// A group of goroutines that have the same state and stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Goroutines {
     /// The number of goroutines.
     pub count: usize,
+    /// The number by which Go identifies the goroutine, if the group has only one and the number is known.
+    pub id: Option<u64>,
+    /// `runnable`, `running`, `syscall` or `waiting`, if the state is known. A goroutine that has been woken is
+    /// `runnable`, although it is still in the function in which it waited.
+    pub state: Option<&'static str>,
     /// The standard library function that the goroutines are in, if any, such as `time.Sleep`.
     pub call: Option<String>,
     /// The program's own frames, innermost first: `at raft/raft.go:12 in raft.(*Raft).ticker`.
@@ -202,10 +207,15 @@ pub struct Goroutines {
 }
 
 impl Goroutines {
-    /// Returns a summary of the group, such as `3 goroutines in time.Sleep`.
+    /// Returns a summary of the group, such as `3 goroutines [waiting] in time.Sleep` or `goroutine 7 [running]`.
     pub fn title(&self) -> String {
         let call = self.call.as_ref().map_or(String::new(), |call| format!(" in {call}"));
-        format!("{} goroutine{}{call}", self.count, if self.count == 1 { "" } else { "s" })
+        let state = self.state.map_or(String::new(), |state| format!(" [{state}]"));
+        match (self.id, self.count) {
+            (Some(id), _) => format!("goroutine {id}{state}{call}"),
+            (None, 1) => format!("1 goroutine{state}{call}"),
+            (None, count) => format!("{count} goroutines{state}{call}"),
+        }
     }
 }
 
@@ -213,7 +223,7 @@ impl Goroutines {
 /// another thread of the program ran in the meantime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preemption {
-    /// The thread and its program.
+    /// The thread, such as `thread 102`, or in a Go program the goroutine that it was running, such as `goroutine 7`.
     pub thread: String,
     /// How long the thread was suspended, in nanoseconds.
     pub away_ns: u64,

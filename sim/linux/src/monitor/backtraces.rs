@@ -61,7 +61,8 @@ pub(super) fn frames_at(process: &Process, context: Context) -> Vec<Frame> {
     backtraces(process, &[context]).concat()
 }
 
-/// Each thread with what it waits for, and its backtrace. Threads in the same place share one backtrace.
+/// Each thread with what it waits for, and its backtrace. Threads in the same place share one backtrace. The
+/// goroutines of a Go program follow, and replace the threads that are idle in its scheduler.
 pub(super) fn describe_threads(process: &Process) -> String {
     /// The lines that name some threads, and their backtrace.
     struct Place {
@@ -69,7 +70,12 @@ pub(super) fn describe_threads(process: &Process) -> String {
         backtrace: String,
     }
 
-    let threads = process.threads();
+    let goroutines = goroutines::describe(process);
+    let mut threads = process.threads();
+    if !goroutines.is_empty() && !process.is_stopped() {
+        let idles = |call| matches!(call, Sysno::futex | Sysno::nanosleep | Sysno::epoll_wait | Sysno::epoll_pwait);
+        threads.retain(|thread| !thread.call.number.get().is_some_and(idles));
+    }
     let backtraces = backtraces(process, &threads.iter().map(|thread| thread.context().clone()).collect::<Vec<_>>());
     // Beside the program's own code, a thread of a runtime such as libtest's is of no interest.
     let has_own = backtraces.iter().flatten().any(is_own);
@@ -82,7 +88,7 @@ pub(super) fn describe_threads(process: &Process) -> String {
             None => places.push(Place { threads: line, backtrace }),
         }
     }
-    String::from_iter(places.into_iter().map(|place| place.threads + &place.backtrace)) + &goroutines::describe(process)
+    String::from_iter(places.into_iter().map(|place| place.threads + &place.backtrace)) + &goroutines
 }
 
 /// What a thread is doing, as a predicate.
@@ -110,15 +116,17 @@ pub(crate) fn record_preemption(thread: &Thread, away: Time, site: Option<&str>)
     if !world::with(|world| world.kernel.shows(Kind::Preempt)) {
         return;
     }
-    let frame = {
+    let (frame, goroutine) = thread.process.memory().space().map_or((None, None), |space| {
         let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
-        thread.process.memory().space().and_then(|space| space.find_frame(&thread.context(), is_own))
-    };
+        let context = thread.context();
+        (space.find_frame(&context, is_own), space.running_goroutine(&context))
+    });
+    let who = goroutine.map_or_else(|| thread.title(), |id| format!("goroutine {id}"));
     let shown = frame.as_ref().map_or(String::new(), |frame| format!(" {}", shortened(frame)));
     let named = site.map_or(String::new(), |site| format!(" ({site})"));
-    let text = format!("{} was preempted for {away:#}{shown}{named}", thread.title());
+    let text = format!("{who} was preempted for {away:#}{shown}{named}");
     let place = frame.filter(|frame| frame.site.is_some()).map(|frame| shortened(&frame).to_string());
-    let preemption = Preemption { thread: thread.title(), away_ns: away.nanos(), place, site: site.map(str::to_owned) };
+    let preemption = Preemption { thread: who, away_ns: away.nanos(), place, site: site.map(str::to_owned) };
     let payload = Payload::Preemption(Box::new(preemption));
     world::with(|world| world.record_with(world.kernel.here(), Kind::Preempt, |_| (text, payload)));
 }

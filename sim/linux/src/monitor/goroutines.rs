@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use platform::loader::Frame;
+use platform::loader::{Frame, Goroutine};
 use seedbed_core::trace::{Goroutines, Kind, Payload};
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
@@ -11,21 +11,24 @@ use super::MAX_LISTED;
 use super::backtraces::{MAX_FRAMES, is_own, shortened};
 use crate::process::Process;
 
-/// The goroutines that are in the program's own code, by their stacks. The rarest stacks come first, since a crowd of
-/// equal goroutines is usually a pool that waits for work.
+/// The goroutines that are in the program's own code, by their states and stacks. The rarest come first, since a crowd
+/// of equal goroutines is usually a pool that waits for work.
 fn of(process: &Process) -> Vec<Goroutines> {
     let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
     let contexts = Vec::from_iter(process.threads().iter().map(|thread| thread.context().clone()));
-    let stacks = process.memory().space().map_or(Vec::new(), |space| space.goroutines(&Vec::from_iter(&contexts)));
-    let mut counts = BTreeMap::new();
-    for stack in stacks {
-        let Some(first_own) = stack.iter().position(is_written) else { continue };
-        let call = stack[..first_own].last().map(|frame| frame.function.clone());
-        let own = stack.iter().filter(|frame| is_written(frame)).take(MAX_FRAMES);
-        *counts.entry((Vec::from_iter(own.map(|frame| shortened(frame).to_string())), call)).or_default() += 1;
+    let all = process.memory().space().map_or(Vec::new(), |space| space.goroutines(&Vec::from_iter(&contexts)));
+    let mut ids: BTreeMap<_, Vec<Option<u64>>> = BTreeMap::new();
+    for Goroutine { status, frames } in all {
+        let Some(first_own) = frames.iter().position(is_written) else { continue };
+        let call = frames[..first_own].last().map(|frame| frame.function.clone());
+        let own = frames.iter().filter(|frame| is_written(frame)).take(MAX_FRAMES);
+        let own = Vec::from_iter(own.map(|frame| shortened(frame).to_string()));
+        ids.entry((own, call, status.map(|it| it.state))).or_default().push(status.map(|it| it.id));
     }
-    let mut groups =
-        Vec::from_iter(counts.into_iter().map(|((frames, call), count)| Goroutines { count, call, frames }));
+    let mut groups = Vec::from_iter(ids.into_iter().map(|((frames, call, state), ids)| {
+        let id = ids[0].filter(|_| ids.len() == 1);
+        Goroutines { count: ids.len(), id, state, call, frames }
+    }));
     groups.sort_by_key(|group| group.count);
     groups
 }

@@ -10,6 +10,7 @@ pub(crate) const R8: usize = 0;
 pub(crate) const R9: usize = 1;
 pub(crate) const R10: usize = 2;
 const R12: usize = 4;
+pub(crate) const R14: usize = 6;
 pub(crate) const RDI: usize = 8;
 pub(crate) const RSI: usize = 9;
 const RBP: usize = 10;
@@ -253,7 +254,7 @@ impl Context {
             into.extend(self.state().as_bytes());
             into.extend(self.saved_vectors().0);
         } else {
-            let preserved = [RBX, RBP, R12, R12 + 1, R12 + 2, R12 + 3, RSP, RIP];
+            let preserved = [RBX, RBP, R12, R12 + 1, R14, R12 + 3, RSP, RIP];
             into.extend(preserved.map(|place| self.registers.general[place]).as_bytes());
         }
     }

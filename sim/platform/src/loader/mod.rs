@@ -56,7 +56,7 @@ pub use breakpoints::{Breakpoint, Selection, SiteFilter};
 pub use context::{Context, Counters, Fault, Trap};
 pub use exec::{Exec, MAX_ARGUMENTS, STACK};
 pub use file::{MappedFile, memory_file};
-pub use go::GOROOT;
+pub use go::{GOROOT, Goroutine, GoroutineStatus};
 pub use memory::{BadAddress, Memory, Plain};
 pub use sigframe::{Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState};
 

@@ -117,7 +117,8 @@ fn go_races_are_found_and_told_by_their_lines_in_stripped_files_too() {
         let records = seeds.iter().flat_map(|seed| run_with(&program, *seed, 1.0, &[Kind::Preempt]).1);
         let texts = Vec::from_iter(records.map(|record| record.text));
         let frame = go_frame("A preemption here", "main.races.func1");
-        assert!(texts.iter().any(|text| text.contains(&frame)), "{program:?}: {seeds:?}: {texts:#?}");
+        let is_the_race = |text: &String| text.starts_with("goroutine ") && text.contains(&frame);
+        assert!(texts.iter().any(is_the_race), "{program:?}: {seeds:?}: {texts:#?}");
         ends_and_repeats(&subject.arg("spins"), 0.0);
     }
 }
@@ -132,8 +133,11 @@ fn go_records_its_goroutines_when_it_exits_with_an_error() {
             _ => None,
         });
         let expected = [
-            ("1 goroutine in os.Exit".to_owned(), go_frame("It exits here", "main.givesUp")),
-            ("2 goroutines in sync.(*Mutex).Lock".to_owned(), go_frame("They wait here", "main.givesUp.func1")),
+            ("goroutine 1 [running] in os.Exit".to_owned(), go_frame("It exits here", "main.givesUp")),
+            (
+                "2 goroutines [waiting] in sync.(*Mutex).Lock".to_owned(),
+                go_frame("They wait here", "main.givesUp.func1"),
+            ),
         ];
         assert_eq!(Vec::from_iter(groups), expected, "{subject:?}");
     }

@@ -1,9 +1,10 @@
-//! The stacks of the goroutines of a process, which are read from its memory without any help from its runtime.
+//! The goroutines of a process and their stacks, which are read from its memory without help from its runtime.
 
-use iced_x86::{Instruction, Mnemonic};
+use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic};
 
 use super::FunctionTable;
-use crate::loader::{AddressSpace, Context, Frame};
+use crate::loader::context::R14;
+use crate::loader::{AddressSpace, Context, Frame, MappedFile};
 
 // The fields of the runtime's `g`, in words. They have been at these places since before Go 1.18.
 const STACK_LOW: usize = 0;
@@ -17,13 +18,46 @@ const MAX_GOROUTINES: usize = 100_000;
 /// The function in which a goroutine that has ended was last seen. Its `g` stays in the list until it is used again.
 const ENDED: &str = "runtime.goexit1";
 
+/// The bit of `atomicstatus` that is set while the garbage collector scans the stack.
+const SCANNED: u32 = 0x1000;
+
+/// A goroutine of a process.
+#[derive(Clone, Debug)]
+pub struct Goroutine {
+    /// Its number and its state, unless the layout of the runtime's structures is unknown.
+    pub status: Option<GoroutineStatus>,
+    /// Its frames, innermost first.
+    pub frames: Vec<Frame>,
+}
+
+/// What Go prints in the first line of a goroutine's traceback.
+#[derive(Clone, Copy, Debug)]
+pub struct GoroutineStatus {
+    /// The number of the goroutine, counting from 1.
+    pub id: u64,
+    /// `runnable`, `running`, `syscall` or `waiting`.
+    pub state: &'static str,
+}
+
+/// The offset in bytes of `atomicstatus` in `g`, which differs between releases. It is the only word on which
+/// `runtime.casgstatus` does a compare-and-swap.
+pub(super) fn status_offset(table: &FunctionTable<'_>, file: &MappedFile) -> Option<usize> {
+    let addresses = table.function_named("runtime.casgstatus")?.addresses;
+    let len = addresses.end.checked_sub(addresses.start)? as usize;
+    let code = file.elf().ok()?.bytes_at(file, addresses.start)?.get(..len)?;
+    let swap =
+        Decoder::new(64, code, DecoderOptions::NONE).into_iter().find(|it| it.mnemonic() == Mnemonic::Cmpxchg)?;
+    Some(swap.memory_displacement64() as usize).filter(|offset| *offset > SAVED_INSTRUCTION * size_of::<usize>())
+}
+
 impl AddressSpace {
-    /// The frames of each goroutine, innermost first; none unless the executable is a Go program. `threads` are those
-    /// of the process, which have the registers of the goroutines that are running.
-    pub fn goroutines(&self, threads: &[&Context]) -> Vec<Vec<Frame>> {
+    /// The goroutines; none unless the executable is a Go program. `threads` are those of the process, which have the
+    /// registers of the goroutines that are running.
+    pub fn goroutines(&self, threads: &[&Context]) -> Vec<Goroutine> {
         let Some(text) = self.texts.first() else { return Vec::new() };
         let Some(table) = FunctionTable::of(&text.file) else { return Vec::new() };
-        let context_of = |g: [usize; SAVED_INSTRUCTION + 1]| {
+        let context_of = |address: usize| {
+            let g: [usize; SAVED_INSTRUCTION + 1] = self.memory().read(address).ok()?;
             if let Some(running) = threads.iter().find(|it| (g[STACK_LOW]..g[STACK_HIGH]).contains(&it.stack())) {
                 return Some(Context::clone(running));
             }
@@ -33,10 +67,35 @@ impl AddressSpace {
             Some(Context::new(g[SAVED_INSTRUCTION] - usize::from(has_begun), g[SAVED_STACK], 0))
         };
         let all = self.all_goroutines().unwrap_or_default().into_iter();
-        let contexts = Vec::from_iter(all.filter_map(|g| context_of(self.memory().read(g).ok()?)));
-        let mut stacks = self.backtraces(&Vec::from_iter(&contexts));
-        stacks.retain(|frames| frames.first().is_some_and(|frame| frame.function != ENDED));
-        stacks
+        let (addresses, contexts): (Vec<_>, Vec<_>) = all.filter_map(|g| Some((g, context_of(g)?))).unzip();
+        let stacks = addresses.into_iter().zip(self.backtraces(&Vec::from_iter(&contexts)));
+        let alive = stacks.filter(|(_, frames)| frames.first().is_some_and(|frame| frame.function != ENDED));
+        alive.map(|(g, frames)| Goroutine { status: self.status_at(g), frames }).collect()
+    }
+
+    /// The number of the goroutine that a thread is running. `None` if the executable is not a Go program, or the
+    /// thread is on a stack of the runtime.
+    pub fn running_goroutine(&self, thread: &Context) -> Option<u64> {
+        // Go code keeps its `g` in this register. In other code, the bounds of the stack do not match.
+        let g = thread.state()[R14];
+        let status = self.status_at(g)?;
+        let stack: [usize; STACK_HIGH + 1] = self.memory().read(g).ok()?;
+        ((stack[STACK_LOW]..stack[STACK_HIGH]).contains(&thread.stack()) && status.id > 0).then_some(status.id)
+    }
+
+    /// Reads the `g` at an address, in which `stackLock` and `goid` follow `atomicstatus`.
+    fn status_at(&self, g: usize) -> Option<GoroutineStatus> {
+        let offset = self.texts.first()?.file.go_sites()?.status_offset?;
+        let [status, id]: [u64; 2] = self.memory().read(g.checked_add(offset)?).ok()?;
+        let state = match status as u32 & !SCANNED {
+            // `_Grunnable` and `_Gpreempted`.
+            1 | 9 => "runnable",
+            // `_Grunning` and `_Gcopystack`.
+            2 | 8 => "running",
+            3 => "syscall",
+            _ => "waiting",
+        };
+        Some(GoroutineStatus { id, state })
     }
 
     /// The contents of the slice `runtime.allgs`. A stripped file has no symbol for it, but the pointer and the length

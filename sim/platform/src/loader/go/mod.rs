@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `pclntab` | the table of functions |
 //! | `frames` | the functions and source lines at an address |
-//! | `goroutines` | the stacks of all goroutines |
+//! | `goroutines` | the numbers, states and stacks of goroutines |
 //!
 //! This file changes their code once they are loaded.
 //!
@@ -22,6 +22,7 @@ mod goroutines;
 mod pclntab;
 
 pub use frames::GOROOT;
+pub use goroutines::{Goroutine, GoroutineStatus};
 use libc::{PROT_EXEC, PROT_READ};
 pub(crate) use pclntab::FunctionTable;
 
@@ -62,6 +63,8 @@ pub(crate) struct Sites {
     /// The address of each call that counts as steps, and its function.
     counted: Vec<(usize, Counted)>,
     test_failure: Option<u64>,
+    /// See [`goroutines::status_offset`].
+    status_offset: Option<usize>,
 }
 
 /// A function whose calls count as steps.
@@ -101,7 +104,7 @@ impl Sites {
         };
         let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
         let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
-        Some(Sites { calls, counted, test_failure })
+        Some(Sites { calls, counted, test_failure, status_offset: goroutines::status_offset(&table, file) })
     }
 
     /// The address of the function that marks a test as failed, if the executable has tests.
