@@ -14,8 +14,8 @@
 //! With [`Order::Fifo`], each link delivers datagrams in the order in which they were sent.
 //!
 //! Loopback traffic does not use a link, so network faults do not affect it. As on Linux, TCP and UDP data that a
-//! program sends over loopback arrives before the call returns. With [`LinkConfig::loopback`], it is delayed and split
-//! like traffic between two nodes.
+//! program sends over loopback arrives before the call returns. With [`LinkConfig::delay_loopback`], it is delayed and
+//! split like traffic between two nodes.
 //!
 //! # Addresses
 //!

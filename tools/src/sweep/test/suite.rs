@@ -164,7 +164,7 @@ impl Case<'_> {
             "test": self.name(), "args": self.framework.args(self.tests), "directory": directory,
             "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": self.env(), "pass_env": self.passed_on(),
         }});
-        let loopback = if *varies_loopback { "loopback = { chance = 0.5 }\n" } else { "" };
+        let loopback = if *varies_loopback { "delay_loopback = { chance = 0.5 }\n" } else { "" };
         let mut run = format!("[run]\nquiet = \"{}\"", Time::new(*time_limit));
         // Cargo's tests have counted atomics, which are cheaper. The others get all breakpoints, since a loop that
         // takes a lock must not hang with some seeds.

@@ -313,7 +313,7 @@ pub(crate) fn lacks(report: &Report) -> Vec<&str> {
 }
 
 fn has_link(report: &Report) -> bool {
-    let is_drawn = report.draws.iter().any(|(key, value)| key == "network.loopback" && value == "true");
+    let is_drawn = report.draws.iter().any(|(key, value)| key == "network.delay_loopback" && value == "true");
     is_drawn && report.counters.contains_key("tcp.connections")
 }
 

@@ -39,7 +39,7 @@ pub struct LinkConfig {
     /// Whether a node's traffic to itself also passes through a link with these settings. Otherwise, TCP and UDP over
     /// loopback are neither delayed nor split.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub loopback: bool,
+    pub delay_loopback: bool,
     /// Settings for the links to and from the clients of a scenario.
     ///
     /// A [`Simulation`](crate::driver::simulation::Simulation) ignores this table.
@@ -81,7 +81,7 @@ impl Default for LinkConfig {
             bandwidth: Rate::UNLIMITED,
             queue: Size::from_bytes(256 << 10),
             order: Order::Any,
-            loopback: false,
+            delay_loopback: false,
             clients: LinkPatch::default(),
             quiet: LinkPatch::default(),
             non_exhaustive: (),

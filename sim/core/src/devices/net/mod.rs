@@ -192,9 +192,9 @@ impl Net {
         self.seed
     }
 
-    /// See [`LinkConfig::loopback`].
+    /// See [`LinkConfig::delay_loopback`].
     pub(crate) fn is_loopback_a_link(&self) -> bool {
-        self.config.loopback
+        self.config.delay_loopback
     }
 
     /// Reseeds every link.
@@ -260,7 +260,7 @@ impl Net {
         effects: &mut Effects,
         mut schedule: impl FnMut(u64, Draw, MessageId),
     ) -> Result<(), (Message, Loss)> {
-        if message.from.node == message.to.node && !self.config.loopback {
+        if message.from.node == message.to.node && !self.config.delay_loopback {
             let latency = if message.packet == Packet::Datagram { LOOPBACK_NS } else { 0 };
             self.has_looped_back |= latency == 0;
             schedule(now + latency, Draw(0), self.messages.insert(message));
