@@ -1,12 +1,16 @@
-//! Finds the passing run that shares the longest prefix with a failing run.
+//! Finds the passing run that is most similar to a failing run.
 //!
-//! A candidate lacks one fault, or is reseeded from some time on. Candidates that diverge later are tried first.
+//! A candidate lacks one listed preemption or one fault, or is reseeded from some time on. The listed preemptions are
+//! tried first, because a shrunk run lists only those of its race. Of the other candidates, those that diverge later
+//! are tried first.
 
 use std::cmp::Reverse;
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
-use seedbed::{Outcome, Reseed, Scenario, Time};
+use seedbed::scenario::Plan;
+use seedbed::{ListedPreemption, Outcome, Reseed, Scenario, Time};
+use toml::de::DeTable;
 
 use crate::analysis::failing::FailingRun;
 use crate::base::exit::BadInput;
@@ -21,6 +25,9 @@ const LEAD_TIMES_US: [u64; 12] =
 
 /// How many other draws are tried at each time.
 const TRIES: u64 = 3;
+
+/// The most listed preemptions that are left out, beginning with the last.
+const MAX_PREEMPTIONS: usize = 16;
 
 /// The separator of the faults in a frozen file.
 const FAULT: &str = "\n[[fault]]\n";
@@ -42,34 +49,15 @@ pub(crate) struct Side<'a> {
 /// If no candidate passes.
 pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<(Side<'a>, Side<'a>)> {
     let seed = failing.report.seed;
-    let path = subject.loaded.scenario.path();
     let frozen = Scenario::parse("frozen.toml", &failing.frozen).context("the frozen run is invalid")?;
     let plan = frozen.plan(seed).context("the frozen run is invalid")?;
-    // A string may contain the separator, too. The one before the name of a fault is real.
-    let names = plan.faults.iter().filter_map(|fault| fault.name.as_ref());
-    let starts: Vec<usize> = names.filter_map(|name| failing.frozen[..name.span().start].rfind(FAULT)).collect();
-    let mut candidates: Vec<(u64, Side<'a>)> = Vec::new();
-    for (index, fault) in plan.faults.iter().enumerate() {
-        let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
-        let mut text = failing.frozen.clone();
-        text.drain(starts[index]..starts.get(index + 1).copied().unwrap_or(text.len()));
-        let scenario = Scenario::parse("frozen.toml", &text).context("a fault of the frozen run is invalid")?;
-        let line = failing.report.faults.get(index).map_or("", |line| line.trim());
-        let name = format!("{path} seed {seed} without the fault {line}");
-        let task = Task::new(scenario, subject.loaded.entry.system, Vec::new());
-        candidates.push((exact.ns, Side { name, task, seed }));
-    }
+    let mut timed = without_a_fault(subject, failing, &plan)?;
+    timed.extend(reseeded(subject, failing));
+    timed.sort_by_key(|(at_ns, _)| Reverse(*at_ns));
+    let mut candidates = without_a_preemption(subject, failing, &plan)?;
+    candidates.extend(timed.into_iter().map(|(_, side)| side));
+
     let replay = subject.replay_line(seed);
-    for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
-        let at_ns = failing.failure.at_ns - earlier;
-        for number in 1..=TRIES {
-            let name = format!("{replay} --reseed-at {}:{number}", Time::from_nanos(at_ns));
-            let task = Task { reseed: Some((seed, Reseed { at_ns, number, only: None })), ..subject.task() };
-            candidates.push((at_ns, Side { name, task, seed: number }));
-        }
-    }
-    candidates.sort_by_key(|(at_ns, _)| Reverse(*at_ns));
-    let mut candidates: Vec<Side<'a>> = candidates.into_iter().map(|(_, side)| side).collect();
     let tasks: Vec<Task<'_>> = candidates.iter().map(|side| side.task.clone()).collect();
     let runs: Vec<Run> =
         candidates.iter().enumerate().map(|(scenario, side)| Run { scenario, seed: side.seed }).collect();
@@ -92,4 +80,58 @@ pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batc
     let nearest = candidates.swap_remove(nth);
     let task = if nearest.task.reseed.is_some() { subject.task() } else { original };
     Ok((Side { name: replay, task, seed }, nearest))
+}
+
+/// A candidate that is an edited copy of the frozen run. `lacks` says what the edit has removed.
+fn edited<'a>(subject: &Subject<'a>, seed: u64, text: &str, lacks: &str) -> Result<Side<'a>> {
+    let scenario = Scenario::parse("frozen.toml", text).context("the edited frozen run is invalid")?;
+    let name = format!("{} seed {seed} without {lacks}", subject.loaded.scenario.path());
+    Ok(Side { name, task: Task::new(scenario, subject.loaded.entry.system, Vec::new()), seed })
+}
+
+/// The candidates that lack one of the preemptions that the scenario lists, the last one first.
+fn without_a_preemption<'a>(subject: &Subject<'a>, failing: &FailingRun, plan: &Plan) -> Result<Vec<Side<'a>>> {
+    let Some(listed) = &plan.run.preemptions else { return Ok(Vec::new()) };
+    let document = DeTable::parse(&failing.frozen).context("the frozen run is not valid TOML")?;
+    let without = |(index, ListedPreemption { on, at, hit, .. }): (usize, &ListedPreemption)| {
+        let entry = || document.get_ref().get("run")?.get_ref().get("preemptions")?.get_ref().get(index);
+        let number =
+            entry().and_then(|entry| entry.get_ref().get("hit")).context("the frozen run lacks a preemption")?;
+        // Removing the entry would remove its breakpoint too, and the runs would diverge at the first hit.
+        let mut text = failing.frozen.clone();
+        text.replace_range(number.span(), &i64::MAX.to_string());
+        edited(subject, failing.report.seed, &text, &format!("the preemption at hit {hit} of {at} on {on}"))
+    };
+    listed.iter().enumerate().rev().take(MAX_PREEMPTIONS).map(without).collect()
+}
+
+/// The candidates that lack one fault, each with the time of that fault.
+fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun, plan: &Plan) -> Result<Vec<(u64, Side<'a>)>> {
+    // A string may contain the separator, too. The one before the name of a fault is real.
+    let names = plan.faults.iter().filter_map(|fault| fault.name.as_ref());
+    let starts: Vec<usize> = names.filter_map(|name| failing.frozen[..name.span().start].rfind(FAULT)).collect();
+    let mut candidates = Vec::new();
+    for (index, fault) in plan.faults.iter().enumerate() {
+        let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
+        let mut text = failing.frozen.clone();
+        text.drain(starts[index]..starts.get(index + 1).copied().unwrap_or(text.len()));
+        let line = failing.report.faults.get(index).map_or("", |line| line.trim());
+        candidates.push((exact.ns, edited(subject, failing.report.seed, &text, &format!("the fault {line}"))?));
+    }
+    Ok(candidates)
+}
+
+/// The candidates that have other draws from some time before the failure on, each with that time.
+fn reseeded<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Vec<(u64, Side<'a>)> {
+    let (seed, mut candidates) = (failing.report.seed, Vec::new());
+    let replay = subject.replay_line(seed);
+    for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
+        let at_ns = failing.failure.at_ns - earlier;
+        for number in 1..=TRIES {
+            let name = format!("{replay} --reseed-at {}:{number}", Time::from_nanos(at_ns));
+            let task = Task { reseed: Some((seed, Reseed { at_ns, number, only: None })), ..subject.task() };
+            candidates.push((at_ns, Side { name, task, seed: number }));
+        }
+    }
+    candidates
 }

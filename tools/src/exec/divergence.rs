@@ -7,8 +7,8 @@ use serde_json::json;
 use crate::exec::worker::line::{Subject, TraceLine};
 use crate::exec::worker::{Run, Runner};
 
-/// How far back the last poll is searched.
-const LOOKBACK_LINES: usize = 1_000;
+/// How far from the difference the context and the last poll are searched.
+const SEARCHED_LINES: usize = 1_000;
 
 /// Fetches lines of a trace. Fails if the worker has died.
 type Lines<'a> = Box<dyn FnMut(Range<usize>) -> Result<Vec<TraceLine>, String> + 'a>;
@@ -59,6 +59,24 @@ impl<'a> Trace<'a> {
     }
 }
 
+/// The lines that are shown around the first difference.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Context {
+    /// The number of lines before it.
+    pub before: usize,
+    /// The number of lines after it.
+    pub after: usize,
+    /// Whether these include polls, timers and system calls. They locate a nondeterministic step, but hide what the
+    /// system does differently.
+    pub has_steps: bool,
+}
+
+impl Context {
+    fn shows(self, line: &TraceLine) -> bool {
+        self.has_steps || !matches!(line.subject, Subject::Task { .. } | Subject::Syscall)
+    }
+}
+
 /// The first difference between two traces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Divergence {
@@ -75,7 +93,7 @@ pub(crate) struct Divergence {
 }
 
 impl Divergence {
-    /// Finds the divergence, with `before` and `after` lines of context. `None` if the traces are equal.
+    /// Finds the divergence, with the lines around it. `None` if the traces are equal.
     ///
     /// # Errors
     ///
@@ -83,23 +101,24 @@ impl Divergence {
     pub(crate) fn find(
         first: &mut Trace<'_>,
         second: &mut Trace<'_>,
-        before: usize,
-        after: usize,
+        context: Context,
     ) -> Result<Option<Divergence>, String> {
         let pairs = first.hashes.iter().zip(&second.hashes);
         let same = pairs.take_while(|(one, other)| one == other).count();
         if same == first.events() && same == second.events() {
             return Ok(None);
         }
-        let start = same.saturating_sub(LOOKBACK_LINES.max(before));
-        let past = (first.lines)(start..same)?;
-        let one = (first.lines)(same..same + 1 + after)?;
-        let other = (second.lines)(same..same + 1 + after)?;
+        let past = (first.lines)(same.saturating_sub(SEARCHED_LINES)..same)?;
+        let one = (first.lines)(same..same + SEARCHED_LINES)?;
+        let other = (second.lines)(same..same + SEARCHED_LINES)?;
         let place = one.first().into_iter().chain(other.first()).find_map(|event| place(&past, event));
-        let texts = |lines: &[TraceLine]| lines.iter().map(|line| line.text.clone()).collect::<Vec<_>>();
-        let rest =
-            |lines: &[TraceLine]| if lines.is_empty() { vec!["no more events".to_owned()] } else { texts(lines) };
-        let both = texts(&past[past.len().saturating_sub(before)..]);
+        let rest = |lines: &[TraceLine]| {
+            let Some((differing, later)) = lines.split_first() else { return vec!["no more events".to_owned()] };
+            let later = later.iter().filter(|line| context.shows(line)).take(context.after);
+            std::iter::once(differing).chain(later).map(|line| line.text.clone()).collect()
+        };
+        let shown: Vec<&TraceLine> = past.iter().filter(|line| context.shows(line)).collect();
+        let both = shown[shown.len().saturating_sub(context.before)..].iter().map(|line| line.text.clone()).collect();
         Ok(Some(Divergence { same, both, first: rest(&one), second: rest(&other), place }))
     }
 
@@ -122,15 +141,18 @@ impl Divergence {
     }
 }
 
-/// The node of an event, and the task that it polled last: `server-1, in the task spawned at src/server.rs:12:5`.
+/// The node of an event, and the task that it polled last: `server-1, in the task spawned at src/server.rs:12:5`. The
+/// tasks of a program are spawned by the simulator, and are not named.
 fn place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
     let node = event.node.as_ref()?;
     let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);
+    let is_program = of_node.clone().any(|line| line.subject == Subject::Syscall);
     let in_task = of_node.find_map(|line| match &line.subject {
-        Subject::Task { spawned_at } => Some(format!("{node}, in the task spawned at {spawned_at}")),
+        Subject::Task { spawned_at: Some(at) } => Some(format!("{node}, in the task spawned at {at}")),
+        Subject::Task { spawned_at: None } => Some(format!("{node}, in its main task")),
         _ => None,
     });
-    Some(in_task.unwrap_or_else(|| node.clone()))
+    Some(in_task.filter(|_| !is_program).unwrap_or_else(|| node.clone()))
 }
 
 #[cfg(test)]
@@ -141,7 +163,7 @@ mod tests {
     fn trace(rest: &str) -> Trace<'static> {
         let poll = |node: &str, spawned_at: &str| TraceLine {
             node: Some(node.to_owned()),
-            subject: Subject::Task { spawned_at: spawned_at.to_owned() },
+            subject: Subject::Task { spawned_at: Some(spawned_at.to_owned()) },
             ..TraceLine::default()
         };
         let read = |text: &str| (Trace::read(text).lines)(0..usize::MAX).unwrap();
@@ -151,7 +173,14 @@ mod tests {
     }
 
     fn part(one: &str, other: &str) -> Option<Divergence> {
-        Divergence::find(&mut trace(one), &mut trace(other), 1, 1).unwrap()
+        Divergence::find(&mut trace(one), &mut trace(other), Context { before: 1, after: 1, has_steps: true }).unwrap()
+    }
+
+    #[test]
+    fn the_context_can_omit_polls() {
+        let context = Context { before: 2, after: 0, has_steps: false };
+        let divergence = Divergence::find(&mut trace("0.3s - phase heal"), &mut trace(""), context).unwrap().unwrap();
+        assert_eq!(divergence.both, ["0.1s server-0 send x"]);
     }
 
     #[test]

@@ -54,7 +54,7 @@ impl Observations {
                     Subject::Invocation(kind) if ops.contains(&kind) => ("op", kind),
                     // No trigger can name it, but it counts among the observations of its poll.
                     Subject::Invocation(_) => ("op", String::new()),
-                    Subject::Task { .. } | Subject::Other => continue,
+                    Subject::Task { .. } | Subject::Syscall | Subject::Other => continue,
                 };
                 if in_main {
                     let nth = counts.entry((key, name.clone())).or_insert(0);

@@ -16,11 +16,11 @@ use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::commands::origin;
 use crate::exec::batch::Batch;
-use crate::exec::divergence::{Divergence, Trace};
+use crate::exec::divergence::{Context, Divergence, Trace};
 use crate::exec::worker::{self, Run};
 
-/// The number of lines shown before and after the divergence.
-const CONTEXT_LINES: usize = 5;
+/// The lines that are shown around the divergence.
+const CONTEXT: Context = Context { before: 5, after: 5, has_steps: false };
 
 /// The run to compare with.
 #[derive(Clone, Debug)]
@@ -145,7 +145,7 @@ fn compare_traces(first: &Path, second: &Path) -> Result<Option<Comparison>> {
 }
 
 fn first_difference(one: &mut Trace<'_>, other: &mut Trace<'_>) -> Result<Option<Divergence>> {
-    Divergence::find(one, other, CONTEXT_LINES, CONTEXT_LINES).map_err(|why| anyhow!(why))
+    Divergence::find(one, other, CONTEXT).map_err(|why| anyhow!(why))
 }
 
 /// Returns the text of the file if it is a trace, that is, if it begins with a time.

@@ -76,9 +76,10 @@ Examples:
 
 The last two examples enable a planted bug in the example system kv, which needs a clone of Seedbed.
 
-`--diff nearest` selects the passing run that shares the longest prefix with the failing run. That run either omits \
-one fault or is reseeded shortly before the failure. In the chart of --likelihood, a rise in the failure rate marks \
-an event that the failure depends on. Use `dst replay --reseed-at` to reproduce any of the reseeded runs.
+`--diff nearest` selects a passing run that omits one listed preemption or one fault, or is reseeded shortly before \
+the failure. It prefers preemptions, and otherwise the run that diverges last. In the chart of --likelihood, a rise in \
+the failure rate marks an event that the failure depends on. Use `dst replay --reseed-at` to reproduce any of the \
+reseeded runs.
 
 The exit code is 0 whether the run passes or fails.";
 

@@ -11,7 +11,7 @@ use seedbed::{Outcome, Report};
 
 use super::Done;
 use super::schedule::Job;
-use crate::exec::divergence::{Divergence, Trace};
+use crate::exec::divergence::{Context, Divergence, Trace};
 use crate::exec::worker::{Run, RunResult, Runner, death};
 
 /// The lines of context before the first difference of two traces.
@@ -167,7 +167,8 @@ pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: 
         second.run(run).ok_or("the sweep has ended")?;
         other = Trace::record(second, run).map_err(cannot)?;
     }
-    match Divergence::find(&mut one, &mut other, CONTEXT_LINES, 0).map_err(cannot)? {
+    let context = Context { before: CONTEXT_LINES, after: 0, has_steps: true };
+    match Divergence::find(&mut one, &mut other, context).map_err(cannot)? {
         Some(divergence) => Ok(divergence.text().trim_end().to_owned()),
         None => {
             let same = one.events();

@@ -1,6 +1,6 @@
 //! The records of a trace as a worker keeps them and sends them to its parent.
 
-use seedbed::trace::{Payload, Record};
+use seedbed::trace::{Kind, Payload, Record};
 use seedbed::{Phase, Stamp};
 use serde::{Deserialize, Serialize};
 
@@ -28,9 +28,11 @@ pub(crate) enum Subject {
     Invocation(String),
     /// A task was polled, or one of its timers fired.
     Task {
-        /// Where the task was spawned.
-        spawned_at: String,
+        /// Where the task was spawned, unless it is the main task of its node.
+        spawned_at: Option<String>,
     },
+    /// A program made a system call.
+    Syscall,
     /// Anything else.
     #[default]
     Other,
@@ -44,7 +46,10 @@ impl From<Record> for TraceLine {
             Payload::Phase(Phase::Main) => Subject::MainPhase,
             Payload::Event(event) => Subject::Event(event.name),
             Payload::Invocation { kind } => Subject::Invocation(kind.to_owned()),
-            Payload::Poll(task) | Payload::Timer(task) => Subject::Task { spawned_at: task.spawned_at },
+            Payload::Poll(task) | Payload::Timer(task) => {
+                Subject::Task { spawned_at: (task.number > 1).then_some(task.spawned_at) }
+            }
+            _ if kind == Kind::Syscall => Subject::Syscall,
             _ => Subject::Other,
         };
         TraceLine { text, at_ns, node, subject }

@@ -31,6 +31,9 @@ fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
     let story = dst("explain small.toml --text", 0);
     assert_eq!(story.matches(" was preempted for ").count(), 1, "{story}");
     assert_has(&story, &["race.c:", " in add"]);
+    let diff = dst("explain small.toml --diff nearest", 0);
+    assert_has(&diff, &["without the preemption at hit "]);
+    assert!(diff.lines().find(|line| line.starts_with("  first")).unwrap().contains("was preempted"), "{diff}");
 
     let without = small.lines().filter(|line| !line.contains(", hit = ")).collect::<Vec<_>>().join("\n");
     fs::write(directory.path().join("without.toml"), without).unwrap();
