@@ -173,6 +173,36 @@ fn of_too_many_faults_those_at_the_damage_are_told() {
     assert_has(&story, &["fault: kill server-0", "omits 3 more faults"]);
 }
 
+#[test]
+fn a_story_has_the_read_that_proves_a_write_with_an_unknown_outcome() {
+    let script = "op write 1; (P=1; event invoke write 2; event info write 2); op read nil 2; op read nil 1";
+    let parts = ["begins write { value: 2 }", "read returns 2", "which cannot be linearized"];
+    assert_in_order(&story(&client("model = 'register'", script)), &parts);
+}
+
+#[test]
+fn a_lack_of_progress_begins_with_the_warnings_of_the_servers() {
+    let script =
+        "echo WARN early; sleep 2; for n in 1 2 3; do echo WARN no quorum in term $n; echo routine; sleep 1; done";
+    let story = story(&(server("server", script) + "[system.roles.client]\nconnect.port = 80\n"));
+    let parts =
+        ["FAIL liveness:", "the servers printed:\n  server-0 (3 times): WARN no quorum in term 3\n\n", "The run has"];
+    assert_in_order(&story, &parts);
+    assert!(!story.contains("the main thread"), "{story}");
+}
+
+#[test]
+fn the_files_without_a_sentence_are_listed_once_for_all_nodes() {
+    let script = "[ -e /safe ] && exec sleep 999
+        touch /safe /a /b /c /d /e; sync; for file in a b c d e; do seq 20000 >> /$file; done";
+    let fault = "count = 2\n[[fault]]\nat = '100ms'\nfor = '5ms'\ndo.crash = 'server'\n";
+    let scenario =
+        client("model = 'register'", "op write 1; sleep 0.2; op read nil") + &server("server", script) + fault;
+    let story = |seed| on(&scenario, &format!("explain FILE {seed} --text")).expect(Exit::Passed).out;
+    let stories: String = (1..=5).map(story).collect();
+    assert_has(&stories, &["also lost in these crashes\n  data of /", " on server-0, server-1\n"]);
+}
+
 /// A server that loses power. It has synced all of one file, the beginning of another, and nothing of a third.
 fn power_loss() -> String {
     let script = "[ -e /log ] && exec sleep 999

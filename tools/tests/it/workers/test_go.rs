@@ -123,6 +123,37 @@ fn a_flaky_test_is_replayed_shrunk_explained_and_rebuilt() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
+fn a_story_omits_what_follows_the_first_failure_and_has_the_states_of_goroutines() {
+    let module = Module::new();
+    let test = "package flaky
+        import (\"sync\"; \"testing\"; \"time\")
+        func TestGoesOn(t *testing.T) {
+            var lock sync.Mutex
+            go time.Sleep(time.Hour)
+            time.Sleep(time.Second)
+            go func() { lock.Lock(); lock.Unlock() }()
+            t.Error(\"failed\")
+            afterwards(&lock)
+        }
+        //go:noinline
+        func afterwards(lock *sync.Mutex) { for n := 0; n < 1000; n++ { lock.Lock(); lock.Unlock() } }";
+    fs::write(module.0.path().join("flaky/flaky_test.go"), test).unwrap();
+    let failed = module.dst("test ./flaky --seeds 1", 1);
+    let (scenario, _) = failed_run(&failed);
+    let printed = |command: &str| {
+        String::from_iter((0..8).map(|seed| {
+            module.dst(&command.replace("RUN", &format!("{scenario} {seed}")), i32::from(command.starts_with("replay")))
+        }))
+    };
+    let is_late = |line: &str| line.contains("was preempted") && line.contains("afterwards");
+    assert!(printed("replay RUN --kind preempt").lines().any(is_late));
+    let stories = printed("explain RUN --text");
+    assert!(!stories.lines().any(is_late), "{stories}");
+    assert_has(&stories, &["[running] in testing.(*common).Error", "[waiting] in time.Sleep"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
 fn tests_that_disturb_each_other_are_found_together() {
     let module = Module::new();
     assert_has(&module.dst("test ./shared -count 2 --together", 1), &["2 of 2", ": TestSetsMode, TestReadsMode\n"]);

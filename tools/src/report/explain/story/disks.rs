@@ -1,9 +1,9 @@
 //! The disks' side of a story: failed operations, damage, and the losses of crashes.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use seedbed::trace::Payload;
+use seedbed::trace::{Payload, Unsynced};
 
 use super::message::truncated;
 use super::{Narrator, Sentence};
@@ -13,6 +13,8 @@ use crate::report::explain::losses::{self, Crash};
 const MAX_FAULTS: usize = 8;
 /// The most files and names that crashes have lost, unless more nodes than this have crashed.
 const MAX_LOSSES: usize = 6;
+/// The most further files that are listed after the sentences.
+const MAX_OTHERS: usize = 6;
 
 impl Narrator<'_> {
     /// Describes the last fault of each kind on each disk, however long ago: damage stays until it is read. The disk of
@@ -43,19 +45,36 @@ impl Narrator<'_> {
             }
         }
         let each = (MAX_LOSSES / crashes.len().max(1)).clamp(1, 3);
+        let mut others = Vec::new();
         for Crash { node, losses, .. } in crashes.values() {
-            let last = losses.iter().take(each).map(|(event, _)| *event).max();
             for ((event, lost), weight) in losses.iter().take(each).zip([87, 80, 70]) {
-                let more = match losses.len().saturating_sub(each) {
-                    more @ 1.. if Some(*event) == last => format!(" (and {more} more)"),
-                    _ => String::new(),
-                };
-                self.put(
-                    *event,
-                    Sentence { text: format!("{node}'s disk: crash lost {lost}{more}"), lost: true, weight },
-                );
+                self.put(*event, Sentence { text: format!("{node}'s disk: crash lost {lost}"), lost: true, weight });
             }
+            others.extend(losses.iter().enumerate().skip(each).map(|(rank, (_, lost))| (rank, *node, *lost)));
         }
+        others.sort_by_key(|(rank, ..)| *rank);
+        self.other_losses = other_losses(others.into_iter().map(|(_, node, lost)| (node, lost)));
         crashes.values().map(|crash| crash.summary).collect()
     }
+}
+
+/// A title, and one line for each of the first files among `losses`, with all nodes on which it was damaged. The nodes
+/// of a cluster mostly lose the same files.
+fn other_losses<'a>(losses: impl Iterator<Item = (&'a str, &'a Unsynced)>) -> Vec<String> {
+    let mut files: Vec<(String, BTreeSet<&str>)> = Vec::new();
+    for (node, lost) in losses {
+        let what = match lost {
+            Unsynced::Data { path, .. } => format!("data of {path}"),
+            Unsynced::Name { operation, paths, .. } => format!("the {operation} of {}", paths.join(" to ")),
+        };
+        match files.iter_mut().find(|(known, _)| *known == what) {
+            Some((_, nodes)) => _ = nodes.insert(node),
+            None => files.push((what, BTreeSet::from([node]))),
+        }
+    }
+    let more = files.len().saturating_sub(MAX_OTHERS);
+    let more = (more > 0).then(|| format!("  ... and {more} more: see `dst replay --kind disk`"));
+    let title = (!files.is_empty()).then(|| "also lost in these crashes".to_owned());
+    let line = |(what, nodes): (String, BTreeSet<&str>)| format!("  {what} on {}", Vec::from_iter(nodes).join(", "));
+    title.into_iter().chain(files.into_iter().take(MAX_OTHERS).map(line)).chain(more).collect()
 }

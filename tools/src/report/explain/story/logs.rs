@@ -13,6 +13,7 @@ use seedbed::trace::{Payload, Record};
 
 use super::Narrator;
 use super::message::clipped;
+use crate::base::text;
 use crate::report::explain::output;
 use crate::report::explain::spans::{self, SpanKind};
 
@@ -21,6 +22,8 @@ const MAX_LINES: usize = 10;
 const MAX_OF_NODE: usize = 4;
 /// The most lines of a test, whose story has little else.
 const MAX_OF_TEST: usize = 24;
+/// The most warnings that lead the story of a liveness failure.
+const MAX_WARNINGS: usize = 3;
 /// A line is near an event if it is at most this far from it.
 const NEAR_NS: u64 = 100_000_000;
 
@@ -56,6 +59,36 @@ impl Narrator<'_> {
         for (event, line) in Vec::from_iter(lines).into_iter().rev().take(MAX_OF_TEST) {
             self.add(event, 81, format!("the test prints: {}", clipped(without_time(line))));
         }
+    }
+
+    /// The warnings that the servers have printed during the phase in which the clients made no progress, the latest
+    /// first. A server that cannot serve often says why, and repeats it.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let records = &self.run.records[..self.at];
+        let began = records.iter().rposition(|record| matches!(record.payload, Payload::Phase(_))).unwrap_or(0);
+        let mut by_shape: BTreeMap<String, (usize, &str, BTreeSet<&str>, u64)> = BTreeMap::new();
+        for (event, record) in records.iter().enumerate().skip(began) {
+            let (Payload::Output { line, .. }, Some(node)) = (&record.payload, record.node.as_deref()) else {
+                continue;
+            };
+            let shape = shape(&without_time(line).to_lowercase());
+            let is_warning = shape.split(' ').any(|word| TROUBLE.iter().any(|start| word.starts_with(start)));
+            if is_warning && !self.clients.contains(node) {
+                let (last, last_line, nodes, count) = by_shape.entry(shape).or_default();
+                (*last, *last_line, *count) = (event, without_time(line), *count + 1);
+                nodes.insert(node);
+            }
+        }
+        let mut warnings = Vec::from_iter(by_shape.into_values());
+        warnings.sort_by_key(|(last, ..)| Reverse(*last));
+        let lines = warnings.into_iter().take(MAX_WARNINGS).map(|(_, line, nodes, count)| {
+            format!("  {} ({}): {}", Vec::from_iter(nodes).join(", "), text::count(count, "time"), clipped(line))
+        });
+        let mut lines = Vec::from_iter(lines);
+        if !lines.is_empty() {
+            lines.insert(0, "While the clients were waiting, the servers printed:".to_owned());
+        }
+        lines
     }
 
     /// Describes the servers' most telling lines since the first fault, or since `damaged_ns` if there is none.

@@ -2,7 +2,7 @@
 //!
 //! A failure has thousands of causes. The same rules select among them for every system. `operations` selects:
 //!
-//! - the blamed operations or the pending one, from the first request to the response, with their lost messages;
+//! - the blamed operations or the pending one, from the first request to the response, with their `requests`;
 //! - different requests of other clients with the same identifiers;
 //! - the forwarded copies of a command, which reveal a command in two log entries.
 //!
@@ -30,13 +30,14 @@ mod message;
 mod missed;
 mod nodes;
 mod operations;
+mod requests;
 mod threads;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedbed::Stamp;
 use seedbed::history::Line;
 use seedbed::trace::Kind;
+use seedbed::{Failure, Stamp};
 
 use super::damage::Damage;
 use super::exchange;
@@ -49,6 +50,9 @@ use message::{body_text, envelope_numbers, list, truncated};
 const MAX_SENTENCES: usize = 36;
 /// Lines of the check's explanation that are repeated.
 const MAX_EXPLANATION_LINES: usize = 9;
+/// Bytes of the line that says what a waiting client has tried. Its last error may quote a long reply.
+const MAX_ATTEMPTS_BYTES: usize = 200;
+
 /// The description of one event. The most important sentences make up the story.
 #[derive(Debug)]
 struct Sentence {
@@ -66,8 +70,8 @@ pub(crate) struct Story {
     headline: Vec<String>,
     /// The sentences in order, each with the index and the time of its event.
     sentences: Vec<(usize, u64, Sentence)>,
-    /// The stacks of goroutines, after a title.
-    goroutines: Vec<String>,
+    /// The lists that follow the sentences, each after its title: further lost files, and the stacks of goroutines.
+    lists: Vec<Vec<String>>,
     /// The nodes behind addresses, and what programs have asked for in vain.
     notes: Vec<String>,
     /// Whether the page shows all of the explanation, since no headline sums it up.
@@ -85,34 +89,30 @@ impl Story {
                 .to_owned();
             return Story { title: format!("PASS: {of}"), end, ..Story::default() };
         };
-        let mut explanation: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
-        if let more @ 1.. = explanation.len().saturating_sub(MAX_EXPLANATION_LINES) {
-            // The illegal operations of a history come last, after two lines of summary and the legal ones.
-            let kept = if failure.linearization().is_some() { 2 } else { MAX_EXPLANATION_LINES };
-            let gap = format!("... {}: see `dst replay`", text::count(more as u64, "more line"));
-            explanation.splice(kept..kept + more, [gap]);
-        }
         let mut narrator = Narrator::new(run, at);
         let headline = narrator.tell();
         let led = narrator.in_cone.iter().filter(|led| **led).count();
-        let sentences = narrator.chosen(MAX_SENTENCES - headline.len().saturating_sub(2));
+        let explanation = narrator.explanation(failure);
+        let losses = std::mem::take(&mut narrator.other_losses);
+        let sentences = narrator.chosen(MAX_SENTENCES - headline.len().saturating_sub(2) - losses.len());
         let texts = sentences.iter().map(|(.., sentence)| &*sentence.text);
         let mut notes = Vec::from_iter(addresses::legend(run, texts).filter(|_| run.has_programs()));
         if !report.declined.is_empty() {
             let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
             notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
         }
-        let line = run.command("explain");
-        let end = format!(
-            "{led} of {} events led to the failure. To see all of them in an HTML page:\n  {line}",
-            run.records.len()
-        );
+        let events = match led {
+            // A deadline has passed, which no event has caused.
+            ..=1 => format!("The run has {} events.", run.records.len()),
+            _ => format!("{led} of {} events led to the failure.", run.records.len()),
+        };
+        let end = format!("{events} To see all of them in an HTML page:\n  {}", run.command("explain"));
         Story {
             title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
             explanation,
             is_explained_in_full: run.has_programs() && failure.cycle().is_some() && headline.is_empty(),
             headline,
-            goroutines: threads::goroutines(run, at),
+            lists: [losses, threads::goroutines(run, at)].into_iter().filter(|list| !list.is_empty()).collect(),
             notes,
             sentences,
             end,
@@ -135,8 +135,8 @@ impl Story {
             let mark = if sentence.lost { "x" } else { " " };
             text += &format!("{mark} {:>13}  {}\n", Stamp(*at_ns).to_string(), sentence.text);
         }
-        if !self.goroutines.is_empty() {
-            text += &format!("\n{}\n", self.goroutines.join("\n"));
+        for list in &self.lists {
+            text += &format!("\n{}\n", list.join("\n"));
         }
         text += "\n";
         self.notes.iter().for_each(|note| text += &format!("{note}\n"));
@@ -162,8 +162,8 @@ impl Story {
                 escaped(&sentence.text)
             );
         }
-        if !self.goroutines.is_empty() {
-            html += &format!("<li><pre>{}</pre></li>", escaped(&self.goroutines.join("\n")));
+        for list in &self.lists {
+            html += &format!("<li><pre>{}</pre></li>", escaped(&list.join("\n")));
         }
         self.notes.iter().for_each(|note| html += &format!("<li>{}</li>", escaped(note)));
         html + "</ol>"
@@ -186,6 +186,8 @@ struct Narrator<'a> {
     /// By number of message: its arrivals and losses.
     fates: BTreeMap<u64, Vec<usize>>,
     sentences: BTreeMap<usize, Sentence>,
+    /// The lines that list the lost files for which there is no sentence.
+    other_losses: Vec<String>,
 }
 
 impl<'a> Narrator<'a> {
@@ -207,7 +209,34 @@ impl<'a> Narrator<'a> {
         let history = run.report.history.as_deref().unwrap_or_default();
         let clients = history.iter().map(|line| &*line.node).collect();
         let damage = Damage::of(run).filter(|_| run.has_programs());
-        Narrator { run, history, clients, damage, at, node, in_cone, fates, sentences: BTreeMap::new() }
+        let (sentences, other_losses) = Default::default();
+        Narrator { run, history, clients, damage, at, node, in_cone, fates, sentences, other_losses }
+    }
+
+    /// Whether clients have waited in vain for servers that are programs.
+    fn servers_have_stalled(&self) -> bool {
+        self.has_programs() && !self.is_of_test() && self.run.failure().is_some_and(|it| it.matches("liveness"))
+    }
+
+    /// The lines of the check's explanation that the story repeats.
+    fn explanation(&self, failure: &Failure) -> Vec<String> {
+        let mut lines: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
+        let omitted = if self.servers_have_stalled() {
+            // The indented lines of the clients are followed by the stacks of all programs, which may be hundreds.
+            let clients = lines.iter().skip(1).take_while(|line| line.starts_with(' ')).count();
+            lines[..=clients].iter_mut().for_each(|line| *line = text::clipped(MAX_ATTEMPTS_BYTES, line));
+            1 + clients..lines.len()
+        } else {
+            // The illegal operations of a history come last, after two lines of summary and the legal ones.
+            let kept = if failure.linearization().is_some() { 2 } else { MAX_EXPLANATION_LINES };
+            kept..kept + lines.len().saturating_sub(MAX_EXPLANATION_LINES)
+        };
+        if !omitted.is_empty() {
+            let about = if self.servers_have_stalled() { " with the stacks and output of the programs" } else { "" };
+            let gap = format!("... {}{about}: see `dst replay`", text::count(omitted.len() as u64, "more line"));
+            lines.splice(omitted, [gap]);
+        }
+        lines
     }
 
     /// The most important sentences, in order of time.
@@ -300,7 +329,7 @@ impl<'a> Narrator<'a> {
         self.tell_steps();
         let servers = told.iter().filter_map(|&op| exchange::server(self.run, &self.history[op])).collect();
         self.tell_logs(damaged_ns, &servers);
-        let mut headline = self.headline();
+        let mut headline = if self.servers_have_stalled() { self.warnings() } else { self.headline() };
         if let more @ 1.. = self.tell_faults(damaged_ns) {
             let more = text::count(more as u64, "more fault");
             headline.push(format!("This timeline omits {more}; `dst shrink` removes those that do not matter."));

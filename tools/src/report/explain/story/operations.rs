@@ -1,6 +1,6 @@
 //! The clients' side of a story: the operations involved, and the path of their requests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use seedbed::Stamp;
 use seedbed::check::Invocation;
@@ -13,9 +13,6 @@ use super::{Narrator, Sentence};
 use crate::base::text;
 use crate::report::explain::damage::find;
 use crate::report::explain::{exchange, output};
-
-/// A message that takes longer is late.
-const LATE_NS: u64 = 100_000_000;
 
 impl<'a> Narrator<'a> {
     /// Whether an operation has no place in any order that explains the history.
@@ -30,7 +27,7 @@ impl<'a> Narrator<'a> {
         let find = |process, invoked_ns| find(self.history, Invocation { process, invoked_ns });
         if let Some(damage) = self.damage.as_ref().filter(|_| self.run.failure().is_some_and(|it| it.cycle().is_none()))
         {
-            return [damage.by, damage.nearest].into_iter().chain(self.paused()).collect();
+            return [damage.by, damage.nearest].into_iter().chain(self.paused()).chain(self.witness()).collect();
         }
         if let Some(details) = self.run.failure().and_then(|failure| failure.linearization()) {
             let stuck = details.operations.iter().filter(|step| step.place.is_none()).take(2);
@@ -39,8 +36,9 @@ impl<'a> Narrator<'a> {
                 std::iter::once(Some(&details.before)).chain(details.operations.iter().map(|of| of.state.as_ref()));
             let changed = details.operations.iter().zip(states).filter(|(of, before)| of.state.as_ref() != *before);
             let placed: Vec<_> = changed.map(|(of, _)| of).filter(|of| of.place.is_some()).collect();
-            let steps = stuck.chain(placed.into_iter().rev().take(3));
-            return steps.filter_map(|step| find(step.process, step.invoked_ns)).collect();
+            let mut changes = placed.into_iter().rev().filter_map(|step| find(step.process, step.invoked_ns));
+            let earlier = changes.next().into_iter().chain(self.witness()).chain(changes).take(3);
+            return stuck.filter_map(|step| find(step.process, step.invoked_ns)).chain(earlier).collect();
         }
         if let Some(cycle) = self.run.failure().and_then(|failure| failure.cycle()) {
             return cycle.transactions.iter().filter_map(|one| find(one.process, one.invoked_ns)).take(4).collect();
@@ -68,6 +66,19 @@ impl<'a> Narrator<'a> {
                 },
             );
         request.into_iter().collect()
+    }
+
+    /// The first operation that has seen the effect of a write with an unknown outcome, if that write has left the last
+    /// state of the linearizable prefix. Without this operation, the write might never have happened.
+    fn witness(&self) -> Option<usize> {
+        let details = self.run.failure()?.linearization()?;
+        let placed: Vec<_> = details.operations.iter().filter(|step| step.place.is_some()).collect();
+        match placed.chunk_by(|one, other| one.state == other.state).last()? {
+            [write, read, ..] if write.ended_ns.is_none() => {
+                find(self.history, Invocation { process: read.process, invoked_ns: read.invoked_ns })
+            }
+            _ => None,
+        }
     }
 
     /// The operations that ended at the times which the failure names, the last first. Programs report no events that
@@ -106,7 +117,7 @@ impl<'a> Narrator<'a> {
     }
 
     /// The records of an operation up to the failure.
-    fn during(&self, op: usize) -> impl Iterator<Item = (usize, &'a Record)> + use<'a> {
+    pub(super) fn during(&self, op: usize) -> impl Iterator<Item = (usize, &'a Record)> + use<'a> {
         let end = self.run.records[self.at].at_ns;
         exchange::during(self.run, &self.history[op]).take_while(move |(_, record)| record.at_ns <= end)
     }
@@ -137,7 +148,7 @@ impl<'a> Narrator<'a> {
         let text = match (&line.output, line.outcome) {
             (Some(output), _) => {
                 let output = if self.has_programs() { clipped(output) } else { text::clipped(500, output) };
-                format!("{client} has its answer: {input} returned {output}")
+                format!("{client}'s {input} returns {output}")
             }
             (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
             _ => format!("{client} gives up, and does not know whether {input} happened"),
@@ -158,61 +169,9 @@ impl<'a> Narrator<'a> {
         for (event, record) in self.complaints(op).take(2) {
             self.add(event, weight - 3, printed(record));
         }
-        if !(self.has_programs() && self.tell_exchange(op, weight)) {
+        // The messages of a test are those that it sends to itself.
+        if !(self.is_of_test() || self.has_programs() && self.tell_exchange(op, weight)) {
             self.tell_messages(op, weight);
-        }
-    }
-
-    /// Describes the requests and replies of an operation. A repeated message appears once, and of a long piece of
-    /// a stream only its first segment.
-    fn tell_messages(&mut self, op: usize, weight: u32) {
-        let (run, client) = (self.run, &self.history[op].node);
-        // A reply that causes nothing came too late, and may belong to an earlier operation.
-        let causes: BTreeSet<u64> = self.during(op).flat_map(|(_, record)| record.causes.iter().copied()).collect();
-        let (mut distinct, mut flowing) = (BTreeMap::new(), None);
-        for (event, record) in self.during(op) {
-            let is_used = record.kind == Kind::Send || record.kind == Kind::Recv && causes.contains(&(event as u64));
-            if let Some(message) = record.message().filter(|_| is_used) {
-                let flow = message.segment.filter(|segment| segment.len > 0).map(|_| (message.from, message.to));
-                let key = (record.kind, &message.content);
-                if flow.is_none() || flow != flowing || distinct.contains_key(&key) {
-                    distinct.entry(key).or_insert((event, message, 0)).2 += 1;
-                }
-                flowing = flow;
-            }
-        }
-        for ((kind, _), (event, message, count)) in distinct {
-            let repeats = if count > 1 { format!(" ({count} times in all)") } else { String::new() };
-            let summary = self.summary(event);
-            if kind == Kind::Send {
-                let (to, (fate, lost)) = (&run.nodes[message.to.node.index()], self.fate(event));
-                let text = format!("{client} sends {summary} to {to}{fate}{repeats}");
-                self.put(event, Sentence { text, lost, weight: weight - 2 });
-            } else {
-                let from = &run.nodes[message.from.node.index()];
-                self.add(event, weight - 4, format!("{from} answers {client}: {summary}{repeats}"));
-            }
-        }
-    }
-
-    /// A remark on a late or lost message, and whether the message was lost.
-    pub(super) fn fate(&self, sent: usize) -> (String, bool) {
-        let record = &self.run.records[sent];
-        let Some(message) = record.message() else { return (String::new(), false) };
-        let fates = self.fates.get(&message.number).map_or(&[][..], Vec::as_slice);
-        let arrival =
-            fates.iter().map(|&event| (event, &self.run.records[event])).find(|(_, of)| of.kind == Kind::Recv);
-        match (arrival, fates.first()) {
-            (Some((event, _)), _) if event > self.at => (", where it has not arrived yet".to_owned(), false),
-            (Some((_, of)), _) if of.at_ns - record.at_ns > LATE_NS => {
-                (format!(", where it arrives {} later", text::short(of.at_ns - record.at_ns)), false)
-            }
-            (Some(_), _) => (String::new(), false),
-            (None, Some(&event)) => {
-                let why = self.run.records[event].message().and_then(|message| message.lost.clone());
-                (format!(", but it is lost: {}", why.unwrap_or_default()), true)
-            }
-            (None, None) => (", where it never arrives".to_owned(), true),
         }
     }
 

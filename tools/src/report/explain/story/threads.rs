@@ -1,6 +1,6 @@
 //! The threads' side of a story: the preemptions that can reveal a race, and the goroutines at a failure.
 
-use seedbed::trace::{Payload, Preemption};
+use seedbed::trace::{Goroutines, Payload, Preemption, Record};
 
 use super::Narrator;
 use crate::base::text::{self, count};
@@ -18,15 +18,23 @@ const MAX_FRAMES: usize = 3;
 
 impl Narrator<'_> {
     /// Tells all preemptions if they are few. Otherwise it tells the longest ones since `began` in the servers' own
-    /// code, which is the code that has source lines; without servers, as in a test, the clients count. Returns a line
-    /// for the headline if the others can be shrunk away.
+    /// code, which is the code that has source lines; without servers, as in a test, the clients count. If the run has
+    /// faults, it tells none of these, because the faults are the likelier cause. Returns a line for the headline if it
+    /// has told only some of the preemptions that can be shrunk away.
     pub(super) fn tell_preemptions(&mut self, began: u64) -> Option<String> {
         let (run, clients) = (self.run, &self.clients);
         let has_servers = run.nodes.len() > clients.len();
         let at_sites = run.report.preemptions.len();
         let are_few = (1..=FEW).contains(&at_sites);
+        // A Go test goes on after its first failure, but nothing that follows can have caused that.
+        let is_of_failed_test = run.failure().is_some_and(|failure| failure.matches("test:failed"));
+        let end = last_goroutines(run, self.at).first().filter(|_| is_of_failed_test).map_or(self.at, |first| first.0);
+        let records = &run.records[..end];
+        if !are_few && records.iter().any(|record| matches!(record.payload, Payload::Fault(_))) {
+            return None;
+        }
         let mut told = Vec::new();
-        for (event, record) in run.records[..self.at].iter().enumerate() {
+        for (event, record) in records.iter().enumerate() {
             let (Payload::Preemption(preemption), Some(node)) = (&record.payload, &record.node) else { continue };
             let is_suspect = record.at_ns >= began && !(has_servers && clients.contains(&**node));
             if are_few || is_suspect && preemption.place.is_some() {
@@ -48,15 +56,23 @@ fn sentence(node: &str, Preemption { thread, away_ns, place, site }: &Preemption
     format!("on {node}, {thread} was preempted for {} {place}{others}", text::short(*away_ns))
 }
 
-/// The lines that show the goroutines of the last program that has failed, if it is a Go program.
-pub(super) fn goroutines(run: &Recording, failed_at: usize) -> Vec<String> {
-    let recorded = run.records[..failed_at].iter().filter_map(|record| match &record.payload {
-        Payload::Goroutines(goroutines) => Some(((record.at_ns, &record.node), goroutines)),
+/// The goroutines of the last program that has failed, with their events. There are none unless it is a Go program.
+fn last_goroutines(run: &Recording, failed_at: usize) -> Vec<(usize, &Goroutines)> {
+    let recorded = run.records[..failed_at].iter().enumerate().filter_map(|(event, record)| match &record.payload {
+        Payload::Goroutines(goroutines) => Some((event, &**goroutines)),
         _ => None,
     });
+    let moment = |event: usize| (run.records[event].at_ns, &run.records[event].node);
     let recorded = Vec::from_iter(recorded);
-    let Some(last) = recorded.chunk_by(|(one, _), (other, _)| one == other).last() else { return Vec::new() };
-    let ((at_ns, node), _) = last[0];
+    recorded.chunk_by(|(one, _), (other, _)| moment(*one) == moment(*other)).last().unwrap_or_default().to_vec()
+}
+
+/// The lines that show the [last goroutines](last_goroutines).
+pub(super) fn goroutines(run: &Recording, failed_at: usize) -> Vec<String> {
+    let last = last_goroutines(run, failed_at);
+    let Some(&Record { at_ns, ref node, .. }) = last.first().map(|(event, _)| &run.records[*event]) else {
+        return Vec::new();
+    };
     let mut lines = vec![format!("goroutines on {} at {}", node.as_deref().unwrap_or_default(), seedbed::Stamp(at_ns))];
     for (_, goroutines) in last.iter().take(MAX_STACKS) {
         lines.push(format!("  {}", goroutines.title()));
