@@ -346,18 +346,35 @@ fn drop_defaults(table: &mut Table, defaults: &Table) {
     }
 }
 
-/// Formats a table with its header. Nested tables of `[system]` get their own headers.
+/// Formats a table with its header.
 fn section(name: &str, table: &Table) -> String {
-    let has_header = |value: &Value| name == "system" && value.is_table();
-    let mut text = format!("[{name}]\n");
+    with_header(&format!("[{name}]"), name, table)
+}
+
+/// Formats the table at the path `name`. The tables in `[system]` get their own headers, and so do the deeper ones that
+/// would not fit on a line, such as the roles of programs and their requests.
+fn with_header(header: &str, name: &str, table: &Table) -> String {
+    const MAX_INLINE: usize = 80;
+    let is_long =
+        |value: &Value| Some(inline(value)).is_some_and(|text| text.len() > MAX_INLINE || text.contains('\n'));
+    let has_header = |value: &Value| match value {
+        _ if !name.starts_with("system") => false,
+        Value::Table(_) => name == "system" || is_long(value),
+        Value::Array(parts) => parts.iter().all(Value::is_table) && is_long(value),
+        _ => false,
+    };
     // The system's name comes first.
     let (first, rest): (Vec<_>, Vec<_>) = table.iter().partition(|(key, _)| *key == "name");
-    for (key, value) in first.into_iter().chain(rest).filter(|(_, value)| !has_header(value)) {
-        text += &line(key, value);
-    }
-    text += "\n";
-    for (key, value) in table.iter().filter(|(_, value)| has_header(value)) {
-        text += &section(&format!("{name}.{}", quoted_key(key)), value.as_table().expect("a table has a header"));
+    let (nested, plain): (Vec<_>, Vec<_>) = first.into_iter().chain(rest).partition(|(_, value)| has_header(value));
+    let lines = String::from_iter(plain.into_iter().map(|(key, value)| line(key, value)));
+    let is_implied = lines.is_empty() && !nested.is_empty() && !header.starts_with("[[");
+    let mut text = if is_implied { String::new() } else { format!("{header}\n{lines}\n") };
+    for (key, value) in nested {
+        let name = format!("{name}.{}", quoted_key(key));
+        text.extend(value.as_table().map(|table| section(&name, table)));
+        for table in value.as_array().into_iter().flatten().filter_map(Value::as_table) {
+            text += &with_header(&format!("[[{name}]]"), &name, table);
+        }
     }
     text
 }
@@ -382,4 +399,26 @@ fn inline(value: &impl Serialize) -> String {
     let mut buffer = String::new();
     value.serialize(ValueSerializer::new(&mut buffer)).expect("what was read from TOML can be written as TOML");
     buffer
+}
+
+#[cfg(test)]
+mod tests {
+    use toml::Table;
+
+    #[test]
+    fn long_tables_of_a_system_get_headers_and_keep_their_values() {
+        let file: Table = r#"
+            [system]
+            name = "programs"
+            setup = [{ send = "a\r\n" }, { on = "server", run = "sync" }]
+            roles.server = { command = "server", ready = { port = 80 } }
+            roles.client.operations.get = [{ send = "b\r\n" }, { nested = { send = "c\r\n" } }]
+        "#
+        .parse()
+        .unwrap();
+        let text = super::section("system", file["system"].as_table().unwrap());
+        assert_eq!(text.parse::<Table>().unwrap(), file, "{text}");
+        assert!(text.contains("\n[[system.roles.client.operations.get]]\nsend = "), "{text}");
+        assert!(text.contains("\nserver = { command = \"server\", ready = { port = 80 } }\n"), "{text}");
+    }
 }

@@ -89,6 +89,15 @@ fn only_what_the_failure_needs_is_left() {
 }
 
 #[test]
+fn the_file_system_is_kept() {
+    let (directory, scenario) = stormy();
+    fs::write(&scenario, format!("{STORMY}[disk]\nmodel = 'xfs'\n")).unwrap();
+    let small = directory.path().join("small.toml");
+    dst(&format!("shrink {scenario} 5 -o {}", small.display())).expect(Exit::Passed);
+    assert!(fs::read_to_string(small).unwrap().contains("[disk]\nmodel = \"xfs\"\n"));
+}
+
+#[test]
 fn the_result_depends_on_nothing_but_the_run() {
     let (directory, scenario) = stormy();
     let shrunk = |what: &str, jobs: u32| dst(&format!("shrink {what} --jobs {jobs}")).expect(Exit::Passed).out;

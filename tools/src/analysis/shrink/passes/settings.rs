@@ -58,6 +58,8 @@ fn cloned((key, value): (&String, &Value)) -> (String, Value) {
 fn is_pinned(section: &str, key: &str, value: &Value) -> bool {
     match (section, key) {
         ("system", "name") | ("args", "ops") | ("run", "main" | "spin_loops") => true,
+        // The default model permits the most, so a failure under it says less about real file systems.
+        ("disk", "model") => true,
         ("run", "schedule") => value.as_str() == Some("fifo"),
         ("network", "latency") => value.get("constant").is_some(),
         _ => false,
