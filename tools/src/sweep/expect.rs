@@ -14,6 +14,12 @@ use crate::base::text;
 /// twenty with a probability of 1 in 28,000.
 const SWEEP_SEEDS: u64 = 200;
 
+/// The counter of the faults that the fault budget has refused.
+const REFUSED: &str = "fault.refused";
+
+/// The number of runs from which it is no accident that the budget has refused every fault.
+const REFUSED_RUNS: u64 = 10;
+
 /// The runs with a known failure whose entry has a rate are counted under this prefix and the text of the entry.
 pub(crate) const RATED: &str = "rated:";
 
@@ -54,8 +60,31 @@ impl Summary {
                 }
             }
             let risen = row.known_rates.iter().filter_map(|(signature, rate)| self.risen(row, signature, *rate));
-            self.unmet.append(&mut risen.collect());
+            self.unmet.append(&mut risen.chain(self.all_refused(row)).collect());
         }
+    }
+
+    /// Describes a scenario in which no fault has happened because the budget has refused them all. Its runs would
+    /// otherwise pass without having tested what the scenario describes.
+    fn all_refused(&self, row: &ScenarioRow) -> Option<Unmet> {
+        let (runs, found) = (row.counts.runs, *row.counters.get(REFUSED)?);
+        let is_conclusive = (runs >= REFUSED_RUNS || self.strict) && row.counts.failed == 0 && !self.is_cut();
+        if found < runs || row.faults() > 0 || row.expect.contains_key(REFUSED) || !is_conclusive {
+            return None;
+        }
+        let explanation = format!(
+            "no fault was injected in {}, because the fault budget refused all {found}: raise `max_down` in [run], \
+             add nodes, or target other nodes; `dst replay` shows why each fault was refused",
+            text::count(runs, "run")
+        );
+        let (name, expected) = (REFUSED.to_owned(), Bounds { max: Some(0), ..Bounds::default() });
+        let replay = self.sweep_line(row, self.end_of_seeds(runs));
+        Some(Unmet { scenario: row.path.clone(), name, expected, found, runs, too_short: false, explanation, replay })
+    }
+
+    /// The end of the range of seeds of a scenario that has had so many runs.
+    fn end_of_seeds(&self, runs: u64) -> u64 {
+        self.seeds.map_or(self.first_seed.saturating_add(runs), |[_, end]| end)
     }
 
     /// Describes a known failure that has become far more frequent, so that its signature may cover a new bug.
@@ -68,7 +97,7 @@ impl Summary {
              bug, so look at those runs, or record the new rate",
             text::count(runs, "run")
         );
-        let replay = self.sweep_line(row, self.seeds.map_or(self.first_seed.saturating_add(runs), |[_, end]| end));
+        let replay = self.sweep_line(row, self.end_of_seeds(runs));
         Some(Unmet { scenario: row.path.clone(), name, expected, found, runs, too_short: false, explanation, replay })
     }
 
@@ -125,8 +154,7 @@ impl ScenarioRow {
             true => "no fault was injected".to_owned(),
             false => format!("the faults were: {}", faults.join(", ")),
         };
-        for (name, what) in [("fault.refused", "were refused by the fault budget"), ("fault.missed", "matched no node")]
-        {
+        for (name, what) in [(REFUSED, "were refused by the fault budget"), ("fault.missed", "matched no node")] {
             if let Some(times) = self.counters.get(name) {
                 why += &format!("; {times} {what}");
             }

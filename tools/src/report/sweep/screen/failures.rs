@@ -115,7 +115,7 @@ fn unmet(all: &[Unmet], width: usize, most: usize) -> String {
     if all.is_empty() {
         return String::new();
     }
-    let mut text = format!("{}\n", format!("{} of [expect.sweep]", findings([], all.len())).red().bold());
+    let mut text = format!("{}\n", findings([], all.len()).red().bold());
     for Unmet { scenario, explanation, replay, .. } in all.iter().take(most) {
         text += &format!("\n  {scenario}\n{}    {}\n", paragraph(explanation, width), replay.cyan());
     }
