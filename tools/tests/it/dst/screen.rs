@@ -36,6 +36,12 @@ fn a_failing_sweep_leads_with_its_bugs() {
 }
 
 #[test]
+fn few_features_that_were_never_exercised_are_named() {
+    let screen = dst("sweep tests/scenarios/calm.toml --seeds 2").expect(Exit::Passed).out;
+    assert!(screen.contains("never exercised: 1 operation (cas), "), "{screen}");
+}
+
+#[test]
 fn a_verbose_sweep() {
     let ended = dst("sweep tests/scenarios --seeds 20 --verbose").expect(Exit::BugFound);
     insta::assert_snapshot!(redacted(&ended));
