@@ -54,8 +54,9 @@ fn page() -> String {
 
 #[test]
 fn the_page_is_current() {
-    // The unit tests of this crate are compiled as a part of `seedbed`.
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/book/reference/system-calls.md");
+    // The unit tests of this crate are usually compiled as a part of `seedbed`, whose manifest is one level higher.
+    let directories = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    let path = &directories.map(|it| it.join("tools/book/reference/system-calls.md")).find(|it| it.exists()).unwrap();
     if std::env::var_os("DST_RECORD").is_some() {
         std::fs::write(path, page()).unwrap();
     }
