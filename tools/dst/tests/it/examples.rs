@@ -189,8 +189,7 @@ struct Example {
 
 impl Example {
     fn parse(command: &str) -> Example {
-        let in_new_crate = command.strip_prefix("cd ../my_lock && ");
-        let (mut args, into) = words(in_new_crate.unwrap_or(command));
+        let (mut args, into) = words(command);
         assert!(args.first().is_none_or(|first| first != "cd"), "which program is that? {command}");
         for arg in &mut args {
             let place = PLACEHOLDERS.iter().find(|(name, _)| arg.trim_end_matches("...") == *name);
@@ -201,7 +200,7 @@ impl Example {
             args.iter_mut().for_each(|arg| *arg = arg.replace('-', "_").replace("__", "--").replace("../", "beside/"));
         }
         // What a new system can do is shown by the example that it is made from.
-        if in_new_crate.is_some() || args.iter().any(|arg| arg.starts_with("my_lock.")) {
+        if args.iter().any(|arg| arg.starts_with("my_lock.")) {
             args.iter_mut().for_each(|arg| *arg = arg.replace("my_lock", "first_lock"));
             args.push("scenarios/first_lock".to_owned());
             return Example { args, into };
