@@ -80,7 +80,11 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
             let mut installed = Ok(());
             PREVIOUS[signal as usize].get_or_init(|| {
                 let (mut action, mut previous): (sigaction, sigaction) = std::mem::zeroed();
-                action.sa_sigaction = if signal == TICK { on_tick } else { on_signal } as *const () as usize;
+                action.sa_sigaction = match signal {
+                    TICK => on_tick,
+                    _ if Some(signal) == interrupt => on_interrupt,
+                    _ => on_signal,
+                } as *const () as usize;
                 // Only the return of a handler would unblock the signal, and a handler may make calls that trap again.
                 let unblocked = if Some(signal) == interrupt { 0 } else { libc::SA_NODEFER };
                 let restarts = if SYNCHRONOUS.contains(&signal) { 0 } else { libc::SA_RESTART };
@@ -117,6 +121,24 @@ pub(super) unsafe extern "C" fn on_signal() {
         count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
         in_simulator = sym in_simulator,
         leave = sym leave,
+    )
+}
+
+/// The handler of the signal that asks where a run hangs. Like a tick, it may arrive in the middle of a switch, where
+/// the thread pointer is a program's but the other registers are not. On a busy host that is common, because Linux
+/// tends to deschedule the thread just as it enters the handler of a tick. The signal is then dropped, and its sender
+/// repeats it.
+#[unsafe(naked)]
+unsafe extern "C" fn on_interrupt() {
+    naked_asm!(
+        "rdfsbase rax; cmp rax, {last_fixed}; jbe {on_tick}",
+        "shr rax, 44; sub eax, {first}; cmp eax, {count}; jb {on_tick}",
+        "jmp {in_simulator}",
+        last_fixed = const FIXED.end - 1,
+        first = const ADDRESSES.start >> 44,
+        count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
+        on_tick = sym on_tick,
+        in_simulator = sym in_simulator,
     )
 }
 
