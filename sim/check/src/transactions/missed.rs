@@ -1,18 +1,15 @@
 //! The writes that a transaction of an anomaly did not see.
 
 use super::explain::{Found, Phenomenon};
-use super::graph::Node;
+use super::graph::{Kind, Node};
 use super::index::Index;
-use super::{Status, Value};
+use super::{Access, Status, Value};
 use crate::{Invocation, Missed};
 
 /// `None` if the anomaly is of another kind, such as a read of an aborted write.
 pub(super) fn of(found: &Found, index: &Index) -> Option<Missed> {
     let transaction = |node: Node| &index.history[node as usize];
-    let committed = |node: Node| match transaction(node).status {
-        Status::Committed { at } => at,
-        Status::Aborted | Status::Unknown => u64::MAX,
-    };
+    let committed = |node: Node| committed(index, node);
     let (reader, writers) = match (found.phenomenon, &found.steps[..]) {
         (Phenomenon::Vanished, [reader, writer]) => (reader.node, vec![writer.node]),
         (Phenomenon::LostUpdate | Phenomenon::IncompatibleOrder, [one, other]) => {
@@ -27,13 +24,20 @@ pub(super) fn of(found: &Found, index: &Index) -> Option<Missed> {
                 (later, gone.filter_map(|value| Some(index.write(index.id(found.key), value)?.by)).collect())
             }
         }
-        // Of several anti-dependencies, that whose write was committed longest before its reader began.
         (_, steps) => {
-            let edges = steps.iter().zip(steps.iter().cycle().skip(1)).filter(|(from, _)| from.kind.is_anti());
+            let edges = steps.iter().zip(steps.iter().cycle().skip(1));
+            // A lost append is in no list, so it is ordered after the appends that were made later. The cycle's
+            // anti-dependency may then involve a write that has survived.
+            let mut overtaken = edges.clone().filter(|(from, to)| {
+                from.kind == Kind::WriteWrite && committed(to.node) < transaction(from.node).invoked
+            });
+            let lost = overtaken.find_map(|(_, writer)| Some((first_to_miss(index, writer.node)?, writer.node)));
+            // Of several anti-dependencies, that whose write was committed longest before its reader began.
+            let anti = edges.filter(|(from, _)| from.kind.is_anti()).map(|(reader, writer)| (reader.node, writer.node));
             let age =
                 |reader: Node, writer: Node| i128::from(transaction(reader).invoked) - i128::from(committed(writer));
-            let (reader, writer) = edges.max_by_key(|(reader, writer)| age(reader.node, writer.node))?;
-            (reader.node, vec![writer.node])
+            let (reader, writer) = lost.or_else(|| anti.max_by_key(|(reader, writer)| age(*reader, *writer)))?;
+            (reader, vec![writer])
         }
     };
     let invocation =
@@ -41,6 +45,29 @@ pub(super) fn of(found: &Found, index: &Index) -> Option<Missed> {
     let mut writes: Vec<Invocation> = writers.into_iter().map(invocation).collect();
     writes.dedup();
     (!writes.is_empty()).then(|| Missed { writes, by: invocation(reader) })
+}
+
+/// The time at which a transaction was committed; `u64::MAX` unless it is known to have been.
+fn committed(index: &Index, node: Node) -> u64 {
+    match index.history[node as usize].status {
+        Status::Committed { at } => at,
+        Status::Aborted | Status::Unknown => u64::MAX,
+    }
+}
+
+/// The first transaction that began after `writer` was committed, and read a list without a value that it appended.
+fn first_to_miss(index: &Index, writer: Node) -> Option<Node> {
+    let written = Vec::from_iter(index.history[writer as usize].accesses.iter().filter_map(Access::written));
+    let misses = |access: &Access| {
+        let mut misses = false;
+        index.each_list(access, |read| {
+            misses |= written.iter().any(|(key, value)| *key == index.key(read.key) && !read.list.contains(value));
+        });
+        misses
+    };
+    let later = index.committed().filter(|(_, reader)| reader.invoked > committed(index, writer));
+    let readers = later.filter(|(_, reader)| reader.accesses.iter().any(misses));
+    readers.map(|(node, _)| node).min_by_key(|node| committed(index, *node))
 }
 
 /// The last list that a transaction has read of the anomaly's key.

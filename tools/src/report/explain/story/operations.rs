@@ -41,7 +41,13 @@ impl<'a> Narrator<'a> {
             return stuck.filter_map(|step| find(step.process, step.invoked_ns)).chain(earlier).collect();
         }
         if let Some(cycle) = self.run.failure().and_then(|failure| failure.cycle()) {
-            return cycle.transactions.iter().filter_map(|one| find(one.process, one.invoked_ns)).take(4).collect();
+            let members = cycle.transactions.iter().filter_map(|one| find(one.process, one.invoked_ns)).take(4);
+            let mut subjects = Vec::from_iter(members);
+            // The read that reveals a lost write need not be a part of the cycle.
+            if let Some(damage) = self.damage.as_ref().filter(|damage| !subjects.contains(&damage.by)) {
+                subjects.insert(0, damage.by);
+            }
+            return subjects;
         }
         if let named @ [_, ..] = &self.named()[..]
             && self.stuck().is_empty()
