@@ -17,9 +17,6 @@ const SWEEP_SEEDS: u64 = 200;
 /// The counter of the faults that the fault budget has refused.
 const REFUSED: &str = "fault.refused";
 
-/// The number of runs from which it is no accident that the budget has refused every fault.
-const REFUSED_RUNS: u64 = 10;
-
 /// The runs with a known failure whose entry has a rate are counted under this prefix and the text of the entry.
 pub(crate) const RATED: &str = "rated:";
 
@@ -68,7 +65,7 @@ impl Summary {
     /// otherwise pass without having tested what the scenario describes.
     fn all_refused(&self, row: &ScenarioRow) -> Option<Unmet> {
         let (runs, found) = (row.counts.runs, *row.counters.get(REFUSED)?);
-        let is_conclusive = (runs >= REFUSED_RUNS || self.strict) && row.counts.failed == 0 && !self.is_cut();
+        let is_conclusive = row.counts.failed == 0 && !self.is_cut();
         if found < runs || row.faults() > 0 || row.expect.contains_key(REFUSED) || !is_conclusive {
             return None;
         }

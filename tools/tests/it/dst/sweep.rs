@@ -163,7 +163,7 @@ fn a_sweep_warns_of_a_fault_that_can_never_happen() {
     for name in ["a.toml", "b.toml"] {
         std::fs::write(directory.path().join(name), text).unwrap();
     }
-    let err = dst(&format!("sweep {} --seeds 1", directory.path().display())).expect(Exit::Passed).err;
+    let err = dst(&format!("sweep {} --seeds 1", directory.path().display())).expect(Exit::BugFound).err;
     assert_eq!(err.matches("the `crash` never happens").count(), 1, "{err}");
     assert!(err.contains("shows the warnings of 1 more scenario"), "{err}");
 }
