@@ -146,7 +146,7 @@ impl Inquiry<'_> {
         let named = FileSystem::ALL.into_iter().filter(|model| ![FileSystem::Posix, own].contains(model));
         let mut found =
             FileSystems { runs: 0, seeds: 0, own: Reruns::none(own), others: named.map(Reruns::none).collect() };
-        if !self.needs_loss(trials[0], batch)? {
+        if self.fails_without_loss(batch)? != Some(false) {
             return Ok(None);
         }
         let began = Instant::now();
@@ -185,15 +185,16 @@ impl Inquiry<'_> {
         plain.map(|run| Trial { run, reseed: None }).chain(reseeded).take(TRIALS).collect()
     }
 
-    /// Whether the failure is gone if a power loss keeps all unsynced data.
-    fn needs_loss(&self, trial: Trial, batch: &Batch) -> Result<bool> {
-        let task = Task { lossless: true, ..self.tasks[trial.run.scenario].clone() };
-        let mut is_gone = false;
-        batch.run(&[task], &[Run { scenario: 0, ..trial.run }], |_, report| {
-            is_gone = report.is_some_and(|report| report.violations().all(|failure| failure.identity != self.identity));
+    /// Whether the first run still fails if a power loss keeps all unsynced data. `None` if that run has no result.
+    fn fails_without_loss(&self, batch: &Batch) -> Result<Option<bool>> {
+        let Suspect { scenario, seed, .. } = self.suspects[0];
+        let task = Task { lossless: true, ..self.tasks[scenario].clone() };
+        let mut fails = None;
+        batch.run(&[task], &[Run { scenario: 0, seed }], |_, report| {
+            fails = report.map(|report| report.violations().any(|failure| failure.identity == self.identity));
             ControlFlow::Continue(())
         })?;
-        Ok(is_gone)
+        Ok(fails)
     }
 
     /// Adds the results of some trials under the own model, and under those that have not shown the failure yet. `None`
@@ -257,8 +258,21 @@ impl Inquiry<'_> {
 ///
 /// If a run cannot be made.
 pub(crate) fn of(report: &Report, task: &Task<'_>, batch: &Batch) -> Result<Option<FileSystems>> {
+    inquire(report, task, |inquiry| inquiry.file_systems(batch))
+}
+
+/// Whether a run has lost unsynced data, but fails in the same way if it keeps that data.
+///
+/// # Errors
+///
+/// If the run cannot be made.
+pub(crate) fn is_loss_irrelevant(report: &Report, task: &Task<'_>, batch: &Batch) -> Result<bool> {
+    Ok(inquire(report, task, |inquiry| inquiry.fails_without_loss(batch))? == Some(true))
+}
+
+/// Asks a question about one run. `None` unless it is a [`Suspect`].
+fn inquire<T>(report: &Report, task: &Task<'_>, ask: impl Fn(&Inquiry<'_>) -> Result<Option<T>>) -> Result<Option<T>> {
     let (Some(suspect), Some(failure)) = (Suspect::of(0, report), &report.failure) else { return Ok(None) };
     let tasks = std::slice::from_ref(task);
-    Inquiry { identity: &failure.identity, suspects: &[suspect], others: Vec::new(), tasks, budget: RUN_BUDGET }
-        .file_systems(batch)
+    ask(&Inquiry { identity: &failure.identity, suspects: &[suspect], others: Vec::new(), tasks, budget: RUN_BUDGET })
 }

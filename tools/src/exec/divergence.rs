@@ -112,10 +112,12 @@ impl Divergence {
         let one = (first.lines)(same..same + SEARCHED_LINES)?;
         let other = (second.lines)(same..same + SEARCHED_LINES)?;
         let place = one.first().into_iter().chain(other.first()).find_map(|event| place(&past, event));
+        // A step that differs is shown, unless the other trace has a more telling event in its place.
+        let is_told = one.first().into_iter().chain(other.first()).any(|line| context.shows(line));
         let rest = |lines: &[TraceLine]| {
-            let Some((differing, later)) = lines.split_first() else { return vec!["no more events".to_owned()] };
-            let later = later.iter().filter(|line| context.shows(line)).take(context.after);
-            std::iter::once(differing).chain(later).map(|line| line.text.clone()).collect()
+            let shown = lines.iter().enumerate().filter(|(index, line)| context.shows(line) || *index == 0 && !is_told);
+            let texts: Vec<String> = shown.take(1 + context.after).map(|(_, line)| line.text.clone()).collect();
+            if lines.is_empty() { vec!["no more events".to_owned()] } else { texts }
         };
         let shown: Vec<&TraceLine> = past.iter().filter(|line| context.shows(line)).collect();
         let both = shown[shown.len().saturating_sub(context.before)..].iter().map(|line| line.text.clone()).collect();

@@ -6,6 +6,12 @@ use crate::base::text::count;
 /// With fewer failures under the run's own model, chance explains that another model has none: e^-3 is 5 %.
 const ENOUGH: u64 = 3;
 
+/// The paragraph for a failure that does not depend on the files that the narrative lists as lost.
+pub(crate) const LOSS_IS_IRRELEVANT: &str = "
+The failure also occurs if a power loss keeps all unsynced data, so no missing sync has caused it.
+Data that a process has not yet written to a file is lost in either case.
+";
+
 /// A line with the result, and one with the command that shows the failure on another file system, if there is one.
 pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> Vec<String> {
     let (seen, unseen): (Vec<&Reruns>, Vec<&Reruns>) = others.iter().partition(|reruns| reruns.failed > 0);

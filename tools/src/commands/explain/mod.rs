@@ -21,7 +21,7 @@ use crate::exec::batch::Batch;
 use crate::exec::recording::RecordOptions;
 use crate::exec::worker::Workers;
 use crate::report::explain::{page, story};
-use crate::report::file_systems::paragraph;
+use crate::report::file_systems::{LOSS_IS_IRRELEVANT, paragraph};
 
 /// `dst explain`
 #[derive(Debug, Args)]
@@ -123,6 +123,10 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
         console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
     }
     let observer = Arc::new(OnlyProgress(batch.observer.clone()));
-    let found = file_systems::of(&run.report, &subject.task(), &Batch { observer, ..batch })?;
+    let (task, batch) = (subject.task(), Batch { observer, ..batch });
+    let found = file_systems::of(&run.report, &task, &batch)?;
+    if found.is_none() && file_systems::is_loss_irrelevant(&run.report, &task, &batch)? {
+        return console.print(LOSS_IS_IRRELEVANT);
+    }
     console.print(&paragraph(found.as_ref()))
 }

@@ -54,7 +54,7 @@ pub(crate) struct ReplayArgs {
     pub planted: Planted,
     #[command(flatten)]
     pub build: CurrentBuild,
-    /// Print every event except polls, timers and system calls; use --kind to select those
+    /// Print every event except polls, timers, system calls and preemptions; use --kind to select those
     #[arg(long)]
     pub trace: bool,
     /// Print events up to this virtual time; the run itself continues to its end

@@ -132,6 +132,15 @@ fn a_transaction_that_misses_a_concurrent_one_is_not_the_headline() {
 }
 
 #[test]
+fn a_lost_append_is_the_missed_write_although_the_cycle_blames_a_later_one() {
+    let script = "op txn '[[:r 1 nil] [:append 1 1]]' '[[:r 1 []] [:append 1 1]]'
+        op txn '[[:append 1 2]]'; op txn '[[:r 1 nil]]' '[[:r 1 [2]]]'";
+    let story = story(&client("model = 'list-append'", script));
+    assert!(matches!(marked(&story)[..], [line] if line.contains(r#"["append", 1, 1]"#)), "{story}");
+    assert_has(&story, &["isolation:G-single", r#"but client-0's txn { value: [["r", 1, None]] }"#]);
+}
+
+#[test]
 fn a_story_has_the_operation_that_a_pause_has_interrupted() {
     let script = r#"if [ $0 = client-1 ]; then event invoke add 9; sleep 0.05; event ok add 9
         else sleep 0.03; op add 1; sleep 0.15; op read nil [9]; fi"#;
@@ -185,8 +194,11 @@ fn a_lack_of_progress_begins_with_the_warnings_of_the_servers() {
     let script =
         "echo WARN early; sleep 2; for n in 1 2 3; do echo WARN no quorum in term $n; echo routine; sleep 1; done";
     let story = story(&(server("server", script) + "[system.roles.client]\nconnect.port = 80\n"));
-    let parts =
-        ["FAIL liveness:", "the servers printed:\n  server-0 (3 times): WARN no quorum in term 3\n\n", "The run has"];
+    let parts = [
+        "FAIL liveness:",
+        "the servers printed:\n  server-0 (3 times): WARN no quorum in term 3\n\n",
+        " recorded events:",
+    ];
     assert_in_order(&story, &parts);
     assert!(!story.contains("the main thread"), "{story}");
 }
@@ -221,6 +233,8 @@ fn a_loss_of_power_names_the_files_and_the_missing_sync() {
         assert!(marked(&stories).iter().any(|line| line.contains(&loss) && line.contains(last)), "{file}: {stories}");
     }
     assert!(!stories.contains("/safe"), "{stories}");
+    // The client's script fails whatever the disk does.
+    assert_has(&stories, &["also occurs if a power loss keeps all unsynced data"]);
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("run.html");
     on(&power_loss(), &format!("explain FILE 1 -o {}", file.display())).expect(Exit::Passed);

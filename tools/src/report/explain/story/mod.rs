@@ -101,12 +101,10 @@ impl Story {
             let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
             notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
         }
-        let events = match led {
-            // A deadline has passed, which no event has caused.
-            ..=1 => format!("The run has {} events.", run.records.len()),
-            _ => format!("{led} of {} events led to the failure.", run.records.len()),
-        };
-        let end = format!("{events} To see all of them in an HTML page:\n  {}", run.command("explain"));
+        // If a deadline has passed, no event has caused that.
+        let causes = if led > 1 { format!(", of which {led} are direct or indirect causes") } else { String::new() };
+        let (events, line) = (run.records.len(), run.command("explain"));
+        let end = format!("An HTML page shows all {events} recorded events{causes}:\n  {line}");
         Story {
             title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
             explanation,
