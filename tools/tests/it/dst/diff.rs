@@ -17,7 +17,7 @@ fn two_seeds_diverge_where_their_first_draws_differ() {
     let ended = dst("explain tests/scenarios/crash.toml 1 --diff 2").expect(Exit::Passed);
     assert!(ended.out.contains("the traces diverge after "), "{}", ended.out);
     let found = dst("explain tests/scenarios/crash.toml 1 --diff 2 --json").expect(Exit::Passed).last();
-    assert!(found["parting"]["place"].as_str().unwrap().contains(", in "), "{found}");
+    assert!(found["parting"]["place"].as_str().unwrap().ends_with(", in its main task"), "{found}");
     let same = dst("explain tests/scenarios/crash.toml 1 --diff 1").expect(Exit::Passed);
     assert!(same.out.contains("both have the same events"), "{}", same.out);
 }

@@ -23,8 +23,8 @@ struct Copies<'a> {
 }
 
 impl Narrator<'_> {
-    /// Describes the requests and replies of an operation. Equal messages share one sentence, which names all peers of a
-    /// broadcast. Of a long piece of a stream, only the first segment appears.
+    /// Describes the requests and replies of an operation. Equal messages share one sentence, which names all peers of
+    /// a broadcast. Of a long piece of a stream, only the first segment appears.
     pub(super) fn tell_messages(&mut self, op: usize, weight: u32) {
         let (run, client) = (self.run, &self.history[op].node);
         // A reply that causes nothing came too late, and may belong to an earlier operation.
