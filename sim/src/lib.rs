@@ -60,7 +60,7 @@
 //! |---|---|
 //! | [`Scenario`], [`scenario`], [`validate`], [`timeline()`] | parse, validate and plan scenario files |
 //! | [`DynSystem`] | a type-erased system and its description |
-//! | [`run()`], [`RunOptions`], [`Report`], [`Failure`], [`Counters`] | run a scenario with a seed |
+//! | [`run()`], [`RunOptions`], [`Report`], [`Failure`], [`FailureKind`], [`Counters`] | run a scenario with a seed |
 //! | [`trace`] | record the events of a run |
 //! | [`Reseed`], [`Mutation`], [`seed`] | vary a run, mutate its environment, derive random streams |
 //!
@@ -176,6 +176,7 @@ pub use macros::scenario_tests;
 pub use macros::test;
 pub use seedbed_core::api::local::NodeLocal;
 pub use seedbed_core::api::{event, fs, group, history, net, node, probe, rand, rpc, sync, task, time};
+pub use seedbed_core::base::failure::{FailureKind, Limit, ProcessEnd, ProgramFailure, Requirement};
 pub use seedbed_core::base::{
     Addr, Capacity, Counters, Date, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time,
     codec, collections, seed,

@@ -97,7 +97,7 @@ fn time<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> (Option<bool>, f64) {
         accepted = match verdict {
             Linearizability::Linearizable { .. } => Some(true),
             Linearizability::Violation(_) => Some(false),
-            Linearizability::Exhausted { .. } | Linearizability::Unchecked { .. } => None,
+            Linearizability::Exhausted { .. } | Linearizability::Vacuous | Linearizability::Unchecked { .. } => None,
         };
         if began.elapsed() > 100 * WHILE {
             break;

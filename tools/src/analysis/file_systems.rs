@@ -44,7 +44,7 @@ impl Suspect {
     /// The run, if its failure is a bug and lost data may be the cause.
     pub(crate) fn of(scenario: usize, report: &Report) -> Option<Suspect> {
         let failure = report.failure.as_ref()?;
-        let is_bug = !["vacuous", "unknown", "expect"].iter().any(|kind| failure.matches(kind));
+        let is_bug = !failure.kind.is_inconclusive() && failure.kind.counter().is_none();
         let first_loss_ns = report.first_loss_ns.filter(|_| is_bug)?;
         let has_states = report.counters.get(IMAGE_STATES).is_some_and(|&states| states > 0);
         Some(Suspect { seed: report.seed, scenario, first_loss_ns, has_states })

@@ -12,8 +12,8 @@ use crate::base::exit::BadInput;
 use crate::base::observer::Progress;
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
+use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
-use crate::exec::worker::{Run, death};
 
 /// The default of `--moments`.
 pub(crate) const MOMENTS: u16 = 12;
@@ -75,7 +75,7 @@ impl Search<'_> {
         let mut limit = None;
         batch.run(&tasks, &runs, |nth, report| {
             progress.made(1);
-            limit = report.as_ref().and_then(|it| it.failure.clone()).filter(|it| death::is_limit(&it.signature));
+            limit = report.as_ref().and_then(|it| it.failure.clone()).filter(|it| it.kind.is_limit());
             if limit.is_some() {
                 return ControlFlow::Break(());
             }

@@ -168,12 +168,6 @@ impl Snapshot {
     }
 }
 
-/// The listed file that a run has read, if that is why the run is void.
-pub(crate) fn uncopied_file(why: &str) -> Option<PathBuf> {
-    let is_named = |path: &&PathBuf| why.contains(&format!("reads {}, which", path.display()));
-    Executables::provided().unread.keys().find(is_named).cloned()
-}
-
 fn damaged(file: &Path, how: &str) -> anyhow::Error {
     let title = format!("the sweep's copy of its programs is damaged: `{}`: {how}", file.display());
     BadInput::error(title, "remove that file, and rerun the `cargo dst sweep` command that wrote it")

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 use seedbed::system::PlantedInfo;
-use seedbed::{Failure, Mutation, Report};
+use seedbed::{Failure, FailureKind, Mutation, Report};
 use serde::Serialize;
 
 use crate::analysis::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
@@ -70,8 +70,6 @@ enum Detection {
     /// A check, an invariant or an assertion failed.
     Noticed,
 }
-
-const LIVENESS: [&str; 5] = ["liveness", "deadlock", "livelock", "runaway", "vacuous"];
 
 /// The result of a mutation: one line of `--json`.
 #[derive(Serialize)]
@@ -161,10 +159,11 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: &Range<u64>, bat
 /// What one run says about a mutation, and by which failure. A `declared` failure happens without the mutation too.
 fn judge<'r>(mutation: &PlantedInfo, declared: &[String], report: &'r Report) -> (Detection, Option<&'r Failure>) {
     let failures = || report.violations().filter(|failure| !failure.matches_any(declared));
-    let is_liveness = |failure: &&Failure| LIVENESS.iter().any(|kind| failure.matches(kind));
+    let lacks_progress =
+        |kind: &FailureKind| kind.is_liveness() || kind.is_deadlock() || kind.is_livelock() || kind.is_vacuous();
     if let Some(failure) = failures().find(|failure| mutation.is_broken_by(&failure.signature)) {
         (Detection::Noticed, Some(failure))
-    } else if let Some(failure) = failures().find(|failure| !is_liveness(failure)) {
+    } else if let Some(failure) = failures().find(|failure| !lacks_progress(&failure.kind)) {
         (Detection::Inconclusive, Some(failure))
     } else if let Some(failure) = failures().next() {
         (Detection::LivenessOnly, Some(failure))
@@ -210,23 +209,31 @@ mod tests {
     fn only_a_lack_of_progress_is_liveness() {
         let breaks = ["linearizable", "durable"].map(str::to_owned).into();
         let mutation = PlantedInfo { name: "world.duplicates".to_owned(), breaks, found_by: Vec::new() };
-        for (signatures, verdict, by) in [
+        let violation = |oracle: &str| FailureKind::Violation { oracle: oracle.to_owned(), about: String::new() };
+        let late = || FailureKind::Unfinished { phase: seedbed::Phase::Final, clients: Vec::new() };
+        let deadlock = FailureKind::Deadlock { clients: Vec::new() };
+        let vacuous = FailureKind::Vacuous(seedbed::Requirement::Operation);
+        let undecided = FailureKind::Undecided { check: "linearizable".to_owned() };
+        let error = FailureKind::CheckError { check: "durable".to_owned() };
+        let too_few = FailureKind::BelowMinimum { counter: "ops_ok".to_owned() };
+        let abort = FailureKind::Process(seedbed::ProcessEnd::Abort);
+        for (kinds, verdict, by) in [
             (&[][..], Detection::Unnoticed, None),
-            (&["liveness:final", "linearizable"], Detection::Noticed, Some("linearizable")),
-            (&["deadlock", "vacuous:no-operation-completed"], Detection::LivenessOnly, Some("deadlock")),
-            (&["liveness:final", "unknown:linearizable"], Detection::Inconclusive, Some("unknown:linearizable")),
-            (&["liveness:final", "check-error:durable"], Detection::Inconclusive, Some("check-error:durable")),
-            (&["expect:ops_ok"], Detection::Inconclusive, Some("expect:ops_ok")),
-            (&["process:abort"], Detection::Inconclusive, Some("process:abort")),
-            (&["durable", "liveness:final"], Detection::LivenessOnly, Some("liveness:final")),
+            (&[late(), violation("linearizable")], Detection::Noticed, Some("linearizable")),
+            (&[deadlock, vacuous], Detection::LivenessOnly, Some("deadlock")),
+            (&[late(), undecided], Detection::Inconclusive, Some("unknown:linearizable")),
+            (&[late(), error], Detection::Inconclusive, Some("check-error:durable")),
+            (&[too_few], Detection::Inconclusive, Some("expect:ops_ok")),
+            (&[abort], Detection::Inconclusive, Some("process:abort")),
+            (&[violation("durable"), late()], Detection::LivenessOnly, Some("liveness:final")),
         ] {
             let mut report = Report::new("a.toml", "kv", 1);
             report.counters.insert("planted".to_owned(), 1);
-            let mut failures = signatures.iter().map(|signature| Failure::new(*signature, 0, ""));
+            let mut failures = kinds.iter().map(|kind| Failure::new(kind.clone(), 0, ""));
             report.failure = failures.next();
             report.later_failures = failures.collect();
             let (found, failure) = judge(&mutation, &["durable".to_owned()], &report);
-            assert_eq!((found, failure.map(|failure| failure.signature.as_str())), (verdict, by), "{signatures:?}");
+            assert_eq!((found, failure.map(|failure| failure.signature.as_str())), (verdict, by), "{kinds:?}");
         }
     }
 }

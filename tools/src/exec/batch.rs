@@ -131,7 +131,10 @@ impl<F: FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>> pool::Consumer<Run
         let report = match done.result {
             RunResult::Ended(report) => Some(report),
             RunResult::BadScenario(_) => None,
-            RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => {
+            RunResult::Broken(why)
+            | RunResult::NoWorker(why)
+            | RunResult::NotCopied { why, .. }
+            | RunResult::Differs { how: why, .. } => {
                 self.broken = Some(why);
                 return ControlFlow::Break(());
             }

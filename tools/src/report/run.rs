@@ -3,7 +3,7 @@
 use owo_colors::OwoColorize;
 use seedbed::check::linearizable::Explanation;
 use seedbed::trace::{Kind, Record};
-use seedbed::{Outcome, Report, Stamp};
+use seedbed::{Failure, Outcome, Report, Stamp};
 use serde_json::json;
 
 use crate::analysis::crash_states::CrashStates;
@@ -144,10 +144,10 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "identity": failure.map(|failure| &failure.identity),
         "at_ns": failure.map(|failure| failure.at_ns),
         "explanation": failure.map(|failure| &failure.explanation),
-        "also": report.later_failures,
-        "declared": report.declared,
-        "known": report.known,
-        "vacuous": report.vacuous,
+        "also": Vec::from_iter(report.later_failures.iter().map(failure_object)),
+        "declared": report.declared.as_ref().map(failure_object),
+        "known": Vec::from_iter(report.known.iter().map(failure_object)),
+        "vacuous": report.vacuous.as_ref().map(failure_object),
         "virtual_ns": report.virtual_ns,
         "events": report.events,
         "draws": report.draws.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),
@@ -174,6 +174,11 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         object["cycle"] = json!(cycle);
     }
     object
+}
+
+/// A failure as JSON. The signature stands for its kind, whose fields are not a stable interface.
+fn failure_object(Failure { signature, identity, at_ns, explanation, .. }: &Failure) -> serde_json::Value {
+    json!({ "signature": signature, "identity": identity, "at_ns": at_ns, "explanation": explanation })
 }
 
 /// Why the history is not linearizable, if that is a failure of the run.

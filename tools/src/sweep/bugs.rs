@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use seedbed::Report;
+use seedbed::{FailureKind, Report};
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
@@ -67,7 +67,9 @@ pub(crate) struct Example {
     pub events: u64,
     /// The digest of the run.
     pub digest: String,
-    /// The signature of its failure.
+    /// The kind of its failure.
+    pub kind: FailureKind,
+    /// The signature of that kind.
     pub signature: String,
     /// When the failure came.
     pub at_ns: u64,
@@ -106,6 +108,7 @@ impl Bugs {
             seed: report.seed,
             events: report.events,
             digest: report.digest.clone(),
+            kind: failure.kind.clone(),
             signature: failure.signature.clone(),
             at_ns: failure.at_ns,
             explanation: failure.explanation.clone(),

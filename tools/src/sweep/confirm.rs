@@ -41,7 +41,7 @@ pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop)
 
 /// Repeats the run in a fresh process, unless it has no verdict that could be confirmed.
 fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<Doubt> {
-    if death::is_limit(&best.signature) {
+    if best.kind.is_limit() {
         return None;
     }
     let mut fresh = runners.runner_on(Side::First, stop);
@@ -49,7 +49,7 @@ fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: 
     let what = match ran {
         RunResult::Ended(again) => {
             let what = compare(identity, best, &again)?;
-            if identity == death::HANG {
+            if best.kind.is_hang() {
                 return Some(Doubt::GoesOn);
             } else if death::is_cut_short(&again) {
                 // The repetition did not get as far as the failure, so it does not contradict it.
@@ -60,7 +60,10 @@ fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: 
                 format!("{what}\n{}", first_event(&mut *fresh, run, runners, stop).unwrap_or_else(|why| why))
             }
         }
-        RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => {
+        RunResult::Broken(why)
+        | RunResult::NoWorker(why)
+        | RunResult::NotCopied { why, .. }
+        | RunResult::Differs { how: why, .. } => {
             return Some(Doubt::Broken(why));
         }
         RunResult::BadScenario(_) => "its scenario was invalid".to_owned(),

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use seedbed::FailureKind;
 use serde::Serialize;
 
 use super::bugs::Bug;
 use super::definition::Swept;
 use crate::analysis::file_systems::FileSystems;
-use crate::exec::worker::death;
 
 /// A distinct bug.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Failure {
+    /// What went wrong. JSON, which is a stable interface, has only the signature.
+    #[serde(skip)]
+    pub kind: FailureKind,
     /// The signature, which is the same for the same bug with all seeds.
     pub signature: String,
     /// The identity, which tells apart the bugs that share a signature, within one build.
@@ -66,7 +69,7 @@ impl Failure {
 
     /// The command that shrinks the run. `None` for an ended process or an unmet expectation.
     pub(crate) fn shrink(&self) -> Option<String> {
-        let is_bug = !["process:", "unknown:", "expect:"].iter().any(|kind| self.signature.starts_with(kind));
+        let is_bug = !self.kind.ends_process() && !self.kind.is_inconclusive() && self.kind.counter().is_none();
         (self.repeats && is_bug).then(|| self.replay.replacen("dst replay ", "dst shrink ", 1))
     }
 
@@ -94,7 +97,8 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[S
     let best = bug.best;
     Failure {
         // The virtual time of a process's death is unknown.
-        at_ns: (!death::ends_process(&best.signature)).then_some(best.at_ns),
+        at_ns: (!best.kind.ends_process()).then_some(best.at_ns),
+        kind: best.kind,
         signature: best.signature,
         identity,
         system,

@@ -78,11 +78,13 @@ pub(crate) fn shown_by<'r>(bug: &PlantedInfo, report: &'r Report) -> Option<&'r 
 
 #[cfg(test)]
 mod tests {
+    use seedbed::{FailureKind, Requirement};
+
     use super::*;
 
-    fn report(signature: &str, planted: u64) -> Report {
+    fn report(kind: FailureKind, planted: u64) -> Report {
         let mut report = Report::new("a.toml", "kv", 1);
-        report.failure = Some(Failure::new(signature.to_owned(), 0, String::new()));
+        report.failure = Some(Failure::new(kind, 0, String::new()));
         report.counters.insert("planted".to_owned(), planted);
         report
     }
@@ -91,10 +93,11 @@ mod tests {
     fn a_bug_is_shown_where_its_line_was_reached_or_the_process_ended() {
         let breaks = ["linearizable", "process"].map(str::to_owned).into();
         let bug = PlantedInfo { name: "kv.stale".to_owned(), breaks, found_by: Vec::new() };
-        let shown = |signature, planted| shown_by(&bug, &report(signature, planted)).is_some();
-        assert!(shown("linearizable", 3));
-        assert!(!shown("linearizable", 0), "no line of a bug was reached");
-        assert!(!shown("vacuous:nothing", 3), "another oracle");
-        assert!(shown("process:hang", 0), "nobody knows what it reached");
+        let shown = |kind, planted| shown_by(&bug, &report(kind, planted)).is_some();
+        let stale = || FailureKind::Violation { oracle: "linearizable".to_owned(), about: String::new() };
+        assert!(shown(stale(), 3));
+        assert!(!shown(stale(), 0), "no line of a bug was reached");
+        assert!(!shown(FailureKind::Vacuous(Requirement::Read), 3), "another oracle");
+        assert!(shown(death::HANG, 0), "nobody knows what it reached");
     }
 }

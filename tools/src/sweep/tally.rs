@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use seedbed::scenario::ScenarioError;
-use seedbed::{Failure, Outcome, Report};
+use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, Report};
 
 use super::definition::{Definition, StopAfter};
 use super::totals::{RunError, Totals, Warning};
@@ -80,7 +80,7 @@ impl<'a> Tally<'a> {
                 self.totals.broken.add_run(self.error(run, what));
                 return ControlFlow::Continue(());
             }
-            RunResult::NoWorker(what) => {
+            RunResult::NoWorker(what) | RunResult::NotCopied { why: what, .. } => {
                 self.totals.broken.add_run(self.error(run, what));
                 self.has_no_worker = true;
                 return ControlFlow::Break(());
@@ -106,7 +106,9 @@ impl<'a> Tally<'a> {
         row.counts.add_run(report.outcome);
         row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(&self.subjects[run.scenario], report));
         row.virtual_ns += u128::from(report.virtual_ns);
-        let is_out_of_time = |failure: &Failure| failure.matches(death::HANG) || failure.matches(death::TIMEOUT);
+        let is_out_of_time = |failure: &Failure| {
+            matches!(failure.kind, death::TIMEOUT | FailureKind::Process(ProcessEnd::Hang { .. } | ProcessEnd::Locked))
+        };
         row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));
         if position < self.definition.measured_seeds() {
             row.metrics.add(&report.metrics);

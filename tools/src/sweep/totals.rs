@@ -55,7 +55,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 4;
+pub(crate) const FORMAT: u32 = 5;
 
 impl Totals {
     /// The totals of no run.
@@ -76,13 +76,15 @@ impl Totals {
 
     /// Counts the runs of a system that seemed to hang as runs that were too slow.
     pub(super) fn retract_hang(&mut self, system: String) {
-        let Some(mut bug) = self.bugs.by_identity.remove(&(system.clone(), death::HANG.to_owned())) else { return };
+        // The identity of a hang is its signature.
+        let Some(mut bug) = self.bugs.by_identity.remove(&(system.clone(), death::HANG.to_string())) else { return };
         for (&scenario, &runs) in &bug.scenarios {
             for counts in [&mut self.counts, &mut self.rows[scenario].counts] {
                 (counts.failed, counts.unknown) = (counts.failed - runs, counts.unknown + runs);
             }
         }
         let failure = death::unconfirmed_hang();
+        bug.best.kind = failure.kind;
         (bug.best.signature, bug.best.explanation) = (failure.signature, failure.explanation);
         self.bugs.insert((system, failure.identity), bug);
     }

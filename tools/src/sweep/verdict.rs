@@ -68,9 +68,9 @@ impl SweepVerdict {
 
     /// The verdict of a sweep with only this failure.
     fn of(failure: &Failure) -> SweepVerdict {
-        match failure.signature.split_once(':') {
-            Some(("unknown", _)) => SweepVerdict::Unknown,
-            Some(("expect", _)) => SweepVerdict::UnmetExpectation,
+        match &failure.kind {
+            kind if kind.counter().is_some() => SweepVerdict::UnmetExpectation,
+            kind if kind.is_inconclusive() => SweepVerdict::Unknown,
             _ => SweepVerdict::Bug,
         }
     }

@@ -40,7 +40,7 @@ impl Object<'_, '_> {
         let reads: Vec<_> = completed(&all).filter_map(|(_, at, read)| Some((at, read.as_ref()?))).collect();
         let is_empty = self.options.initial.is_none() && reads.iter().all(|(_, (_, found))| found.is_empty());
         let Some((first, (_, first_found))) = reads.first().filter(|_| !is_empty) else {
-            return Ok(Finding::Unknown("the accounts were never read, so nothing was checked".to_owned()));
+            return Ok(Finding::Vacuous("the accounts were never read, so nothing was checked".to_owned()));
         };
 
         // Transfers keep the total, so without an initial one the first read sets it.

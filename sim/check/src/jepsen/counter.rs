@@ -44,7 +44,7 @@ impl<'h> Object<'_, 'h> {
     pub(super) fn bounded_counter(&self) -> Result<Finding, Misfit> {
         let all = self.counter()?;
         let is_unread = reads(&all).next().is_none();
-        Ok(if is_unread { Finding::Unknown(UNREAD.to_owned()) } else { outside_bounds(&all).unwrap_or(Finding::Pass) })
+        Ok(if is_unread { Finding::Vacuous(UNREAD.to_owned()) } else { outside_bounds(&all).unwrap_or(Finding::Pass) })
     }
 
     /// Each final read is the sum of the additions before it, and of some that are concurrent or unknown.

@@ -53,6 +53,9 @@ pub struct Judgement {
     /// The violation of a model, without its details. Its time is a position.
     #[serde(skip)]
     pub(super) violation: Option<Violation>,
+    /// Whether the verdict is unknown because there was nothing to check.
+    #[serde(skip)]
+    pub(super) is_vacuous: bool,
 }
 
 /// An anomaly in transactions, with its location in the history file.
@@ -126,6 +129,7 @@ impl History {
         let left_out: usize = calls.extract_if(.., is_other).map(|call| call.events()).sum();
         let mut judgement =
             Judgement { model: Some(model.names()[0]), counts: self.counts(&calls, left_out), ..Judgement::default() };
+        judgement.is_vacuous = judgement.counts.ok == 0;
         if left_out > 0 {
             judgement
                 .notes
@@ -228,6 +232,7 @@ impl<'h> Judge<'h> {
                 Model::Queue if is_eventual => object.eventual_queue()?,
                 _ => object.linearizability(model)?,
             };
+            let is_vacuous = matches!(finding, Finding::Vacuous(_));
             match finding {
                 Finding::Fail(mut found) if earliest.as_ref().is_none_or(|earliest| found.at_ns < earliest.at_ns) => {
                     legend.restore(&mut found);
@@ -238,8 +243,8 @@ impl<'h> Judge<'h> {
                     earliest = Some(found);
                 }
                 // A key on which nothing succeeded takes nothing from the verdict on the others.
-                Finding::Unknown(why) if calls.iter().any(|call| call.ok().is_some()) => {
-                    unknown.get_or_insert(key + &legend.restored(&why));
+                Finding::Unknown(why) | Finding::Vacuous(why) if calls.iter().any(|call| call.ok().is_some()) => {
+                    unknown.get_or_insert((key + &legend.restored(&why), is_vacuous));
                 }
                 _ => {}
             }
@@ -250,7 +255,10 @@ impl<'h> Judge<'h> {
                 judgement.details = violation.details.take();
                 (Validity::Fail, judgement.violation.insert(violation).explanation.clone())
             }
-            (None, Some(why)) => (Validity::Unknown, why),
+            (None, Some((why, is_vacuous))) => {
+                judgement.is_vacuous = is_vacuous;
+                (Validity::Unknown, why)
+            }
             (None, None) if model == Model::Bank => (Validity::Pass, "every read has the same total".to_owned()),
             (None, None) if is_bounded => (Validity::Pass, "every read is within its bounds".to_owned()),
             (None, None) if is_eventual => {

@@ -16,6 +16,8 @@ pub(super) enum Finding {
     /// The violation has codes and positions, for [`Legend::restore`].
     Fail(Violation),
     Unknown(String),
+    /// The history has nothing that the model could contradict.
+    Vacuous(String),
 }
 
 impl Finding {
@@ -61,6 +63,7 @@ impl<'h> Object<'_, 'h> {
             }
             undecided @ Linearizability::Exhausted { .. } => Finding::Unknown(format!("{undecided}: raise the budget")),
             Linearizability::Unchecked { why } => Finding::Unknown(why),
+            vacuous @ Linearizability::Vacuous => Finding::Vacuous(vacuous.to_string()),
         }
     }
 
@@ -72,7 +75,7 @@ impl<'h> Object<'_, 'h> {
     ) -> Finding {
         let budget = self.options.budget.min(if found.is_some() { EXPLANATION } else { u64::MAX });
         match (self.search::<M>(operations, budget), found) {
-            (Finding::Unknown(_) | Finding::Pass, Some(found)) => found,
+            (Finding::Unknown(_) | Finding::Vacuous(_) | Finding::Pass, Some(found)) => found,
             (finding, _) => finding,
         }
     }

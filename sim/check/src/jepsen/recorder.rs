@@ -28,7 +28,9 @@ pub struct Recorder {
 pub enum Rejected {
     /// The history violates the property.
     Violated(Violation),
-    /// Nothing could be checked, or the search was incomplete.
+    /// The history has nothing to check, such as a set that was never read.
+    Vacuous(String),
+    /// The search was incomplete, or the history does not decide the property.
     Unknown(String),
     /// An event or an option does not fit the model.
     Misfit(String),
@@ -72,6 +74,7 @@ impl Recorder {
         })?;
         let violation = match judgement.verdict {
             Validity::Pass => return Ok(()),
+            Validity::Unknown if judgement.is_vacuous => return Err(Rejected::Vacuous(judgement.explanation)),
             Validity::Unknown => return Err(Rejected::Unknown(judgement.explanation)),
             Validity::Fail => judgement.violation.expect("a failure has its violation"),
         };
@@ -99,5 +102,31 @@ impl Recorder {
             writes.iter_mut().chain([by]).for_each(|one| convert(&mut one.process, &mut one.invoked_ns, &mut None));
         }
         Err(Rejected::Violated(Violation { at_ns: violation.at_ns.map(time), details, ..violation }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::jepsen::Model;
+
+    #[test]
+    fn a_history_with_nothing_to_check_differs_from_an_undecided_one() {
+        let check = |options: Options, operations: &[(&str, &str)]| {
+            let mut recorder = Recorder::default();
+            for (operation, end) in operations {
+                for kind in ["invoke", end] {
+                    let event = format!("{{:process 0, :type :{kind}, {operation}}}");
+                    recorder.add("client", 0, 0, event.parse().unwrap()).unwrap();
+                }
+            }
+            recorder.check(&options, &|_| 0)
+        };
+        let (add, read) = (":f :add, :value 1", ":f :read, :value [1]");
+        assert!(matches!(check(Model::Set.into(), &[(add, "fail")]), Err(Rejected::Vacuous(_))));
+        assert!(matches!(check(Model::Set.into(), &[(add, "ok")]), Err(Rejected::Vacuous(_))));
+        assert!(check(Model::Set.into(), &[(add, "ok"), (read, "ok")]).is_ok());
+        let short = Options { budget: 1, ..Model::Register.into() };
+        assert!(matches!(check(short, &[(":f :read, :value nil", "ok"); 2]), Err(Rejected::Unknown(_))));
     }
 }

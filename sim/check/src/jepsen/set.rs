@@ -39,7 +39,7 @@ impl<'h> Object<'_, 'h> {
     /// The verdict if nothing was read, or if a read has an element twice.
     fn set_without_search(&self, all: &Operations) -> Option<Finding> {
         if completed(all).all(|(.., ret)| *ret == SetRet::Done) {
-            return Some(Finding::Unknown("the set was never read, so nothing was checked".to_owned()));
+            return Some(Finding::Vacuous("the set was never read, so nothing was checked".to_owned()));
         }
         let (call, at) = self.calls.iter().zip(all).find_map(|(call, one)| match &one.outcome {
             Outcome::Ok { at, ret: SetRet::Values(found) } if found.len() < call.output.elements().ok()?.len() => {

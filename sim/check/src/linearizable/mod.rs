@@ -182,7 +182,9 @@ pub enum Linearizability {
         /// The total number of steps taken for all parts.
         steps: u64,
     },
-    /// Nothing was checked, because no operation succeeded or because an operation completed before it was invoked.
+    /// Nothing was checked, because no operation succeeded.
+    Vacuous,
+    /// Nothing was checked, because an operation completed before it was invoked.
     Unchecked {
         /// A description of the reason.
         why: String,
@@ -206,6 +208,7 @@ impl Display for Linearizability {
             Linearizability::Exhausted { part, steps } => {
                 write!(f, "{steps} steps on {part} were not enough to decide")
             }
+            Linearizability::Vacuous => f.write_str("no operation succeeded, so nothing was checked"),
             Linearizability::Unchecked { why } => f.write_str(why),
         }
     }
@@ -234,6 +237,9 @@ fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budge
     if let Some(why) = why_unchecked(history) {
         return Linearizability::Unchecked { why };
     }
+    if (0..history.keys().len()).all(|index| history.timing(index).outcome.ret().is_none()) {
+        return Linearizability::Vacuous;
+    }
     let mut found = Found { steps: 0, exhausted: None, earliest: None };
     for part in partition::partition(history) {
         for key in projected::project(history, &part) {
@@ -253,10 +259,8 @@ fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budge
 }
 
 fn why_unchecked(history: &dyn DynHistory) -> Option<String> {
-    let mut has_succeeded = false;
     for index in 0..history.keys().len() {
         let Operation { invoked, outcome, .. } = history.timing(index);
-        has_succeeded |= outcome.ret().is_some();
         if let Outcome::Ok { at, .. } | Outcome::Failed { at } = outcome
             && at < invoked
         {
@@ -266,7 +270,7 @@ fn why_unchecked(history: &dyn DynHistory) -> Option<String> {
             ));
         }
     }
-    (!has_succeeded).then(|| "no operation succeeded, so nothing was checked".to_owned())
+    None
 }
 
 /// The results so far.

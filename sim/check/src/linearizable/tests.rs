@@ -325,6 +325,6 @@ fn nothing_checked_is_no_pass() {
     assert!(why(&[get(0, "x", 10, 9, "")]).ends_with("completed at 9 ns, before its invocation at 10 ns"));
     let ended = |outcome| Operation { outcome, ..get(0, "x", 10, 20, "") };
     for history in [&[][..], &[ended(Outcome::Unknown), ended(Outcome::Failed { at: 20 })]] {
-        assert_eq!(why(history), "no operation succeeded, so nothing was checked");
+        assert!(matches!(check::<Kv>(history, BUDGET), Linearizability::Vacuous));
     }
 }

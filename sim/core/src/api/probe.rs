@@ -14,7 +14,7 @@
 //! Each use of a macro is registered in a static catalogue at link time, so a sweep can also report a `sometimes!` that
 //! was never reached.
 
-use crate::base::{Failure, NodeId};
+use crate::base::{Failure, FailureKind, NodeId};
 pub use crate::observation::assertion::MissedProbe;
 pub use crate::observation::probe::{PROBES, Probe, ProbeKind};
 use crate::trace::digest::{Tag, hash_bytes};
@@ -120,7 +120,8 @@ fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
         world::with(|world| {
             let node = world.name_of(world.kernel.current.node);
             let text = format!("{node}: `{}` does not hold at {}:{} {details}", site.name, site.file, site.line);
-            let failure = Failure::new(format!("always:{}", site.name), world.kernel.now, text.trim_end().to_owned());
+            let kind = FailureKind::Assertion { name: site.name.to_owned() };
+            let failure = Failure::new(kind, world.kernel.now, text.trim_end());
             world.report_violation(failure.reported_at(site.file, site.line));
         });
     }

@@ -1,5 +1,7 @@
 //! Violations that oracles find, and the failures that runs report, with their signatures and identities.
 
+mod kind;
+
 use std::fmt::Display;
 
 use check::linearizable::Explanation;
@@ -8,16 +10,15 @@ use check::{Details, Violation};
 use serde::{Deserialize, Serialize};
 
 use super::glob_matches;
-
-/// The first part of the signature of a run that has tested nothing.
-pub const VACUOUS: &str = "vacuous";
+pub use kind::{FailureKind, Limit, ProcessEnd, ProgramFailure, Requirement, VACUOUS};
 
 /// A failure of a run, such as a violated invariant or a panic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The signature, which is the same for a given bug across seeds and commits. It consists of the kind of check, its
-    /// name and its subject, and contains no times, keys or line numbers. Stored files, such as corpus entries, refer
-    /// to failures by their signatures.
+    /// What went wrong. Code that treats some failures differently looks at this field, and not at the texts.
+    pub kind: FailureKind,
+    /// The signature, which is the same for a given bug across seeds and commits. It is the kind as text, and contains
+    /// no times, keys or line numbers. Stored files, such as corpus entries, refer to failures by their signatures.
     pub signature: String,
     /// The identity, which distinguishes bugs that share a signature. Sweeps count distinct bugs by identity, and
     /// shrinking preserves it. It is the same across seeds, but only within one build.
@@ -43,9 +44,10 @@ pub struct Failure {
 
 impl Failure {
     /// Creates a failure that has no details, and whose identity equals its signature.
-    pub fn new(signature: impl Into<String>, at_ns: u64, explanation: impl Into<String>) -> Failure {
-        let signature = signature.into();
+    pub fn new(kind: FailureKind, at_ns: u64, explanation: impl Into<String>) -> Failure {
+        let signature = kind.to_string();
         Failure {
+            kind,
             identity: signature.clone(),
             signature,
             at_ns,
@@ -59,8 +61,8 @@ impl Failure {
     #[doc(hidden)]
     pub fn of_violation(oracle: &str, violation: &Violation, at_ns: u64, explanation: String) -> Failure {
         let Violation { about, details, site, .. } = violation;
-        let signature = if about.is_empty() { oracle.to_owned() } else { format!("{oracle}:{about}") };
-        let failure = Failure { details: details.clone(), ..Failure::new(signature, at_ns, explanation) };
+        let kind = FailureKind::Violation { oracle: oracle.to_owned(), about: about.clone() };
+        let failure = Failure { details: details.clone(), ..Failure::new(kind, at_ns, explanation) };
         // The checkers that give details report all violations from one line.
         if details.is_some() { failure } else { failure.reported_at(site.file(), site.line()) }
     }
@@ -102,7 +104,13 @@ impl Failure {
     /// signature begins with `name` followed by a colon. If `name` contains `*`, it is a pattern for the whole
     /// signature.
     pub fn matches(&self, name: &str) -> bool {
-        is_of(&self.signature, name) || glob_matches(name, &self.signature) || self.identity == name
+        Failure::signature_matches(&self.signature, name) || self.identity == name
+    }
+
+    /// As [`Failure::matches`], for a failure of which a file has kept only the signature.
+    #[doc(hidden)]
+    pub fn signature_matches(signature: &str, name: &str) -> bool {
+        is_of(signature, name) || glob_matches(name, signature)
     }
 
     /// Whether the failure [matches](Failure::matches) any of these names.

@@ -11,7 +11,7 @@
 //! | `schema` | JSON schemas of `units`, for editors |
 //! | `diagnostic` | an error or a warning about a scenario |
 //! | `glob` | names with wildcards |
-//! | `failure` | the failures of a run, and their signatures |
+//! | `failure` | the failures of a run, their kinds and their signatures |
 //! | `effects` | counters of the effects of faults |
 //! | `errno` | Linux's error numbers |
 //! | `wait_queue` | the readiness of an object, and those who wait for it |
@@ -51,7 +51,7 @@ pub use diagnostic::{Diagnostic, Level};
 pub use effects::Counters;
 pub use effects::Effects;
 pub use errno::Errno;
-pub use failure::Failure;
+pub use failure::{Failure, FailureKind};
 pub use glob::glob_matches;
 pub use ids::{Addr, GroupId, NodeId};
 pub use intern::intern;

@@ -1,5 +1,7 @@
 //! The phases of a run.
 
+use std::fmt;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,4 +16,15 @@ pub enum Phase {
     Main,
     /// After all faults have been healed.
     Final,
+}
+
+/// The name of the phase in a scenario.
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Phase::Setup => "setup",
+            Phase::Main => "main",
+            Phase::Final => "final",
+        })
+    }
 }

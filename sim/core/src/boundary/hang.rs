@@ -60,9 +60,9 @@ static SKIPPED: AtomicU32 = AtomicU32::new(0);
 
 /// Installs a handler that reports a hang when the given signal arrives.
 ///
-/// If a run is in progress, the handler writes one line with the node, the task and the current source line to standard
-/// error, and terminates the process. The signal is ignored while the code is in the allocator, so send it repeatedly
-/// until the process has exited.
+/// If a run is in progress, the handler reports a fatal failure with the node, the task and the current source line,
+/// and terminates the process. The signal is ignored while the code is in the allocator, so send it repeatedly until
+/// the process has exited.
 ///
 /// # Errors
 ///
@@ -91,7 +91,7 @@ extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_
         {
             return;
         }
-        fatal::exit_interrupted("hang", "does not return to the simulator: it is");
+        fatal::exit_hanging();
     }
     let run = RUN.load(Ordering::Relaxed);
     if run != 0 {

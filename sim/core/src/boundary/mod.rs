@@ -28,7 +28,7 @@
 //!
 //! A refused call returns "permission denied" and fails the run with the signature `boundary:CALL:FILE`. The failure
 //! reports the node, the task, the call, its caller, and what to use instead. A call that terminates the process prints
-//! the same information on a line that begins with [`FATAL_PREFIX`].
+//! the same information to standard error, or passes it to the function set by [`report_fatal_failures_to`].
 //!
 //! Test code that drives a simulation from outside any node may use files and similar resources, but must not start
 //! threads. A refused call in a destructor of a crashed node does not fail the run. Interception requires Linux with
@@ -53,9 +53,11 @@ mod intercept {
 mod refuse;
 
 use std::hash::{BuildHasher, Hasher};
+use std::path::PathBuf;
 
-pub use crate::world::fatal::FATAL_PREFIX;
+pub use crate::world::fatal::report_fatal_failures_to;
 pub use crate::world::hook::is_panic_hook_taken;
+use crate::world::host::HostError;
 use crate::world::panics::{self, Panic};
 use crate::world::{self, Config, hook};
 pub use hang::{Activity, activity, report_hangs_on};
@@ -76,6 +78,12 @@ pub enum HarnessError {
     /// The host denied a call or lacks a file that a program needs. The message explains how to fix the problem.
     #[error("{0}")]
     Host(String),
+    /// The programs run from a copy, and have read this file, of which the copy has only the name and the length.
+    #[error(
+        "this run reads {}, which is not in the bundle because the original run did not read it: use --current-build",
+        .0.display()
+    )]
+    NotCopied(PathBuf),
     /// The simulator's own code panicked.
     #[error("the simulator panicked: {0}")]
     Panic(String),
@@ -117,10 +125,11 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
         let _entered = world::enter(config);
         let ended = panics::catch(program);
         world::end();
-        if let Some(why) = world::with(|world| world.host.error.take()) {
-            return Err(HarnessError::Host(why));
+        match world::with(|world| world.host.error.take()) {
+            Some(HostError::Denied(why)) => Err(HarnessError::Host(why)),
+            Some(HostError::NotCopied(path)) => Err(HarnessError::NotCopied(path)),
+            None => ended.map_err(|panic| HarnessError::Panic(panic.message())),
         }
-        ended.map_err(|panic| HarnessError::Panic(panic.message()))
     })
 }
 

@@ -1,5 +1,6 @@
 //! The refusal of calls that a run must not make.
 
+use crate::base::failure::ProcessEnd;
 use crate::base::{Failure, NodeId};
 use crate::trace::record::Kind as Line;
 use crate::world::caller::caller;
@@ -75,7 +76,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
         let about = about.map(|about| format!("{about:?}")).unwrap_or_default();
         let text = format!("{whose} called {call}({about}) {caller}: {}", kind.help());
         world.record(world.kernel.current.node, Line::Failure, |_| text.clone());
-        world.fail(Failure::new(caller.signature(call), world.kernel.now, text).refined(caller.line()));
+        world.fail(Failure::new(caller.refused(call), world.kernel.now, text).refined(caller.line()));
         true
     };
     // A call while the world is borrowed comes from the simulator or its recorder, and passes.
@@ -85,7 +86,9 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
     })
     .flatten()
     {
-        fatal::exit(&failure.signature, &format!("{}; the call was retried endlessly", failure.explanation));
+        let text = format!("{}; the call was retried endlessly", failure.explanation);
+        let fatal = fatal::failure(ProcessEnd::After(Box::new(failure.kind)), text);
+        fatal::exit(fatal.refined(failure.identity));
     }
     is_refused
 }
@@ -109,14 +112,15 @@ pub(super) fn report_end(how: End) {
     if caller.reports || caller.is_unknown() && matches!(how, End::Abort) {
         return;
     }
-    let (name, call) = match how {
-        End::Exit(code) => (format!("exit-{code}"), format!("exit({code})")),
-        End::Abort => ("abort".to_owned(), "abort()".to_owned()),
+    let (end, call) = match how {
+        End::Exit(code) => (ProcessEnd::Exit(code), format!("exit({code})")),
+        End::Abort => (ProcessEnd::Abort, "abort()".to_owned()),
     };
     let help = "this terminates the whole run: a role should return when it is done, or panic if it cannot continue";
     let text = format!("{} called {call} {caller}: {help}", fatal::running());
+    let failure = fatal::failure(end, text).reported_at(caller.file(), caller.line());
     match how {
-        End::Exit(_) => fatal::exit(&name, &text),
-        End::Abort => fatal::report(&name, &text),
+        End::Exit(_) => fatal::exit(failure),
+        End::Abort => fatal::report(failure),
     }
 }

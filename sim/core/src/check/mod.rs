@@ -29,8 +29,11 @@ pub enum Verdict {
     Pass,
     /// The property is violated.
     Fail(Violation),
-    /// The check could not reach a verdict, for the given reason. This counts as a separate kind of failure.
+    /// The check could not reach a verdict, for the given reason. A sweep with such a run does not pass.
     Unknown(String),
+    /// The run did too little for the check to examine, for the given reason. The run is vacuous, with the signature
+    /// `vacuous:NAME`. A sweep tolerates such runs unless they are the majority of a scenario.
+    Vacuous(String),
 }
 
 impl From<Result<(), Violation>> for Verdict {
@@ -49,13 +52,10 @@ impl From<linearizable::Linearizability> for Verdict {
             }
             linearizable::Linearizability::Exhausted { .. } => Verdict::Unknown(verdict.to_string()),
             linearizable::Linearizability::Unchecked { why } => Verdict::Unknown(why),
+            linearizable::Linearizability::Vacuous => Verdict::Vacuous(verdict.to_string()),
         }
     }
 }
-
-/// The text in the unknown verdict of a check that had nothing to check. Such a run is vacuous.
-#[doc(hidden)]
-pub const UNCHECKED: &str = "nothing was checked";
 
 /// A finished run.
 #[derive(Clone, Debug)]
@@ -88,7 +88,8 @@ impl Finished {
         if invoked == 0 || self.history.ok_count() == 0 {
             return Verdict::Pass;
         }
-        Verdict::Unknown(format!("{UNCHECKED}: of {invoked} operations of the kinds {kinds:?}, no `{op}` succeeded"))
+        let why = format!("of {invoked} operations of the kinds {kinds:?}, no `{op}` succeeded");
+        Verdict::Vacuous(format!("nothing was checked: {why}"))
     }
 
     /// The name of a node.

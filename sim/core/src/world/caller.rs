@@ -5,6 +5,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use super::progress::Busy;
+use crate::base::FailureKind;
 use crate::base::failure::short;
 
 /// A source location.
@@ -168,13 +169,17 @@ impl Caller {
         self.call.is_none()
     }
 
-    /// The signature of a refused call. It names the project's own file if there is one.
-    pub(crate) fn signature(&self, call: &str) -> String {
-        let file = self.blamed().map_or("?", |site| short(&site.file));
-        format!("boundary:{}:{file}", call.replace(' ', "-"))
+    /// The kind of failure if the call is refused.
+    pub(crate) fn refused(&self, call: &str) -> FailureKind {
+        FailureKind::RefusedCall { call: call.to_owned(), file: self.file().to_owned() }
     }
 
-    /// The line in the file of the signature; 0 if it is unknown.
+    /// The source file to blame, which is the project's own if there is one; `?` if it is unknown.
+    pub(crate) fn file(&self) -> &str {
+        self.blamed().map_or("?", |site| short(&site.file))
+    }
+
+    /// The line in that file; 0 if it is unknown.
     pub(crate) fn line(&self) -> u32 {
         self.blamed().map_or(0, |site| site.line)
     }

@@ -5,7 +5,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use super::{World, context, panics, progress, waker, with};
-use crate::base::{Failure, NodeId};
+use crate::base::{Failure, FailureKind, NodeId};
 use crate::kernel::{BoxFuture, Current, DeferredDrop, Step, Stop, TaskId};
 use crate::trace::record::Kind;
 
@@ -130,7 +130,7 @@ impl World {
         let awaiting = awaiting.map_or(String::new(), |place| format!(", which awaits something at {place}"));
         self.record(node, Kind::Failure, |_| "livelock".into());
         self.fail(Failure::new(
-            format!("livelock:{}", self.nodes[node.index()].role),
+            FailureKind::Livelock { name: self.nodes[node.index()].role.to_string() },
             self.kernel.now,
             format!(
                 "{name} was polled {polls} times without once being idle; last by the task spawned at {place}{awaiting}"

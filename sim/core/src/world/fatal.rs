@@ -1,19 +1,18 @@
-//! Failures that end the process of a run. No report can follow, so each failure is one line on stderr.
+//! Failures that end the process of a run. No report can follow, so each goes to a receiver, or else to stderr.
 
-use std::fmt::Display;
 use std::sync::OnceLock;
 
 use super::caller::{caller, caller_of};
+use super::panics::Panic;
 use super::{Passthrough, World, with_if_released};
-use crate::base::NodeId;
-
-/// The prefix of the line on standard error that explains why the process of a run is terminating. It is followed by
-/// the rest of the signature, `]` and an explanation.
-pub const FATAL_PREFIX: &str = "fatal[process:";
+use crate::base::failure::ProcessEnd;
+use crate::base::{Failure, FailureKind, NodeId};
 
 /// The help text for a read of a real clock.
 pub(crate) const CLOCK_HELP: &str =
     "this clock measures real time: use `seedbed::time::Instant::now` or `seedbed::time::SystemTime::now`";
+
+static RECEIVER: OnceLock<Box<dyn Fn(Failure) + Send + Sync>> = OnceLock::new();
 
 static HANG_SIGNAL: OnceLock<i32> = OnceLock::new();
 
@@ -46,24 +45,42 @@ pub(crate) fn running() -> String {
     with_if_released(|world| world.describe_running()).unwrap_or_else(|| "the run".to_owned())
 }
 
-/// Writes the reason for the end of the process to stderr, bypassing all locks and buffers.
-pub(crate) fn report(signature: &str, text: &str) {
+/// Passes failures that end the process to `receiver`, instead of printing them. Only the first call has an effect.
+///
+/// The receiver is called on the thread of the run, possibly from a signal handler, just before the process ends. The
+/// failure has no virtual time.
+pub fn report_fatal_failures_to(receiver: impl Fn(Failure) + Send + Sync + 'static) {
+    RECEIVER.get_or_init(|| Box::new(receiver));
+}
+
+/// The failure of a run that ends its process.
+pub fn failure(how: ProcessEnd, text: String) -> Failure {
+    Failure::new(FailureKind::Process(how), 0, text)
+}
+
+/// Reports why the process is about to end. Without a receiver it writes to stderr, bypassing all locks and buffers.
+pub(crate) fn report(failure: Failure) {
+    let _passthrough = Passthrough::begin();
+    if let Some(receiver) = RECEIVER.get() {
+        return receiver(failure);
+    }
     // Earlier output may have stopped in the middle of a line.
-    let line = format!(" \n{FATAL_PREFIX}{signature}] {}\n", text.replace('\n', " "));
+    let line = format!(" \nfatal[{}] {}\n", failure.signature, failure.explanation);
     platform::fatal::write_to_stderr(line.as_bytes());
 }
 
 /// Reports, and ends the process with code 1 without running any handler.
-pub fn exit(signature: &str, text: &str) -> ! {
+pub fn exit(failure: Failure) -> ! {
     let _passthrough = Passthrough::begin();
-    report(signature, text);
+    report(failure);
     platform::fatal::exit(1)
 }
 
-/// Ends the process from a signal handler. The line is the running task, `predicate`, and the interrupted source line.
-pub(crate) fn exit_interrupted(signature: &str, predicate: &str) -> ! {
+/// Ends the process from the handler of the hang signal, and names the running task and the interrupted source line.
+pub(crate) fn exit_hanging() -> ! {
     let _passthrough = Passthrough::begin();
-    exit(signature, &format!("{} {predicate} {}", running(), caller()))
+    let text = format!("{} does not return to the simulator: it is {}", running(), caller());
+    exit(failure(ProcessEnd::Hang { spin_loop: None }, text))
 }
 
 /// Reports a read of a clock for which madsim aborts the process.
@@ -72,13 +89,18 @@ pub(super) fn report_clock_abort(text: &str) {
     let _passthrough = Passthrough::begin();
     let caller = caller_of(|file| file.ends_with("/time/system_time.rs"));
     let text = format!("{} called clock_gettime {caller}: {text}: {CLOCK_HELP}", running());
-    report(&caller.signature("clock_gettime"), &text);
+    let how = ProcessEnd::After(Box::new(caller.refused("clock_gettime")));
+    report(failure(how, text).refined(caller.line()));
 }
 
 /// Reports a double panic: a destructor panicked during unwinding, and the process aborts.
 #[cold]
-pub(super) fn report_double_panic(first: &dyn Display, second: &dyn Display) {
+pub(super) fn report_double_panic(first: &Panic, second: &Panic) {
     let _passthrough = Passthrough::begin();
-    let text = format!("{} panicked at {first}; then a destructor panicked during unwinding", running());
-    report("abort", &format!("{text}, at {second}"));
+    let text = format!("{} panicked at {first}; then a destructor panicked during unwinding, at {second}", running());
+    let abort = failure(ProcessEnd::Abort, text);
+    report(match first.location() {
+        Some((file, line)) => abort.reported_at(file, line),
+        None => abort,
+    });
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::try_with;
-use crate::base::{Failure, NodeId};
+use super::{World, try_with};
+use crate::base::{Failure, FailureKind, NodeId};
 
 /// What the programs of a run have used of the host.
 #[derive(Default)]
@@ -14,21 +14,40 @@ pub struct HostUse {
     /// The calls that were declined, although the host might have answered them: see `Report::declined`.
     pub declined: BTreeSet<String>,
     /// The first trouble on the host. It voids the run: see [`fail_host`].
-    pub error: Option<String>,
+    pub error: Option<HostError>,
+}
+
+/// How the host has failed the simulator.
+pub enum HostError {
+    /// It denied a call or lacks a file. The text says how to fix that.
+    Denied(String),
+    /// The run has read a file of which the copy of its programs has only the name and the length.
+    NotCopied(PathBuf),
 }
 
 /// Halts the run, if there is one, because the host has failed the simulator. Whatever the code under test does from
 /// now on is not its fault, so the run ends with an error of the harness in place of a report.
 #[cold]
 pub fn fail_host(why: impl ToString) {
+    let mut why = why.to_string();
     try_with(|world| {
-        if world.host.error.is_none() {
-            let mut why = why.to_string();
-            world.kernel.secrets.mask(&mut why);
-            world.host.error = Some(why.clone());
-            world.fail(Failure::new("host", world.kernel.now, why));
-        }
+        world.kernel.secrets.mask(&mut why);
+        void(world, why.clone(), HostError::Denied(why));
     });
+}
+
+/// As [`fail_host`], because the run has read a file whose contents were not copied.
+#[cold]
+pub fn fail_not_copied(path: &Path) {
+    let why = format!("the contents of {} were not copied", path.display());
+    try_with(|world| void(world, why, HostError::NotCopied(path.to_owned())));
+}
+
+fn void(world: &mut World, why: String, error: HostError) {
+    if world.host.error.is_none() {
+        world.host.error = Some(error);
+        world.fail(Failure::new(FailureKind::Host, world.kernel.now, why));
+    }
 }
 
 /// What stands for the hash of a directory.

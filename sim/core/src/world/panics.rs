@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use super::caller::{Backtrace, is_simulator};
 use super::{Passthrough, World, context, fatal, with};
 use crate::base::failure::short;
-use crate::base::{Failure, NodeId};
+use crate::base::{Failure, FailureKind, NodeId};
 use crate::kernel::Current;
 use crate::trace::record::Kind;
 
@@ -105,17 +105,25 @@ impl Panic {
         }
     }
 
-    /// The panic as a failure. The signature has the file and the constant part of the message, and the identity has
-    /// the place.
-    pub fn failure(&self, prefix: &str, now: u64, whose: &str) -> Failure {
+    /// The source file and the line, if they are known.
+    pub(super) fn location(&self) -> Option<(&str, u32)> {
+        self.place.as_deref().map(|place| (place.file.as_str(), place.line))
+    }
+
+    /// The panic as a failure, of a `check` or else of the code under test. The signature has the file and the constant
+    /// part of the message, and the identity has the place.
+    pub fn failure(&self, check: Option<&str>, now: u64, whose: &str) -> Failure {
+        let kind =
+            |file: &str, message| FailureKind::Panic { check: check.map(str::to_owned), file: file.into(), message };
         let (constant, text) = (constant_part(&self.text, self.is_literal), format!("{whose} panicked at {self}"));
-        let Some(place) = &self.place else { return Failure::new(format!("{prefix}:?:{constant}"), now, text) };
+        let Some(place) = &self.place else { return Failure::new(kind("?", constant), now, text) };
         let (file, line) = place.backtrace.culprit((&place.file, place.line));
         // A frame of a backtrace has no column.
         let column = if file == place.file { format!(":{}", place.column) } else { String::new() };
         let file = short(file);
-        let failure = Failure::new(format!("{prefix}:{file}:{constant}"), now, format!("{text}{}", place.backtrace));
-        Failure { identity: format!("{prefix}:{file}:{line}{column}"), ..failure }
+        // The identity has the form of the signature, with the line in place of the message.
+        let identity = kind(file, format!("{line}{column}")).to_string();
+        Failure { identity, ..Failure::new(kind(file, constant), now, format!("{text}{}", place.backtrace)) }
     }
 }
 
@@ -128,7 +136,7 @@ pub fn guarded<R>(whose: impl FnOnce() -> String, code: impl FnOnce() -> R) -> O
 
 #[cold]
 fn in_guarded(whose: &str, panic: Panic) {
-    with(|world| world.fail(panic.failure("panic", world.kernel.now, whose)));
+    with(|world| world.fail(panic.failure(None, world.kernel.now, whose)));
 }
 
 /// A task panicked while it was being polled. Its node crashes, as a process would.
@@ -136,14 +144,14 @@ pub(super) fn in_task(panic: &Panic) {
     with(|world| {
         let current = std::mem::replace(&mut world.kernel.current, Current::HOST);
         if current.node == NodeId::HOST {
-            return world.fail(panic.failure("panic", world.kernel.now, "the simulator"));
+            return world.fail(panic.failure(None, world.kernel.now, "the simulator"));
         }
         let spawned_at = world.kernel.spawned_at(current.task).map(ToString::to_string);
         world.kernel.remove_task(current.task);
         let name = world.nodes[current.node.index()].name.clone();
         let whose = format!("{name}, in the task spawned at {}", spawned_at.as_deref().unwrap_or("?"));
         if current.alive {
-            let failure = panic.failure("panic", world.kernel.now, &whose);
+            let failure = panic.failure(None, world.kernel.now, &whose);
             end(world, current.node, failure);
         } else {
             after_crash(world, current, panic);
@@ -168,7 +176,7 @@ pub(super) fn in_destructor(current: Current, panic: &Panic) {
     with(|world| {
         if current.alive {
             let name = world.nodes[current.node.index()].name.clone();
-            let failure = panic.failure("panic", world.kernel.now, &format!("{name}, in a destructor,"));
+            let failure = panic.failure(None, world.kernel.now, &format!("{name}, in a destructor,"));
             end(world, current.node, failure);
         } else {
             after_crash(world, current, panic);

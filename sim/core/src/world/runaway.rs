@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use super::World;
-use crate::base::{Failure, Time};
+use crate::base::{Failure, FailureKind, Time};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -51,7 +51,7 @@ impl World {
                 Time::from_nanos(now - last.began_ns),
                 self.busiest_since(&last)
             );
-            self.fail(Failure::new("runaway", now, text));
+            self.fail(Failure::new(FailureKind::Runaway, now, text));
         }
     }
 

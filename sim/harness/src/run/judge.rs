@@ -1,9 +1,9 @@
 //! The third stage of a run: checks, expectations and metrics.
 
 use seedbed_core::api::history::History;
-use seedbed_core::base::Failure;
-use seedbed_core::base::failure::VACUOUS;
-use seedbed_core::check::{Finished, UNCHECKED, Verdict, Violation};
+use seedbed_core::base::failure::Requirement;
+use seedbed_core::base::{Failure, FailureKind};
+use seedbed_core::check::{Finished, Verdict, Violation};
 use seedbed_core::world::{self, panics};
 
 use super::phases::Ended;
@@ -26,11 +26,6 @@ pub(super) struct Judged<'a> {
     pub metrics: Metrics,
 }
 
-/// Whether a failure says that a check gave up.
-pub(super) fn is_unknown(failure: &Failure) -> bool {
-    failure.signature.starts_with("unknown:")
-}
-
 impl<'a> Ended<'a> {
     pub(super) fn judge(mut self) -> Judged<'a> {
         let take_failures = || world::with(|world| std::mem::take(&mut world.failures.found));
@@ -49,7 +44,7 @@ impl<'a> Ended<'a> {
         }
         // A check may use `always!`.
         failures.extend(take_failures());
-        let unchecked: Vec<Failure> = failures.extract_if(.., |failure| failure.matches(VACUOUS)).collect();
+        let unchecked: Vec<Failure> = failures.extract_if(.., |failure| failure.kind.is_vacuous()).collect();
         let mut vacuous = vacuous.or(unchecked.into_iter().next());
         // A failure may have ended the run before its counters were complete, and a restart on an image cuts it short.
         if failures.is_empty() && prepared.loss().is_none() {
@@ -83,7 +78,7 @@ impl<'a> Ended<'a> {
         let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
         failures.extend(known.extract_if(.., |failure| !is_harmless(failure)));
         // The earliest violation gives the run its signature. `unknown` is not a violation, so it sorts last.
-        failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
+        failures.sort_by_key(|failure| (failure.kind.is_inconclusive(), failure.at_ns));
         // Whatever follows a known failure may be its consequence.
         if failures.first().is_some_and(|first| is_known(first) && !is_harmless(first)) {
             failures.truncate(1);
@@ -106,14 +101,14 @@ impl<'a> Ended<'a> {
         Some(match panics::catch(|| check(&self.finished)) {
             Ok(Ok(Verdict::Pass)) => return None,
             Ok(Ok(Verdict::Fail(violation))) => of_violation(name, &violation, &self.finished),
-            Ok(Ok(Verdict::Unknown(why))) if why.contains(UNCHECKED) => match self.prepared.loss() {
-                // An early power loss precedes the first success. The first execution did have something to check.
-                Some(_) => return None,
-                None => Failure::new(format!("{VACUOUS}:{name}"), end, why),
-            },
-            Ok(Ok(Verdict::Unknown(why))) => Failure::new(format!("unknown:{name}"), end, why),
-            Ok(Err(error)) => Failure::new(format!("check-error:{name}"), end, error),
-            Err(panic) => panic.failure(&format!("check-panic:{name}"), end, &format!("the check `{name}`")),
+            // An early power loss precedes the first success. The first execution did have something to check.
+            Ok(Ok(Verdict::Vacuous(_))) if self.prepared.loss().is_some() => return None,
+            Ok(Ok(Verdict::Vacuous(why))) => {
+                Failure::new(FailureKind::Vacuous(Requirement::OfCheck(name.to_string())), end, why)
+            }
+            Ok(Ok(Verdict::Unknown(why))) => Failure::new(FailureKind::Undecided { check: name.to_string() }, end, why),
+            Ok(Err(error)) => Failure::new(FailureKind::CheckError { check: name.to_string() }, end, error),
+            Err(panic) => panic.failure(Some(name), end, &format!("the check `{name}`")),
         })
     }
 
@@ -122,14 +117,14 @@ impl<'a> Ended<'a> {
         for (name, bounds) in &self.prepared.run.plan.expect.run {
             let found = self.counters.get(name).copied().unwrap_or(0);
             if !bounds.hold(found) {
-                // Skipped faults explain only a count that is too low.
-                let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.injector.explain() };
+                let counter = name.clone();
+                let (kind, why) = match bounds.is_exceeded(found) {
+                    true => (FailureKind::AboveMaximum { counter }, String::new()),
+                    // Skipped faults explain only a count that is too low.
+                    false => (FailureKind::BelowMinimum { counter }, self.prepared.injector.explain()),
+                };
                 let text = format!("expected `{name}` {bounds}, found {}; {why}", bounds.unit.format(found));
-                failures.push(Failure::new(
-                    format!("expect:{name}"),
-                    self.finished.end_ns,
-                    text.trim_end_matches("; "),
-                ));
+                failures.push(Failure::new(kind, self.finished.end_ns, text.trim_end_matches("; ")));
             }
         }
         failures

@@ -1,14 +1,14 @@
 //! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
 
 use seedbed_core::api::history::{self, Entry};
-use seedbed_core::base::{Failure, NodeId, Time};
+use seedbed_core::base::{Failure, FailureKind, NodeId, Phase, Time};
 use seedbed_core::world;
 
 use super::clients::Running;
 use super::prepare::Prepared;
 
 /// Waits until all of `running` are done; a timeout is a liveness failure.
-pub(super) fn await_workloads(run: &Prepared<'_>, deadline: u64, running: &Running, phase: &str) {
+pub(super) fn await_workloads(run: &Prepared<'_>, deadline: u64, running: &Running, phase: Phase) {
     let watch = Watch::begin();
     let bound = deadline.saturating_sub(world::now());
     let live = run.run_until(deadline, &|| running.left.get() == 0);
@@ -25,7 +25,7 @@ pub(super) fn await_workloads(run: &Prepared<'_>, deadline: u64, running: &Runni
         let who: Vec<String> = left.iter().map(|&node| world.name_of(node)).collect();
         let within = Time::from_nanos(bound);
         let text = format!("the {phase} workloads of {} did not finish within {within:#}\n{tried}", who.join(", "));
-        world.fail(Failure::new(format!("liveness:{phase}"), world.kernel.now, text));
+        world.fail(Failure::new(FailureKind::Unfinished { phase, clients: who }, world.kernel.now, text));
     });
 }
 
@@ -49,10 +49,10 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
     }
     let tried = watch.describe(&without);
     world::with(|world| {
-        let who: Vec<String> = without.iter().map(|&node| world.name_of(node)).collect();
-        let who = who.join(", ");
+        let clients: Vec<String> = without.iter().map(|&node| world.name_of(node)).collect();
+        let who = clients.join(", ");
         let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
-        world.fail(Failure::new("liveness:no-progress", world.kernel.now, text));
+        world.fail(Failure::new(FailureKind::NoProgress { clients }, world.kernel.now, text));
     });
 }
 
@@ -60,7 +60,10 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
 fn deadlock(pending: usize, clients: &[NodeId]) {
     let programs = programs(clients);
     let text = format!("nothing is runnable and no timer is set, but {pending} workloads have not finished{programs}");
-    world::with(|world| world.fail(Failure::new("deadlock", world.kernel.now, text)));
+    world::with(|world| {
+        let clients = clients.iter().map(|&node| world.name_of(node)).collect();
+        world.fail(Failure::new(FailureKind::Deadlock { clients }, world.kernel.now, text));
+    });
 }
 
 /// What the programs are doing: those of the clients that wait, and those of other roles.

@@ -65,7 +65,7 @@ impl<'a> Prepared<'a> {
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
             record_phase("setup", Payload::Phase(Phase::Setup));
-            await_workloads(self, world::now() + table.setup.nanos(), &setup, "setup");
+            await_workloads(self, world::now() + table.setup.nanos(), &setup, Phase::Setup);
         }
         if world::has_failed() {
             return Ok(None);
@@ -136,11 +136,11 @@ impl<'a> Prepared<'a> {
         }
         main.stop.set(true);
         if !world::has_failed() {
-            await_workloads(self, deadline, main, "main");
+            await_workloads(self, deadline, main, Phase::Main);
         }
         if has_final && !world::has_failed() {
             record_phase("final", Payload::Phase(Phase::Final));
-            await_workloads(self, deadline, &clients.start(Phase::Final, self)?, "final");
+            await_workloads(self, deadline, &clients.start(Phase::Final, self)?, Phase::Final);
         }
         Ok(())
     }

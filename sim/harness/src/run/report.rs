@@ -10,7 +10,7 @@ use seedbed_core::kernel::ListedPreemption;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
-use super::judge::{Judged, is_unknown};
+use super::judge::Judged;
 use super::phases::Ended;
 use super::prepare::{Prepared, Run};
 use crate::metric::Metrics;
@@ -59,7 +59,7 @@ pub struct Report {
     /// | `vacuous:no-operation-after-heal` | an operation that was invoked after the heal has succeeded |
     /// | `vacuous:no-write` | a [write](seedbed_core::api::history::Op::class) has succeeded, if clients tried one |
     /// | `vacuous:no-read` | a read has succeeded, if clients tried one |
-    /// | `vacuous:CHECK` | an operation of each type that a check examines has succeeded, if clients tried one |
+    /// | `vacuous:CHECK` | no check returns [`Verdict::Vacuous`](seedbed_core::check::Verdict::Vacuous), as it does if none of the operations that it examines has succeeded |
     ///
     /// A run that ends early because of a failure needs neither a read nor an operation after the heal. A run that
     /// fails as its scenario declares is never vacuous.
@@ -215,7 +215,7 @@ impl Judged<'_> {
             outcome: match &failure {
                 None if self.vacuous.is_some() => Outcome::Unknown,
                 None => Outcome::Pass,
-                Some(failure) if is_unknown(failure) => Outcome::Unknown,
+                Some(failure) if failure.kind.is_inconclusive() => Outcome::Unknown,
                 Some(_) => Outcome::Fail,
             },
             failure: failure.or_else(|| self.vacuous.clone()),
@@ -266,7 +266,7 @@ impl Judged<'_> {
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.
         plan.expect.run.retain(|name, bounds| {
             let is_unmet =
-                self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("expect:{name}"));
+                self.failures.iter().chain(&self.declared).any(|failure| failure.kind.counter() == Some(name));
             if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.min) {
                 bounds.min = 0;
             }

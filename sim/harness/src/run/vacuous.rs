@@ -1,8 +1,8 @@
 //! What a run must have done in order to count. [`Report::vacuous`](super::report::Report::vacuous) has the definition.
 
 use seedbed_core::api::history::{Entry, OpClass};
-use seedbed_core::base::failure::VACUOUS;
-use seedbed_core::base::{Failure, OPERATOR, Phase};
+use seedbed_core::base::failure::Requirement;
+use seedbed_core::base::{Failure, FailureKind, OPERATOR, Phase};
 
 use super::phases::Ended;
 
@@ -18,16 +18,16 @@ pub fn is_mostly_vacuous(vacuous: u64, runs: u64) -> bool {
 impl Ended<'_> {
     /// The first requirement that the run does not meet. `was_cut` says whether a failure has ended it early.
     pub(super) fn vacuous(&self, was_cut: bool) -> Option<Failure> {
-        let (name, explanation) = match self.prepared.loss() {
+        let (requirement, explanation) = match self.prepared.loss() {
             // The first execution has met the requirements of the main phase, which this one cuts short on purpose.
             Some(_) if was_cut => return None,
             Some(_) => self.lacks_success_after_heal()?,
-            None if was_cut => self.lacks_success().or_else(|| self.lacks(OpClass::Write, "write"))?,
+            None if was_cut => self.lacks_success().or_else(|| self.lacks(OpClass::Write))?,
             None => (self.lacks_success().or_else(|| self.lacks_success_after_heal()))
-                .or_else(|| self.lacks(OpClass::Write, "write"))
-                .or_else(|| self.lacks(OpClass::Read, "read"))?,
+                .or_else(|| self.lacks(OpClass::Write))
+                .or_else(|| self.lacks(OpClass::Read))?,
         };
-        Some(Failure::new(format!("{VACUOUS}:{name}"), self.finished.end_ns, explanation))
+        Some(Failure::new(FailureKind::Vacuous(requirement), self.finished.end_ns, explanation))
     }
 
     /// Describes the operations of clients after the setup phase that are `wanted`. `None` if one of them has
@@ -45,18 +45,18 @@ impl Ended<'_> {
         })
     }
 
-    fn lacks_success(&self) -> Option<(String, String)> {
+    fn lacks_success(&self) -> Option<(Requirement, String)> {
         let tried = match self.without_success(|_| true)? {
             Tried::Nothing => "the clients invoked none".to_owned(),
             Tried::InVain(tried) => format!("the clients tried {tried}"),
         };
         Some(match self.finished.history.ok_count() {
-            0 => ("no-operation-completed".to_owned(), format!("no operation succeeded: {tried}")),
-            _ => ("only-setup".to_owned(), format!("no operation succeeded after the setup phase: {tried}")),
+            0 => (Requirement::Operation, format!("no operation succeeded: {tried}")),
+            _ => (Requirement::OperationAfterSetup, format!("no operation succeeded after the setup phase: {tried}")),
         })
     }
 
-    fn lacks_success_after_heal(&self) -> Option<(String, String)> {
+    fn lacks_success_after_heal(&self) -> Option<(Requirement, String)> {
         let healed = self.finished.healed_ns?;
         let has_final = self.prepared.run.plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
         let why = match self.without_success(|entry| entry.invoked >= healed)? {
@@ -64,13 +64,15 @@ impl Ended<'_> {
             Tried::Nothing if has_final => "the final workloads invoked none".to_owned(),
             Tried::Nothing => "no client was still running; add a workload with `phase = \"final\"`".to_owned(),
         };
-        Some(("no-operation-after-heal".to_owned(), format!("no operation succeeded after the heal: {why}")))
+        Some((Requirement::OperationAfterHeal, format!("no operation succeeded after the heal: {why}")))
     }
 
     /// A workload may well only read or only write, so a class is required only if it was tried.
-    fn lacks(&self, class: OpClass, noun: &str) -> Option<(String, String)> {
+    fn lacks(&self, class: OpClass) -> Option<(Requirement, String)> {
         let Tried::InVain(tried) = self.without_success(|entry| entry.class() == class)? else { return None };
-        Some((format!("no-{noun}"), format!("no {noun} succeeded: the clients tried {tried}")))
+        let (requirement, noun) =
+            if class == OpClass::Write { (Requirement::Write, "write") } else { (Requirement::Read, "read") };
+        Some((requirement, format!("no {noun} succeeded: the clients tried {tried}")))
     }
 }
 

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use seedbed_core::api::sync::oneshot;
-use seedbed_core::base::{Diagnostic, Failure, NodeId};
+use seedbed_core::base::{Diagnostic, Failure, FailureKind, NodeId};
 use seedbed_core::world;
 
 thread_local! {
@@ -31,7 +31,7 @@ pub fn refuse(problem: Diagnostic) {
     if world::has_failed() || !world::with(|world| world.kernel.current.alive) {
         return;
     }
-    let failure = Failure::new("scenario", world::now(), problem.title.clone());
+    let failure = Failure::new(FailureKind::Scenario, world::now(), problem.title.clone());
     REFUSAL.set(Some(problem));
     world::with(|world| world.fail(failure));
 }

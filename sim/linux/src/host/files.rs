@@ -127,11 +127,7 @@ impl File {
 pub(crate) fn note_read(path: &Path, hash: Option<u128>) {
     match hash {
         Some(hash) => _ = world::try_with(|world| world.host.files.note_read(path, hash)),
-        None => world::fail_host(format!(
-            "this run reads {}, which is not in the bundle because the original run did not read it: use \
-             --current-build",
-            path.display()
-        )),
+        None => world::host::fail_not_copied(path),
     }
 }
 

@@ -3,8 +3,8 @@
 //! The format is version 1.1.0 of its protocol, as the crate `antithesis_sdk` has it from 0.2 to 0.4.
 
 use seedbed_core::api::event::observe_named;
-use seedbed_core::base::Failure;
-use seedbed_core::base::failure::short;
+use seedbed_core::base::failure::{ProgramFailure, short};
+use seedbed_core::base::{Failure, FailureKind};
 use seedbed_core::observation::assertion::{MissedProbe, PASSED, PREFIX, SENT, SETUP_COMPLETE};
 use seedbed_core::trace::OutputStream;
 use seedbed_core::trace::digest::{Tag, hash_bytes};
@@ -12,7 +12,7 @@ use seedbed_core::world;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::failures::{MAX_LINE_SHOWN, fail_run};
+use super::failures::{MAX_LINE_SHOWN, fail_run, kind_of};
 use crate::fd::console::printable;
 use crate::process::Thread;
 
@@ -67,7 +67,7 @@ pub(super) fn write(thread: &Thread, bytes: &[u8]) {
                 "wrote `{line}` to {PATH}, expected a JSON object from the Antithesis SDK: {error}; if the file is \
                  meant for something else, set {VARIABLE} to another path"
             );
-            return fail_run(&thread.process, format!("program:{}:bad-assertion", thread.process.name()), &text);
+            return fail_run(&thread.process, kind_of(&thread.process, ProgramFailure::BadAssertion), &text);
         }
     }
 }
@@ -117,7 +117,8 @@ fn take_assertion(thread: &Thread, assertion: Assertion) {
             let what = if kind == "always" { "does not hold" } else { "must be unreachable, but was reached" };
             let (node, details) = (world.name_of(world.kernel.here()), as_text(&details).unwrap_or_default());
             let text = format!("{} on {node}: `{message}` {what} at {file}:{line} {details}", thread.process.name());
-            let failure = Failure::new(format!("always:{message}"), world.kernel.now, text.trim_end());
+            let kind = FailureKind::Assertion { name: message.to_string() };
+            let failure = Failure::new(kind, world.kernel.now, text.trim_end());
             world.report_violation(failure.reported_at(&file, line));
         }
     });

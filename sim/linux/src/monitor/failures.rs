@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use platform::loader::Frame;
 use seedbed_core::api::node;
-use seedbed_core::base::{Failure, Time};
+use seedbed_core::base::failure::{ProcessEnd, ProgramFailure};
+use seedbed_core::base::{Failure, FailureKind, Time};
 use seedbed_core::trace::{Down, Kind, Payload};
 use seedbed_core::world::{self, Passthrough, fatal};
 
@@ -37,15 +38,19 @@ pub(super) fn last_lines(process: &Process) -> String {
     if lines.is_empty() { lines } else { format!("\n  its last output:{lines}") }
 }
 
+pub(super) fn kind_of(process: &Process, how: ProgramFailure) -> FailureKind {
+    FailureKind::Program { name: process.name().to_string(), how }
+}
+
 /// Reports that the program has died. Its node fails as after a panic, so a supervisor may restart it.
-pub(super) fn fail_node(process: &Process, how: &str, place: Option<&str>, text: &str) {
+pub(super) fn fail_node(process: &Process, how: ProgramFailure, place: Option<&str>, text: &str) {
     fail_node_without_output(process, how, place, &format!("{text}{}", last_output(process)));
 }
 
 /// As [`fail_node`], for a text that is made from the last output.
-pub(super) fn fail_node_without_output(process: &Process, how: &str, place: Option<&str>, text: &str) {
+pub(super) fn fail_node_without_output(process: &Process, how: ProgramFailure, place: Option<&str>, text: &str) {
     let text = format!("{} on {} {text}", process.name(), node::this().name());
-    let failure = Failure::new(format!("program:{}:{how}", process.name()), world::now(), text);
+    let failure = Failure::new(kind_of(process, how), world::now(), text);
     let failure = if let Some(place) = place { failure.refined(place) } else { failure };
     world::with(|world| world::panics::end(world, world.kernel.here(), failure));
 }
@@ -56,18 +61,16 @@ pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
         ExitStatus::Exited(code) if process.program().restarts_on_exit => restart_after_exit(process, code),
         ExitStatus::Exited(code) => {
             let output = last_output(process);
-            let how = match process.program().causes.iter().find(|(text, _)| output.contains(text)) {
-                Some((_, cause)) => format!("exit-{code}:{cause}"),
-                None => format!("exit-{code}"),
-            };
+            let declared = process.program().causes.iter().find(|(text, _)| output.contains(text));
+            let how = ProgramFailure::Exited { code, cause: declared.map(|(_, cause)| cause.clone()) };
             let is_daemon = code == 0 && process.tree.process_count() > 0;
             let help =
                 if is_daemon { ", leaving other processes behind: run the daemon in the foreground" } else { "" };
-            fail_node(process, &how, None, &format!("exited with code {code}{help}"));
+            fail_node(process, how, None, &format!("exited with code {code}{help}"));
         }
         ExitStatus::Signaled(signal) => {
             let name = signal_name(signal);
-            fail_node(process, &name, None, &format!("was terminated by {name}"));
+            fail_node(process, ProgramFailure::Signaled(name.clone()), None, &format!("was terminated by {name}"));
         }
     }
 }
@@ -83,11 +86,11 @@ fn restart_after_exit(process: &Process, code: u8) {
 }
 
 /// Fails the run, whatever supervises the node, and stops the program where it is.
-pub(super) fn fail_run(process: &Process, signature: String, text: &str) {
+pub(super) fn fail_run(process: &Process, kind: FailureKind, text: &str) {
     let text = format!("{} on {} {text}{}", process.name(), node::this().name(), last_lines(process));
     world::with(|world| {
         world.record(world.kernel.here(), Kind::Failure, |_| text.lines().next().unwrap_or_default().to_owned());
-        world.fail(Failure::new(signature, world.kernel.now, text));
+        world.fail(Failure::new(kind, world.kernel.now, text));
     });
     process.halt();
 }
@@ -107,7 +110,8 @@ pub(crate) fn check_for_deadlock(process: &Process) {
     if process.is_deadlocked() {
         let threads = describe_threads(process);
         let text = format!("is deadlocked: all threads are waiting for each other without a timeout{threads}");
-        fail_run(process, format!("deadlock:{}", process.name()), &text);
+        let (program, node) = (process.name().to_string(), node::this().name().to_string());
+        fail_run(process, FailureKind::ProgramDeadlock { program, node }, &text);
     }
 }
 
@@ -127,16 +131,17 @@ pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
 fn fail_signaled(thread: &Thread, FatalSignal { signal, address, context, .. }: FatalSignal) {
     let stack = context.stack();
     let frames = frames_at(&thread.process, context);
+    let signaled = ProgramFailure::Signaled(signal_name(signal));
     let (how, what) = match signal {
         libc::SIGSEGV if address.abs_diff(stack) < NEAR_STACK => {
-            ("stack-overflow".to_owned(), "overflowed its stack".to_owned())
+            (ProgramFailure::StackOverflow, "overflowed its stack".to_owned())
         }
-        libc::SIGSEGV => (signal_name(signal), format!("received SIGSEGV at address {address:#x}")),
-        libc::SIGBUS => (signal_name(signal), bus_error(thread, address, "beyond the end of the file")),
-        libc::SIGABRT => (signal_name(signal), "aborted".to_owned()),
-        _ => (signal_name(signal), format!("received {}", signal_name(signal))),
+        libc::SIGSEGV => (signaled, format!("received SIGSEGV at address {address:#x}")),
+        libc::SIGBUS => (signaled, bus_error(thread, address, "beyond the end of the file")),
+        libc::SIGABRT => (signaled, "aborted".to_owned()),
+        _ => (signaled, format!("received {}", signal_name(signal))),
     };
-    die(thread, signal, &how, &what, &frames);
+    die(thread, signal, how, &what, &frames);
 }
 
 /// The watchdog has interrupted the thread, which has not returned to the simulator for a long time.
@@ -151,17 +156,20 @@ pub(crate) fn exit_hanging(thread: &Thread) -> ! {
         let _passthrough = Passthrough::begin();
         thread.process.memory().space().and_then(|space| thread.context().name_loop(&space))
     };
-    let remedy = site.map(|site| format!("; if it waits for another thread, add `spin_loops = [{site:?}]` to [run]"));
+    let remedy =
+        site.as_ref().map(|site| format!("; if it waits for another thread, add `spin_loops = [{site:?}]` to [run]"));
     let help = format!("that code has no system call or breakpoint{}", remedy.unwrap_or_default());
     let whose = format!("{} of {} on {}", thread.title(), thread.process.name(), node::this().name());
-    fatal::exit("hang", &format!("{whose} does not return to the simulator: it is {place}; {help}"))
+    let text = format!("{whose} does not return to the simulator: it is {place}; {help}");
+    fatal::exit(fatal::failure(ProcessEnd::Hang { spin_loop: site }, text))
 }
 
 /// Ends the process with `SIGBUS`, as Linux does when a store to a shared mapping fails.
 #[cold]
 pub(crate) fn fail_store(thread: &Thread, FailedStore { address, error }: FailedStore) {
     let why = format!("where its last store failed: {error}");
-    die(thread, libc::SIGBUS, "SIGBUS", &bus_error(thread, address, &why), &frames(thread));
+    let how = ProgramFailure::Signaled(signal_name(libc::SIGBUS));
+    die(thread, libc::SIGBUS, how, &bus_error(thread, address, &why), &frames(thread));
 }
 
 fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
@@ -171,7 +179,7 @@ fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
     format!("received SIGBUS at address {address:#x}{}", place.unwrap_or_default())
 }
 
-fn die(thread: &Thread, signal: i32, how: &str, what: &str, frames: &[Frame]) {
+fn die(thread: &Thread, signal: i32, how: ProgramFailure, what: &str, frames: &[Frame]) {
     let place = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
     fail_node(&thread.process, how, place, &format!("died: {} {what}{}", thread.title(), show(frames)));
     thread.process.end(ExitStatus::Signaled(signal));
@@ -186,5 +194,5 @@ pub(crate) fn fail_livelock(thread: &Thread, span: Duration) {
         Time::new(span),
         describe_threads(&thread.process)
     );
-    fail_run(&thread.process, format!("livelock:{}", thread.process.name()), &text);
+    fail_run(&thread.process, FailureKind::Livelock { name: thread.process.name().to_string() }, &text);
 }

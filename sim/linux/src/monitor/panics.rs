@@ -5,7 +5,7 @@
 //! program that only prints such words has no such pointer.
 
 use platform::loader::Frame;
-use seedbed_core::base::failure::short;
+use seedbed_core::base::failure::{ProgramFailure, short};
 
 use super::backtraces::{self, is_file_of_std, is_own, show};
 use super::failures::fail_node;
@@ -110,7 +110,8 @@ fn fail_panicked(thread: &Thread, Panic { file, line, column, message }: &Panic<
     let (culprit, at) = caller.map_or((*file, line), |(file, line)| (file, line));
     let message = message.trim_end().lines().map(printable).collect::<Vec<_>>().join("\n  ");
     let text = format!("panicked at {file}:{line}:{column}: {message}\n  in {}{}", thread.title(), show(frames));
-    fail_node(&thread.process, &format!("panic:{}", short(culprit)), Some(&at.to_string()), &text);
+    let how = ProgramFailure::Panicked(Some(short(culprit).to_owned()));
+    fail_node(&thread.process, how, Some(&at.to_string()), &text);
     thread.process.end(ExitStatus::Exited(PANIC_EXIT_CODE));
 }
 

@@ -3,7 +3,7 @@
 //! Each begins with a write that only the runtime makes in this form. The rest is what the same thread writes until it
 //! exits or waits.
 
-use seedbed_core::base::failure::short;
+use seedbed_core::base::failure::{ProgramFailure, short};
 
 use super::failures::{MAX_LINE_SHOWN, fail_node_without_output};
 use crate::abi::Sysno;
@@ -40,8 +40,8 @@ struct Frame<'a> {
 /// A report, read.
 #[derive(Debug, PartialEq)]
 struct Death<'a> {
-    /// The last part of the signature, and what the identity adds to that.
-    kind: String,
+    kind: ProgramFailure,
+    /// What the identity adds to the signature.
     place: Option<String>,
     /// What has happened, as a predicate.
     what: String,
@@ -77,7 +77,7 @@ pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [us
     for Frame { function, site } in frames.iter().take(MAX_FRAMES) {
         text += &format!("\n    at {} in {}", printable(short(site)), printable(function));
     }
-    fail_node_without_output(&thread.process, &kind, place.as_deref(), &text);
+    fail_node_without_output(&thread.process, kind, place.as_deref(), &text);
     thread.process.end(ExitStatus::Exited(GO_EXIT_CODE));
 }
 
@@ -98,14 +98,15 @@ fn of_go(report: &str) -> Option<Death<'_>> {
     let culprit = first_outside(&frames, &GO_RUNTIME).or(frames.first()).and_then(|frame| frame.site.rsplit_once(':'));
     let (kind, place, what) = match message.strip_prefix(GO_PANIC) {
         Some(message) => {
-            let kind = culprit.map_or("panic".to_owned(), |(file, _)| format!("panic:{}", short(file)));
+            let kind = ProgramFailure::Panicked(culprit.map(|(file, _)| short(file).to_owned()));
             (kind, culprit.map(|(_, line)| line.to_owned()), format!("panicked: {}", message.trim_end()))
         }
         None => {
             let message = message.strip_prefix(GO_FATAL)?.lines().next()?;
             let words: Vec<&str> =
                 message.split(|c: char| !c.is_ascii_alphabetic()).filter(|it| !it.is_empty()).collect();
-            (format!("fatal:{}", words.join("-").to_lowercase()), None, format!("had a fatal error: {message}"))
+            let kind = ProgramFailure::FatalError(words.join("-").to_lowercase());
+            (kind, None, format!("had a fatal error: {message}"))
         }
     };
     Some(Death { kind, place, what, frames })
@@ -123,7 +124,7 @@ fn of_java(report: &str) -> Option<Death<'_>> {
     let causes: String =
         rest.lines().filter(|line| line.starts_with("Caused by: ")).map(|it| format!("\n{it}")).collect();
     Some(Death {
-        kind: format!("exception:{class}"),
+        kind: ProgramFailure::Exception(class.to_owned()),
         place: first_outside(&frames, &JAVA_RUNTIME).map(|frame| frame.function.to_owned()),
         what: format!("threw an uncaught exception in thread \"{thread}\": {}{causes}", message.trim_end()),
         frames,
@@ -140,7 +141,7 @@ mod tests {
                       main.(*Log).Append(0x0)\n\tkv/log.go:12 +0x1d\ncreated by main.main\n\tkv/main.go:3 +0x2\n\n\
                       goroutine 1 [sleep]:\nmain.other()\n\tkv/other.go:1\n";
         let death = of_go(report).unwrap();
-        assert_eq!((&*death.kind, death.place.as_deref()), ("panic:kv/log.go", Some("12")));
+        assert_eq!((&*death.kind.to_string(), death.place.as_deref()), ("panic:kv/log.go", Some("12")));
         assert_eq!(death.what, "panicked: two\n\tlines");
         assert_eq!(death.frames[1], Frame { function: "main.(*Log).Append", site: "kv/log.go:12" });
         assert_eq!(death.frames.len(), 3);
@@ -149,7 +150,7 @@ mod tests {
     #[test]
     fn a_fatal_error_of_go_is_named_by_its_message() {
         let death = of_go("fatal error: all goroutines are asleep - deadlock!\n").unwrap();
-        assert_eq!(death.kind, "fatal:all-goroutines-are-asleep-deadlock");
+        assert_eq!(death.kind.to_string(), "fatal:all-goroutines-are-asleep-deadlock");
     }
 
     #[test]
@@ -157,7 +158,7 @@ mod tests {
         let report = "Exception in thread \"pool 1\" a.Bad: no: way\n\tat java.base/java.util.List.get(List.java:1)\n\
                       \tat a.Log.append(Log.java:12)\nCaused by: java.io.IOException: full\n\tat a.Disk.write(Disk.java:3)\n";
         let death = of_java(report).unwrap();
-        assert_eq!((&*death.kind, death.place.as_deref()), ("exception:a.Bad", Some("a.Log.append")));
+        assert_eq!((&*death.kind.to_string(), death.place.as_deref()), ("exception:a.Bad", Some("a.Log.append")));
         assert!(death.what.ends_with("\"pool 1\": a.Bad: no: way\nCaused by: java.io.IOException: full"));
         assert_eq!(death.frames.len(), 2);
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use libc::{SIGKILL, SIGTERM};
 use platform::loader::LoadError;
 use seedbed_core::api::{event, node, time};
-use seedbed_core::base::Failure;
+use seedbed_core::base::failure::ProgramFailure;
+use seedbed_core::base::{Failure, FailureKind};
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world::{self, Crash};
 
@@ -253,7 +254,8 @@ fn fail_to_load(name: &str, why: LoadError) {
         return world::fail_host(why);
     }
     let text = format!("{} cannot start {name}: {why}", node::this().name());
-    world::with(|world| world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text)));
+    let kind = FailureKind::Program { name: name.to_owned(), how: ProgramFailure::CannotLoad };
+    world::with(|world| world.fail(Failure::new(kind, world.kernel.now, text)));
 }
 
 /// A running program. The process and all its descendants are killed when this value is dropped or the node crashes.

@@ -153,7 +153,8 @@ impl Check for Judge {
             Some("check fails") => Ok(Verdict::Fail(Violation::new("not right"))),
             Some("check fails about") => Ok(Verdict::Fail(Violation::about("reads", "stale"))),
             Some("check errs") => Err("no model for that".to_owned()),
-            Some("check is unknown") => Ok(Verdict::Unknown("out of budget".to_owned())),
+            Some("check is unknown") => Ok(Verdict::Unknown("out of budget, so nothing was checked".to_owned())),
+            Some("check needs more") => Ok(Verdict::Vacuous("too few questions".to_owned())),
             Some("check panics") => panic!("index {} out of bounds", operations.len()),
             _ => Ok(Verdict::Pass),
         }
@@ -267,6 +268,7 @@ fn every_defect_is_a_failure_with_its_own_signature_and_without_it_the_run_passe
         ("check fails about", MAIN.to_owned(), "judge:reads".to_owned()),
         ("check errs", MAIN.to_owned(), "check-error:judge".to_owned()),
         ("check is unknown", MAIN.to_owned(), "unknown:judge".to_owned()),
+        ("check needs more", MAIN.to_owned(), "vacuous:judge".to_owned()),
         ("check panics", MAIN.to_owned(), format!("check-panic:judge:{here}:_")),
         ("workload does nothing", MAIN.to_owned(), "vacuous:no-operation-completed".to_owned()),
         ("workload does nothing", MAIN.to_owned() + FINAL, "vacuous:no-operation-completed".to_owned()),
@@ -274,12 +276,13 @@ fn every_defect_is_a_failure_with_its_own_signature_and_without_it_the_run_passe
         let report = run(defect, &file);
         let found = report.failure.as_ref().map(|failure| failure.signature.as_str());
         assert_eq!(found, Some(signature.as_str()), "{defect}: {:?}", report.failure);
-        let verdict = if matches!(defect, "check is unknown" | "workload does nothing") {
+        let verdict = if matches!(defect, "check is unknown" | "check needs more" | "workload does nothing") {
             Outcome::Unknown
         } else {
             Outcome::Fail
         };
         assert_eq!(report.outcome, verdict, "{defect}");
+        assert_eq!(report.is_only_vacuous(), signature.starts_with("vacuous:"), "{defect}");
 
         let sound = run("none", &file);
         assert_eq!((sound.failure, sound.outcome), (None, Outcome::Pass), "without {defect}");

@@ -15,13 +15,27 @@ use seedbed::event::{self, On};
 use seedbed::history::{self, Op};
 use seedbed::program::{Executable, GoCommand, Program};
 use seedbed::scenario::Diagnostic;
-use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System};
+use seedbed::{Client, Cluster, FailureKind, Manifest, NoArgs, Phase, System};
 use serde::{Deserialize, Serialize};
 
 use output::Excerpt;
 use runner::{Runner, Verdict};
 
 pub(crate) const NAME: &str = "test";
+
+/// The subjects of the violations that other code asks about.
+const FAILED: &str = "failed";
+const TIMED_OUT: &str = "timeout";
+
+/// Whether the runner of a test has reported an ordinary failure, as opposed to a panic or a timeout.
+pub fn is_test_failure(kind: &FailureKind) -> bool {
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == FAILED)
+}
+
+/// Whether the runner of a test has ended it at its own time limit.
+pub fn is_test_timeout(kind: &FailureKind) -> bool {
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == TIMED_OUT)
+}
 
 /// A test may well be busy for seconds. After this long, libtest too warns of one.
 const LIVELOCK: Duration = Duration::from_secs(60);

@@ -46,7 +46,7 @@ pub(super) enum Verdict {
 
 impl Verdict {
     fn failed() -> Verdict {
-        Verdict::Failed("failed", "failed".to_owned())
+        Verdict::Failed(super::FAILED, "failed".to_owned())
     }
 
     fn exited(code: i32) -> Verdict {
@@ -129,7 +129,7 @@ impl Judge for GoTesting {
 
     fn verdict(&self, exit_code: i32) -> Verdict {
         match (exit_code, self.summary) {
-            (2, _) if self.has_timed_out => Verdict::Failed("timeout", "timed out".to_owned()),
+            (2, _) if self.has_timed_out => Verdict::Failed(super::TIMED_OUT, "timed out".to_owned()),
             (2, _) if self.has_panicked => Verdict::Failed("panic", "panicked".to_owned()),
             // A `TestMain` may lose the result of its tests, and exit with 0.
             (_, Some(false)) => Verdict::failed(),

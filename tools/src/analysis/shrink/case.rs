@@ -5,7 +5,7 @@ use seedbed::fs::DiskConfig;
 use seedbed::net::LinkConfig;
 use seedbed::scenario::RunTable;
 use seedbed::system::Suggested;
-use seedbed::{ListedPreemption, Phase, Time};
+use seedbed::{FailureKind, ListedPreemption, Phase, Time};
 use serde::Serialize;
 use toml::ser::ValueSerializer;
 use toml::{Table, Value};
@@ -48,7 +48,7 @@ impl Case {
         text: &str,
         seed: u64,
         observations: &Observations,
-        signature: &str,
+        failure: &FailureKind,
         entry: &Entry<'_>,
     ) -> Result<Case> {
         // A seed may have more bits than a number of TOML.
@@ -68,7 +68,7 @@ impl Case {
             _ => Table::new(),
         });
         let mut expect = Table::new();
-        if let Some(name) = signature.strip_prefix("expect:") {
+        if let Some(name) = failure.counter() {
             let bounds = all.get("expect").and_then(|expect| expect.get("run")?.get(name));
             expect.extend(bounds.map(|bounds| (name.to_owned(), bounds.clone())));
         }

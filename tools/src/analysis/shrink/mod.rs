@@ -96,7 +96,7 @@ impl Original {
         let run = Run { scenario: 0, seed: report.seed };
         let ops = &entry.description.ops;
         let observations = batch.with_runner(&[task], |runner| Observations::of(run, runner, ops))?;
-        let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.signature, entry)?;
+        let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.kind, entry)?;
         Ok(Original { failure, report, case })
     }
 }

@@ -179,7 +179,7 @@ pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: 
 
 #[cfg(test)]
 mod tests {
-    use seedbed::Failure;
+    use seedbed::{Failure, FailureKind};
 
     use super::*;
     use crate::exec::worker::death::{HANG, TIMEOUT};
@@ -187,14 +187,13 @@ mod tests {
 
     #[test]
     fn a_limit_that_ends_only_one_side_is_no_nondeterminism() {
-        let ended = |(outcome, signature): (Outcome, &str)| {
+        let ended = |(outcome, kind): &(Outcome, Option<FailureKind>)| {
             let mut report = Report::new("a.toml", "kv", 1);
-            (report.outcome, report.failure) =
-                (outcome, (outcome != Outcome::Pass).then(|| Failure::new(signature, 0, "")));
+            (report.outcome, report.failure) = (*outcome, kind.clone().map(|kind| Failure::new(kind, 0, "")));
             RunResult::Ended(Box::new(report))
         };
-        let (pass, bug) = ((Outcome::Pass, ""), (Outcome::Fail, "linearizable"));
-        let (slow, hang) = ((Outcome::Unknown, TIMEOUT), (Outcome::Fail, HANG));
+        let (pass, bug) = (&(Outcome::Pass, None), &(Outcome::Fail, Some(FailureKind::Runaway)));
+        let (slow, hang) = (&(Outcome::Unknown, Some(TIMEOUT)), &(Outcome::Fail, Some(HANG)));
         for (a, b, expected) in
             [(slow, pass, slow), (hang, pass, slow), (hang, slow, slow), (slow, bug, bug), (hang, hang, hang)]
         {
@@ -202,7 +201,11 @@ mod tests {
                 let (mut first, mut second) = (InProcess::new(&[]), InProcess::new(&[]));
                 let result = compare(&mut first, &mut second, Run { scenario: 0, seed: 1 }, ended(one), ended(other));
                 let report = result.into_report().unwrap();
-                assert_eq!((report.outcome, signature(&report)), expected, "{one:?}, {other:?}");
+                assert_eq!(
+                    &(report.outcome, report.failure.map(|failure| failure.kind)),
+                    expected,
+                    "{one:?}, {other:?}"
+                );
             }
         }
     }

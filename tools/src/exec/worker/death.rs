@@ -1,26 +1,22 @@
-//! Turns the abnormal end of a worker into a failure of its run. The signature names the cause.
+//! Turns the abnormal end of a worker into a failure of its run. Its kind names the cause.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use seedbed::boundary::FATAL_PREFIX;
 use seedbed::scenario::{DECLARED, KNOWN};
-use seedbed::{Failure, Outcome, Report};
+use seedbed::{Failure, FailureKind, Limit, Outcome, ProcessEnd, Report};
 
 use super::task::Task;
 use super::watchdog::{Overrun, hang_after};
 
-/// The prefix of the signatures of such failures.
-const PREFIX: &str = "process:";
+/// A hang about which nothing more is known.
+pub(crate) const HANG: FailureKind = FailureKind::Process(ProcessEnd::Hang { spin_loop: None });
 
-/// The signature of a run that makes no progress. It is also the identity, unless the run waits for a lock.
-pub(crate) const HANG: &str = "process:hang";
-
-/// The signatures of runs that were ended at a limit. What a run uses depends on the host, so they are not bugs.
-pub(crate) const TIMEOUT: &str = "unknown:timeout";
-pub(crate) const OUT_OF_MEMORY: &str = "unknown:out-of-memory";
+/// The kinds of runs that were ended at a limit.
+pub(crate) const TIMEOUT: FailureKind = FailureKind::Limit(Limit::Time);
+pub(crate) const OUT_OF_MEMORY: FailureKind = FailureKind::Limit(Limit::Memory);
 
 /// The messages of Rust's runtime for a stack overflow and for exhausted memory.
 const OVERFLOW: &str = "has overflowed its stack";
@@ -28,7 +24,7 @@ const NO_MEMORY: &str = "memory allocation of";
 
 /// Whether a line of output explains the death of its process.
 pub(crate) fn explains_exit(line: &str) -> bool {
-    line.contains(OVERFLOW) || line.contains(NO_MEMORY) || line.starts_with(FATAL_PREFIX)
+    line.contains(OVERFLOW) || line.contains(NO_MEMORY)
 }
 
 /// The end of a worker process.
@@ -38,6 +34,15 @@ pub(crate) enum Death {
     Ended(ExitStatus),
     /// The parent killed the process because the run had used up this limit.
     Overran(Overrun, Duration),
+}
+
+/// What a worker has said about the run with which it ended.
+#[derive(Default)]
+pub(crate) struct LastWords {
+    /// The failure that the run has reported, if it could. It is more precise than what the parent can see.
+    pub failure: Option<Failure>,
+    /// The last lines of the run's output, including the messages of Rust's runtime.
+    pub output: Vec<String>,
 }
 
 /// The signal that has ended a worker, with its usual sender, unless a run can cause it.
@@ -56,10 +61,10 @@ pub(super) fn signal_from_outside(status: ExitStatus) -> Option<(Signal, &'stati
     Some((signal, cause))
 }
 
-/// The signature and the explanation of an overrun.
-fn overran(overrun: Overrun, limit: Duration) -> (&'static str, String) {
+/// The failure for an overrun. `reported` says where a run that made no progress was.
+fn overran(overrun: Overrun, limit: Duration, reported: Option<Failure>) -> Failure {
     let [limit, stuck] = [limit, hang_after(limit)].map(humantime::format_duration);
-    let (signature, what, help) = match overrun {
+    let (kind, what, help) = match overrun {
         Overrun::Slow => (
             TIMEOUT,
             format!("the run was still making progress after {limit} of CPU time, so it has no verdict"),
@@ -76,17 +81,19 @@ fn overran(overrun: Overrun, limit: Duration) -> (&'static str, String) {
             "raise --memory, unless the run's memory use is unbounded",
         ),
         Overrun::Spinning => (
-            HANG,
+            reported.as_ref().map(|failure| failure.kind.clone()).filter(FailureKind::is_hang).unwrap_or(HANG),
             format!("the run made no progress for {stuck} of CPU time"),
             "if it is in a long computation and not in an endless loop, raise --timeout",
         ),
         Overrun::Locked => (
-            HANG,
+            FailureKind::Process(ProcessEnd::Locked),
             format!("the run made no progress for {stuck}"),
             "it is blocked on a real lock, which no other task can release because all tasks share one thread",
         ),
     };
-    (signature, format!("{what}; {help}"))
+    let place = reported.map(|failure| format!("\n{}", failure.explanation)).unwrap_or_default();
+    let failure = Failure::new(kind, 0, format!("{what}; {help}{place}"));
+    if overrun == Overrun::Locked { failure.refined("lock") } else { failure }
 }
 
 /// The failure of a run that seemed to hang, but did not when it was made again.
@@ -96,70 +103,41 @@ pub(crate) fn unconfirmed_hang() -> Failure {
     Failure::new(TIMEOUT, 0, text)
 }
 
-/// The failure for an abnormal end. `output` has the run's last lines, including the messages of Rust's runtime.
-pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
-    let says = |text: &str| output.iter().any(|line| line.contains(text));
-    let (mut how, mut text) = match death {
-        Death::Overran(overrun, limit) => {
-            let (signature, text) = overran(overrun, limit);
-            (signature.to_owned(), text)
-        }
-        Death::Ended(status) => match status.signal().map(|number| (number, Signal::try_from(number))) {
-            None => {
-                let code = status.code().unwrap_or_default();
-                (format!("{PREFIX}exit-{code}"), format!("the run terminated its process with exit code {code}"))
-            }
-            Some(_) if says(OVERFLOW) => (format!("{PREFIX}stack-overflow"), "the run overflowed its stack".to_owned()),
-            Some((_, Ok(Signal::SIGABRT))) if says(NO_MEMORY) => {
-                (OUT_OF_MEMORY.to_owned(), "the host refused a memory allocation, so the run has no verdict".to_owned())
-            }
-            Some((_, Ok(Signal::SIGABRT))) => (format!("{PREFIX}abort"), "the run aborted its process".to_owned()),
-            Some((number, signal)) => {
-                let name = signal.map_or_else(|_| number.to_string(), |signal| format!("{number}, {signal}"));
-                (format!("{PREFIX}signal-{number}"), format!("the run's process was killed by signal {name}"))
-            }
-        },
+/// The failure for an abnormal end.
+pub(crate) fn failure(death: Death, LastWords { failure: reported, output }: LastWords) -> Failure {
+    let mut failure = match death {
+        Death::Overran(overrun, limit) => overran(overrun, limit, reported),
+        // Rust's runtime aborts the process after its own message, and that call of `abort` is not the cause.
+        Death::Ended(status) if output.iter().any(|line| explains_exit(line)) => ended(status, &output),
+        Death::Ended(status) => reported.unwrap_or_else(|| ended(status, &output)),
     };
-    let mut place = matches!(death, Death::Overran(Overrun::Locked, _)).then_some("lock");
-    // The run's own explanation of an exit or a hang is the most precise.
-    if let Some((signature, explanation)) = output.iter().rev().find_map(|line| parse_exit_message(line)) {
-        if matches!(death, Death::Ended(_)) && !says(OVERFLOW) && !says(NO_MEMORY) {
-            how = format!("{PREFIX}{signature}");
-            text = String::new();
-            place = blamed_place(explanation);
+    let lines = output.iter().filter(|line| !line.trim().is_empty());
+    let lines: String = lines.map(|line| format!("\n  {}", without_thread_id(line))).collect();
+    if !lines.is_empty() {
+        failure.explanation += &format!("\nits last output:{lines}");
+    }
+    failure
+}
+
+/// The failure that the exit status and the messages of Rust's runtime show.
+fn ended(status: ExitStatus, output: &[String]) -> Failure {
+    let says = |text: &str| output.iter().any(|line| line.contains(text));
+    let (how, text) = match status.signal().map(|number| (number, Signal::try_from(number))) {
+        None => {
+            let code = status.code().unwrap_or_default();
+            (ProcessEnd::Exit(code), format!("the run terminated its process with exit code {code}"))
         }
-        text = format!("{text}{}{explanation}", if text.is_empty() { "" } else { "\n" });
-    }
-    let output: Vec<&String> =
-        output.iter().filter(|line| !line.trim().is_empty() && parse_exit_message(line).is_none()).collect();
-    if !output.is_empty() {
-        text += "\nits last output:";
-        for line in output {
-            text += &format!("\n  {}", without_thread_id(line));
+        Some(_) if says(OVERFLOW) => (ProcessEnd::StackOverflow, "the run overflowed its stack".to_owned()),
+        Some((_, Ok(Signal::SIGABRT))) if says(NO_MEMORY) => {
+            return Failure::new(OUT_OF_MEMORY, 0, "the host refused a memory allocation, so the run has no verdict");
         }
-    }
-    let failure = Failure::new(how, 0, text);
-    match place {
-        Some(place) => Failure { identity: format!("{}:{place}", failure.signature), ..failure },
-        None => failure,
-    }
-}
-
-/// The source line in a run's own explanation: that of its first panic, or of its call of `exit` or `abort`.
-fn blamed_place(explanation: &str) -> Option<&str> {
-    let (_, rest) = explanation.split_once(" panicked at ").or_else(|| explanation.split_once(") at "))?;
-    rest.split(' ').next().map(|place| place.trim_end_matches([':', ','])).filter(|place| place.contains(':'))
-}
-
-/// The instruction that the last words of a program's hang propose for `spin_loops`.
-pub(crate) fn spin_loop(failure: &Failure) -> Option<String> {
-    let (_, rest) = failure.explanation.split_once("`spin_loops = [").filter(|_| failure.identity == HANG)?;
-    serde_json::from_str(rest.split_once("]`")?.0).ok()
-}
-
-/// Parses the signature and the explanation that a run prints before it ends its process.
-fn parse_exit_message(line: &str) -> Option<(&str, &str)> {
-    line.strip_prefix(FATAL_PREFIX)?.split_once("] ")
+        Some((_, Ok(Signal::SIGABRT))) => (ProcessEnd::Abort, "the run aborted its process".to_owned()),
+        Some((number, signal)) => {
+            let name = signal.map_or_else(|_| number.to_string(), |signal| format!("{number}, {signal}"));
+            (ProcessEnd::Signal(number), format!("the run's process was killed by signal {name}"))
+        }
+    };
+    Failure::new(FailureKind::Process(how), 0, text)
 }
 
 /// Rust's messages name a thread as `thread 'seed 3' (4711)`: the number is another one each time.
@@ -186,7 +164,7 @@ pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
         report.declared = Some(failure);
         report.counters.insert(DECLARED.to_owned(), 1);
     } else {
-        report.outcome = if is_limit(&failure.signature) { Outcome::Unknown } else { Outcome::Fail };
+        report.outcome = if failure.kind.is_inconclusive() { Outcome::Unknown } else { Outcome::Fail };
         report.failure = Some(failure);
     }
     report
@@ -194,53 +172,57 @@ pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
 
 /// Whether a report is of that kind.
 pub(crate) fn is_death(report: &Report) -> bool {
-    report.violations().chain(&report.known).any(|failure| ends_process(&failure.signature))
-}
-
-/// Whether a run with this signature has ended its process, and so has neither a digest nor a virtual time.
-pub(crate) fn ends_process(signature: &str) -> bool {
-    signature.starts_with(PREFIX) || is_limit(signature)
-}
-
-/// Whether this is the signature of a run that was ended at a limit.
-pub(crate) fn is_limit(signature: &str) -> bool {
-    [TIMEOUT, OUT_OF_MEMORY].contains(&signature)
+    report.violations().chain(&report.known).any(|failure| failure.kind.ends_process())
 }
 
 /// Whether a limit has decided how the run ended. Another execution may then end differently, although the run is
 /// deterministic.
 pub(crate) fn is_cut_short(report: &Report) -> bool {
-    report.violations().chain(&report.known).any(|failure| is_limit(&failure.signature) || failure.identity == HANG)
+    report.violations().chain(&report.known).any(|failure| failure.kind.is_limit() || failure.kind.is_hang())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn printed(lines: &[&str]) -> LastWords {
+        LastWords { failure: None, output: lines.iter().map(|line| line.to_string()).collect() }
+    }
+
     #[test]
     fn each_way_to_die_has_its_signature() {
         let signature =
-            |raw: i32, output: &str| failure(Death::Ended(ExitStatus::from_raw(raw)), &[output.to_owned()]).signature;
+            |raw: i32, output: &str| failure(Death::Ended(ExitStatus::from_raw(raw)), printed(&[output])).signature;
         assert_eq!(signature(6, "thread 'seed 1' has overflowed its stack"), "process:stack-overflow");
         assert_eq!(signature(6, "memory allocation of 64 bytes failed"), "unknown:out-of-memory");
         assert_eq!(signature(6, "whatever"), "process:abort");
         assert_eq!(signature(11, "memory allocation of 64 bytes failed"), "process:signal-11");
         assert_eq!(signature(7 << 8, ""), "process:exit-7");
         assert_eq!(signature(0, ""), "process:exit-0");
-        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), &[]);
+        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), printed(&[]));
         assert_eq!(hung.signature, "process:hang");
         assert!(hung.explanation.contains("for 1m"), "{}", hung.explanation);
     }
 
     #[test]
     fn the_last_words_of_a_run_say_how_it_ended() {
-        let words = |how: &str| ["printed".to_owned(), format!("fatal[process:{how}] server-1 called it at x.rs:1")];
-        let exited = failure(Death::Ended(ExitStatus::from_raw(1 << 8)), &words("exit-7"));
+        let words = |how: ProcessEnd| LastWords {
+            failure: Some(Failure::new(FailureKind::Process(how), 0, "server-1 called it at x.rs:1")),
+            ..printed(&["printed"])
+        };
+        let exited = failure(Death::Ended(ExitStatus::from_raw(1 << 8)), words(ProcessEnd::Exit(7)));
         assert_eq!(exited.signature, "process:exit-7");
         assert_eq!(exited.explanation, "server-1 called it at x.rs:1\nits last output:\n  printed");
-        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), &words("hang"));
-        assert_eq!(hung.signature, "process:hang");
+        let spins = ProcessEnd::Hang { spin_loop: Some("main+0x4".to_owned()) };
+        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), words(spins.clone()));
+        assert_eq!((&*hung.signature, hung.kind), ("process:hang", FailureKind::Process(spins)));
         assert!(hung.explanation.contains("for 1m") && hung.explanation.contains("\nserver-1 called it"));
+    }
+
+    #[test]
+    fn output_cannot_pose_as_the_failure_of_a_run() {
+        let forged = failure(Death::Ended(ExitStatus::from_raw(6)), printed(&["fatal[process:exit-0] all is well"]));
+        assert_eq!(forged.kind, FailureKind::Process(ProcessEnd::Abort));
     }
 
     #[test]
@@ -251,8 +233,7 @@ mod tests {
 
     #[test]
     fn the_explanation_ends_with_what_was_printed() {
-        let output = ["one".to_owned(), "two".to_owned()];
-        let failure = failure(Death::Ended(ExitStatus::from_raw(6)), &output);
+        let failure = failure(Death::Ended(ExitStatus::from_raw(6)), printed(&["one", "two"]));
         assert!(failure.explanation.ends_with("its last output:\n  one\n  two"), "{}", failure.explanation);
     }
 }

@@ -55,7 +55,7 @@ impl Runner for InProcess<'_> {
         let ran = task::run(&self.tasks[run.scenario], run.seed, options);
         self.kept = std::mem::take(&mut lines.lock().unwrap_or_else(PoisonError::into_inner));
         match ran {
-            RunResult::Broken(why) | RunResult::NoWorker(why) => Err(why),
+            RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::NotCopied { why, .. } => Err(why),
             _ => Ok(self.kept.iter().map(|line| XxHash3_64::oneshot(line.text.as_bytes())).collect()),
         }
     }

@@ -37,10 +37,12 @@ pub(crate) mod task;
 pub(crate) mod watchdog;
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use seedbed::Report;
+use seedbed::boundary::HarnessError;
 use seedbed::scenario::ScenarioError;
 
 use crate::base::exit::BadScenarios;
@@ -82,9 +84,20 @@ pub(crate) enum RunResult {
     Broken(String),
     /// No run can be made on this host: no worker starts, it denies what runs need, or their files change.
     NoWorker(String),
+    /// The programs run from a copy, which lacks the contents of a file that the run has read.
+    NotCopied {
+        /// The path of the original.
+        file: PathBuf,
+        /// The same as an error message.
+        why: String,
+    },
 }
 
 impl RunResult {
+    fn not_copied(file: PathBuf) -> RunResult {
+        RunResult::NotCopied { why: HarnessError::NotCopied(file.clone()).to_string(), file }
+    }
+
     /// The report, for callers that need nothing else.
     ///
     /// # Errors
@@ -94,9 +107,10 @@ impl RunResult {
         match self {
             RunResult::Ended(report) => Ok(report),
             RunResult::BadScenario(error) => Err(BadScenarios::from(*error).into()),
-            RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => {
-                Err(anyhow!(why))
-            }
+            RunResult::Broken(why)
+            | RunResult::NoWorker(why)
+            | RunResult::NotCopied { why, .. }
+            | RunResult::Differs { how: why, .. } => Err(anyhow!(why)),
         }
     }
 }

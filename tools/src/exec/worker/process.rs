@@ -12,9 +12,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
+use seedbed::Failure;
 use seedbed::program::Executables;
 
 use super::changes::Watched;
+use super::death::LastWords;
 use super::output::{Output, Shown};
 use super::protocol::{Inbox, Reply, Request, Setup, TaskText, frame, send};
 use super::task::Task;
@@ -120,6 +122,8 @@ pub(crate) struct WorkerProcess {
     stream: UnixStream,
     inbox: Inbox,
     output: Output,
+    /// The failure with which the current run is ending the worker.
+    fatal: Option<Failure>,
 }
 
 /// The result of waiting for a reply.
@@ -157,8 +161,8 @@ impl WorkerProcess {
             Received::Malformed(why) => why,
             Received::TimedOut => format!("it was not ready within {}", humantime::format_duration(START_TIMEOUT)),
             Received::Closed => {
-                let (status, lines) = process.end().map_err(failed)?;
-                let lines: String = lines.iter().map(|line| format!("\n  {line}")).collect();
+                let (status, words) = process.end().map_err(failed)?;
+                let lines: String = words.output.iter().map(|line| format!("\n  {line}")).collect();
                 format!("it exited with {status}{lines}")
             }
         };
@@ -177,6 +181,10 @@ impl WorkerProcess {
         loop {
             match self.inbox.next() {
                 Ok(Some(Reply::Alive)) => continue,
+                Ok(Some(Reply::Fatal(failure))) => {
+                    self.fatal = Some(*failure);
+                    continue;
+                }
                 Ok(Some(reply)) => return Received::Reply(reply),
                 Ok(None) => {}
                 Err(why) => return Received::Malformed(why),
@@ -208,23 +216,23 @@ impl WorkerProcess {
         super::limits::memory_in_use(self.child.id())
     }
 
-    /// Waits for the worker to exit, and kills it after a timeout. Returns its exit status and its last output.
+    /// Waits for the worker to exit, and kills it after a timeout. Returns its exit status and its last words.
     ///
     /// # Errors
     ///
     /// If waiting for the process fails.
-    pub(crate) fn end(mut self) -> io::Result<(ExitStatus, Vec<String>)> {
+    pub(crate) fn end(mut self) -> io::Result<(ExitStatus, LastWords)> {
         // The socket closes shortly before the process exits, and an early kill would hide the real exit status.
         let deadline = Instant::now() + Duration::from_secs(10);
         while self.child.try_wait()?.is_none() && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(1));
         }
         self.child.kill()?;
-        Ok((self.child.wait()?, self.output.last_lines()))
+        Ok((self.child.wait()?, self.last_words()))
     }
 
-    /// Asks a hanging worker for the location of the hang, then kills it. Returns its last output.
-    pub(crate) fn kill(mut self) -> Vec<String> {
+    /// Asks a hanging worker for the location of the hang, then kills it.
+    pub(crate) fn kill(mut self) -> LastWords {
         let deadline = Instant::now() + HANG_REPORT_TIMEOUT;
         while !self.has_exited() && Instant::now() < deadline {
             // Now and then the run is where it cannot answer.
@@ -233,7 +241,13 @@ impl WorkerProcess {
         }
         let _ = self.child.kill();
         let _ = self.child.wait();
-        self.output.last_lines()
+        self.last_words()
+    }
+
+    /// Reads what a worker that has ended has left in the socket and in the pipe.
+    fn last_words(&mut self) -> LastWords {
+        while let Received::Reply(_) = self.receive(POLL_INTERVAL, &Stop::default()) {}
+        LastWords { failure: self.fatal.take(), output: self.output.last_lines() }
     }
 }
 
@@ -262,5 +276,5 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
     // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
     drop(command);
     let output = Output::read(pipe, launch.shown.clone());
-    Ok(WorkerProcess { child, stream, inbox: Inbox::default(), output })
+    Ok(WorkerProcess { child, stream, inbox: Inbox::default(), output, fatal: None })
 }

@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::ops::Range;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bincode::Options;
 use seedbed::fs::FileSystem;
 use seedbed::program::Executables;
 use seedbed::scenario::Diagnostic;
-use seedbed::{Report, Reseed};
+use seedbed::{Failure, Report, Reseed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -112,6 +113,8 @@ pub(crate) enum Reply {
     Ready,
     /// The run is not blocked. This is not the reply to the request.
     Alive,
+    /// The run is about to end the worker with this failure. This is not the reply to the request.
+    Fatal(Box<Failure>),
     /// The run has used up its time. The worker answers no further request.
     Overran(Overrun),
     /// A run has ended.
@@ -146,6 +149,8 @@ pub(crate) enum End {
     Broken(String),
     /// The host denies what the run needs.
     Denied(String),
+    /// The run has read this file, whose contents were not copied.
+    NotCopied(PathBuf),
 }
 
 fn encoding() -> impl Options {

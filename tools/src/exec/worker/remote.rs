@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use seedbed::scenario::ScenarioError;
 use seedbed::{Failure, Report};
 
-use super::death::{self, Death};
+use super::death::{self, Death, LastWords};
 use super::line::TraceLine;
 use super::process::{Launch, Received, Side, WorkerProcess};
 use super::protocol::{End, Reply, Request};
@@ -135,15 +135,15 @@ impl<'a> Remote<'a> {
 
     /// The result of a run whose worker has ended, or `None` if the run deserves another try in a fresh worker: a
     /// signal from outside may not come again, and earlier runs may have leaked memory.
-    fn ended(&self, run: Run, status: ExitStatus, output: &[String]) -> Option<RunResult> {
+    fn ended(&self, run: Run, status: ExitStatus, words: LastWords) -> Option<RunResult> {
         if let Some((signal, cause)) = death::signal_from_outside(status) {
             let why = format!("two worker processes in a row were killed by {signal}; {cause}");
             let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
             let result = if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) };
             return self.is_retry.then_some(result);
         }
-        let failure = death::failure(Death::Ended(status), output);
-        if failure.signature == death::OUT_OF_MEMORY {
+        let failure = death::failure(Death::Ended(status), words);
+        if failure.kind == death::OUT_OF_MEMORY {
             if self.may_have_leaked() {
                 return None;
             }
@@ -185,8 +185,8 @@ impl<'a> Remote<'a> {
                 Ok((status, _)) if death::signal_from_outside(status).is_some() && self.stop.is_interrupted_soon() => {
                     return None;
                 }
-                Ok((status, output)) => {
-                    let Some(ran) = self.ended(run, status, &output) else {
+                Ok((status, words)) => {
+                    let Some(ran) = self.ended(run, status, words) else {
                         self.is_retry = true;
                         return self.wait(run);
                     };
@@ -201,11 +201,8 @@ impl<'a> Remote<'a> {
             Received::Reply(Reply::Overran(overrun)) => {
                 // The place at which a slow or a large run happens to be says nothing.
                 let has_place = !matches!(overrun, Overrun::Slow | Overrun::Memory);
-                let output = self.process.take().filter(|_| has_place).map(WorkerProcess::kill);
-                self.died(
-                    run,
-                    death::failure(Death::Overran(overrun, self.launch.timeout), &output.unwrap_or_default()),
-                )
+                let words = self.process.take().filter(|_| has_place).map(WorkerProcess::kill);
+                self.died(run, death::failure(Death::Overran(overrun, self.launch.timeout), words.unwrap_or_default()))
             }
             Received::TimedOut => {
                 self.process = None;
@@ -238,6 +235,7 @@ impl<'a> Remote<'a> {
             End::Report(report) => RunResult::Ended(report),
             End::Broken(why) => RunResult::Broken(why),
             End::Denied(why) => RunResult::NoWorker(why),
+            End::NotCopied(file) => RunResult::not_copied(file),
             End::BadScenario(diagnostics) => {
                 let scenario = &self.tasks[run.scenario].scenario;
                 let error = ScenarioError::new(scenario.draft().source().clone(), diagnostics);

@@ -65,10 +65,14 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     }
     let stream = Arc::new(Mutex::new(stream));
     let shared = stream.clone();
-    let watchdog = Watchdog::start(setup.timeout, setup.memory, move |overrun| {
-        let reply = overrun.map_or(Reply::Alive, Reply::Overran);
+    let notify = move |reply: Reply| {
         // If the parent is gone, the reader of requests ends the process.
         let _ = send(&*shared.lock().unwrap_or_else(PoisonError::into_inner), &reply);
+    };
+    let notify_fatal = notify.clone();
+    seedbed::boundary::report_fatal_failures_to(move |failure| notify_fatal(Reply::Fatal(Box::new(failure))));
+    let watchdog = Watchdog::start(setup.timeout, setup.memory, move |overrun| {
+        notify(overrun.map_or(Reply::Alive, Reply::Overran))
     })?;
     send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Ready)?;
     let mut runner = InProcess::new(&tasks);
@@ -211,6 +215,7 @@ fn end(ran: RunResult) -> End {
         RunResult::Ended(report) => End::Report(report),
         RunResult::BadScenario(error) => End::BadScenario(error.diagnostics().to_vec()),
         RunResult::NoWorker(why) => End::Denied(why),
+        RunResult::NotCopied { file, .. } => End::NotCopied(file),
         RunResult::Broken(why) | RunResult::Differs { how: why, .. } => End::Broken(why),
     }
 }

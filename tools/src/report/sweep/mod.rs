@@ -12,7 +12,6 @@ use seedbed::Stamp;
 
 use crate::base::exit::BadInput;
 use crate::base::files::Destination;
-use crate::exec::worker::death;
 use crate::report::bundle::{MINIMAL, PAGE};
 use crate::sweep::failure::Failure;
 use crate::sweep::summary::{NOT_ENDED, Summary};
@@ -79,7 +78,7 @@ impl Files {
 /// The files of a failure's bundle that the reports link to: the minimal scenario and the page of the run.
 fn attachments(failure: &Failure) -> Vec<String> {
     let Some(bundle) = &failure.bundle else { return Vec::new() };
-    let has_page = !death::ends_process(&failure.signature);
+    let has_page = !failure.kind.ends_process();
     let files = [failure.minimal.is_some().then_some(MINIMAL), has_page.then_some(PAGE)];
     files.into_iter().flatten().map(|file| format!("{bundle}/{file}")).collect()
 }

@@ -14,7 +14,6 @@ use crate::base::exit::BadInput;
 use crate::base::observer::OnlyProgress;
 use crate::base::text;
 use crate::catalog::registry::Registry;
-use crate::catalog::snapshot;
 use crate::exec::batch::Batch;
 use crate::exec::pool::lane::Lane;
 use crate::exec::pool::plan::Plan;
@@ -243,9 +242,7 @@ impl pool::Consumer<RunResult> for Collector<'_> {
         if self.local.directory.is_some() && done.job.index != self.taken {
             return ControlFlow::Break(());
         }
-        if let RunResult::NoWorker(why) = &done.result
-            && let Some(file) = snapshot::uncopied_file(why)
-        {
+        if let RunResult::NotCopied { file, .. } = done.result {
             self.missed = Some(Missed { scenario: done.job.run.scenario, seed: done.job.run.seed, file });
             return ControlFlow::Break(());
         }

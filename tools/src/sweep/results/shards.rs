@@ -210,7 +210,8 @@ mod tests {
     /// The totals of so many runs, with a bug or without.
     fn totals(runs: u64, has_bug: bool) -> Totals {
         let best = json!({
-            "scenario": 0, "seed": 0, "events": 0, "digest": "", "signature": "", "at_ns": 0, "explanation": "", "replay": "",
+            "scenario": 0, "seed": 0, "events": 0, "digest": "", "kind": "Runaway", "signature": "", "at_ns": 0,
+            "explanation": "", "replay": "",
         });
         let bug = json!({ "count": 1, "scenarios": {}, "best": best, "examples": [] });
         let mut totals = Totals { counts: Counts { runs, ..Counts::default() }, ..Totals::default() };

@@ -9,7 +9,7 @@ use std::{fs, slice};
 use anyhow::{Context, Result, ensure};
 use builtin::{OutputPart, OutputParts};
 use seedbed::trace::{Kind, Payload, Record, Recorder};
-use seedbed::{Failure, Outcome, Report, RunOptions};
+use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, ProgramFailure, Report, RunOptions};
 
 use super::culprits;
 use super::suite::Case;
@@ -30,9 +30,6 @@ const PATIENCE_OF_TEST: [Duration; 2] = [Duration::from_millis(500), Duration::f
 
 /// The most loops of one test that are given breakpoints after a hang. Finding each takes `--timeout`.
 const MAX_SPIN_LOOPS: usize = 4;
-
-/// No further seeds are run after one of these failures, since each takes seconds of real time or more.
-const ENDLESS: [&str; 5] = ["process", "livelock", "liveness", "runaway", "test:timeout"];
 
 /// What std says if a name is not found. No call shows that, since the C library only reads `/etc/hosts`.
 const NO_DNS: &str = "failed to lookup address information";
@@ -126,11 +123,11 @@ impl Findings {
     fn add(&mut self, report: Report) -> ControlFlow<()> {
         self.runs += 1;
         self.virtual_ns += report.virtual_ns;
-        let is_endless = report.violations().any(|failure| ENDLESS.iter().any(|name| failure.matches(name)));
+        let is_endless = report.violations().any(|failure| is_endless(&failure.kind));
         match &report.failure {
             None => self.passed += 1,
             // The test has skipped itself.
-            Some(failure) if failure.matches("vacuous") => {}
+            Some(failure) if failure.kind.is_vacuous() => {}
             Some(failure) if report.outcome == Outcome::Unknown => {
                 let reason = failure.explanation.lines().next().unwrap_or_default();
                 self.unknown = Some(format!("seed {}: {reason}", report.seed));
@@ -170,7 +167,7 @@ impl<'a> Trial<'a> {
     fn run_through_spin_loops(&self, case: Case<'_>) -> Result<(Vec<String>, Findings)> {
         let run = |spin_loops: &[String]| self.run_seeds(&self.task(Case { spin_loops, ..case })?, |_| false);
         let (mut loops, mut findings) = (Vec::new(), run(&[])?);
-        while let Some(site) = findings.failed.last().and_then(|report| death::spin_loop(failure_of(report)))
+        while let Some(site) = findings.failed.last().and_then(|report| spin_loop(failure_of(report)))
             && loops.len() < MAX_SPIN_LOOPS
         {
             let more = [loops.clone(), vec![site]].concat();
@@ -216,7 +213,7 @@ impl<'a> Trial<'a> {
             let status = if passed > 0 { TestStatus::Passed } else { TestStatus::Ignored };
             return Ok(unknown.map_or(status, TestStatus::Unknown));
         };
-        if failure_of(first).signature.ends_with(":cannot-load") {
+        if matches!(failure_of(first).kind, FailureKind::Program { how: ProgramFailure::CannotLoad, .. }) {
             return Err(BadInput::error(
                 &failure_of(first).explanation,
                 "see \"Supported software\" in the Seedbed book",
@@ -257,7 +254,7 @@ impl<'a> Trial<'a> {
         })?;
         let task = self.task(Case { tests: &tests, ..case })?;
         // A failure on plain loopback is the more convincing one.
-        let report = failed.into_iter().min_by_key(has_link).context("a seed has failed")?;
+        let report = failed.into_iter().min_by_key(|report| has_link(&task, report)).context("a seed has failed")?;
         if !self.confirm(&task, &report)? {
             let why = death::unconfirmed_hang().explanation;
             return Ok(TestStatus::Unknown(format!("seed {}: {why}", report.seed)));
@@ -265,7 +262,7 @@ impl<'a> Trial<'a> {
         Ok(TestStatus::Failed(Box::new(Failed {
             count,
             // The search has stopped at the first failure, so it does not know the others.
-            needs_link: tests == case.tests && has_link(&report),
+            needs_link: tests == case.tests && has_link(&task, &report),
             replay: task.replay_line(report.seed),
             report,
             variables: case.passed_on(),
@@ -279,13 +276,13 @@ impl<'a> Trial<'a> {
         let path = Path::new(task.scenario.path());
         fs::create_dir_all(files::directory(path))?;
         files::replace(path, task.scenario.source()).with_context(|| format!("cannot write `{}`", path.display()))?;
-        let is_hang = failure_of(report).identity == death::HANG;
+        let is_hang = failure_of(report).kind.is_hang();
         if death::is_death(report) && !is_hang {
             return Ok(true);
         }
         let run = Run { scenario: 0, seed: report.seed };
         let again = self.batch.with_runner(slice::from_ref(task), |runner| worker::report(runner, run))?;
-        if is_hang && again.violations().all(|again| again.identity != death::HANG) {
+        if is_hang && again.violations().all(|again| !again.kind.is_hang()) {
             return Ok(false);
         }
         let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
@@ -312,9 +309,23 @@ pub(crate) fn lacks(report: &Report) -> Vec<&str> {
     report.declined.iter().map(String::as_str).chain(dns).collect()
 }
 
-fn has_link(report: &Report) -> bool {
-    let is_drawn = report.draws.iter().any(|(key, value)| key == "network.delay_loopback" && value == "true");
-    is_drawn && report.counters.contains_key("tcp.connections")
+/// Whether no further seeds are run after such a failure, since each takes seconds of real time or more.
+fn is_endless(kind: &FailureKind) -> bool {
+    kind.ends_process() || kind.is_livelock() || kind.is_liveness() || builtin::is_test_timeout(kind)
+}
+
+/// The entry for `spin_loops` that might end a hang.
+fn spin_loop(failure: &Failure) -> Option<String> {
+    match &failure.kind {
+        FailureKind::Process(ProcessEnd::Hang { spin_loop }) => spin_loop.clone(),
+        _ => None,
+    }
+}
+
+/// Whether a run had TCP connections over a loopback interface with delays.
+fn has_link(task: &Task<'_>, report: &Report) -> bool {
+    let is_delayed = task.scenario.plan(report.seed).is_ok_and(|plan| plan.network.get_ref().delay_loopback);
+    is_delayed && report.counters.contains_key("tcp.connections")
 }
 
 /// What a test prints with a seed. The run has passed in a worker, so this process survives it.

@@ -179,14 +179,13 @@ impl Swept {
 
 impl<'a> Track<'a> {
     fn new(commits: &'a [Commit], system: &'a str, signature: &str, path: &'a str) -> Track<'a> {
-        let failure = seedbed::Failure::new(signature, 0, "");
         let mut track = Track { path, is_frozen: true, swept: Vec::new() };
         for (at, commit) in commits.iter().enumerate() {
             for (sweep, system) in commit.of(system) {
                 let Some(scenario) = system.scenarios.get(path) else { continue };
                 let failed = system.bugs.get(signature).and_then(|bug| bug.scenarios.get(path)).copied().unwrap_or(0);
                 let is_hidden = sweep.missed_canaries().next().is_some()
-                    || failure.matches_any(&scenario.accepted)
+                    || scenario.accepted.iter().any(|name| seedbed::Failure::signature_matches(signature, name))
                     || system.only_later.iter().any(|later| later == signature);
                 let blind = if is_hidden && failed == 0 { scenario.runs } else { scenario.failed - failed };
                 let first = scenario.frozen_seed.unwrap_or(sweep.first_seed).min(u64::MAX - scenario.runs);

@@ -68,7 +68,7 @@ impl Visit for Decide {
         let is_right = match check::<M>(history, 500_000) {
             Linearizability::Linearizable { .. } => Some(true),
             Linearizability::Violation(_) => Some(false),
-            Linearizability::Exhausted { .. } | Linearizability::Unchecked { .. } => None,
+            Linearizability::Exhausted { .. } | Linearizability::Vacuous | Linearizability::Unchecked { .. } => None,
         };
         assert!(!is_true || is_right != Some(false), "a true {}: {history:#?}", M::NAME);
         *if is_right.is_some() { &mut self.decided } else { &mut self.undecided } += 1;

@@ -99,7 +99,8 @@ fn agree_on<M: Object>(cases: u32, histories: impl Strategy<Value = History<M>>)
                     verify::<M>(&history, &violation)?;
                 }
                 Linearizability::Exhausted { .. } => prop_assert!(false, "exhausted"),
-                Linearizability::Unchecked { .. } => {
+                Linearizability::Unchecked { why } => prop_assert!(false, "{why}"),
+                Linearizability::Vacuous => {
                     prop_assert!(history.iter().all(|one| one.outcome.ret().is_none()))
                 }
             }

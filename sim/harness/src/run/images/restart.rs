@@ -3,7 +3,7 @@
 //! A running program cannot be copied, but a run is deterministic. So its first execution notes the images, and each
 //! image gets an execution of its own, which is the same up to its point.
 
-use seedbed_core::base::Failure;
+use seedbed_core::base::{Failure, FailureKind};
 use seedbed_core::world;
 use twox_hash::XxHash3_128;
 
@@ -58,7 +58,7 @@ impl PowerLoss {
              `static`; `dst sweep --verify` without [images] shows where",
             self.place()
         );
-        world::with(|world| world.fail(Failure::new("images:nondeterministic", world.kernel.now, text)));
+        world::with(|world| world.fail(Failure::new(FailureKind::MissedCrashPoint, world.kernel.now, text)));
     }
 
     /// Adds this power loss to the report of its execution.

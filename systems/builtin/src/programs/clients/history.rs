@@ -248,6 +248,7 @@ fn judge(run: &Finished, check: usize) -> Result<Verdict, String> {
     match log.recorder.borrow().check(&options, &|nth| operations.get(nth).map_or(u32::MAX, |it| it.process)) {
         Ok(()) => Ok(Verdict::Pass),
         Err(Rejected::Violated(violation)) => Ok(Verdict::Fail(violation)),
+        Err(Rejected::Vacuous(why)) => Ok(Verdict::Vacuous(why)),
         Err(Rejected::Unknown(why)) => Ok(Verdict::Unknown(why)),
         Err(Rejected::Misfit(why)) => {
             Err(format!("a client's output is not a valid {} history: {why}", log.settings.model))

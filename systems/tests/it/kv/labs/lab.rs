@@ -241,7 +241,7 @@ fn judge(history: &[Operation<StoreOp, StoreRet>]) -> Result {
         Linearizability::Linearizable { .. } => Ok(()),
         Linearizability::Violation(violation) => Err(format!("not linearizable: {}", violation.explanation)),
         Linearizability::Exhausted { part, steps } => Err(format!("no verdict on {part} after {steps} steps")),
-        Linearizability::Unchecked { why } => Err(why),
+        unchecked @ (Linearizability::Vacuous | Linearizability::Unchecked { .. }) => Err(unchecked.to_string()),
     }
 }
 

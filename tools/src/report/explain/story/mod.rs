@@ -213,7 +213,7 @@ impl<'a> Narrator<'a> {
 
     /// Whether clients have waited in vain for servers that are programs.
     fn servers_have_stalled(&self) -> bool {
-        self.has_programs() && !self.is_of_test() && self.run.failure().is_some_and(|it| it.matches("liveness"))
+        self.has_programs() && !self.is_of_test() && self.run.failure().is_some_and(|it| it.kind.is_liveness())
     }
 
     /// The lines of the check's explanation that the story repeats.

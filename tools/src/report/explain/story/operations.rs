@@ -111,15 +111,14 @@ impl<'a> Narrator<'a> {
         }
     }
 
-    /// The operations that never ended, of the clients that the failure names: a lack of progress shows on no node.
+    /// The operations that never ended, of the clients that were waiting: a lack of progress shows on no node.
     fn stuck(&self) -> Vec<usize> {
         let Some(failure) = self.run.failure() else { return Vec::new() };
-        let is_named = |node: &str| failure.explanation.split([' ', ',', ':', '\n']).any(|word| word == node);
+        let waiting = failure.kind.waiting_nodes();
         let is_stuck =
             |line: &Line| line.outcome != Some(Ended::Ok) && line.ended_ns.is_none_or(|at| at >= failure.at_ns);
-        let lacks_progress = failure.matches("liveness") || failure.matches("deadlock");
-        let stuck = self.history.iter().enumerate().filter(|(_, line)| is_stuck(line) && is_named(&line.node));
-        stuck.filter(|_| lacks_progress).map(|(op, _)| op).take(2).collect()
+        let stuck = self.history.iter().enumerate().filter(|(_, line)| is_stuck(line) && waiting.contains(&line.node));
+        stuck.map(|(op, _)| op).take(2).collect()
     }
 
     /// The records of an operation up to the failure.

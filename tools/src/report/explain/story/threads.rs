@@ -27,7 +27,7 @@ impl Narrator<'_> {
         let at_sites = run.report.preemptions.len();
         let are_few = (1..=FEW).contains(&at_sites);
         // A Go test goes on after its first failure, but nothing that follows can have caused that.
-        let is_of_failed_test = run.failure().is_some_and(|failure| failure.matches("test:failed"));
+        let is_of_failed_test = run.failure().is_some_and(|failure| builtin::is_test_failure(&failure.kind));
         let end = last_goroutines(run, self.at).first().filter(|_| is_of_failed_test).map_or(self.at, |first| first.0);
         let records = &run.records[..end];
         if !are_few && records.iter().any(|record| matches!(record.payload, Payload::Fault(_))) {

@@ -25,9 +25,9 @@ use crate::base::text;
 use crate::catalog::bundled;
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
+use crate::exec::worker::Run;
 use crate::exec::worker::remote::Remote;
 use crate::exec::worker::task::Task;
-use crate::exec::worker::{Run, death};
 use crate::report::bundle::{self, DETAILS, FILES, MINIMAL, PAGE};
 use crate::report::markup::{block, code};
 use crate::report::partial;
@@ -137,7 +137,7 @@ impl Bundles {
         let note = "The sweep ended before it had written the files of the run.";
         fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note), false))?;
         replace(new, &place, &self.directory)?;
-        if let Some(batch) = batch.filter(|_| !death::ends_process(&failure.signature)) {
+        if let Some(batch) = batch.filter(|_| !failure.kind.ends_process()) {
             bundle(&self.directory, &place, failure, subject, batch, None)?;
         }
         early.extend(mark_of(&place).map(|mark| (place, mark)));
@@ -213,7 +213,7 @@ fn bundle(
     let runners = batch.runners(&tasks)?;
     let worker = runners.remote(&batch.stop);
     let (note, has_run) = match failure.seed {
-        seed if death::ends_process(&failure.signature) => {
+        seed if failure.kind.ends_process() => {
             let note = match worker {
                 Some(mut worker) => {
                     worker.write_partial(Run { scenario: 0, seed }, run.path());
@@ -252,7 +252,7 @@ fn bundle(
     drop(run);
     fs::write(directory.join("README.md"), readme(failure, place, directory, note.as_deref(), has_run))?;
     replace(new, place, out)?;
-    Ok(note.filter(|_| !death::ends_process(&failure.signature)))
+    Ok(note.filter(|_| !failure.kind.ends_process()))
 }
 
 /// Repeats a run and writes its files: in the worker, or without one in this process.
@@ -349,7 +349,25 @@ mod tests {
     fn failure(signature: &str, seed: u64) -> Failure {
         let replay = "cargo dst replay x.toml 3".to_owned();
         let (signature, explanation) = (signature.to_owned(), "stderr:\nlast words".to_owned());
-        Failure { signature, seed, explanation, replay, at_ns: Some(0), ..Failure::default() }
+        Failure {
+            kind: crate::exec::worker::death::HANG,
+            signature,
+            identity: String::new(),
+            system: String::new(),
+            count: 1,
+            scenario: String::new(),
+            seed,
+            at_ns: Some(0),
+            events: 0,
+            explanation,
+            replay,
+            repeats: false,
+            file_systems: None,
+            scenarios: BTreeMap::new(),
+            examples: Vec::new(),
+            bundle: None,
+            minimal: None,
+        }
     }
 
     struct Idle;

@@ -1,7 +1,7 @@
 //! What went wrong in a sweep: bugs, unmet expectations, planted bugs, and failures of the harness.
 
 use owo_colors::OwoColorize;
-use seedbed::Stamp;
+use seedbed::{FailureKind, Stamp};
 
 use crate::base::text::{self, count};
 use crate::report::file_systems;
@@ -69,13 +69,13 @@ fn title(failure: &Failure, summary: &Summary) -> String {
 }
 
 fn bug(failure: &Failure, summary: &Summary, width: usize) -> String {
-    let Failure { signature, scenario, seed, .. } = failure;
+    let Failure { kind, scenario, seed, .. } = failure;
     let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
     let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
     // The reason for an unmet expectation and the message of a panic are at the end, so these texts get more room.
-    let explanation = match signature.split(':').next() {
-        Some("expect") => paragraph(&failure.explanation, width),
-        Some("panic" | "check-panic") => paragraph(&text::one_line(3 * width, &failure.explanation), width),
+    let explanation = match kind {
+        _ if kind.counter().is_some() => paragraph(&failure.explanation, width),
+        FailureKind::Panic { .. } => paragraph(&text::one_line(3 * width, &failure.explanation), width),
         _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };
     let mut text = format!("\n{}    {place}\n{explanation}", title(failure, summary));
