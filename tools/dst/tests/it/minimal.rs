@@ -60,7 +60,7 @@ fn removable(shrunk: &Json) -> Vec<String> {
         let options =
             RunOptions { planted: serde_json::from_value(shrunk["planted"].clone()).unwrap(), ..RunOptions::default() };
         let report = seedbed::run(&*system, &scenario, shrunk["seed"].as_u64().unwrap(), options).ok()?;
-        let is_vacuous = report.vacuous.as_ref().is_some_and(|vacuous| vacuous.matches("vacuous:no-operation-*"));
+        let is_vacuous = report.vacuous.is_some();
         let operations: u64 =
             ["ops_ok", "ops_failed", "ops_unknown"].iter().filter_map(|name| report.counters.get(*name)).sum();
         let is_within = |measure: &str, size: u64| shrunk["before"][measure].as_u64().is_none_or(|most| size <= most);

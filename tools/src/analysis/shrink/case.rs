@@ -7,6 +7,7 @@ use seedbed::scenario::RunTable;
 use seedbed::system::Suggested;
 use seedbed::{FailureKind, ListedPreemption, Phase, Time};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use toml::ser::ValueSerializer;
 use toml::{Table, Value};
 
@@ -54,12 +55,9 @@ impl Case {
         // A seed may have more bits than a number of TOML.
         let text = text.replace(&format!("\n[frozen]\nseed = {seed}\n"), "\n[frozen]\n");
         let mut all: Table = text.parse().context("the frozen run is not valid TOML")?;
-        let tables = |value: Option<Value>| -> Vec<Table> {
-            let list = value.and_then(|value| value.try_into::<Vec<Table>>().ok());
-            list.unwrap_or_default()
-        };
-        let faults = tables(all.remove("fault")).into_iter().map(|fault| ordinary(fault, observations)).collect();
-        let workloads = tables(all.remove("workload"));
+        let faults: Vec<Table> = list("fault", all.remove("fault"))?;
+        let faults = faults.into_iter().map(|fault| ordinary(fault, observations)).collect();
+        let workloads = list("workload", all.remove("workload"))?;
         let listed = all.get_mut("run").and_then(Value::as_table_mut).and_then(|run| run.remove("preemptions"));
         let preemptions =
             listed.map(Value::try_into).transpose().context("the frozen run has no list of preemptions")?;
@@ -73,8 +71,7 @@ impl Case {
             expect.extend(bounds.map(|bounds| (name.to_owned(), bounds.clone())));
         }
         let known = all.get("expect").and_then(|expect| expect.get("known")).cloned();
-        let planted = all.get("frozen").and_then(|frozen| frozen.get("planted")?.clone().try_into().ok());
-        let planted = planted.unwrap_or_default();
+        let planted = list("planted", all.get("frozen").and_then(|frozen| frozen.get("planted")).cloned())?;
         let mut case = Case { seed, planted, sections, workloads, faults, preemptions, expect, known };
         for (section, defaults) in case.sections.iter_mut().zip(defaults(entry)) {
             drop_defaults(section, &defaults);
@@ -385,6 +382,12 @@ fn entry(name: &str, table: &Table, order: &[&str]) -> String {
     format!("[[{name}]]\n{}\n", lines.collect::<String>())
 }
 
+/// The list under a key of a frozen run, which omits empty lists.
+fn list<T: DeserializeOwned>(key: &str, value: Option<Value>) -> Result<Vec<T>> {
+    let Some(value) = value else { return Ok(Vec::new()) };
+    value.try_into().with_context(|| format!("cannot read the list `{key}` of the frozen run"))
+}
+
 fn line(key: &str, value: &Value) -> String {
     format!("{} = {}\n", quoted_key(key), inline(value))
 }
@@ -404,6 +407,14 @@ fn inline(value: &impl Serialize) -> String {
 #[cfg(test)]
 mod tests {
     use toml::Table;
+
+    #[test]
+    fn only_an_absent_list_is_empty() {
+        let faults = |text: &str| super::list::<Table>("fault", text.parse::<Table>().unwrap().remove("fault"));
+        assert_eq!(faults("").unwrap(), []);
+        assert_eq!(faults("[[fault]]\nat = '1s'").unwrap().len(), 1);
+        assert!(faults("[fault]\nat = '1s'").is_err() && faults("fault = [{ at = '1s' }, 2]").is_err());
+    }
 
     #[test]
     fn long_tables_of_a_system_get_headers_and_keep_their_values() {

@@ -217,7 +217,7 @@ impl Judge<'_> {
     /// pass once the bug is fixed.
     fn reproduces(&self, report: &Report) -> bool {
         report.failure.as_ref().is_some_and(|failure| failure.identity == self.identity)
-            && (self.may_be_vacuous || !is_vacuous(report))
+            && (self.may_be_vacuous || report.vacuous.is_none())
     }
 
     fn fits(&self, case: &Case, report: &Report) -> bool {
@@ -234,9 +234,4 @@ impl Judge<'_> {
     fn task(&self, case: &Case, scenario: &Scenario) -> Task<'_> {
         Task::new(scenario.clone(), self.entry.system, case.planted.clone())
     }
-}
-
-/// Whether too little happened in a run for it to mean anything.
-pub(crate) fn is_vacuous(report: &Report) -> bool {
-    report.vacuous.as_ref().is_some_and(|vacuous| vacuous.matches("vacuous:no-operation-*"))
 }

@@ -72,7 +72,7 @@ pub(crate) fn smallest(
         progress: batch.observer.search(limit),
         left: limit,
         deadline,
-        may_be_vacuous: judge::is_vacuous(&start.report),
+        may_be_vacuous: start.report.vacuous.is_some(),
         rejected: BTreeSet::new(),
     };
     let shrunk = search::smallest(&original, start, judge)?;
