@@ -119,10 +119,10 @@ jobs:
           chmod +x "$RUNNER_TEMP/dst"
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
-          # Exit code 1 means a finding, which the merge job reports. A shard fails only if it could not do its work.
+          # Exit codes 1 and 4 are verdicts, which the merge job reports. A shard fails only if it cannot do its work.
           # shellcheck disable=SC2086
           "$RUNNER_TEMP/dst" sweep $FLAGS --label "$LABEL" --shard "slice:$SHARD" --results target/sweep/results ||
-            [ $? = 1 ]
+            case $? in 1 | 4) ;; *) exit 1 ;; esac
       # Artifacts are unpacked in parallel, which would mix the files of two attempts, so each has its own archive.
       - name: Pack the results, even if the shard was interrupted
         if: always()

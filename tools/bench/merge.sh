@@ -24,6 +24,6 @@ for shard in $(seq 2 1000); do
 done
 
 # The verdict does not matter: copies of a few runs miss the rare events of `[expect.sweep]`.
-measure() { /usr/bin/time --quiet --format "$1: %e s, %M kB" "$dst" "$@" | tail -n 1 || [ $? = 1 ]; }
+measure() { /usr/bin/time --quiet --format "$1: %e s, %M kB" "$dst" "$@" | tail -n 1 || [[ $? = [14] ]]; }
 measure merge "$results" --trends "$results/report.html"
 measure merge "$results"

@@ -66,7 +66,8 @@ pub(crate) fn failure(task: &Task<'_>, seed: u64, report: &Report) -> Result<Fai
         let title = format!("the run of seed {seed} passes, so there is no failure to analyse");
         return Err(BadInput::error(title, format!("look for a seed that fails: cargo dst sweep {path}{flags}")));
     };
-    if failure.kind.is_inconclusive() {
+    // A missed minimum is inconclusive too, but the run has a trace that leads to it.
+    if failure.kind.is_inconclusive() && failure.kind.counter().is_none() {
         let title = format!("the run of seed {seed} ends with `{}`, which is not a bug", failure.signature);
         return Err(BadInput::error(title, format!("see why: cargo dst replay {path} {seed}{flags}")));
     }

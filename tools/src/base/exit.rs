@@ -1,23 +1,57 @@
 //! Exit codes, and the errors that mean bad input.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::process::ExitCode;
 
+use seedbed::Outcome;
 use seedbed::scenario::ScenarioError;
 
 use crate::base::text;
 
-/// The exit code of a command. If several variants apply, the one with the highest code takes precedence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The exit code of a command. If several variants apply, the greatest takes precedence. They are declared in ascending
+/// order, which is not that of their codes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
     /// 0: no bug was found.
     Passed = 0,
-    /// 1: a bug was found, a run had no verdict, or an expectation was not met.
+    /// 4: no bug was found, but a limit was reached or too little was tested.
+    Inconclusive = 4,
+    /// 1: a bug was found, or the system did not behave as its scenario expects.
     BugFound = 1,
     /// 2: the input or the command line is invalid.
     BadInput = 2,
     /// 3: the harness itself failed (because of nondeterminism or an I/O error), or a sweep is incomplete.
     HarnessFailed = 3,
+}
+
+impl Ord for Exit {
+    fn cmp(&self, other: &Exit) -> Ordering {
+        let rank = |exit: &Exit| match exit {
+            Exit::Passed => 0,
+            Exit::Inconclusive => 1,
+            Exit::BugFound => 2,
+            Exit::BadInput => 3,
+            Exit::HarnessFailed => 4,
+        };
+        rank(self).cmp(&rank(other))
+    }
+}
+
+impl PartialOrd for Exit {
+    fn partial_cmp(&self, other: &Exit) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl From<Outcome> for Exit {
+    fn from(outcome: Outcome) -> Exit {
+        match outcome {
+            Outcome::Pass => Exit::Passed,
+            Outcome::Unknown => Exit::Inconclusive,
+            Outcome::Fail => Exit::BugFound,
+        }
+    }
 }
 
 impl From<Exit> for ExitCode {
@@ -64,5 +98,17 @@ impl std::error::Error for BadScenarios {}
 impl From<ScenarioError> for BadScenarios {
     fn from(error: ScenarioError) -> BadScenarios {
         BadScenarios(vec![error])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Exit::*;
+
+    #[test]
+    fn precedence_is_not_the_order_of_the_codes() {
+        let mut all = [HarnessFailed, Inconclusive, BadInput, Passed, BugFound];
+        all.sort();
+        assert_eq!(all.map(|exit| exit as u8), [0, 4, 1, 2, 3]);
     }
 }

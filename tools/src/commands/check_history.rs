@@ -78,7 +78,7 @@ Examples:
   # check those transactions for snapshot isolation
   cargo dst check-history history.edn --model list-append --level snapshot-isolation
 
-The exit code is 0 if the history passes, 1 if it fails or the verdict is unknown, and 2 if it is malformed. The \
+The exit code is 0 if the history passes, 1 if it fails, 2 if it is malformed, and 4 if the verdict is unknown. The \
 verdict is also unknown if no operation succeeded or the search was incomplete.";
 
 /// Checks a history.
@@ -128,7 +128,11 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     } else if output.is_some() {
         console.say("no page was written, because the history has no violation to show\n");
     }
-    Ok(if judgement.verdict == Validity::Pass { Exit::Passed } else { Exit::BugFound })
+    Ok(match judgement.verdict {
+        Validity::Pass => Exit::Passed,
+        Validity::Unknown => Exit::Inconclusive,
+        Validity::Fail => Exit::BugFound,
+    })
 }
 
 fn read_stdin() -> io::Result<Vec<u8>> {

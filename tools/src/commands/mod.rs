@@ -148,9 +148,10 @@ Examples:
 
 Exit codes:
   0  no bug was found
-  1  a bug was found, a run reached a limit, most runs tested nothing, or an expectation was not met
+  1  a bug was found, or the system did not behave as its scenario expects
   2  the input or the command line is invalid
   3  the harness failed: nondeterminism, an I/O error, or an incomplete sweep
+  4  inconclusive: no bug was found, but a limit was reached or too little was tested
 
 Each command describes its options and has more examples under --help. For tutorials, guides and the scenario \
 format, see the Seedbed book, which a release archive contains in share/seedbed/book.";

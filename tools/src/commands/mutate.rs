@@ -54,7 +54,8 @@ Examples:
   # enable one mutation in another command, in the same way as a planted bug
   cargo dst sweep SCENARIO --seeds 20 --planted world.sync-does-nothing
 
-The exit code is 1 only if the scenario fails without any mutation.";
+The exit code is 0 unless the scenario does not pass without any mutation: then it is 1 if a run fails, and 4 if \
+the runs have no verdict.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -114,11 +115,13 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
     let failed = |report: &Report| {
         vacuous += u64::from(report.is_only_vacuous());
         let counts = !report.is_only_vacuous() || seedbed::is_mostly_vacuous(vacuous, seed_count);
-        Some(FailedRun::new(&baseline, report, report.failure.as_ref().filter(|_| counts)?, args.seeds.start))
+        let failure = report.failure.as_ref().filter(|_| counts)?;
+        Some((FailedRun::new(&baseline, report, failure, args.seeds.start), Exit::from(report.outcome)))
     };
-    if let Some(FailedRun { signature, replay, .. }) = search(&batch, &baseline, args.seeds.clone(), failed)? {
-        console.say(&format!("the scenario fails without any mutation, with {signature}:\n  {replay}\n"));
-        return Ok(Exit::BugFound);
+    if let Some((FailedRun { signature, replay, .. }, exit)) = search(&batch, &baseline, args.seeds.clone(), failed)? {
+        let verdict = if exit == Exit::BugFound { "fails" } else { "has no verdict" };
+        console.say(&format!("the scenario {verdict} without any mutation, with {signature}:\n  {replay}\n"));
+        return Ok(exit);
     }
 
     let rows = Mutation::ALL.iter().map(|&mutation| try_mutation(mutation, &loaded, &args.seeds, &batch));

@@ -4,7 +4,7 @@
 //! scenario has had the number of runs that the minimum was written for. Only sums and numbers of runs decide, so the
 //! merge of shards agrees with the whole sweep.
 
-use seedbed::scenario::{Bounds, DECLARED, Expect};
+use seedbed::scenario::{Bounds, DECLARED, Expect, is_minimum_a_guarantee};
 use seedbed::{Counters, Report, is_mostly_vacuous};
 
 use super::summary::{ScenarioRow, Summary, Unmet};
@@ -37,8 +37,8 @@ fn most_failures(rate: f64, runs: u64) -> u64 {
 impl Summary {
     /// Finds the scenarios in which most runs have tested nothing.
     pub(super) fn judge_vacuous_runs(&mut self) {
-        // A shard may have a single run of a scenario. It fails only if it is vacuous as a whole, and leaves the rest
-        // to the merge.
+        // A shard may have a single run of a scenario. It is judged only if it is vacuous as a whole, and leaves the
+        // rest to the merge.
         let all: u64 = self.scenarios.iter().map(ScenarioRow::vacuous_runs).sum();
         let is_judged = (self.shard.is_none() || is_mostly_vacuous(all, self.counts.runs)) && !self.is_cut();
         for row in self.scenarios.iter_mut().filter(|_| is_judged) {
@@ -76,7 +76,8 @@ impl Summary {
         );
         let (name, expected) = (REFUSED.to_owned(), Bounds { max: Some(0), ..Bounds::default() });
         let replay = self.sweep_line(row, self.end_of_seeds(runs));
-        Some(Unmet { scenario: row.path.clone(), name, expected, found, runs, too_short: false, explanation, replay })
+        let (scenario, is_inconclusive) = (row.path.clone(), true);
+        Some(Unmet { scenario, name, expected, found, runs, too_short: false, is_inconclusive, explanation, replay })
     }
 
     /// The end of the range of seeds of a scenario that has had so many runs.
@@ -95,7 +96,8 @@ impl Summary {
             text::count(runs, "run")
         );
         let replay = self.sweep_line(row, self.end_of_seeds(runs));
-        Some(Unmet { scenario: row.path.clone(), name, expected, found, runs, too_short: false, explanation, replay })
+        let (scenario, is_inconclusive) = (row.path.clone(), false);
+        Some(Unmet { scenario, name, expected, found, runs, too_short: false, is_inconclusive, explanation, replay })
     }
 
     /// The command that sweeps a scenario up to a seed.
@@ -104,7 +106,7 @@ impl Summary {
         format!("{} sweep {} --seeds {}..{end}{flags}", text::dst(), text::quoted(&row.path), self.first_seed)
     }
 
-    /// Describes an expectation that is not met, and returns whether the sweep fails for it.
+    /// Describes an expectation that is not met, and returns whether it is enforced.
     fn unmet(&self, row: &ScenarioRow, name: &str, expected: Bounds, found: u64) -> (Unmet, bool) {
         let (runs, is_exceeded) = (row.counts.runs, expected.is_exceeded(found));
         let needed = if self.strict || is_exceeded { 0 } else { row.sweep_seeds.unwrap_or(SWEEP_SEEDS) };
@@ -117,6 +119,7 @@ impl Summary {
             false if self.is_cut() || runs == 0 => Some("the sweep is not complete".to_owned()),
             false if row.is_mostly_vacuous => Some("most runs tested nothing".to_owned()),
             false if row.counts.failed + row.harness_failures > 0 => Some("failing runs end early".to_owned()),
+            false if row.counts.unknown > row.vacuous_runs() => Some("some runs have no verdict".to_owned()),
             false => None,
         };
         let in_runs = text::count(runs, "run");
@@ -136,8 +139,13 @@ impl Summary {
             _ => self.first_seed.saturating_add(runs.max(needed)),
         };
         let replay = self.sweep_line(row, end);
+        // A declared failure is a claim about the system, as a maximum is.
+        let is_inconclusive = !is_exceeded && name != DECLARED && !is_minimum_a_guarantee(name);
         let (scenario, name) = (row.path.clone(), name.to_owned());
-        (Unmet { scenario, name, expected, found, runs, too_short, explanation, replay }, excuse.is_none())
+        (
+            Unmet { scenario, name, expected, found, runs, too_short, is_inconclusive, explanation, replay },
+            excuse.is_none(),
+        )
     }
 }
 

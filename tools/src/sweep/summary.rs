@@ -185,6 +185,9 @@ pub(crate) struct Unmet {
     pub runs: u64,
     /// Whether it is not enforced because these are too few.
     pub too_short: bool,
+    /// Whether it says only that too little has happened, and nothing about the system.
+    #[serde(skip)]
+    pub is_inconclusive: bool,
     /// What was expected and found, and what may be the reason, or why it is not enforced.
     pub explanation: String,
     /// The sweep that enforces it.
@@ -224,7 +227,7 @@ pub(crate) struct ScenarioRow {
     /// The runs that tested nothing, if there are any. They are among the unknown ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vacuous: Option<Vacuous>,
-    /// Whether these are so many that the sweep fails.
+    /// Whether these are so many that the sweep is inconclusive.
     #[serde(rename = "mostly_vacuous")]
     pub is_mostly_vacuous: bool,
 }

@@ -1,7 +1,7 @@
 //! The runs of a sweep that have [tested nothing](seedbed::Report::vacuous).
 //!
 //! An occasional one is not a bug: faults may well keep every write of a short run from succeeding. But a scenario in
-//! which most runs are vacuous gives no evidence, and fails the sweep.
+//! which most runs are vacuous gives no evidence, and makes the sweep inconclusive.
 
 use seedbed::Report;
 use serde::{Deserialize, Serialize};

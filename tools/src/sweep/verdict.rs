@@ -1,10 +1,11 @@
 //! The verdict of a sweep. The exit code and every report derive from it.
 
+use seedbed::{FailureKind, Limit};
 use serde::Serialize;
 
 use super::failure::Failure;
 use super::planted::Search;
-use super::summary::Summary;
+use super::summary::{Summary, Unmet};
 use crate::base::exit::Exit;
 use crate::base::text::count;
 
@@ -20,8 +21,10 @@ pub(crate) enum SweepVerdict {
     Bug,
     /// No run showed a bug, but a check gave up, or a run reached its limit of time or memory.
     Unknown,
-    /// No check objected, but a counter is out of its bounds.
+    /// No check objected, but a bound that describes the system is violated, or a declared failure did not occur.
     UnmetExpectation,
+    /// No check objected, but a counter has not reached its minimum, or all faults of a scenario were refused.
+    TooLittleTested,
     /// No check objected, but most runs of a scenario tested nothing.
     Vacuous,
     /// All runs passed, but a corpus entry has another digest.
@@ -30,7 +33,7 @@ pub(crate) enum SweepVerdict {
     BadInput,
     /// A run could not be made or repeated, or a result could not be written.
     HarnessFailed,
-    /// Nothing failed, but the sweep was [cut](Summary::is_cut).
+    /// No bug was found, but the sweep was [cut](Summary::is_cut).
     Incomplete,
 }
 
@@ -39,12 +42,10 @@ impl SweepVerdict {
     pub(crate) fn exit(self) -> Exit {
         match self {
             SweepVerdict::Pass => Exit::Passed,
-            SweepVerdict::NotFound
-            | SweepVerdict::Bug
-            | SweepVerdict::Unknown
-            | SweepVerdict::UnmetExpectation
-            | SweepVerdict::Vacuous
-            | SweepVerdict::Drifted => Exit::BugFound,
+            SweepVerdict::Unknown | SweepVerdict::TooLittleTested | SweepVerdict::Vacuous => Exit::Inconclusive,
+            SweepVerdict::NotFound | SweepVerdict::Bug | SweepVerdict::UnmetExpectation | SweepVerdict::Drifted => {
+                Exit::BugFound
+            }
             SweepVerdict::BadInput => Exit::BadInput,
             SweepVerdict::HarnessFailed | SweepVerdict::Incomplete => Exit::HarnessFailed,
         }
@@ -56,9 +57,10 @@ impl SweepVerdict {
             SweepVerdict::Pass => "Passed",
             SweepVerdict::NotFound => "A planted bug was not found",
             SweepVerdict::Bug => "A bug was found",
-            SweepVerdict::Unknown => "A check gave up, or a run reached a limit",
+            SweepVerdict::Unknown => "Inconclusive: a check gave up, or a run reached a limit",
             SweepVerdict::UnmetExpectation => "An expectation was not met",
-            SweepVerdict::Vacuous => "Most runs of a scenario tested nothing",
+            SweepVerdict::TooLittleTested => "Inconclusive: too little was tested",
+            SweepVerdict::Vacuous => "Inconclusive: most runs of a scenario tested nothing",
             SweepVerdict::Drifted => "A corpus entry has drifted",
             SweepVerdict::BadInput => "The input is invalid",
             SweepVerdict::HarnessFailed => "The harness failed",
@@ -69,51 +71,80 @@ impl SweepVerdict {
     /// The verdict of a sweep with only this failure.
     fn of(failure: &Failure) -> SweepVerdict {
         match &failure.kind {
-            kind if kind.counter().is_some() => SweepVerdict::UnmetExpectation,
+            FailureKind::Guarantee { .. } => SweepVerdict::UnmetExpectation,
+            FailureKind::BelowMinimum { .. } => SweepVerdict::TooLittleTested,
             kind if kind.is_inconclusive() => SweepVerdict::Unknown,
             _ => SweepVerdict::Bug,
         }
     }
 }
 
-/// The verdicts that failures lead to, in order of precedence, each with the name of such a failure.
-const FINDINGS: [(SweepVerdict, &str); 3] = [
-    (SweepVerdict::Bug, "distinct bug"),
-    (SweepVerdict::Unknown, "unknown result"),
-    (SweepVerdict::UnmetExpectation, "unmet expectation"),
-];
-
 /// Counts failures of runs and `unmet` expectations of the sweep by kind: `2 distinct bugs, 1 unmet expectation`.
 pub(crate) fn findings<'a>(failures: impl IntoIterator<Item = &'a Failure>, unmet: usize) -> String {
-    let kinds =
-        failures.into_iter().map(SweepVerdict::of).chain(std::iter::repeat_n(SweepVerdict::UnmetExpectation, unmet));
-    let kinds: Vec<SweepVerdict> = kinds.collect();
-    let counts = FINDINGS.map(|(kind, noun)| (kinds.iter().filter(|other| **other == kind).count() as u64, noun));
+    let (mut bugs, mut unknown, mut unmet) = (0, 0, unmet as u64);
+    for failure in failures {
+        match SweepVerdict::of(failure) {
+            SweepVerdict::Bug => bugs += 1,
+            SweepVerdict::Unknown => unknown += 1,
+            _ => unmet += 1,
+        }
+    }
+    let counts = [(bugs, "distinct bug"), (unknown, "unknown result"), (unmet, "unmet expectation")];
     counts.iter().filter(|(n, _)| *n > 0).map(|(n, noun)| count(*n, noun)).collect::<Vec<_>>().join(", ")
 }
 
 impl Summary {
-    /// The verdict.
+    /// The verdict, which is the first that applies.
     pub(crate) fn verdict(&self) -> SweepVerdict {
-        let has = |kind: &SweepVerdict| self.failures.iter().any(|failure| SweepVerdict::of(failure) == *kind);
-        let failed = FINDINGS.map(|(kind, _)| kind).into_iter().find(has);
-        let failed = failed.or((!self.unmet.is_empty()).then_some(SweepVerdict::UnmetExpectation));
-        let failed = failed.or(self.mostly_vacuous().next().map(|_| SweepVerdict::Vacuous));
         if self.nondeterministic + self.harness_failures > 0 || !self.errors.is_empty() {
             SweepVerdict::HarnessFailed
         } else if self.bad_scenario.is_some() {
             SweepVerdict::BadInput
-        } else if let Some(failed) = failed {
-            failed
+        } else if self.has(SweepVerdict::Bug) {
+            SweepVerdict::Bug
+        } else if self.has(SweepVerdict::UnmetExpectation) {
+            SweepVerdict::UnmetExpectation
         } else if self.is_cut() {
             SweepVerdict::Incomplete
+        } else if self.has(SweepVerdict::Unknown) {
+            SweepVerdict::Unknown
+        } else if self.has(SweepVerdict::TooLittleTested) {
+            SweepVerdict::TooLittleTested
+        } else if self.mostly_vacuous().next().is_some() {
+            SweepVerdict::Vacuous
         } else if self.sought().iter().any(|search| !search.found) {
+            // This comes after the inconclusive verdicts, since a run without a verdict might have shown the bug.
             SweepVerdict::NotFound
         } else if !self.drifted.is_empty() {
             SweepVerdict::Drifted
         } else {
             SweepVerdict::Pass
         }
+    }
+
+    /// Whether the failure of a run or an unmet expectation of the sweep leads to this verdict.
+    fn has(&self, verdict: SweepVerdict) -> bool {
+        let of_unmet = |unmet: &Unmet| match unmet.is_inconclusive {
+            true => SweepVerdict::TooLittleTested,
+            false => SweepVerdict::UnmetExpectation,
+        };
+        let mut all = self.failures.iter().map(SweepVerdict::of).chain(self.unmet.iter().map(of_unmet));
+        all.any(|found| found == verdict)
+    }
+
+    /// All reasons for which the sweep is inconclusive, as clauses.
+    fn doubts(&self) -> String {
+        let any = |is: fn(&FailureKind) -> bool| self.failures.iter().any(|failure| is(&failure.kind));
+        let vacuous = self.mostly_vacuous().count() as u64;
+        let tested_nothing = format!("{} tested nothing in most runs", count(vacuous, "scenario"));
+        let doubts = [
+            (any(|kind| *kind == FailureKind::Limit(Limit::Time)), "the time limit was reached"),
+            (any(|kind| *kind == FailureKind::Limit(Limit::Memory)), "the memory limit was reached"),
+            (any(|kind| matches!(kind, FailureKind::Undecided { .. })), "a check could not decide"),
+            (self.has(SweepVerdict::TooLittleTested), "too little was tested"),
+            (vacuous > 0, tested_nothing.as_str()),
+        ];
+        Vec::from_iter(doubts.into_iter().filter_map(|(applies, clause)| applies.then_some(clause))).join(" and ")
     }
 
     /// The planted bugs that the sweep must find. A shard leaves that to the merge.
@@ -133,11 +164,14 @@ impl Summary {
             }
             SweepVerdict::Pass => "PASS".to_owned(),
             SweepVerdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
-            SweepVerdict::Bug | SweepVerdict::Unknown | SweepVerdict::UnmetExpectation => {
-                format!("FAIL, {}", findings(&self.failures, self.unmet.len()))
+            SweepVerdict::Bug | SweepVerdict::UnmetExpectation => {
+                // The counts of the runs that follow include the unknown ones.
+                let definite =
+                    self.failures.iter().filter(|failure| SweepVerdict::of(failure) != SweepVerdict::Unknown);
+                format!("FAIL, {}", findings(definite, self.unmet.len()))
             }
-            SweepVerdict::Vacuous => {
-                format!("FAIL, {} tested nothing in most runs", count(self.mostly_vacuous().count() as u64, "scenario"))
+            SweepVerdict::Unknown | SweepVerdict::TooLittleTested | SweepVerdict::Vacuous => {
+                format!("INCONCLUSIVE, {}", self.doubts())
             }
             SweepVerdict::Drifted => format!("FAIL, {} drifted", count(self.drifted.len() as u64, "corpus entry")),
             SweepVerdict::BadInput => "BAD SCENARIO".to_owned(),

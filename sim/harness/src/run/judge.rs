@@ -8,8 +8,8 @@ use seedbed_core::world::{self, panics};
 
 use super::phases::Ended;
 use crate::metric::Metrics;
-use crate::scenario::Known;
 use crate::scenario::plan::{DECLARED, KNOWN};
+use crate::scenario::{Known, is_minimum_a_guarantee};
 use crate::system::NamedCheck;
 
 /// A run with its verdict.
@@ -117,14 +117,17 @@ impl<'a> Ended<'a> {
         for (name, bounds) in &self.prepared.run.plan.expect.run {
             let found = self.counters.get(name).copied().unwrap_or(0);
             if !bounds.hold(found) {
-                let counter = name.clone();
-                let (kind, why) = match bounds.is_exceeded(found) {
-                    true => (FailureKind::AboveMaximum { counter }, String::new()),
-                    // Skipped faults explain only a count that is too low.
-                    false => (FailureKind::BelowMinimum { counter }, self.prepared.injector.explain()),
-                };
+                let is_exceeded = bounds.is_exceeded(found);
+                // Skipped faults explain only a count that is too low.
+                let why = if is_exceeded { String::new() } else { self.prepared.injector.explain() };
                 let text = format!("expected `{name}` {bounds}, found {}; {why}", bounds.unit.format(found));
-                failures.push(Failure::new(kind, self.finished.end_ns, text.trim_end_matches("; ")));
+                let failure = |kind| Failure::new(kind, self.finished.end_ns, text.trim_end_matches("; "));
+                failures.push(if is_exceeded || is_minimum_a_guarantee(name) {
+                    failure(FailureKind::Guarantee { counter: name.clone() })
+                } else {
+                    // A sweep keeps one run for each identity, and this run must not hide one with too high a count.
+                    failure(FailureKind::BelowMinimum { counter: name.clone() }).refined("minimum")
+                });
             }
         }
         failures

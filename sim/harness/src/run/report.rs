@@ -26,7 +26,8 @@ pub enum Outcome {
     Pass,
     /// A check failed.
     Fail,
-    /// A check gave up, the run was [vacuous](Report::vacuous), or the run exceeded a time or memory limit.
+    /// A check gave up, or the run was [vacuous](Report::vacuous), missed a minimum of `[expect.run]`, or exceeded a
+    /// time or memory limit.
     Unknown,
 }
 

@@ -288,7 +288,7 @@ impl Names<'_> {
     fn accepted_failure(&mut self, signature: &str) {
         if is_of(signature, VACUOUS) {
             let problem = Diagnostic::error(format!("expected the signature of a failure, found `{signature}`"));
-            let help = "remove it: a sweep reports an occasional vacuous run, and fails only if most runs are vacuous";
+            let help = "remove it: a sweep reports an occasional vacuous run, and passes unless most runs are vacuous";
             self.report(problem.at(self.anywhere(signature)).label("a run that tested nothing cannot pass").help(help));
         }
     }

@@ -56,3 +56,9 @@ impl Availability<'_> {
         Some(Availability::During { rule, clients })
     }
 }
+
+/// Whether a minimum of this counter is a guarantee of the system, as every maximum is. That is so for the operations
+/// that succeed during a fault. Any other minimum only says how much must happen for a test to count.
+pub fn is_minimum_a_guarantee(counter: &str) -> bool {
+    matches!(Availability::parse(counter), Some(Availability::During { .. }))
+}

@@ -33,6 +33,7 @@ mod warnings;
 
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions};
+pub use counters::is_minimum_a_guarantee;
 pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT};
 pub use error::{Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};

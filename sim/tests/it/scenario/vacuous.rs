@@ -276,7 +276,10 @@ fn every_defect_is_a_failure_with_its_own_signature_and_without_it_the_run_passe
         let report = run(defect, &file);
         let found = report.failure.as_ref().map(|failure| failure.signature.as_str());
         assert_eq!(found, Some(signature.as_str()), "{defect}: {:?}", report.failure);
-        let verdict = if matches!(defect, "check is unknown" | "check needs more" | "workload does nothing") {
+        let verdict = if matches!(
+            defect,
+            "check is unknown" | "check needs more" | "selector finds nobody" | "workload does nothing"
+        ) {
             Outcome::Unknown
         } else {
             Outcome::Fail

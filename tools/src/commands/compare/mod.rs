@@ -69,7 +69,7 @@ Examples:
   # compare the example systems ring and kv while a zone is cut off; this needs a clone of Seedbed
   cargo dst compare scenarios/ring/cap.toml --with kv
 
-The exit code is 1 if a run fails.";
+The exit code is 1 if a run fails, and otherwise 4 if a run has no verdict.";
 
 /// The results of one system.
 pub(crate) struct Side {
@@ -77,6 +77,8 @@ pub(crate) struct Side {
     pub system: String,
     /// How many runs failed.
     pub failed: u64,
+    /// The gravest result of a run.
+    pub exit: Exit,
     /// By place in the run.
     pub seen: BTreeMap<Place, Stats>,
 }
@@ -130,18 +132,22 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
     } else {
         console.print(&table::text(&sides, args.runs(), console.width()))?;
     }
-    Ok(if sides.iter().any(|side| side.failed > 0) { Exit::BugFound } else { Exit::Passed })
+    Ok(sides[0].exit.max(sides[1].exit))
 }
 
 /// Runs a system with all seeds.
 fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
     let task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
-    let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };
+    let mut side =
+        Side { system: loaded.entry.description.name.clone(), failed: 0, exit: Exit::Passed, seen: BTreeMap::new() };
     for seed in args.seeds.clone() {
         let (partitions, recorder) = Partitions::recorder();
         let options = RunOptions { recorder: Some(recorder), history: true, ..RunOptions::default() };
         let report = task::run(&task, seed, options).into_report()?;
-        side.failed += u64::from(report.outcome != Outcome::Pass && !report.is_only_vacuous());
+        if report.outcome != Outcome::Pass && !report.is_only_vacuous() {
+            side.failed += 1;
+            side.exit = side.exit.max(report.outcome.into());
+        }
         let history = report.history.unwrap_or_default();
         let partitions = partitions.take();
         let wrong = reads::wrong(&history);

@@ -19,7 +19,7 @@ use owo_colors::OwoColorize;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::suggest;
 use seedbed::trace::Kind;
-use seedbed::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
+use seedbed::{Report, Reseed, RunError, RunOptions, Stream, Time};
 use serde_json::json;
 
 use crate::analysis::file_systems;
@@ -272,7 +272,7 @@ fn report_end(
     if let Some(drift) = drift {
         console.say(&format!("{} {drift}\n", "note:".bold()));
     }
-    Ok(if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound })
+    Ok(report.outcome.into())
 }
 
 /// Reports a run that ends its process: the cause, and the trace up to that point.
@@ -299,7 +299,7 @@ fn report_death(
     } else {
         console.print(&run::death(report))?;
     }
-    Ok(if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound })
+    Ok(report.outcome.into())
 }
 
 /// An ordinary scenario needs a seed, a frozen run must have none.

@@ -81,6 +81,7 @@ impl Execution<'_> {
                 Err(BadInput::error(title, plan.help_if_none))
             }
             Counts { failed: 0, unknown: 0, .. } => Ok(Exit::Passed),
+            Counts { failed: 0, .. } => Ok(Exit::Inconclusive),
             _ => Ok(Exit::BugFound),
         }
     }

@@ -1,8 +1,8 @@
 //! The summary as a JUnit report for CI. A system is a test suite, and a scenario is a test case.
 //!
-//! The report has a failure or an error if and only if the exit code is not 0. What belongs to no scenario is in the
-//! suite `dst`: a case for each planted bug that must be found, and the case `sweep` if the sweep is incomplete or
-//! broken.
+//! The report has a failure or an error if and only if the exit code is not 0. An inconclusive scenario is an error,
+//! so that a slow host does not look like a bug. What belongs to no scenario is in the suite `dst`: a case for each
+//! planted bug that must be found, and the case `sweep` if the sweep is incomplete or broken.
 
 use std::time::Duration;
 
@@ -157,10 +157,12 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
             1 => first.clone(),
             _ => format!("{}: {}", findings(failures.iter().copied(), unmet.len()), signatures.join(", ")),
         };
-        failed(NonSuccessKind::Failure, first, &message, &texts)
+        let is_inconclusive = failures.iter().all(|failure| failure.kind.is_inconclusive())
+            && unmet.iter().all(|unmet| unmet.is_inconclusive);
+        failed(if is_inconclusive { NonSuccessKind::Error } else { NonSuccessKind::Failure }, first, &message, &texts)
     } else if let Some(vacuous) = row.vacuous.as_ref().filter(|_| row.is_mostly_vacuous) {
         let text = format!("seed {}: {}\n  {}\n", vacuous.seed, vacuous.explanation, vacuous.replay);
-        failed(NonSuccessKind::Failure, &vacuous.signature, &vacuous.share_of(row.counts.runs), &text)
+        failed(NonSuccessKind::Error, &vacuous.signature, &vacuous.share_of(row.counts.runs), &text)
     } else if let Some(drift) = summary.drifted.iter().find(|drift| drift.scenario == row.path) {
         failed(NonSuccessKind::Failure, "drifted", &drift.explanation(), &drift.refresh_line())
     } else if row.counts.runs == 0 {

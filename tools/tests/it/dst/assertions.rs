@@ -41,7 +41,7 @@ fn a_sweep_and_its_shards_list_what_no_run_has_hit() {
 #[test]
 fn a_scenario_can_demand_a_probe_or_take_it_off_the_list() {
     let sweep = |rest| on(&writing(&lines(&[r#""Reachable""#]), rest), "sweep FILE --seeds 2 --strict --json");
-    sweep("[expect.sweep]\n'antithesis:is lucky' = 1").expect(Exit::BugFound);
+    sweep("[expect.sweep]\n'antithesis:is lucky' = 1").expect(Exit::Inconclusive);
     let rest = "[expect]\nunreachable = ['antithesis:is s*', 'antithesis:typo']\nsweep.'antithesis:is reached' = 2";
     on(&writing("''", rest), "check --deny-warnings FILE").expect(Exit::Passed);
     let summary = sweep(rest).expect(Exit::Passed).last();

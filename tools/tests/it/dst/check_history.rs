@@ -58,7 +58,7 @@ fn each_flag_has_its_effect() {
         judged(&history, &format!("--model {model}"), without);
         judged(&history, &format!("--model {model} {flag}"), Exit::Passed);
     }
-    judged(&call("read", "nil", "nil").repeat(2), "--model register --budget 1", Exit::BugFound);
+    judged(&call("read", "nil", "nil").repeat(2), "--model register --budget 1", Exit::Inconclusive);
     let level = judged("", "--model register --level serializable", Exit::BadInput);
     assert!(level.contains("the model register has no level `serializable`"), "{level}");
 }
@@ -69,7 +69,7 @@ fn json_has_the_verdict_and_the_counts() {
     for (history, flags, exit, verdict, ok) in [
         (WRITE_SKEW, "--level snapshot-isolation", Exit::Passed, "pass", 2),
         (WRITE_SKEW, "", Exit::BugFound, "fail", 2),
-        (&nothing, "", Exit::BugFound, "unknown", 0),
+        (&nothing, "", Exit::Inconclusive, "unknown", 0),
     ] {
         let found: Value =
             serde_json::from_str(&judged(history, &format!("--model list-append --json {flags}"), exit)).unwrap();
@@ -186,6 +186,6 @@ fn concurrent_operations_of_a_client_are_exported_as_different_processes() {
 
 #[test]
 fn a_run_whose_check_finds_nothing_to_check_is_unknown() {
-    let run = on_local(true, "replay", "--json").expect(Exit::BugFound).last();
+    let run = on_local(true, "replay", "--json").expect(Exit::Inconclusive).last();
     assert_eq!(json!([run["verdict"], run["signature"]]), json!(["unknown", "vacuous:linearizable"]));
 }

@@ -190,7 +190,7 @@ fn without_final_reads_the_verdict_is_unknown() {
     let test = Test::new();
     test.maelstrom("-w g-counter -- central").expect(Exit::Passed);
     let run = test.replay_with("[[workload]]\nname = 'final'\nphase = 'final'\nenabled = false\n");
-    assert_has(&run.expect(Exit::BugFound).out, &["UNKNOWN unknown:eventual"]);
+    assert_has(&run.expect(Exit::Inconclusive).out, &["UNKNOWN unknown:eventual"]);
 }
 
 #[test]

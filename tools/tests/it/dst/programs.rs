@@ -34,7 +34,9 @@ pub(super) fn on(scenario: &str, line: &str) -> Ended {
 
 /// The first failure of a run, as `signature: explanation`.
 pub(super) fn failure(scenario: &str) -> String {
-    let failure = on(scenario, "replay FILE 1 --json").expect(Exit::BugFound).last();
+    let ended = on(scenario, "replay FILE 1 --json");
+    let failure = ended.last();
+    ended.expect(if failure["verdict"] == "unknown" { Exit::Inconclusive } else { Exit::BugFound });
     format!("{}: {}", failure["signature"].as_str().unwrap(), failure["explanation"].as_str().unwrap())
 }
 

@@ -60,7 +60,7 @@ fn many_scenarios_and_unmet_expectations_fit_one_screen() {
 fn many_failed_expectations_fit_one_screen() {
     let directory = many(40, "[expect.sweep]\ncrash = 1");
     let sweep = |flags| {
-        dst(&format!("sweep {} --seeds 1 --strict {flags}", directory.path().display())).expect(Exit::BugFound).out
+        dst(&format!("sweep {} --seeds 1 --strict {flags}", directory.path().display())).expect(Exit::Inconclusive).out
     };
     let short = sweep("");
     assert!(short.starts_with("40 unmet expectations") && short.contains("and 36 more"), "{short}");

@@ -149,7 +149,7 @@ fn a_minimum_is_judged_only_by_a_sweep_that_is_large_enough() {
     assert!(out.contains("`partition` at least 7 times, found 0 in 5 runs; not enforced: it needs 200 runs"), "{out}");
     for (large, replay) in [("1000..1200", "1000..1200"), ("3 --strict", "0..3 --strict")] {
         let ended = dst(&format!("sweep tests/others/unmet.toml --seeds {large} --json"));
-        let summary = ended.expect(Exit::BugFound).last();
+        let summary = ended.expect(Exit::Inconclusive).last();
         assert_eq!((&summary["unmet"][0]["name"], &summary["failures"]), (&"partition".into(), &json!([])));
         assert_eq!(summary["unmet"][0]["replay"], format!("cargo dst sweep tests/others/unmet.toml --seeds {replay}"));
     }
@@ -163,7 +163,7 @@ fn a_sweep_warns_of_a_fault_that_can_never_happen() {
     for name in ["a.toml", "b.toml"] {
         std::fs::write(directory.path().join(name), text).unwrap();
     }
-    let err = dst(&format!("sweep {} --seeds 1", directory.path().display())).expect(Exit::BugFound).err;
+    let err = dst(&format!("sweep {} --seeds 1", directory.path().display())).expect(Exit::Inconclusive).err;
     assert_eq!(err.matches("the `crash` never happens").count(), 1, "{err}");
     assert!(err.contains("shows the warnings of 1 more scenario"), "{err}");
 }
@@ -371,7 +371,7 @@ fn a_probe_is_missed_only_by_scenarios_that_can_reach_it() {
 #[test]
 fn a_sweep_can_demand_a_probe() {
     let directory = tempfile::tempdir().unwrap();
-    for (probe, exit) in [("forgetful.has-value", Exit::Passed), ("forgetful.is-negative", Exit::BugFound)] {
+    for (probe, exit) in [("forgetful.has-value", Exit::Passed), ("forgetful.is-negative", Exit::Inconclusive)] {
         let text = format!("[system]\nname = 'forgetful'\nclients = 1\n[expect.sweep]\n'{probe}' = 2");
         std::fs::write(directory.path().join("a.toml"), text).unwrap();
         dst(&format!("check --deny-warnings {}", directory.path().display())).expect(Exit::Passed);

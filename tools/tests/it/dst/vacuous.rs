@@ -13,17 +13,20 @@ fn flawed(flaw: &str, keys: &str) -> String {
 }
 
 #[test]
-fn a_sweep_of_runs_that_tested_nothing_fails_and_says_why() {
+fn a_sweep_of_runs_that_tested_nothing_is_inconclusive_and_says_why() {
     let sweep = "sweep tests/others/vacuous.toml --seeds 4";
-    let screen = dst(sweep).expect(Exit::BugFound).out;
-    assert_has(&screen, &["4 of 4 runs tested nothing", "the clients invoked none", "FAIL, 1 scenario tested nothing"]);
-    let summary = dst(&format!("{sweep} --json")).expect(Exit::BugFound).last();
+    let screen = dst(sweep).expect(Exit::Inconclusive).out;
+    assert_has(
+        &screen,
+        &["4 of 4 runs tested nothing", "the clients invoked none", "INCONCLUSIVE, 1 scenario tested nothing"],
+    );
+    let summary = dst(&format!("{sweep} --json")).expect(Exit::Inconclusive).last();
     assert_eq!(json!([summary["verdict"], summary["unknown"], summary["failures"]]), json!(["vacuous", 4, []]));
     let replay = summary["scenarios"][0]["vacuous"]["replay"].as_str().unwrap().replace("cargo dst ", "");
-    assert_has(&dst(&replay).expect(Exit::BugFound).out, &["UNKNOWN vacuous:no-operation-completed"]);
+    assert_has(&dst(&replay).expect(Exit::Inconclusive).out, &["UNKNOWN vacuous:no-operation-completed"]);
     // Neither other scenarios nor a shard hide it.
-    dst(&format!("{sweep} tests/scenarios/calm.toml tests/scenarios/plain.toml")).expect(Exit::BugFound);
-    dst(&format!("{sweep} --shard slice:1/2")).expect(Exit::BugFound);
+    dst(&format!("{sweep} tests/scenarios/calm.toml tests/scenarios/plain.toml")).expect(Exit::Inconclusive);
+    dst(&format!("{sweep} --shard slice:1/2")).expect(Exit::Inconclusive);
 }
 
 #[test]
@@ -45,7 +48,7 @@ fn a_sweep_in_which_the_budget_refuses_every_fault_does_not_pass() {
         std::fs::write(&path, format!("{scenario}{more}")).unwrap();
         dst(&format!("sweep {} --seeds 10", path.display()))
     };
-    assert_has(&sweep("").expect(Exit::BugFound).out, &["no fault was injected in 10 runs", "10 passed, 0 failed"]);
+    assert_has(&sweep("").expect(Exit::Inconclusive).out, &["no fault was injected in 10 runs", "10 passed, 0 failed"]);
     sweep("[expect.sweep]\n'fault.refused' = 1").expect(Exit::Passed);
     sweep("[[fault]]\nat = '2ms'\nfor = '1ms'\ndo.pause = 'server'").expect(Exit::Passed);
 }
@@ -78,7 +81,7 @@ fn a_listening_socket_is_not_a_server() {
 #[test]
 fn a_known_exit_before_the_first_operation_does_not_pass() {
     let scenario = flawed("exits-always", "ready.port = 80") + "[expect]\nknown = ['program:subject:exit-1']";
-    let known = on(&scenario, "sweep FILE --seeds 3").expect(Exit::BugFound).out;
+    let known = on(&scenario, "sweep FILE --seeds 3").expect(Exit::Inconclusive).out;
     assert_has(&known, &["3 of 3 runs tested nothing", "program:subject:exit-1"]);
 }
 
@@ -99,6 +102,6 @@ fn a_restart_after_an_exit_hides_neither_a_panic_nor_a_server_that_stays_down() 
     assert_eq!(run["counters"]["exit.restarted"], 1);
     assert_has(&failure(&supervised("panics-once")), &["program:subject:panic:"]);
     assert_has(&failure(&supervised("aborts-once")), &["program:subject:SIGABRT"]);
-    let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::BugFound).out;
+    let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::Inconclusive).out;
     assert_has(&short, &["FAIL liveness:final", "exited with code 1", "cannot read the log"]);
 }

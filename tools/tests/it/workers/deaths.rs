@@ -6,6 +6,10 @@ use serde_json::Value;
 
 use super::{Ended, dst, scenarios, sweep, sweep_with};
 
+fn exit_code(signature: &str) -> i32 {
+    if signature.starts_with("unknown:") { 4 } else { 1 }
+}
+
 /// Sweeps seeds 0 to 9, one of which ends like this, and checks that it alone does, with one job and with several.
 fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
     let (bad, good) = (scenarios(&[("s", params)]), scenarios(&[("s", "seeds = {}")]));
@@ -14,7 +18,7 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
     let begin = |jobs| sweep(&bad, &format!("--seeds 10 --json --jobs {jobs} {flags}"));
     // At the same time, since some wait for a run that hangs.
     let (one, several) = (begin(1), begin(3));
-    let (one, several) = (one.end().expect(1), several.end().expect(1));
+    let (one, several) = (one.end().expect(exit_code(signature)), several.end().expect(exit_code(signature)));
     let failures = |ended: &Ended| {
         let lines = ended.json().into_iter();
         lines.filter(|line| line["type"] == "failure").collect::<Vec<_>>()
@@ -79,10 +83,11 @@ fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
         (5, "process:exit-7", ""),
         (7, "process:exit-0", ""),
     ] {
-        let ended = dst(&directory, &format!("replay s.toml {seed} {flags}")).end().expect(1);
+        let ended = dst(&directory, &format!("replay s.toml {seed} {flags}")).end().expect(exit_code(signature));
         let verdict = if signature.starts_with("unknown:") { "UNKNOWN" } else { "FAIL" };
         assert!(ended.out.contains(&format!("{verdict} {signature}\n")), "{}", ended.out);
-        let run = dst(&directory, &format!("replay s.toml {seed} {flags} --json")).end().expect(1).json();
+        let run =
+            dst(&directory, &format!("replay s.toml {seed} {flags} --json")).end().expect(exit_code(signature)).json();
         assert_eq!((run.len(), &run[0]["signature"]), (1, &signature.into()));
     }
     // Its trace goes on to the end of the process.
@@ -284,7 +289,7 @@ fn a_check_that_history_is_too_much_for_leaves_it_in_the_bundle() {
         ("allocate-check", "--memory 512MiB", "unknown:out-of-memory"),
     ] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [1] }}"))]);
-        let summary = sweep(&directory, &format!("--seeds 2 --json --bundles bugs {flags}")).end().expect(1).summary();
+        let summary = sweep(&directory, &format!("--seeds 2 --json --bundles bugs {flags}")).end().expect(4).summary();
         let failure = &summary["failures"][0];
         assert_eq!(failure["signature"], signature);
         let file = |name: &str| {

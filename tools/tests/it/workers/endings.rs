@@ -16,7 +16,8 @@ type Ending = (&'static str, i32, &'static str, &'static str);
 const PASS: Ending = ("pass", 0, "PASS: ", "# Passed\n");
 const NOT_FOUND: Ending = ("not-found", 1, "FAIL, 1 planted bug not found: ", "# A planted bug was not found");
 const BUG: Ending = ("bug", 1, "FAIL, 1 distinct bug: ", "# A bug was found");
-const UNKNOWN: Ending = ("unknown", 1, "FAIL, 1 unknown result: ", "# A check gave up");
+const UNKNOWN: Ending = ("unknown", 4, "INCONCLUSIVE, a check could not decide: ", "# Inconclusive: a check gave up");
+const TOO_LITTLE: Ending = ("too-little-tested", 4, "INCONCLUSIVE, too little was tested: ", "# Inconclusive: too");
 const UNMET: Ending = ("unmet-expectation", 1, "FAIL, 1 unmet expectation: ", "# An expectation was not met");
 const BROKEN: Ending = ("harness-failed", 3, "HARNESS FAILED: ", "# The harness failed");
 const INCOMPLETE: Ending = ("incomplete", 3, "NO VERDICT: ", "# Incomplete: no verdict");
@@ -31,6 +32,8 @@ fn directory() -> TempDir {
         ("panics-and-hangs", "seeds = { panic = [1], hang = [4] }"),
         ("unmet", "seeds = {}\n[expect]\nsweep_seeds = 4\nsweep = { crash = 1 }"),
         ("unmet-run", "seeds = {}\n[expect.run]\ncrash = 1"),
+        ("exceeded", "seeds = {}\n[expect.sweep]\nops_ok = { max = 1 }"),
+        ("exceeded-run", "seeds = {}\n[expect.run]\ncrash = 1\nops_ok = { max = 1 }"),
         ("declared", "seeds = { panic = [1] }\n[expect]\nfails = ['panic']"),
         ("known", "seeds = { panic = [1] }\n[expect]\nknown = ['panic']"),
         ("invalid", "sedes = {}"),
@@ -63,7 +66,8 @@ fn agree(directory: &TempDir, what: &str, verdict: Ending, run: impl Fn(&str) ->
     let (junit, markdown) = (read(directory, "r.xml"), read(directory, "r.md"));
     assert_eq!(is_red(&junit), code != 0, "{what}: {junit}");
     assert!(markdown.starts_with(heading), "{what}: {markdown}");
-    if verdict == UNMET || verdict == UNKNOWN {
+    assert!(code != 4 || !junit.contains("<failure "), "{what}: {junit}");
+    if (verdict == UNMET || code == 4) && !what.contains("--canary") {
         assert!([screen, junit, markdown].iter().all(|text| !text.contains("bug")), "{what}");
     }
 }
@@ -82,9 +86,16 @@ fn a_sweep_that_ends_by_itself() {
         ("declared.toml --seeds 4", PASS),
         ("undecided.toml --seeds 1", UNKNOWN),
         ("unmet.toml --seeds 3", PASS),
-        ("unmet.toml --seeds 4", UNMET),
-        ("unmet.toml --seeds 1 --strict", UNMET),
-        ("unmet-run.toml --seeds 1", UNMET),
+        ("unmet.toml --seeds 4", TOO_LITTLE),
+        ("unmet.toml --seeds 1 --strict", TOO_LITTLE),
+        ("unmet-run.toml --seeds 1", TOO_LITTLE),
+        ("exceeded.toml --seeds 1", UNMET),
+        ("exceeded-run.toml --seeds 1", UNMET),
+        ("declared.toml --seeds 1 --strict", UNMET),
+        ("undecided.toml panics.toml --seeds 2", BUG),
+        ("undecided.toml exceeded.toml --seeds 1", UNMET),
+        ("undecided.toml differs.toml --seeds 2 --verify", BROKEN),
+        ("undecided.toml --seeds 1 --canary misbehaving.harmless", UNKNOWN),
         ("calm.toml --seeds 4 --canary misbehaving.forgets", PASS),
         ("calm.toml --seeds 4 --canary misbehaving.harmless", NOT_FOUND),
         ("calm.toml --seeds 4 --canary misbehaving.panics", NOT_FOUND),
@@ -122,11 +133,12 @@ fn a_merge() {
     for (sweep, line, verdict) in [
         ("panics.toml --seeds 9 --fail-fast", "", BUG),
         ("unmet.toml --seeds 3", "", PASS),
-        ("unmet.toml --seeds 3", "--strict", UNMET),
-        ("unmet.toml --seeds 4", "", UNMET),
+        ("unmet.toml --seeds 3", "--strict", TOO_LITTLE),
+        ("unmet.toml --seeds 4", "", TOO_LITTLE),
         ("calm.toml --seeds 4 --canary misbehaving.forgets", "", PASS),
         ("calm.toml --seeds 4 --canary misbehaving.harmless", "", NOT_FOUND),
         ("calm.toml --seeds 1", "", PASS),
+        ("undecided.toml --seeds 2", "", UNKNOWN),
     ] {
         for i in [1, 2] {
             dst(&directory, &format!("sweep {sweep} --shard slice:{i}/2 --jobs 1 --results results")).end();
@@ -136,6 +148,9 @@ fn a_merge() {
     }
     signalled(&directory, "hangs.toml --results results", Signal::SIGTERM);
     agree(&directory, "a cut shard", INCOMPLETE, |flags| merge("", flags));
+    fs::remove_dir_all(directory.path().join("results")).unwrap();
+    dst(&directory, "sweep undecided.toml --seeds 2 --shard slice:1/2 --results results").end().expect(4);
+    agree(&directory, "a missing shard beside an unknown run", INCOMPLETE, |flags| merge("", flags));
 }
 
 #[test]

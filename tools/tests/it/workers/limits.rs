@@ -20,7 +20,7 @@ fn signal_workers(sweep: &Sweep, signal: Signal) {
 fn a_run_that_is_still_making_progress_is_unknown() {
     let directory = scenarios(&[("s", SLOW)]);
     for flags in ["", "--verify", "--bundles bugs"] {
-        let summary = sweep(&directory, &format!("--seeds 5 --json --timeout 5ms {flags}")).end().expect(1).summary();
+        let summary = sweep(&directory, &format!("--seeds 5 --json --timeout 5ms {flags}")).end().expect(4).summary();
         assert_eq!(
             (&summary["verdict"], &summary["failed"], &summary["unknown"]),
             (&"unknown".into(), &0.into(), &3.into())
@@ -37,9 +37,9 @@ fn no_command_takes_a_slow_run_for_a_bug() {
     let kept = fs::read_to_string(directory.path().join("s.toml")).unwrap() + "[replay]\nseed = 1\ndigest = ''\n";
     fs::write(directory.path().join("kept.toml"), kept).unwrap();
     for (line, code, text) in [
-        ("replay s.toml 1", 1, "UNKNOWN unknown:timeout"),
-        ("replay s.toml 1 --trace", 1, "UNKNOWN unknown:timeout"),
-        ("sweep kept.toml --refresh", 1, "FAIL, 1 unknown result"),
+        ("replay s.toml 1", 4, "UNKNOWN unknown:timeout"),
+        ("replay s.toml 1 --trace", 4, "UNKNOWN unknown:timeout"),
+        ("sweep kept.toml --refresh", 4, "INCONCLUSIVE, the time limit was reached: 1 run"),
         ("shrink s.toml 1", 2, "--timeout"),
         ("explain s.toml 1 --text", 2, "raise --timeout"),
     ] {
@@ -52,7 +52,7 @@ fn no_command_takes_a_slow_run_for_a_bug() {
 #[test]
 fn a_hang_that_does_not_repeat_is_unknown() {
     let directory = scenarios(&[("s", "seeds = { hang-later = [1] }")]);
-    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 1s").end().expect(1).summary();
+    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 1s").end().expect(4).summary();
     assert_eq!(
         (&summary["verdict"], &summary["failed"], &summary["unknown"]),
         (&"unknown".into(), &0.into(), &1.into())

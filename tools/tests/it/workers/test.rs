@@ -96,7 +96,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 
 #[test]
 fn a_loop_that_never_yields_costs_one_run() {
-    assert_has(&dst("test spins --timeout 200ms --jobs 1", 1), &["slow::spins ... FAILED, 1 of 1 seed"]);
+    assert_has(&dst("test spins --timeout 200ms --jobs 1", 4), &["slow::spins ... FAILED, 1 of 1 seed"]);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
 
 #[test]
 fn a_test_that_is_only_slow_has_not_failed() {
-    let printed = dst("test works_for_long --timeout 200ms --jobs 1", 1);
+    let printed = dst("test works_for_long --timeout 200ms --jobs 1", 4);
     assert_has(&printed, &["... UNKNOWN, seed 0: the run was still making progress", "0 failed; 1 unknown"]);
 }
 
@@ -169,7 +169,7 @@ fn no_process_of_a_run_on_the_host_survives() {
     };
     assert_has(&dst(&line("--env LINGER=0"), 2), &["skipped, needs /proc/self/sched; it was run once on the host"]);
     assert!(!is_alive(take_daemon()));
-    assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 1), &["UNKNOWN", "did not finish within 5s"]);
+    assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 4), &["UNKNOWN", "did not finish within 5s"]);
     assert!(!is_alive(take_daemon()));
     // A negative id stands for the process group, to which a terminal sends Ctrl-C.
     for (signal, sign) in [(Signal::SIGINT, -1), (Signal::SIGTERM, 1), (Signal::SIGKILL, 1), (Signal::SIGKILL, -1)] {

@@ -78,12 +78,13 @@ pub enum FailureKind {
     },
     /// `runaway`: the run exceeded its budget of events for one virtual second.
     Runaway,
-    /// `expect:COUNTER`: a counter exceeds its maximum in `[expect.run]`.
-    AboveMaximum {
+    /// `expect:COUNTER`: a bound in `[expect.run]` that describes the system is violated: a maximum, or a minimum of
+    /// availability.
+    Guarantee {
         /// The name of the counter.
         counter: String,
     },
-    /// `expect:COUNTER`: a counter has not reached its minimum in `[expect.run]`.
+    /// `expect:COUNTER`: another minimum in `[expect.run]` is not reached, so the run tested too little.
     BelowMinimum {
         /// The name of the counter.
         counter: String,
@@ -198,7 +199,7 @@ pub const VACUOUS: &str = "vacuous";
 impl FailureKind {
     /// Whether the failure shows no bug, but leaves the run without a verdict. The outcome of such a run is unknown.
     pub fn is_inconclusive(&self) -> bool {
-        matches!(self, Self::Vacuous(_) | Self::Undecided { .. } | Self::Limit(_))
+        matches!(self, Self::Vacuous(_) | Self::BelowMinimum { .. } | Self::Undecided { .. } | Self::Limit(_))
     }
 
     /// Whether the run tested too little to count.
@@ -248,7 +249,7 @@ impl FailureKind {
     /// The counter that is out of its bounds, if the failure is an unmet expectation.
     pub fn counter(&self) -> Option<&str> {
         match self {
-            Self::AboveMaximum { counter } | Self::BelowMinimum { counter } => Some(counter),
+            Self::Guarantee { counter } | Self::BelowMinimum { counter } => Some(counter),
             _ => None,
         }
     }
@@ -271,7 +272,7 @@ impl Display for FailureKind {
             Self::ProgramDeadlock { program, .. } => write!(f, "deadlock:{program}"),
             Self::Livelock { name } => write!(f, "livelock:{name}"),
             Self::Runaway => f.write_str("runaway"),
-            Self::AboveMaximum { counter } | Self::BelowMinimum { counter } => write!(f, "expect:{counter}"),
+            Self::Guarantee { counter } | Self::BelowMinimum { counter } => write!(f, "expect:{counter}"),
             Self::Vacuous(requirement) => write!(f, "{VACUOUS}:{requirement}"),
             Self::Undecided { check } => write!(f, "unknown:{check}"),
             Self::CheckError { check } => write!(f, "check-error:{check}"),

@@ -33,7 +33,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
 
 /// A row for each system. The column of failed runs is there only if there are any.
 fn systems(summary: &Summary, width: usize) -> String {
-    let has_failed = summary.scenarios.iter().any(|row| failed(row) > 0);
+    let has_failed = summary.scenarios.iter().any(|row| row.counts.failed > 0);
     let mut titles = vec!["system", "runs"];
     titles.extend(has_failed.then_some("failed"));
     titles.extend(["faults", "operations", "consistency", "recovery", "balance"]);
@@ -41,17 +41,12 @@ fn systems(summary: &Summary, width: usize) -> String {
         let rows = || summary.scenarios.iter().filter(|row| row.system == *name);
         let sum = |of: fn(&ScenarioRow) -> u64| rows().map(of).sum::<u64>();
         let mut cells = vec![Cell::new(name), Cell::new(sum(|row| row.counts.runs))];
-        cells.extend(has_failed.then(|| colored(sum(failed), Color::Red)));
+        cells.extend(has_failed.then(|| colored(sum(|row| row.counts.failed), Color::Red)));
         cells.extend([sum(ScenarioRow::faults), sum(ScenarioRow::operations)].map(Cell::new));
         cells.extend(system.metrics.headlines().map(Cell::new));
         cells
     });
     numbers(&titles, rows, width) + &format!("{}\n", metrics::HEADLINES.dimmed())
-}
-
-/// The runs that have a failure, or a check that gave up.
-fn failed(row: &ScenarioRow) -> u64 {
-    row.counts.runs - row.counts.passed - row.vacuous_runs()
 }
 
 /// What the challenges of Gossip Glomers grade, under Maelstrom's names.
@@ -106,6 +101,7 @@ fn verdict(summary: &Summary) -> String {
     let verdict = summary.conclusion();
     let verdict = match summary.verdict().exit() {
         Exit::Passed => verdict.green().bold().to_string(),
+        Exit::Inconclusive => verdict.yellow().bold().to_string(),
         _ => verdict.red().bold().to_string(),
     };
     text + &format!("{speed}, {virtual_time}\n{verdict}\n")
