@@ -3,11 +3,12 @@
 use std::fs::{self, File};
 use std::io::Read;
 use std::process::{Command, Output};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime};
 
-use seedbed::Simulated;
-use seedbed::{simulate, time};
+use seedbed::trace::{Kind, Recorder};
+use seedbed::{Sim, Simulated, Simulation, simulate, time};
 
 /// Lets a node do this once.
 fn on_a_node(seed: u64, code: fn()) -> Simulated<()> {
@@ -419,13 +420,63 @@ fn a_hang_names_its_place() {
     }
 }
 
+#[test]
+fn time_in_the_simulator_is_no_hang() {
+    for (test, what) in [
+        ("boundary::takes_for_ever_over_a_system_call", "the system call `"),
+        ("boundary::takes_for_ever_over_a_timer", "an event of the network, a disk or a fault"),
+    ] {
+        let (_, text) = alone(test);
+        assert!(text.contains(&format!("fatal[unknown:timeout] it was handling {what}")), "{text}");
+    }
+}
+
+/// Runs a world whose recorder, which is a part of the simulator, does not return from a record of this kind.
+fn stall_at(kind: Kind, drive: impl FnOnce(&Sim) + Send) {
+    static HAS_STALLED: AtomicBool = AtomicBool::new(false);
+    let stall = |_| {
+        HAS_STALLED.store(true, Ordering::Relaxed);
+        loop {
+            std::hint::spin_loop();
+        }
+    };
+    ask_when(|| HAS_STALLED.load(Ordering::Relaxed));
+    let recorder = Recorder::new(Box::new(stall)).only([kind]);
+    Simulation::builder().recorder(recorder).build().unwrap().run(drive).unwrap();
+}
+
+#[test]
+#[ignore = "ends its process"]
+fn takes_for_ever_over_a_system_call() {
+    let program = crate::programs::subject("deadlock");
+    stall_at(Kind::Syscall, |sim| {
+        sim.client("a", crate::programs::output(program));
+        sim.run_for(Duration::from_secs(1));
+    });
+}
+
+#[test]
+#[ignore = "ends its process"]
+fn takes_for_ever_over_a_timer() {
+    stall_at(Kind::Timer, |sim| {
+        sim.client("a", async { time::sleep(Duration::from_millis(1)).await });
+        sim.run_for(Duration::from_secs(1));
+    });
+}
+
 /// Asks the hanging run where it is, some time later, until it answers.
 fn ask_later() {
+    ask_when(|| true);
+}
+
+fn ask_when(is_stuck: fn() -> bool) {
     seedbed::boundary::report_hangs_on(libc::SIGUSR2).unwrap();
-    std::thread::spawn(|| {
+    std::thread::spawn(move || {
         loop {
             std::thread::sleep(Duration::from_millis(50));
-            let _ = Command::new("kill").args(["-USR2", &std::process::id().to_string()]).status();
+            if is_stuck() {
+                let _ = Command::new("kill").args(["-USR2", &std::process::id().to_string()]).status();
+            }
         }
     });
 }

@@ -8,6 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::mem::ManuallyDrop;
 
 use super::panics::Panic;
+use super::progress::Work;
 use super::{Config, World};
 use crate::base::content;
 
@@ -23,6 +24,8 @@ pub(crate) struct Context {
     pub(super) last_panic: Cell<Option<Panic>>,
     /// The source line at which a spinning task awaits.
     pub(super) awaiting: Cell<Option<String>>,
+    /// Whose code is running, for the report of a hang.
+    pub(super) work: Cell<Work>,
 }
 
 thread_local! {
@@ -34,6 +37,7 @@ thread_local! {
             any_planted: Cell::new(false),
             last_panic: Cell::new(None),
             awaiting: Cell::new(None),
+            work: Cell::new(Work::Simulator),
         })
     };
 }
@@ -103,12 +107,13 @@ pub(crate) fn enter(config: Config) -> Entered {
 impl Drop for Entered {
     fn drop(&mut self) {
         // The pattern names all fields, so that none is forgotten.
-        context(|Context { world, entered, passthrough, any_planted, last_panic, awaiting }| {
+        context(|Context { world, entered, passthrough, any_planted, last_panic, awaiting, work }| {
             drop(world.take());
             content::end();
             any_planted.set(false);
             last_panic.set(None);
             awaiting.set(None);
+            work.set(Work::Simulator);
             entered.set(false);
             passthrough.set(false);
         });
@@ -125,11 +130,11 @@ mod tests {
     use crate::world::{end, hook, subscribe};
 
     /// Whether each field is set.
-    fn fields() -> [bool; 6] {
+    fn fields() -> [bool; 7] {
         fn is_set<T>(cell: &Cell<Option<T>>) -> bool {
             cell.take().map(|value| cell.set(Some(value))).is_some()
         }
-        context(|Context { world, entered, passthrough, any_planted, last_panic, awaiting }| {
+        context(|Context { world, entered, passthrough, any_planted, last_panic, awaiting, work }| {
             [
                 world.borrow().is_some(),
                 entered.get(),
@@ -137,6 +142,7 @@ mod tests {
                 any_planted.get(),
                 is_set(last_panic),
                 is_set(awaiting),
+                work.get() != Work::Simulator,
             ]
         })
     }
@@ -169,11 +175,12 @@ mod tests {
             );
             context(|context| context.passthrough.set(true));
             context(|context| context.awaiting.set(Some("x.rs:1".to_owned())));
+            context(|context| context.work.set(Work::UnderTest));
             assert!(std::panic::catch_unwind(|| panic!("captured, and never reported")).is_err());
             end();
             fields()
         });
-        assert_eq!((filled, fields()), ([true; 6], [false; 6]));
+        assert_eq!((filled, fields()), ([true; 7], [false; 7]));
         assert_eq!(nodes.get(), Some(1), "the destructor of a listener finds the world released");
     }
 }

@@ -4,7 +4,8 @@ use std::mem::ManuallyDrop;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use super::{World, context, panics, progress, waker, with};
+use super::progress::{self, Work};
+use super::{World, context, panics, waker, with};
 use crate::base::{Failure, FailureKind, NodeId};
 use crate::kernel::{BoxFuture, Current, DeferredDrop, Step, Stop, TaskId};
 use crate::trace::record::Kind;
@@ -32,6 +33,7 @@ pub fn run_to(horizon: u64) -> Stop {
                 return stop;
             }
             Err(panic) => {
+                progress::switch_to(Work::Simulator);
                 panics::in_task(&panic);
                 drop_deferred();
             }
@@ -44,7 +46,9 @@ fn drive() -> Stop {
     loop {
         match with(|world| world.next(polled.take())) {
             Next::Poll(mut future, waker) => {
+                progress::switch_to(Work::UnderTest);
                 let done = future.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
+                progress::switch_to(Work::Simulator);
                 polled = Some((future, done));
             }
             Next::Wake(waker) => waker.wake(),
@@ -57,6 +61,7 @@ fn drive() -> Stop {
 /// Performs all deferred drops, each in the context of its owner. Destructors may add more.
 pub fn drop_deferred() {
     let before = with(|world| world.kernel.current);
+    let interrupted = progress::switch_to(Work::UnderTest);
     let mut batch = Vec::new();
     loop {
         with(|world| std::mem::swap(&mut batch, &mut world.kernel.deferred_drops));
@@ -80,6 +85,7 @@ pub fn drop_deferred() {
             }
         }
     }
+    progress::switch_to(interrupted);
     with(|world| {
         // The panic of a destructor may have killed the node whose poll is in progress.
         let is_up = world.kernel.live_incarnation(before.node) == Some(before.incarnation);

@@ -4,8 +4,9 @@ use std::sync::OnceLock;
 
 use super::caller::{caller, caller_of};
 use super::panics::Panic;
+use super::progress::{self, Work};
 use super::{Passthrough, World, with_if_released};
-use crate::base::failure::ProcessEnd;
+use crate::base::failure::{Limit, ProcessEnd};
 use crate::base::{Failure, FailureKind, NodeId};
 
 /// The help text for a read of a real clock.
@@ -76,11 +77,24 @@ pub fn exit(failure: Failure) -> ! {
     platform::fatal::exit(1)
 }
 
-/// Ends the process from the handler of the hang signal, and names the running task and the interrupted source line.
+/// Ends the process from the handler of the hang signal, and says who has kept the run from making progress.
+///
+/// Only the code under test can hang. If the simulator has taken that long, the run has merely run out of time.
 pub(crate) fn exit_hanging() -> ! {
     let _passthrough = Passthrough::begin();
-    let text = format!("{} does not return to the simulator: it is {}", running(), caller());
-    exit(failure(ProcessEnd::Hang { spin_loop: None }, text))
+    let node = with_if_released(|world| world.name_of(world.kernel.current.node));
+    let what = match progress::work() {
+        Work::Trap(Some(call)) => format!("the system call `{call}`"),
+        Work::Trap(None) => "a fault or a signal of a program".to_owned(),
+        // Only the simulator borrows the world. The driver also calls selectors and checks, with the world released.
+        Work::Simulator if node.is_none() => "an event of the network, a disk or a fault".to_owned(),
+        Work::Simulator | Work::UnderTest => {
+            let text = format!("{} does not return to the simulator: it is {}", running(), caller());
+            exit(failure(ProcessEnd::Hang { spin_loop: None }, text))
+        }
+    };
+    let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
+    exit(Failure::new(FailureKind::Limit(Limit::Time), 0, format!("it was handling {what}{place}")))
 }
 
 /// Reports a read of a clock for which madsim aborts the process.

@@ -5,9 +5,33 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 
+use super::context;
+
 static HAS_STEPPED: AtomicBool = AtomicBool::new(false);
 static IN_SIMULATOR: AtomicU32 = AtomicU32::new(0);
 static IN_CHECK: AtomicU32 = AtomicU32::new(0);
+
+/// Whose code the thread of a run is executing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Work {
+    /// The simulator's or the driver's, between two tasks.
+    Simulator,
+    /// The code under test: a native task, a destructor, or the instructions of a program.
+    UnderTest,
+    /// The simulator's on behalf of a program, for the system call with this name or for another trap.
+    Trap(Option<&'static str>),
+}
+
+/// Notes whose code runs from now on, and returns the previous value.
+#[inline(always)]
+pub fn switch_to(work: Work) -> Work {
+    context(|context| context.work.replace(work))
+}
+
+/// Whose code is running.
+pub(crate) fn work() -> Work {
+    context(|context| context.work.get())
+}
 
 /// Notes that the code under test has returned to the simulator.
 #[inline(always)]

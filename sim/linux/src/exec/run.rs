@@ -10,6 +10,7 @@ use seedbed_core::api::task;
 use seedbed_core::kernel::{CALL_STEPS, Slice};
 use seedbed_core::trace::Kind;
 use seedbed_core::trace::digest::Tag;
+use seedbed_core::world::progress::{self, Work};
 use seedbed_core::world::{self, fatal};
 
 use super::polling::CallEffect;
@@ -34,6 +35,7 @@ async fn run_visibly(thread: Rc<Thread>) {
     let mut run = pin!(run(&thread));
     poll_fn(|cx| {
         let outer = Thread::replace_running(std::mem::take(&mut this));
+        progress::switch_to(Work::Trap(thread.call.number.get().map(|call| call.name())));
         let poll = run.as_mut().poll(cx);
         this = Thread::replace_running(outer);
         poll
@@ -52,8 +54,10 @@ async fn run(thread: &Thread) {
         if let Err(signal) = thread.deliver_signals() {
             return failures::end_by_signal(thread, *signal).await;
         }
+        progress::switch_to(Work::UnderTest);
         let trap = resume(thread, &memory, &mut slices);
-        world::progress::step();
+        progress::step();
+        progress::switch_to(Work::Trap(None));
 
         // The first store to a clean page of a shared mapping faults, and is repeated once the page is dirty.
         let is_page_fault =
@@ -150,6 +154,7 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
         goroutines::record(&thread.process);
     }
     thread.call.number.set(Some(call));
+    progress::switch_to(Work::Trap(Some(call.name())));
     let result = dispatch(thread, call, args).await;
     match thread.call.sequel.take() {
         None => {}

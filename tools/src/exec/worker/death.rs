@@ -80,6 +80,11 @@ fn overran(overrun: Overrun, limit: Duration, reported: Option<Failure>) -> Fail
             "the run exceeded its memory limit, so it has no verdict".to_owned(),
             "raise --memory, unless the run's memory use is unbounded",
         ),
+        Overrun::Spinning if reported.as_ref().is_some_and(|failure| failure.kind == TIMEOUT) => (
+            TIMEOUT,
+            format!("the simulator itself spent {stuck} of CPU time on one step, so the run has no verdict"),
+            "raise --timeout, or give the run less to do",
+        ),
         Overrun::Spinning => (
             reported.as_ref().map(|failure| failure.kind.clone()).filter(FailureKind::is_hang).unwrap_or(HANG),
             format!("the run made no progress for {stuck} of CPU time"),
@@ -217,6 +222,15 @@ mod tests {
         let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), words(spins.clone()));
         assert_eq!((&*hung.signature, hung.kind), ("process:hang", FailureKind::Process(spins)));
         assert!(hung.explanation.contains("for 1m") && hung.explanation.contains("\nserver-1 called it"));
+    }
+
+    #[test]
+    fn only_the_code_under_test_can_hang() {
+        let reported = Failure::new(TIMEOUT, 0, "it was handling the system call `unlink`");
+        let words = LastWords { failure: Some(reported), output: Vec::new() };
+        let slow = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), words);
+        assert_eq!(slow.kind, TIMEOUT);
+        assert!(slow.explanation.starts_with("the simulator itself") && slow.explanation.ends_with("`unlink`"));
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //!
 //! The time limit applies to CPU time, so neither a busy host nor a stopped process brings a run closer to it. A run
 //! that has used up its time is ended at its next sign of progress, and has no verdict. It hangs only if it gives no
-//! such sign for as long as the whole limit. A run can therefore take up to twice its limit.
+//! such sign for as long as the whole limit, and is then found in the code under test rather than in the simulator. A
+//! run can therefore take up to twice its limit.
 //!
 //! The memory limit applies to the pages in use. It is checked ten times a second, so a run can exceed it briefly.
 
