@@ -4,8 +4,10 @@
 
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use super::refuse;
+use crate::world::profile::{self, Consumer};
 use crate::world::{fatal, progress};
 
 /// The thread of the run that began last; 0 if that has ended.
@@ -28,13 +30,21 @@ pub enum Activity {
 }
 
 /// Returns what the run is currently doing. Call it periodically from another thread, in a process that executes one
-/// run at a time.
-pub fn activity() -> Activity {
-    if progress::take() || RUN.load(Ordering::Relaxed) == 0 {
+/// run at a time. `cpu` is the CPU time that the run has used since the previous call, and is added to its
+/// [profile](super::Profile).
+pub fn activity(cpu: Duration) -> Activity {
+    let (is_in_simulator, is_in_check) = (progress::is_in_simulator(), progress::is_in_check());
+    let consumer = match (is_in_simulator, is_in_check) {
+        (true, _) => Some(Consumer::Simulator { call: None }),
+        (false, true) => Some(Consumer::Checks),
+        (false, false) => None,
+    };
+    profile::add(cpu, consumer);
+    if progress::take() || is_in_simulator || RUN.load(Ordering::Relaxed) == 0 {
         Activity::Advancing
     } else if waits_for_futex() {
         Activity::Locked
-    } else if progress::is_in_check() {
+    } else if is_in_check {
         Activity::Checking
     } else {
         Activity::Stuck
@@ -127,6 +137,7 @@ pub(super) struct Running;
 
 impl Running {
     pub(super) fn begin() -> Running {
+        profile::reset();
         // SAFETY: `gettid` has no preconditions. The thread has no world yet, so it gets its real id.
         #[cfg(target_os = "linux")]
         RUN_ID.store(unsafe { libc::gettid() }, Ordering::Relaxed);

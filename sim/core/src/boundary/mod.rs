@@ -55,10 +55,12 @@ mod refuse;
 use std::hash::{BuildHasher, Hasher};
 use std::path::PathBuf;
 
+pub use crate::world::Traffic;
 pub use crate::world::fatal::report_fatal_failures_to;
 pub use crate::world::hook::is_panic_hook_taken;
 use crate::world::host::HostError;
 use crate::world::panics::{self, Panic};
+pub use crate::world::profile::{Consumer, Profile};
 use crate::world::{self, Config, hook};
 pub use hang::{Activity, activity, report_hangs_on};
 

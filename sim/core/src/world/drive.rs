@@ -4,6 +4,7 @@ use std::mem::ManuallyDrop;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use super::profile::{self, Consumer};
 use super::progress::{self, Work};
 use super::{World, context, panics, waker, with};
 use crate::base::{Failure, FailureKind, NodeId};
@@ -48,7 +49,6 @@ fn drive() -> Stop {
             Next::Poll(mut future, waker) => {
                 progress::switch_to(Work::UnderTest);
                 let done = future.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
-                progress::switch_to(Work::Simulator);
                 polled = Some((future, done));
             }
             Next::Wake(waker) => waker.wake(),
@@ -98,12 +98,15 @@ impl World {
     #[inline(always)]
     fn next(&mut self, polled: Option<(BoxFuture, bool)>) -> Next {
         if let Some((future, done)) = polled {
+            self.end_work();
             self.kernel.polled(future, done);
         }
         loop {
-            progress::step();
-            match self.kernel.next() {
+            let step = self.kernel.next();
+            self.end_work();
+            match step {
                 Step::Poll { future, spins } => {
+                    profile::set_time(self.kernel.now);
                     self.faults.observations = 0;
                     if self.kernel.digest.events() >= self.window.ends {
                         self.next_window();
@@ -125,6 +128,25 @@ impl World {
                 Step::Stop(stop) => return Next::Stop(stop),
             }
         }
+    }
+
+    /// Notes that a poll, or the simulator's work since then, has ended.
+    #[inline(always)]
+    fn end_work(&self) {
+        if progress::step() {
+            self.sample_work();
+        }
+        progress::switch_to(Work::Simulator);
+    }
+
+    /// Charges the time of the latest ticks to the simulator or to the running node, whichever has been working.
+    #[cold]
+    pub fn sample_work(&self) {
+        self.sample(match progress::work() {
+            Work::UnderTest => Consumer::Node(self.name_of(self.kernel.current.node)),
+            Work::Trap(call) => Consumer::Simulator { call: call.map(str::to_owned) },
+            Work::Simulator => Consumer::Simulator { call: None },
+        });
     }
 
     #[cold]

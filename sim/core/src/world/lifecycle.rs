@@ -150,6 +150,7 @@ pub fn end() {
 
 /// Gives the links and the disks the settings of a phase of a scenario.
 pub fn begin_phase(phase: Phase) {
+    super::profile::set_phase(phase);
     let foreign: Vec<Waker> = with(|world| {
         let (now, config) = (world.kernel.now, world.disks.config.during(phase));
         world.net.begin_phase(now, phase);

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `context` | the thread-local |
 //! | `drive`, `waker`, `runaway` | the loop that performs the kernel's steps, and its budget |
-//! | `progress` | the signs of life that a watchdog reads |
+//! | `progress`, `profile` | the signs of life that a watchdog reads, and where the CPU time goes |
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
@@ -51,6 +51,7 @@ mod network;
 mod nodes;
 mod outputs;
 pub mod panics;
+pub mod profile;
 pub mod progress;
 mod requests;
 mod runaway;
@@ -73,6 +74,7 @@ pub use mutation::Mutation;
 pub use nodes::{RoleMain, RunningProgram, programs, server_processes};
 pub use outputs::Outputs;
 pub use panics::guarded;
+pub use runaway::Traffic;
 
 use crate::base::seed::Seed;
 use crate::base::{Date, Effects, NodeId, content};

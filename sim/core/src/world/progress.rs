@@ -29,22 +29,31 @@ pub fn switch_to(work: Work) -> Work {
 }
 
 /// Whose code is running.
-pub(crate) fn work() -> Work {
+pub fn work() -> Work {
     context(|context| context.work.get())
 }
 
-/// Notes that the code under test has returned to the simulator.
+/// Notes that a piece of work has ended. Returns whether the watchdog has looked since the last step, in which case the
+/// caller owes it a [sample](super::World::sample).
 #[inline(always)]
-pub fn step() {
+#[must_use]
+pub fn step() -> bool {
     // Without a watchdog the flag stays set, so runs on parallel threads do not contend for its cache line.
-    if !HAS_STEPPED.load(Relaxed) {
+    let is_first = !HAS_STEPPED.load(Relaxed);
+    if is_first {
         HAS_STEPPED.store(true, Relaxed);
     }
+    is_first
 }
 
-/// Whether there has been a step since the last call, or the simulator is busy with work of its own.
+/// Whether there has been a step since the last call.
 pub(crate) fn take() -> bool {
-    HAS_STEPPED.swap(false, Relaxed) || IN_SIMULATOR.load(Relaxed) > 0
+    HAS_STEPPED.swap(false, Relaxed)
+}
+
+/// Whether the simulator is busy with work of its own.
+pub(crate) fn is_in_simulator() -> bool {
+    IN_SIMULATOR.load(Relaxed) > 0
 }
 
 /// Whether a check is reading the history.

@@ -2,6 +2,9 @@
 //! time.
 
 use std::cmp::Reverse;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
 
 use super::World;
 use crate::base::{Failure, FailureKind, Time};
@@ -56,19 +59,40 @@ impl World {
     }
 
     fn busiest_since(&self, last: &Window) -> String {
+        let links: Vec<String> = self.busiest_links(&last.sent).iter().map(Traffic::to_string).collect();
+        let links = if links.is_empty() { "none".to_owned() } else { links.join(", ") };
+        // A timer storm uses no link, but the running task is probably its cause.
+        format!("busiest links: {links}; running: {}", self.describe_running().trim_end_matches(','))
+    }
+
+    /// The links with the most datagrams beyond the counts in `earlier`, the busiest first.
+    pub(super) fn busiest_links(&self, earlier: &[Vec<u64>]) -> Vec<Traffic> {
         let mut links = Vec::new();
-        for (from, row) in self.window.sent.iter().enumerate() {
-            let before = |to: usize| last.sent.get(from).map_or(0, |row| row[to]);
+        for (from, row) in self.net.sent().iter().enumerate() {
+            let before = |to: usize| earlier.get(from).map_or(0, |row| row[to]);
             let used = row.iter().enumerate().filter(|&(to, &sent)| sent > before(to));
             links.extend(used.map(|(to, sent)| (Reverse(sent - before(to)), from, to)));
         }
         links.sort_unstable();
-        let describe = |&(Reverse(sent), from, to): &(Reverse<u64>, usize, usize)| {
-            format!("{} -> {} ({sent} datagrams)", self.nodes[from].name, self.nodes[to].name)
-        };
-        let links: Vec<String> = links.iter().take(BUSIEST).map(describe).collect();
-        let links = if links.is_empty() { "none".to_owned() } else { links.join(", ") };
-        // A timer storm uses no link, but the running task is probably its cause.
-        format!("busiest links: {links}; running: {}", self.describe_running().trim_end_matches(','))
+        let name = |node: usize| self.nodes[node].name.to_string();
+        let traffic = |(Reverse(datagrams), from, to)| Traffic { from: name(from), to: name(to), datagrams };
+        links.into_iter().take(BUSIEST).map(traffic).collect()
+    }
+}
+
+/// The use of one link.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Traffic {
+    /// The name of the sending node.
+    pub from: String,
+    /// The name of the receiving node.
+    pub to: String,
+    /// The number of datagrams, including TCP segments.
+    pub datagrams: u64,
+}
+
+impl fmt::Display for Traffic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} -> {} ({} datagrams)", self.from, self.to, self.datagrams)
     }
 }

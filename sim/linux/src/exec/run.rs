@@ -10,6 +10,7 @@ use seedbed_core::api::task;
 use seedbed_core::kernel::{CALL_STEPS, Slice};
 use seedbed_core::trace::Kind;
 use seedbed_core::trace::digest::Tag;
+use seedbed_core::world::profile::Consumer;
 use seedbed_core::world::progress::{self, Work};
 use seedbed_core::world::{self, fatal};
 
@@ -54,9 +55,14 @@ async fn run(thread: &Thread) {
         if let Err(signal) = thread.deliver_signals() {
             return failures::end_by_signal(thread, *signal).await;
         }
+        if progress::step() {
+            world::with(|world| world.sample_work());
+        }
         progress::switch_to(Work::UnderTest);
         let trap = resume(thread, &memory, &mut slices);
-        progress::step();
+        if progress::step() {
+            sample_program(thread);
+        }
         progress::switch_to(Work::Trap(None));
 
         // The first store to a clean page of a shared mapping faults, and is repeated once the page is dirty.
@@ -98,6 +104,13 @@ async fn run(thread: &Thread) {
             slices.renew(thread).await;
         }
     }
+}
+
+/// Charges the time of the watchdog's latest ticks to the program's own code.
+#[cold]
+fn sample_program(thread: &Thread) {
+    let name = thread.process.name().to_string();
+    world::with(|world| world.sample(Consumer::Program { name, node: world.name_of(world.kernel.here()) }));
 }
 
 /// Runs the program's code until it traps.

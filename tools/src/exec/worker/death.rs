@@ -5,9 +5,11 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use seedbed::boundary::Profile;
 use seedbed::scenario::{DECLARED, KNOWN};
 use seedbed::{Failure, FailureKind, Limit, Outcome, ProcessEnd, Report};
 
+use super::profile;
 use super::task::Task;
 use super::watchdog::{Overrun, hang_after};
 
@@ -28,12 +30,12 @@ pub(crate) fn explains_exit(line: &str) -> bool {
 }
 
 /// The end of a worker process.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Death {
     /// The process exited, or was killed from outside.
     Ended(ExitStatus),
     /// The parent killed the process because the run had used up this limit.
-    Overran(Overrun, Duration),
+    Overran(Overrun, Duration, Profile),
 }
 
 /// What a worker has said about the run with which it ended.
@@ -62,13 +64,13 @@ pub(super) fn signal_from_outside(status: ExitStatus) -> Option<(Signal, &'stati
 }
 
 /// The failure for an overrun. `reported` says where a run that made no progress was.
-fn overran(overrun: Overrun, limit: Duration, reported: Option<Failure>) -> Failure {
+fn overran(overrun: Overrun, limit: Duration, profile: &Profile, reported: Option<Failure>) -> Failure {
     let [limit, stuck] = [limit, hang_after(limit)].map(humantime::format_duration);
     let (kind, what, help) = match overrun {
         Overrun::Slow => (
             TIMEOUT,
             format!("the run was still making progress after {limit} of CPU time, so it has no verdict"),
-            "raise --timeout, or give the run less to do",
+            "raise --timeout, unless it is caught in a loop such as an endless exchange of messages",
         ),
         Overrun::SlowCheck => (
             TIMEOUT,
@@ -97,7 +99,9 @@ fn overran(overrun: Overrun, limit: Duration, reported: Option<Failure>) -> Fail
         ),
     };
     let place = reported.map(|failure| format!("\n{}", failure.explanation)).unwrap_or_default();
-    let failure = Failure::new(kind, 0, format!("{what}; {help}{place}"));
+    // The explanation of a bug must be the same each time, and samples are not.
+    let profile = if kind.is_limit() { profile::describe(profile) } else { String::new() };
+    let failure = Failure::new(kind, 0, format!("{what}; {help}{place}{profile}"));
     if overrun == Overrun::Locked { failure.refined("lock") } else { failure }
 }
 
@@ -111,7 +115,7 @@ pub(crate) fn unconfirmed_hang() -> Failure {
 /// The failure for an abnormal end.
 pub(crate) fn failure(death: Death, LastWords { failure: reported, output }: LastWords) -> Failure {
     let mut failure = match death {
-        Death::Overran(overrun, limit) => overran(overrun, limit, reported),
+        Death::Overran(overrun, limit, profile) => overran(overrun, limit, &profile, reported),
         // Rust's runtime aborts the process after its own message, and that call of `abort` is not the cause.
         Death::Ended(status) if output.iter().any(|line| explains_exit(line)) => ended(status, &output),
         Death::Ended(status) => reported.unwrap_or_else(|| ended(status, &output)),
@@ -190,6 +194,10 @@ pub(crate) fn is_cut_short(report: &Report) -> bool {
 mod tests {
     use super::*;
 
+    fn spinning() -> Death {
+        Death::Overran(Overrun::Spinning, Duration::from_secs(60), Profile::current())
+    }
+
     fn printed(lines: &[&str]) -> LastWords {
         LastWords { failure: None, output: lines.iter().map(|line| line.to_string()).collect() }
     }
@@ -204,7 +212,7 @@ mod tests {
         assert_eq!(signature(11, "memory allocation of 64 bytes failed"), "process:signal-11");
         assert_eq!(signature(7 << 8, ""), "process:exit-7");
         assert_eq!(signature(0, ""), "process:exit-0");
-        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), printed(&[]));
+        let hung = failure(spinning(), printed(&[]));
         assert_eq!(hung.signature, "process:hang");
         assert!(hung.explanation.contains("for 1m"), "{}", hung.explanation);
     }
@@ -219,7 +227,7 @@ mod tests {
         assert_eq!(exited.signature, "process:exit-7");
         assert_eq!(exited.explanation, "server-1 called it at x.rs:1\nits last output:\n  printed");
         let spins = ProcessEnd::Hang { spin_loop: Some("main+0x4".to_owned()) };
-        let hung = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), words(spins.clone()));
+        let hung = failure(spinning(), words(spins.clone()));
         assert_eq!((&*hung.signature, hung.kind), ("process:hang", FailureKind::Process(spins)));
         assert!(hung.explanation.contains("for 1m") && hung.explanation.contains("\nserver-1 called it"));
     }
@@ -228,9 +236,9 @@ mod tests {
     fn only_the_code_under_test_can_hang() {
         let reported = Failure::new(TIMEOUT, 0, "it was handling the system call `unlink`");
         let words = LastWords { failure: Some(reported), output: Vec::new() };
-        let slow = failure(Death::Overran(Overrun::Spinning, Duration::from_secs(60)), words);
+        let slow = failure(spinning(), words);
         assert_eq!(slow.kind, TIMEOUT);
-        assert!(slow.explanation.starts_with("the simulator itself") && slow.explanation.ends_with("`unlink`"));
+        assert!(slow.explanation.starts_with("the simulator itself") && slow.explanation.contains("`unlink`"));
     }
 
     #[test]

@@ -29,6 +29,7 @@ pub(crate) mod limits;
 pub(crate) mod line;
 mod output;
 pub(crate) mod process;
+mod profile;
 mod protocol;
 pub(crate) mod remote;
 pub(crate) mod runners;

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bincode::Options;
+use seedbed::boundary::Profile;
 use seedbed::fs::FileSystem;
 use seedbed::program::Executables;
 use seedbed::scenario::Diagnostic;
@@ -116,7 +117,7 @@ pub(crate) enum Reply {
     /// The run is about to end the worker with this failure. This is not the reply to the request.
     Fatal(Box<Failure>),
     /// The run has used up its time. The worker answers no further request.
-    Overran(Overrun),
+    Overran(Overrun, Profile),
     /// A run has ended.
     Ran {
         /// The run's seed, to be sure.

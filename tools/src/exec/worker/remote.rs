@@ -194,15 +194,18 @@ impl<'a> Remote<'a> {
                 }
                 Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
             },
-            Received::Reply(Reply::Overran(Overrun::Memory)) if self.may_have_leaked() => {
+            Received::Reply(Reply::Overran(Overrun::Memory, _)) if self.may_have_leaked() => {
                 (self.process, self.is_retry) = (None, true);
                 return self.wait(run);
             }
-            Received::Reply(Reply::Overran(overrun)) => {
+            Received::Reply(Reply::Overran(overrun, profile)) => {
                 // The place at which a slow or a large run happens to be says nothing.
                 let has_place = !matches!(overrun, Overrun::Slow | Overrun::Memory);
                 let words = self.process.take().filter(|_| has_place).map(WorkerProcess::kill);
-                self.died(run, death::failure(Death::Overran(overrun, self.launch.timeout), words.unwrap_or_default()))
+                self.died(
+                    run,
+                    death::failure(Death::Overran(overrun, self.launch.timeout, profile), words.unwrap_or_default()),
+                )
             }
             Received::TimedOut => {
                 self.process = None;
@@ -287,8 +290,10 @@ impl<'a> Remote<'a> {
         let process = self.process.as_mut().ok_or("the sweep has ended")?;
         process.send(request);
         let why = match process.receive(self.launch.blocked_limit(), self.stop) {
-            Received::Reply(Reply::Overran(Overrun::Memory)) => "it used more memory than --memory allows".to_owned(),
-            Received::Reply(Reply::Overran(_)) => {
+            Received::Reply(Reply::Overran(Overrun::Memory, _)) => {
+                "it used more memory than --memory allows".to_owned()
+            }
+            Received::Reply(Reply::Overran(..)) => {
                 let limit = humantime::format_duration(self.launch.timeout.saturating_mul(RECORDED));
                 format!("it took more than {limit} of CPU time, which is {RECORDED} times --timeout")
             }

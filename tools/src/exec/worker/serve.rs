@@ -16,6 +16,7 @@ use std::{process, thread};
 
 use anyhow::{Context, Result, anyhow};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use seedbed::boundary::Profile;
 use seedbed::{Report, Scenario};
 
 use super::in_process::InProcess;
@@ -71,8 +72,9 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     };
     let notify_fatal = notify.clone();
     seedbed::boundary::report_fatal_failures_to(move |failure| notify_fatal(Reply::Fatal(Box::new(failure))));
+    Profile::enable();
     let watchdog = Watchdog::start(setup.timeout, setup.memory, move |overrun| {
-        notify(overrun.map_or(Reply::Alive, Reply::Overran))
+        notify(overrun.map_or(Reply::Alive, |overrun| Reply::Overran(overrun, Profile::current())))
     })?;
     send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Ready)?;
     let mut runner = InProcess::new(&tasks);

@@ -128,9 +128,9 @@ impl Watchdog {
             thread::sleep(interval);
             let mut guard = self.account();
             let Some(account) = guard.as_mut() else { continue };
-            let activity = boundary::activity();
             let before = cpu;
             cpu = cpu_of_other_threads().expect("the clocks were read before").max(before);
+            let activity = boundary::activity(if account.is_open { cpu - before } else { Duration::ZERO });
             // A deadlock uses no CPU time. The nominal interval leaves out any time for which the process was stopped.
             let time = if activity == Activity::Locked { interval } else { cpu - before };
             let overrun = if memory.is_some_and(|limit| memory_in_use(std::process::id()) > Some(limit)) {

@@ -129,7 +129,7 @@ impl Findings {
             // The test has skipped itself.
             Some(failure) if failure.kind.is_vacuous() => {}
             Some(failure) if report.outcome == Outcome::Unknown => {
-                let reason = failure.explanation.lines().next().unwrap_or_default();
+                let reason = failure.explanation.replace('\n', "\n    ");
                 self.unknown = Some(format!("seed {}: {reason}", report.seed));
             }
             Some(_) => self.failed.push(report),

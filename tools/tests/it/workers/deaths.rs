@@ -23,10 +23,10 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
         let lines = ended.json().into_iter();
         lines.filter(|line| line["type"] == "failure").collect::<Vec<_>>()
     };
-    // A loop may be interrupted at any of its lines, and in the middle of one that it prints.
+    // A loop may be interrupted at any of its lines, and in the middle of one that it prints. A profile is sampled.
     let without_place = |mut failure: Value| {
         let text = failure["explanation"].as_str().unwrap().to_owned();
-        failure["explanation"] = text.split("it is at ").next().into();
+        failure["explanation"] = text.split("it is at ").next().unwrap().split("CPU time: ").next().into();
         failure
     };
     let alike = |ended: &Ended| failures(ended).into_iter().map(without_place).collect::<Vec<_>>();

@@ -1,11 +1,13 @@
 //! A limit of the harness or of the host is never a bug of the system.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use seedbed::program::Executable;
 
 use super::{Sweep, dst, launch, program, scenarios, sweep};
 
@@ -28,6 +30,29 @@ fn a_run_that_is_still_making_progress_is_unknown() {
         assert_eq!(summary["failures"][0]["signature"], "unknown:timeout");
         assert!(summary["failures"][0]["explanation"].as_str().unwrap().contains("raise --timeout"), "{summary}");
         assert_eq!((&summary["scenarios"][0]["abandoned"], &summary["complete"]), (&true.into(), &false.into()));
+    }
+}
+
+#[test]
+fn an_unknown_run_says_how_far_it_got_and_who_used_the_time() {
+    let directory = scenarios(&[("s", SLOW), ("check", "seeds = { hang-check = [0] }")]);
+    let slow = dst(&directory, "replay s.toml 0 --timeout 30ms").end().expect(4).out;
+    assert!(slow.contains("of virtual time, in the main phase") && slow.contains("% client-0"), "{slow}");
+    let check = dst(&directory, "replay check.toml 0 --timeout 1s").end().expect(4).out;
+    assert!(check.contains("it had reached 2.") && check.contains("% the checks"), "{check}");
+}
+
+#[test]
+fn an_unknown_run_names_the_nodes_of_an_endless_exchange() {
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/tests/programs");
+    let subject = Executable::cargo(workspace, "subject").prepare().unwrap();
+    let flags = "-w broadcast --node-count 2 --time-limit 3600 --rate 1 --seeds 1 --timeout 2s";
+    let line = format!("maelstrom test {flags} --bin {} -- maelstrom storm", subject.display());
+    let screen = dst(&scenarios(&[]), &line).end().expect(4).out;
+    let screen = Vec::from_iter(screen.split_whitespace()).join(" ");
+    for part in ["of virtual time, in the main phase", "% the simulator (", "node-0 -> node-1 (", "node-1 -> node-0 ("]
+    {
+        assert!(screen.contains(part), "expected `{part}` in: {screen}");
     }
 }
 

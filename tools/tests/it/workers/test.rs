@@ -108,6 +108,7 @@ fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
 fn a_test_that_is_only_slow_has_not_failed() {
     let printed = dst("test works_for_long --timeout 200ms --jobs 1", 4);
     assert_has(&printed, &["... UNKNOWN, seed 0: the run was still making progress", "0 failed; 1 unknown"]);
+    assert_has(&printed, &["it had reached ", "CPU time: "]);
 }
 
 /// The replay line of the one failure in this output: a scenario and a seed.

@@ -24,6 +24,9 @@ const MAX_UNMET: usize = 4;
 /// Without `--verbose`, this many failures of the harness are shown.
 const MAX_HARNESS_FAILURES: usize = 2;
 
+/// The lines that explain a run that has reached a limit: the cause, the place, and three of its profile.
+const LIMIT_LINES: usize = 5;
+
 /// The sections, of which some may be empty.
 pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
     let limit = |limit| if is_verbose { usize::MAX } else { limit };
@@ -75,6 +78,10 @@ fn bug(failure: &Failure, summary: &Summary, width: usize) -> String {
     // The reason for an unmet expectation and the message of a panic are at the end, so these texts get more room.
     let explanation = match kind {
         _ if kind.counter().is_some() => paragraph(&failure.explanation, width),
+        FailureKind::Limit(_) => {
+            let lines = failure.explanation.lines().take(LIMIT_LINES);
+            lines.map(|line| paragraph(&text::one_line(3 * width, line), width)).collect()
+        }
         FailureKind::Panic { .. } => paragraph(&text::one_line(3 * width, &failure.explanation), width),
         _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };

@@ -7,6 +7,7 @@
 //! | `lin-kv`, `seq-kv`, `lww-kv` | passes each request on to that service |
 //! | `on:TYPE` | is as `central`, but answers that type with its further arguments; `ID` is the `msg_id` |
 //! | `large` | is as `central`, and sends 2 MiB with each broadcast |
+//! | `storm` | is as `central`, but returns all gossip to its sender |
 //!
 //! With a further argument, the keys of transactions are registers and not lists, and a read is that of a set.
 
@@ -37,6 +38,7 @@ pub fn node(mode: &str, lines: &[String]) {
             _ if mode.strip_prefix("on:") == Some(kind) => {
                 lines.iter().for_each(|line| println!("{}", line.replace("ID", msg_id)));
             }
+            "gossip" if mode == "storm" => send(dest, src, body),
             "init" => reply(""),
             "topology" => {
                 neighbours = field(field(body, "topology"), dest.trim_matches('"')).replace(['[', ']'], "");
