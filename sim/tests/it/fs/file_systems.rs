@@ -159,6 +159,47 @@ fn cut_bytes_return_on_xfs_if_a_write_in_a_later_page_extends_the_file() {
 }
 
 #[test]
+fn a_commit_of_the_journal_saves_the_earlier_truncations_of_other_files() {
+    async fn cut() -> File {
+        let other = durable("g", &[b'B'; SECTOR]).await;
+        durable("f", &[b'A'; 2 * SECTOR]).await.set_len(0).await.unwrap();
+        other
+    }
+    async fn write_and_sync(file: File, offset: usize) {
+        file.write_all_at(&[b'C'; SECTOR], offset as u64).await.unwrap();
+        file.sync_data().await.unwrap();
+    }
+    assert_eq!(leave("f=AA g=BC", async || write_and_sync(cut().await, SECTOR).await), [Posix, Btrfs]);
+    let created = async || {
+        cut().await;
+        File::create("h").await.unwrap().sync_data().await.unwrap();
+    };
+    assert_eq!(leave("f=AA g=B h=", created), [Posix, Btrfs]);
+    assert_eq!(leave("f=AA g=B", async || (cut().await, fs::sync_dir("").await.unwrap()).1), [Posix, Xfs, Btrfs]);
+    // An overwrite needs no commit.
+    assert_eq!(leave("f=AA g=C", async || write_and_sync(cut().await, 0).await), [Posix, Ext4, Xfs, Btrfs]);
+    // An append before the truncation may have been committed in the background.
+    let appended_first = async || {
+        let (file, other) = (durable("f", &[b'A'; 2 * SECTOR]).await, durable("g", &[b'B'; SECTOR]).await);
+        other.append(&[b'C'; SECTOR]).await.unwrap();
+        file.set_len(0).await.unwrap();
+        other.sync_data().await.unwrap();
+    };
+    assert_eq!(leave("f=AA g=BC", appended_first), [Posix, Ext4, Xfs, Btrfs]);
+}
+
+#[test]
+fn xfs_saves_a_truncation_within_a_page_if_an_earlier_page_is_synced() {
+    async fn cut() {
+        durable("f", &[b'A'; PAGE + 2 * SECTOR]).await.set_len((PAGE + SECTOR) as u64).await.unwrap();
+        write_dsync(0).await;
+    }
+    assert_eq!(leave("f=CAAAAAAAAA", cut), [Posix]);
+    // The zeros behind the cut are still unsynced.
+    assert_eq!(leave("f=CAAAAAAAAA......C", async || (cut().await, write_dsync(2 * PAGE).await).1), [Posix, Xfs]);
+}
+
+#[test]
 fn ext4_loses_a_write_with_o_dsync_in_a_gap_behind_the_durable_end() {
     let calls = async || {
         durable("f", &[b'A'; SECTOR]).await.write_all_at(&[b'B'; SECTOR], PAGE as u64).await.unwrap();

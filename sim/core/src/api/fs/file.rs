@@ -391,7 +391,7 @@ impl File {
         self.with(|world, inode| {
             let what = self.end_sync(world, synced);
             if matches!(synced, Synced::Done(_)) {
-                world.disk().sync_name(inode, since, kind);
+                world.disk().sync_metadata(inode, since, kind);
                 inode.synced_ns.set(Some(began_ns));
             }
             world.record_disk_op("sync", inode.number, what, || self.path.to_string());

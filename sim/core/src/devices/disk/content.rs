@@ -47,6 +47,8 @@ pub(super) struct RunningSync {
     /// The length that it leaves durable, and whether it has to write that length.
     pub len: LengthAt,
     pub len_changed: bool,
+    /// The sequence number of the last change of the length that it commits to the journal, or 0.
+    pub journaled: u64,
 }
 
 impl RunningSync {
@@ -63,6 +65,8 @@ pub struct Content {
     pub durable_len: u64,
     /// The unsynced changes of the length.
     pub(super) lengths: Lengths,
+    /// [`RunningSync::journaled`] of the last sync that has finished.
+    pub(super) journaled: u64,
     pub(super) shadows: BTreeMap<u64, Shadow>,
     /// The damaged durable sectors.
     pub(super) damage: BTreeMap<u64, Damage>,
@@ -82,6 +86,7 @@ impl Content {
             bytes: Pages::default(),
             durable_len: 0,
             lengths: Lengths::default(),
+            journaled: 0,
             shadows: BTreeMap::new(),
             damage: BTreeMap::new(),
             flipped: BTreeMap::new(),

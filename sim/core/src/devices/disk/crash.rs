@@ -7,6 +7,9 @@
 //! write in a later page has extended the file. Where a truncation is undone, later writes are lost with it, except in
 //! the page of the cut: there its zeros, or appended bytes, may stand in front of the old tail.
 //!
+//! The journal of ext4 and XFS is one sequence for all files. A sync that commits a change of a name or of a length
+//! thus commits each earlier `set_len` too, but not the data of those files.
+//!
 //! Only appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or
 //! stale bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
 //!
@@ -82,9 +85,16 @@ impl Content {
         self.lengths.has_forgotten() || self.shadows.values().any(Shadow::has_forgotten)
     }
 
-    /// Draws the surviving state. `stale` gives the bytes of some other sector of the disk.
-    pub(super) fn survival(&self, inode: u64, draws: &CrashDraws, stale: &dyn Fn(Draw) -> Option<Block>) -> Survival {
-        let moment = self.surviving_len(inode, draws);
+    /// Draws the surviving state. Each `set_len` up to the sequence number `committed` survives. `stale` gives the
+    /// bytes of some other sector of the disk.
+    pub(super) fn survival(
+        &self,
+        inode: u64,
+        committed: u64,
+        draws: &CrashDraws,
+        stale: &dyn Fn(Draw) -> Option<Block>,
+    ) -> Survival {
+        let moment = self.surviving_len(inode, committed, draws);
         let len = moment.len;
         let mut counts = Counts { bytes: self.len().abs_diff(len), ..Counts::default() };
         let mut sectors = Vec::new();
@@ -138,15 +148,17 @@ impl Content {
         })
     }
 
-    fn surviving_len(&self, inode: u64, draws: &CrashDraws) -> LengthAt {
+    fn surviving_len(&self, inode: u64, committed: u64, draws: &CrashDraws) -> LengthAt {
         let durable = LengthAt { len: self.durable_len, seq: 0 };
         let Some(seq) = self.lengths.changed() else { return durable };
+        let oldest = self.lengths.last_set(committed).unwrap_or(durable);
         let newest = LengthAt { len: self.len(), seq };
         if draws.mode == Mode::Chosen {
             // The length follows the pages that are written back, so it never ends deep in a hole.
             let pages = self.shadows.keys().map(|sector| sector / sector::PER_PAGE * PAGE as u64);
             let boundaries = pages.flat_map(|start| [start, start + PAGE as u64]).collect();
-            return draws.choose([durable].into_iter().chain(self.lengths.moments(&boundaries)).collect());
+            let later = self.lengths.moments(&boundaries).filter(|moment| moment.seq > oldest.seq);
+            return draws.choose([oldest].into_iter().chain(later).collect());
         }
         let draw = draws.draw(Subject::Length, inode, 0);
         if draws.keeps(seq, draw) {
@@ -164,7 +176,7 @@ impl Content {
             },
             _ => None,
         };
-        moment.unwrap_or(durable)
+        moment.filter(|moment| moment.seq >= oldest.seq).unwrap_or(oldest)
     }
 
     /// The end of the last dirty sector that was written up to the sequence number `last`.

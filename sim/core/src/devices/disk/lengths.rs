@@ -147,6 +147,19 @@ impl Lengths {
         Some(LengthAt { len, seq: covered.last().map_or(0, |change| change.last) })
     }
 
+    /// The sequence number of the last change that the journal holds after a sync of `moment`. A sync that leaves the
+    /// length alone still commits each `set_len`, which enters the journal at once.
+    pub(super) fn journaled_with(&self, moment: Option<LengthAt>) -> u64 {
+        let is_saved = |change: &&Change| !change.is_append || moment.is_some_and(|moment| change.last <= moment.seq);
+        self.changes.iter().rfind(is_saved).map_or(0, |change| change.last)
+    }
+
+    /// The moment of the last `set_len` up to a sequence number.
+    pub(super) fn last_set(&self, until: u64) -> Option<LengthAt> {
+        let change = self.remembered().filter(|change| !change.is_append && change.last <= until).last()?;
+        Some(LengthAt { len: change.to, seq: change.last })
+    }
+
     /// Whether a `set_len` is among the changes up to this moment.
     pub(super) fn is_set_by(&self, moment: LengthAt) -> bool {
         self.remembered().any(|change| !change.is_append && change.last <= moment.seq)

@@ -94,6 +94,8 @@ pub struct Disk {
     key: Key,
     /// The last sequence number: each write and each directory operation has one.
     sequence: u64,
+    /// The sequence number up to which syncs have committed the journal. 0 if the model has no common journal.
+    committed: u64,
     /// The last inode number.
     created: u64,
     crashes: u64,
@@ -126,6 +128,7 @@ impl Disk {
             device: Device::new(seed.key(Purpose::Device, node), config),
             key: seed.key(Purpose::Disk, node),
             sequence: 0,
+            committed: 0,
             created: 0,
             crashes: 0,
             model: config.crash_model(),
@@ -224,15 +227,29 @@ impl Disk {
 
     /// Makes the changes up to `since` durable: those of a directory, or with `None` all.
     pub(crate) fn sync_dir(&mut self, dir: Option<DirNo>, since: u64) -> u64 {
-        match dir {
+        let saved = match dir {
             Some(dir) => self.namespace.sync(dir, since),
             None => self.namespace.commit_all(|change| change.first <= since),
-        }
+        };
+        // `ext4_fsync_journal` forces a commit for a directory, even if that has not changed.
+        self.commit_journal(if self.space.model.allows(Behaviour::DirectorySyncSkipsJournal) { 0 } else { since });
+        saved
     }
 
-    /// Ends the successful sync of a file. Some file systems save its name too.
-    pub(crate) fn sync_name(&mut self, inode: &Inode, since: u64, kind: SyncKind) {
+    /// Ends the successful sync of a file. Some file systems save its name too, and changes of other files.
+    pub(crate) fn sync_metadata(&mut self, inode: &Inode, since: u64, kind: SyncKind) {
         self.namespace.sync_name(inode.number, since, kind);
+        self.commit_journal(inode.content.borrow().journaled);
+    }
+
+    /// Commits the journal up to a sequence number, and at least up to the last durable change of a name.
+    ///
+    /// A change between that point and the sync stays uncommitted: the kernel may have committed the earlier ones in
+    /// the background, and the sync then has nothing to wait for.
+    fn commit_journal(&mut self, until: u64) {
+        if !self.space.model.allows(Behaviour::SetLenOutOfOrder) {
+            self.committed = self.committed.max(until).max(self.namespace.last_committed);
+        }
     }
 
     /// Makes everything durable at once. That completes the syncs in progress.
@@ -294,7 +311,7 @@ impl Disk {
         let (mut files, nothing) = (BTreeMap::new(), CrashDraws::fixed(Mode::Nothing, self.model));
         for (&number, inode) in &inodes {
             let draws = if left.as_ref().is_none_or(|left| left.contains(&number)) { draws } else { &nothing };
-            let survival = inode.content.borrow().survival(number, draws, &stale);
+            let survival = inode.content.borrow().survival(number, self.committed, draws, &stale);
             counts.add(&survival.counts);
             files.insert(number, (inode.clone(), survival));
         }

@@ -77,6 +77,10 @@ pub(super) enum Behaviour {
     SyncOrphansEntries,
     /// A sync of a range does not extend the file within its last durable block, if a write has skipped the rest of it.
     RangeSyncMissesGap,
+    /// A `set_len` is lost, although a sync has saved a later change of a name or of a length.
+    SetLenOutOfOrder,
+    /// The sync of a directory does not commit the whole journal.
+    DirectorySyncSkipsJournal,
 }
 
 impl FileSystem {
@@ -106,7 +110,8 @@ impl FileSystem {
             }
             AbortToReadOnly | ReadOnlySyncSucceeds => &[Ext4, Btrfs],
             DroppedBlockUnreadable | RangeSyncMissesGap => &[Ext4],
-            SyncSkipsFormerNames => &[Btrfs],
+            SyncSkipsFormerNames | SetLenOutOfOrder => &[Btrfs],
+            DirectorySyncSkipsJournal => &[Xfs, Btrfs],
             AbortToShutdown | FullFailsCreate | CutBytesReturn => &[Xfs],
         };
         self == Posix || named.contains(&self)

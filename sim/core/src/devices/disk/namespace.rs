@@ -77,12 +77,14 @@ pub struct Namespace {
     changes: Changes,
     /// Whether a removed directory may not have been freed yet.
     has_garbage: bool,
+    /// The sequence number of the latest change that is durable.
+    pub(super) last_committed: u64,
 }
 
 impl Namespace {
     pub(super) fn new(model: FileSystem) -> Namespace {
         let dirs = BTreeMap::from([(ROOT, Directory::new(Attributes::new(S_IFDIR | DIRECTORY_MODE, 0)))]);
-        Namespace { model, dirs, changes: Changes::default(), has_garbage: false }
+        Namespace { model, dirs, changes: Changes::default(), has_garbage: false, last_committed: 0 }
     }
 
     /// The directory and its ancestors.
@@ -217,6 +219,7 @@ impl Namespace {
 
     fn commit(&mut self, id: u64) {
         let Some(change) = self.changes.take(id) else { return };
+        self.last_committed = self.last_committed.max(change.first);
         for set in change.sets {
             if let Some(Entry::Dir(below)) = &set.value
                 && let Some(below) = self.dirs.get_mut(below)

@@ -46,8 +46,9 @@ impl Content {
             Some(range) => (sector::of_pages(range.clone()), self.len_saved_with(sector::of_pages(range))),
             None => (0..u64::MAX, self.lengths.changed().map(|_| LengthAt { len: self.len(), seq: since })),
         };
+        let journaled = self.lengths.journaled_with(len);
         let (len_changed, len) = (len.is_some(), len.unwrap_or(LengthAt { len: self.durable_len, seq: 0 }));
-        self.syncing = Some(RunningSync { since, sectors: (sectors.start, sectors.end), len, len_changed });
+        self.syncing = Some(RunningSync { since, sectors: (sectors.start, sectors.end), len, len_changed, journaled });
         let dirty = self.shadows.iter().filter(|(sector, shadow)| shadow.dirty && sectors.contains(sector)).count();
         (dirty * SECTOR) as u64
     }
@@ -55,7 +56,8 @@ impl Content {
     /// The length that a sync of only these pages makes durable, if any.
     fn len_saved_with(&self, sectors: Range<u64>) -> Option<LengthAt> {
         let model = self.extents.space.model;
-        // XFS saves such a truncation, but not its zeros. To let the cut bytes return later, all of it stays unsynced.
+        // XFS saves such a truncation, but not its zeros. To let the cut bytes return later, it stays among the
+        // unsynced changes, and only the commit of the journal keeps a crash from undoing it.
         let keeps_cut = model.allows(Behaviour::CutBytesReturn) && self.lengths.cuts_within_page();
         if (keeps_cut || model.allows(Behaviour::RangeSyncSkipsLength))
             && sector::start(sectors.end) <= self.least_len()
@@ -85,6 +87,7 @@ impl Content {
     /// Makes the covered data durable. Returns the number of written sectors.
     pub(crate) fn finish_sync(&mut self) -> u64 {
         let Some(sync) = self.syncing.take() else { return 0 };
+        self.journaled = sync.journaled;
         if sync.len_changed && self.lengths.is_set_by(sync.len) {
             self.settle_set_len(sync.len);
         }
@@ -179,7 +182,7 @@ impl Content {
         let len_dropped = sync.len_changed && is_dropped(sectors.len() as u64);
         if len_dropped {
             // The length was not written, but is no longer dirty.
-            self.syncing = Some(RunningSync { len_changed: false, ..sync });
+            self.syncing = Some(RunningSync { len_changed: false, journaled: 0, ..sync });
         }
         self.finish_sync();
         if len_dropped {
