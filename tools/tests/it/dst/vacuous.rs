@@ -79,6 +79,11 @@ fn a_listening_socket_is_not_a_server() {
 }
 
 #[test]
+fn a_server_that_defers_accept_is_ready() {
+    on(&flawed("defers-accept", "ready.port = 80"), "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
 fn a_known_exit_before_the_first_operation_does_not_pass() {
     let scenario = flawed("exits-always", "ready.port = 80") + "[expect]\nknown = ['program:subject:exit-1']";
     let known = on(&scenario, "sweep FILE --seeds 3").expect(Exit::Inconclusive).out;

@@ -1,10 +1,12 @@
 //! The built-in client for any server: it only connects.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use seedbed::history::Op;
 use seedbed::{Client, NoArgs, NodeId, OpError, net, rand, time};
 use serde::Serialize;
+use tokio::io::AsyncWriteExt;
 
 use crate::programs::params::Params;
 use crate::programs::requests::{self, Connect};
@@ -21,7 +23,7 @@ impl Op for Connection {
 /// Opens a connection, and waits until the server accepts one. The handshake alone shows only that a socket listens.
 pub(in crate::programs) async fn get_accepted(node: NodeId, port: u16, timeout: Duration) -> Result<(), String> {
     let before = net::accepted(node.port(port));
-    let _stream = requests::connect(node, port, timeout).await?;
+    let mut stream = requests::connect(node, port, timeout).await?;
     let accepted = async {
         let mut pause = Duration::from_millis(1);
         while net::accepted(node.port(port)) == before {
@@ -29,8 +31,15 @@ pub(in crate::programs) async fn get_accepted(node: NodeId, port: u16, timeout: 
             pause *= 2;
         }
     };
+    let mut accepted = pin!(accepted);
+    if time::timeout(timeout / 2, &mut accepted).await.is_ok() {
+        return Ok(());
+    }
+    // With `TCP_DEFER_ACCEPT`, the server sees a connection only when data or its end arrives. The end is valid in
+    // every protocol. It does not come at once, since some servers log it as an error.
+    let _ = stream.shutdown().await;
     let unaccepted = |_| format!("{} listens on port {port}, but does not call accept", node.name());
-    time::timeout(timeout, accepted).await.map_err(unaccepted)
+    time::timeout(timeout / 2, accepted).await.map_err(unaccepted)
 }
 
 async fn attempt(cx: &Client<Params>, node: NodeId) -> bool {

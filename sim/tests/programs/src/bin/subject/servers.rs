@@ -1,6 +1,7 @@
 //! Servers on port 80 that look healthier than they are.
 
 use std::net::TcpListener;
+use std::os::fd::AsRawFd;
 use std::time::Duration;
 use std::{fs, process, thread};
 
@@ -9,6 +10,12 @@ pub fn server(flaw: &str) {
     let is_first_boot = fs::File::create_new("/booted").is_ok();
     match flaw {
         "never-accepts" => thread::sleep(Duration::from_secs(3600)),
+        // This is no flaw: the kernel reports a connection only when its client sends something, or after 30 seconds.
+        "defers-accept" => unsafe {
+            let seconds: *const libc::c_int = &30;
+            let (socket, option) = (listener.as_raw_fd(), libc::TCP_DEFER_ACCEPT);
+            assert_eq!(libc::setsockopt(socket, libc::IPPROTO_TCP, option, seconds.cast(), 4), 0);
+        },
         // The C library decides from the kind of standard output whether it buffers this line.
         "prints-with-stdio" => unsafe { _ = libc::puts(c"checksum mismatch".as_ptr()) },
         "prints-half-a-line" => eprint!("checksum mismatch"),
