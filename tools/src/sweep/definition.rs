@@ -63,7 +63,7 @@ pub(crate) struct Request {
 pub(crate) enum StopAfter {
     /// The sweep never stops early.
     Never,
-    /// After the first run that does not pass.
+    /// After the first run that keeps the sweep from passing. A single vacuous run does not.
     FirstFailure,
     /// When the planted bug is found. Only the search for a canary stops in this way.
     Found,

@@ -78,7 +78,7 @@ impl<'a> Tally<'a> {
             RunResult::Broken(what) => {
                 row.broken += 1;
                 self.totals.broken.add_run(self.error(run, what));
-                return ControlFlow::Continue(());
+                return self.flow();
             }
             RunResult::NoWorker(what) | RunResult::NotCopied { why: what, .. } => {
                 self.totals.broken.add_run(self.error(run, what));
@@ -96,6 +96,10 @@ impl<'a> Tally<'a> {
             let is_new = self.totals.bugs.add_run(run.scenario, &self.subjects[run.scenario], &report);
             failed(report, is_new);
         }
+        self.flow()
+    }
+
+    fn flow(&self) -> ControlFlow<()> {
         if self.has_enough() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
@@ -137,10 +141,12 @@ impl<'a> Tally<'a> {
 
     /// Whether the sweep has the results that it was to stop after.
     fn has_enough(&self) -> bool {
-        let Totals { bugs, searches, .. } = &self.totals;
+        let Totals { bugs, searches, rows, .. } = &self.totals;
         match self.definition.request.stop_after {
             StopAfter::Never => false,
-            StopAfter::FirstFailure => !bugs.by_identity.is_empty(),
+            StopAfter::FirstFailure => {
+                !bugs.by_identity.is_empty() || rows.iter().any(|row| row.differing + row.broken > 0)
+            }
             StopAfter::Found => searches.iter().all(|search| search.found),
         }
     }

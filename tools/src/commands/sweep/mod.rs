@@ -51,7 +51,8 @@ pub(crate) struct SweepArgs {
     /// Label the sweep, for example with the date; the first seed is derived from the label
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
     pub label: Option<String>,
-    /// Stop at the first run that does not pass
+    /// Stop at the first run that fails, reaches a limit, or is nondeterministic. A run that merely tested nothing does
+    /// not stop the sweep
     #[arg(long)]
     pub fail_fast: bool,
     /// Run every seed twice, in different processes, to detect nondeterminism

@@ -51,7 +51,9 @@ impl SweepDirectory {
     /// `None` for a sweep without a run.
     fn record(&self, summary: &Summary) -> Option<Record> {
         let request = &self.definition.request;
-        let may_stop = !matches!(request.stop_after, StopAfter::Never) && summary.counts.passed < summary.counts.runs;
+        let has_harness_error = summary.nondeterministic + summary.harness_failures > 0;
+        let is_clean = summary.counts.passed == summary.counts.runs && !has_harness_error;
+        let may_stop = !matches!(request.stop_after, StopAfter::Never) && !is_clean;
         (summary.counts.runs > 0).then(|| Record {
             format: FORMAT,
             sweep: self.name.clone(),

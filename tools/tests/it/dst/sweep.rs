@@ -258,6 +258,8 @@ fn what_depends_on_more_than_the_seed_is_the_harness_failing() {
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify --json").expect(Exit::HarnessFailed);
     assert_eq!(ended.last()["nondeterministic"], 9);
     assert_eq!(ended.last()["harness"].as_array().unwrap().len(), 5);
+    let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify --json --fail-fast").expect(Exit::HarnessFailed);
+    assert_eq!(ended.last()["nondeterministic"], 1);
     dst("sweep tests/others/leaky.toml --seeds 2").expect(Exit::Passed);
 }
 
