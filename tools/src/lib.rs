@@ -66,7 +66,7 @@
 //! | 3 | `analysis` | shrinking, and the other searches that explain a failure |
 //! | 2 | `exec` | executes runs: worker processes, and the pool that drives them |
 //! | 1 | `catalog` | systems, scenario files and executables |
-//! | 0 | `base` | exit codes, files, signals, text, the identity of the build |
+//! | 0 | `base` | exit codes, files and outputs, signals, text, the identity of the build |
 
 // `.clippy.toml` forbids these methods for code inside a run.
 #![allow(clippy::disallowed_methods, reason = "the tools run on the host's clock and files")]

@@ -1,22 +1,13 @@
-//! Atomic file replacement: a file is written beside its place, then renamed.
+//! Atomic replacement of files, and reads with a limit. The files that users name go through [`super::output`].
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Context, Result};
 use tempfile::NamedTempFile;
 
-use crate::base::exit::BadInput;
-
-/// The result of writing a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Written {
-    /// The whole file was written.
-    Whole,
-    /// A file of that name exists, and was not replaced.
-    Taken,
-}
+/// The most that is read from a pipe or a device, which may never end. It suffices for a million operations.
+const MAX_STREAM_MIB: u64 = 256;
 
 /// Writes a file atomically, and replaces an existing one.
 ///
@@ -24,75 +15,39 @@ pub(crate) enum Written {
 ///
 /// If the directory does not exist or cannot be written to.
 pub(crate) fn replace(file: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
-    staged(file, content.as_ref())?.persist(file)?;
+    let mut staged = temporary_in(directory(file))?;
+    staged.write_all(content.as_ref())?;
+    staged.as_file().sync_all()?;
+    staged.persist(file)?;
     Ok(())
 }
 
-/// Writes a file atomically, unless it exists.
+/// Reads an input that the user has named.
 ///
 /// # Errors
 ///
-/// If the directory does not exist or cannot be written to.
-pub(crate) fn write_new(file: &Path, content: impl AsRef<[u8]>) -> io::Result<Written> {
-    match staged(file, content.as_ref())?.persist_noclobber(file) {
-        Ok(_) => Ok(Written::Whole),
-        Err(error) if error.error.kind() == ErrorKind::AlreadyExists => Ok(Written::Taken),
-        Err(error) => Err(error.error),
-    }
+/// If it cannot be read, or is not a regular file and exceeds the limit of [`read_stream`].
+pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    if path.is_file() { std::fs::read(path) } else { read_stream(File::open(path)?) }
 }
 
-/// A synced temporary file with the content, ready to be renamed to `file`.
-fn staged(file: &Path, content: &[u8]) -> io::Result<NamedTempFile> {
-    let mut staged = beside(file)?;
-    staged.write_all(content)?;
-    staged.as_file().sync_all()?;
-    Ok(staged)
+/// As [`read`], for UTF-8 text.
+pub(crate) fn read_text(path: &Path) -> io::Result<String> {
+    String::from_utf8(read(path)?).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
 }
 
-/// Checks the output file of a command before anything runs. `force` is the flag `--force`.
+/// Reads a pipe or a device to its end.
 ///
 /// # Errors
 ///
-/// If the file exists, or its directory does not.
-pub(crate) fn check_free(file: &Path, force: bool) -> Result<()> {
-    if file.is_dir() {
-        return Err(BadInput::error(format!("`{}` is a directory", file.display()), "specify a file name"));
+/// If it cannot be read, or has more than [`MAX_STREAM_MIB`].
+pub(crate) fn read_stream(stream: impl Read) -> io::Result<Vec<u8>> {
+    let (limit, mut bytes) = (MAX_STREAM_MIB << 20, Vec::new());
+    if stream.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        let why = format!("expected at most {MAX_STREAM_MIB} MiB from a pipe or a device, found more");
+        return Err(io::Error::new(ErrorKind::FileTooLarge, why));
     }
-    let directory = directory(file);
-    if !directory.is_dir() {
-        let title = format!("cannot write `{}`: there is no directory `{}`", file.display(), directory.display());
-        return Err(BadInput::error(title, "create the directory first"));
-    }
-    if file.exists() && !force { Err(taken(file)) } else { Ok(()) }
-}
-
-/// Writes a file that [`check_free`] allowed. `what` names the file in errors.
-///
-/// # Errors
-///
-/// If the file has appeared since the check, or cannot be written.
-pub(crate) fn create(file: &Path, content: impl AsRef<[u8]>, force: bool, what: &str) -> Result<()> {
-    let cannot = || format!("cannot write {what} to `{}`", file.display());
-    if force {
-        return replace(file, content).with_context(cannot);
-    }
-    match write_new(file, content).with_context(cannot)? {
-        Written::Whole => Ok(()),
-        Written::Taken => Err(taken(file)),
-    }
-}
-
-fn taken(file: &Path) -> anyhow::Error {
-    BadInput::error(
-        format!("`{}` already exists", file.display()),
-        "choose another name, or overwrite the file with --force",
-    )
-}
-
-/// Whether a file exists and begins with this text.
-pub(crate) fn begins_with(file: &Path, text: &str) -> bool {
-    let mut start = vec![0; text.len()];
-    File::open(file).and_then(|mut file| file.read_exact(&mut start)).is_ok_and(|()| start == text.as_bytes())
+    Ok(bytes)
 }
 
 /// The directory that a file is in.
@@ -100,52 +55,12 @@ pub(crate) fn directory(file: &Path) -> &Path {
     file.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// A temporary file in the same directory, gone when dropped.
-fn beside(file: &Path) -> io::Result<NamedTempFile> {
+/// A temporary file in a directory, gone when dropped.
+pub(super) fn temporary_in(directory: &Path) -> io::Result<NamedTempFile> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(".dst-").suffix(".tmp");
     // A temporary file is private by default, but the result needs ordinary permissions.
     #[cfg(unix)]
     builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666));
-    builder.tempfile_in(directory(file))
-}
-
-/// A file that will be written, or replaced, later.
-#[derive(Clone, Debug)]
-pub(crate) struct Destination(PathBuf);
-
-impl Destination {
-    /// Makes sure that the file can be written, before anything runs for hours. Leaves nothing behind.
-    ///
-    /// # Errors
-    ///
-    /// If the file cannot be written.
-    pub(crate) fn check(file: &Path) -> Result<Destination> {
-        let name = file.display();
-        if file.is_dir() {
-            return Err(BadInput::error(format!("`{name}` is a directory"), "specify a file name"));
-        }
-        if file.exists() && !file.is_file() {
-            let help = "specify a regular file, because the output is written atomically with a rename";
-            return Err(BadInput::error(format!("`{name}` is not a regular file, and would be replaced"), help));
-        }
-        let directory = directory(file);
-        if !directory.is_dir() {
-            let title = format!("cannot write `{name}`: there is no directory `{}`", directory.display());
-            return Err(BadInput::error(title, "create the directory first"));
-        }
-        match beside(file) {
-            Ok(_) => Ok(Destination(file.to_owned())),
-            Err(error) => Err(BadInput::error(format!("cannot write `{name}`: {error}"), "choose a different path")),
-        }
-    }
-
-    /// Writes the file atomically, and replaces an existing one.
-    ///
-    /// # Errors
-    ///
-    /// If that is not possible any more.
-    pub(crate) fn write(&self, text: &str) -> Result<()> {
-        replace(&self.0, text).with_context(|| format!("cannot write `{}`", self.0.display()))
-    }
+    builder.tempfile_in(directory)
 }

@@ -7,6 +7,7 @@ pub(crate) mod escape;
 pub(crate) mod exit;
 pub(crate) mod files;
 pub(crate) mod observer;
+pub(crate) mod output;
 pub(crate) mod stop;
 pub(crate) mod supervisor;
 pub(crate) mod text;

@@ -11,7 +11,8 @@ use anyhow::{Context, Result};
 use seedbed::{Report, Scenario};
 use toml::de::DeTable;
 
-use crate::base::{files, text};
+use crate::base::output::{Destination, Kind};
+use crate::base::text;
 
 /// The file that keeps a run: the text of its scenario, with a new `[replay]` table at the end.
 pub(crate) fn text(scenario: &Scenario, planted: &[String], report: &Report) -> String {
@@ -56,7 +57,17 @@ pub(crate) fn record_digest(file: &Path, digest: &str) -> Result<()> {
     let mut source = fs::read_to_string(file).with_context(|| format!("cannot read `{}`", file.display()))?;
     let span = digest_span(&source).with_context(|| format!("`{}` no longer has a digest", file.display()))?;
     source.replace_range(span, &format!("\"{digest}\""));
-    files::replace(file, source).with_context(|| format!("cannot write `{}`", file.display()))
+    destination(file)?.write(source)
+}
+
+/// Checks that the digest of a corpus entry can be replaced. If the entry is a symbolic link, its target is edited.
+///
+/// # Errors
+///
+/// If the file cannot be written.
+pub(crate) fn destination(file: &Path) -> Result<Destination> {
+    let target = if file.is_symlink() { file.canonicalize()? } else { file.to_owned() };
+    Destination::check_or_force(&target, Kind::Record, true)
 }
 
 fn digest_span(source: &str) -> Option<Range<usize>> {

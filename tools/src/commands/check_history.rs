@@ -1,7 +1,7 @@
 //! `dst check-history`: checks a recorded history. The work is that of [`check::jepsen`].
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use anyhow::Result;
 use check::ParseError;
@@ -10,6 +10,7 @@ use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::base::exit::{BadInput, Exit};
+use crate::base::output::{Destination, Kind};
 use crate::base::{files, text};
 use crate::commands::console::Console;
 use crate::report::explain::page;
@@ -48,7 +49,7 @@ pub(crate) struct CheckHistoryArgs {
     /// If the check fails, write an HTML page with a diagram of the violation to FILE
     #[arg(short, long, value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Overwrite the output file even if it is not an HTML page that `dst` wrote
+    /// Overwrite the output file even if it is not an unedited HTML page that `dst` wrote
     #[arg(long, requires = "output")]
     pub force: bool,
     /// Print one JSON object
@@ -89,14 +90,11 @@ verdict is also unknown if no operation succeeded or the search was incomplete."
 pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     let is_stdin = args.file == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
-    // A generated page can be generated again, so replacing it loses nothing.
-    let output = args.output.as_deref().map(|file| (file, args.force || page::is_page(file)));
-    if let Some((file, force)) = output {
-        files::check_free(file, force)?;
-    }
+    let output = args.output.as_deref().map(|file| Destination::check_or_force(file, Kind::Page, args.force));
+    let output = output.transpose()?;
     let help = "`dst check-history --help` describes the operations of each model";
     let malformed = |error: ParseError| BadInput::error(format!("{name}:{error}"), help);
-    let bytes = if is_stdin { read_stdin() } else { fs::read(&args.file) }.map_err(|error| {
+    let bytes = if is_stdin { files::read_stream(io::stdin()) } else { files::read(&args.file) }.map_err(|error| {
         BadInput::error(
             format!("cannot read `{name}`: {error}"),
             "specify a file that contains a history in Jepsen's format",
@@ -120,11 +118,11 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     } else {
         console.print(&format!("{judgement}\n"))?;
     }
-    if let Some((file, force)) = output.filter(|_| judgement.verdict == Validity::Fail) {
+    if let Some(file) = output.as_ref().filter(|_| judgement.verdict == Validity::Fail) {
         let place = |at| history.place(at);
         let page = page::of_history(&name, &judgement.to_string(), judgement.details.as_deref(), &place);
-        files::create(file, page, force, "the HTML page")?;
-        console.say(&format!("page: {}\n", text::quoted(&file.display().to_string())));
+        file.write(page)?;
+        console.say(&format!("page: {}\n", text::quoted(&file.path().display().to_string())));
     } else if output.is_some() {
         console.say("no page was written, because the history has no violation to show\n");
     }
@@ -133,11 +131,6 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
         Validity::Unknown => Exit::Inconclusive,
         Validity::Fail => Exit::BugFound,
     })
-}
-
-fn read_stdin() -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    io::Read::read_to_end(&mut io::stdin(), &mut bytes).map(|_| bytes)
 }
 
 fn utf8(bytes: Vec<u8>) -> Result<String, ParseError> {

@@ -1,12 +1,13 @@
 //! `dst export`: a run in the formats of other tools.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use clap::{ArgGroup, Args};
 
 use crate::base::exit::{BadInput, Exit};
-use crate::base::{files, text};
+use crate::base::output::{self, Destination, Kind};
+use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs};
@@ -66,19 +67,21 @@ operation with an unknown outcome. Each operation records its model and isolatio
 ///
 /// If the scenario or the history is wrong, the run cannot be made, or a file cannot be written.
 pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let wanted = [&args.pcap, &args.perfetto, &args.history, &args.events];
-    for file in wanted.into_iter().flatten() {
-        files::check_free(file, args.force)?;
-    }
-    let write = |file: &Path, bytes: &[u8], what: &str| -> Result<()> {
-        files::create(file, bytes, args.force, what)?;
-        console.print(&format!("{what}: {}\n", text::quoted(&file.display().to_string())))
+    let check = |file: &Option<PathBuf>| {
+        file.as_deref().map(|file| Destination::check_or_force(file, Kind::Record, args.force)).transpose()
+    };
+    let files = [check(&args.pcap)?, check(&args.perfetto)?, check(&args.history)?, check(&args.events)?];
+    output::check_distinct(files.iter().flatten())?;
+    let [pcap_file, perfetto_file, history_file, events_file] = &files;
+    let write = |file: &Destination, bytes: &[u8], what: &str| -> Result<()> {
+        file.write(bytes)?;
+        console.print(&format!("{what}: {}\n", text::quoted(&file.path().display().to_string())))
     };
     if history::is_history(&args.run.scenario) {
         let lines = history::read(&args.run.scenario)?;
-        return match (&args.history, args.pcap.is_some() || args.perfetto.is_some() || args.events.is_some()) {
+        return match (history_file, args.pcap.is_some() || args.perfetto.is_some() || args.events.is_some()) {
             (Some(file), false) => {
-                write(file, history::serialize(&lines, file).as_bytes(), "history").map(|()| Exit::Passed)
+                write(file, history::serialize(&lines, file.path()).as_bytes(), "history").map(|()| Exit::Passed)
             }
             _ => {
                 let title = format!(
@@ -93,17 +96,17 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     let payloads = args.pcap.is_some();
     let options = RecordOptions { payloads, ..RecordOptions::default() };
     let run = origin::record(&subject, seed, &args.run, workers, args.limits.get(), options)?;
-    if let Some(file) = &args.pcap {
+    if let Some(file) = pcap_file {
         write(file, &pcap::capture(&run), "packets")?;
     }
-    if let Some(file) = &args.perfetto {
+    if let Some(file) = perfetto_file {
         write(file, &perfetto::trace(&run).context("cannot write the trace")?, "trace")?;
     }
-    if let Some(file) = &args.history {
+    if let Some(file) = history_file {
         let lines = check::jepsen::renumbered(run.report.history.as_deref().unwrap_or_default());
-        write(file, history::serialize(&lines, file).as_bytes(), "history")?;
+        write(file, history::serialize(&lines, file.path()).as_bytes(), "history")?;
     }
-    if let Some(file) = &args.events {
+    if let Some(file) = events_file {
         write(file, events::lines(&run).as_bytes(), "events")?;
     }
     Ok(Exit::Passed)

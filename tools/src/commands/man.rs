@@ -1,13 +1,13 @@
 //! `dst man`: the manual pages, generated from the same definitions as `--help`.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Args, Command};
 
 use crate::base::exit::Exit;
-use crate::base::{files, text};
+use crate::base::output::{self, Destination, Kind};
+use crate::base::text;
 
 /// `dst man`
 #[derive(Debug, Args)]
@@ -25,10 +25,10 @@ pub(crate) struct ManArgs {
 pub(crate) fn run(args: &ManArgs, cli: Command) -> Result<Exit> {
     let mut cli = as_installed(cli).bin_name("dst").disable_help_subcommand(true);
     cli.build();
-    fs::create_dir_all(&args.directory)
-        .map_err(Into::into)
-        .and_then(|()| write_pages(&cli, &args.directory))
-        .with_context(|| format!("cannot write the manual pages to `{}`", args.directory.display()))?;
+    output::prepare_directory(&args.directory)?;
+    for (file, page) in pages(&cli, &args.directory)? {
+        file.write(page)?;
+    }
     Ok(Exit::Passed)
 }
 
@@ -43,10 +43,14 @@ pub(super) fn as_installed(command: Command) -> Command {
     examples.into_iter().fold(command, Command::after_help).mut_subcommands(as_installed)
 }
 
-fn write_pages(command: &Command, directory: &Path) -> Result<()> {
+/// The pages of a command and of its subcommands, each with its checked destination.
+fn pages(command: &Command, directory: &Path) -> Result<Vec<(Destination, Vec<u8>)>> {
     let manual = clap_mangen::Man::new(command.clone()).source(concat!("Seedbed ", env!("CARGO_PKG_VERSION")));
     let mut page = Vec::new();
     manual.render(&mut page)?;
-    files::replace(&directory.join(manual.get_filename()), page)?;
-    command.get_subcommands().filter(|command| !command.is_hide_set()).try_for_each(|it| write_pages(it, directory))
+    let mut all = vec![(Destination::check(&directory.join(manual.get_filename()), Kind::ManualPage)?, page)];
+    for subcommand in command.get_subcommands().filter(|command| !command.is_hide_set()) {
+        all.extend(pages(subcommand, directory)?);
+    }
+    Ok(all)
 }

@@ -7,8 +7,9 @@ use anyhow::Result;
 use clap::Args;
 
 use crate::analysis::shrink::{DEFAULT_RUNS, smallest};
+use crate::base::cpu;
 use crate::base::exit::Exit;
-use crate::base::{cpu, files};
+use crate::base::output::{Destination, Kind};
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{Parallel, RunArgs, duration};
@@ -69,10 +70,9 @@ the file contains the smallest scenario found so far, with a note that it may no
 ///
 /// If the input names no run that fails, or something cannot be run or written.
 pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let destination = args.output.as_deref().map(|file| Destination::check_or_force(file, Kind::Record, args.force));
+    let destination = destination.transpose()?;
     let (subject, seed) = origin::of(&args.run, registry, console)?;
-    if let Some(file) = &args.output {
-        files::check_free(file, args.force)?;
-    }
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let cpu_before = cpu::used();
     let failing = origin::failing(&subject, seed, &args.run, &batch)?;
@@ -80,20 +80,16 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
     let (original, shrunk) = smallest(failing, &subject, &batch, limit, args.time)?;
     let cpu = cpu::used().saturating_sub(cpu_before);
     let output = Output { subject: &subject, original: &original, shrunk: &shrunk, cpu };
-    match &args.output {
-        Some(file) => {
-            files::create(file, output.scenario(Some(file)), args.force, "the scenario")?;
-            if args.json {
-                console.json(&output.json(Some(file)))?
-            } else {
-                console.print(&output.summary(Some(file)))?
-            }
-        }
+    // The search may have taken hours, so a result that cannot be written after all is printed instead.
+    let written = destination.map(|file| file.write(output.scenario(Some(file.path())))).transpose();
+    match args.output.as_deref().filter(|_| written.is_ok()) {
+        Some(file) if args.json => console.json(&output.json(Some(file)))?,
+        Some(file) => console.print(&output.summary(Some(file)))?,
         None if args.json => console.json(&output.json(None))?,
         None => {
             console.print_verbatim(&output.scenario(None))?;
             console.say(&output.summary(None));
         }
     }
-    Ok(Exit::Passed)
+    written.map(|_| Exit::Passed)
 }

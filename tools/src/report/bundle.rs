@@ -10,6 +10,7 @@ use anyhow::Result;
 use seedbed::Report;
 use seedbed::trace::Record;
 
+use crate::base::output::Kind;
 use crate::exec::recording::{self, RecordOptions, Recording, is_shown};
 use crate::exec::worker::task::Task;
 use crate::report::{explain, run};
@@ -55,7 +56,7 @@ pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<Repo
     }
     history.flush()?;
     fs::write(directory.join("frozen.toml"), run.report.frozen.as_deref().unwrap_or_default())?;
-    fs::write(directory.join(PAGE), explain::page::html(&run, None)?)?;
+    fs::write(directory.join(PAGE), Kind::Page.marked(explain::page::html(&run, None)?))?;
     if let Some(details) = run::details(&run.report) {
         fs::write(directory.join(DETAILS), serde_json::to_string_pretty(details)? + "\n")?;
     }

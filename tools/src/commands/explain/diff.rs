@@ -1,7 +1,7 @@
 //! `dst explain --diff`: shows the first difference between two runs.
 
 use std::convert::Infallible;
-use std::fs;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
@@ -11,6 +11,7 @@ use serde_json::json;
 use super::ExplainArgs;
 use crate::analysis::nearest::{self, Side};
 use crate::base::exit::BadInput;
+use crate::base::files;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
@@ -154,7 +155,7 @@ fn read_trace(path: &Path) -> Result<Option<String>> {
         let seconds = line.split_whitespace().next().and_then(|time| time.strip_suffix('s'));
         seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
     };
-    let Some(text) = fs::read_to_string(path).ok().filter(|text| is_event(text)) else { return Ok(None) };
+    let Some(text) = files::read_text(path).ok().filter(|text| is_event(text)) else { return Ok(None) };
     let path = path.display();
     let title = if !text.ends_with('\n') {
         format!("the trace `{path}` is truncated at line {}", text.lines().count())

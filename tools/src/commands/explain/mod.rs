@@ -3,7 +3,7 @@
 mod diff;
 mod likelihood;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -12,7 +12,8 @@ use clap::{ArgGroup, Args};
 use crate::analysis::file_systems;
 use crate::base::exit::Exit;
 use crate::base::observer::OnlyProgress;
-use crate::base::{files, text};
+use crate::base::output::{Destination, Kind};
+use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{Parallel, RunArgs};
@@ -32,7 +33,7 @@ pub(crate) struct ExplainArgs {
     /// Write the HTML page to FILE [default: run.html]
     #[arg(short, long, value_name = "FILE", conflicts_with_all = WITHOUT_PAGE)]
     output: Option<PathBuf>,
-    /// Overwrite the output file even if it is not an HTML page that `dst` wrote
+    /// Overwrite the output file even if it is not an unedited HTML page that `dst` wrote
     #[arg(long, conflicts_with_all = WITHOUT_PAGE)]
     force: bool,
     /// Print a timeline of at most 60 lines instead of writing an HTML page; with --likelihood, print the chart
@@ -102,25 +103,21 @@ pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console
 
 /// Writes the page, or prints the summary.
 fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: Batch) -> Result<()> {
+    let path = args.output.as_deref().unwrap_or(Path::new("run.html"));
+    let file = (!args.text).then(|| Destination::check_or_force(path, Kind::Page, args.force)).transpose()?;
     let (subject, seed) = origin::of(&args.run, registry, console)?;
-    let file = args.output.clone().unwrap_or_else(|| "run.html".into());
-    // A generated page can be generated again, so replacing it loses nothing.
-    let force = args.force || page::is_page(&file);
-    if !args.text {
-        files::check_free(&file, force)?;
-    }
     let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
     let run = origin::record(&subject, seed, &args.run, batch.workers, batch.limits, options)?;
-    if args.text {
-        console.print(&story::Story::of(&run).text())?;
-    } else {
+    if let Some(file) = file {
         let chart = if args.likelihood.is_wanted {
             Some(likelihood::html(&args.likelihood, &subject, &run, &batch)?)
         } else {
             None
         };
-        files::create(&file, page::html(&run, chart)?, force, "the HTML page")?;
-        console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
+        file.write(page::html(&run, chart)?)?;
+        console.print(&format!("page: {}\n", text::quoted(&path.display().to_string())))?;
+    } else {
+        console.print(&story::Story::of(&run).text())?;
     }
     let observer = Arc::new(OnlyProgress(batch.observer.clone()));
     let (task, batch) = (subject.task(), Batch { observer, ..batch });

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, FromArgMatches, ValueEnum};
 use seedbed::Time;
@@ -19,6 +19,7 @@ use twox_hash::XxHash3_64;
 use self::script::{Host, Needs};
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
+use crate::base::output::{self, Destination};
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::Parallel;
@@ -161,8 +162,6 @@ Examples:
   cargo dst maelstrom --bin ./caspaxos --time-limit 20 --nemesis kill,pause,crash --seeds 20 -- --durable";
 
 /// The first line of a scenario. A file without it is the user's.
-const HEADER: &str = "# `dst maelstrom` wrote this file, and may replace it as long as it has this line.\n";
-
 fn count() -> RangedU64ValueParser<u32> {
     RangedU64ValueParser::new().range(1..=u64::from(u32::MAX))
 }
@@ -277,7 +276,7 @@ impl Test {
     fn scenario(&self) -> Result<String> {
         let main = Time::new(self.time_limit);
         let rate = self.rate;
-        let mut text = format!("{HEADER}{}", self.system()?);
+        let mut text = self.system()?;
         write!(text, "\n[run]\nmain = \"{main}\"\nquiet = \"60s\"\nmax_down = \"all\"\n")?;
         text.extend(self.network()?);
         write!(text, "\n[[workload]]\nname = \"requests\"\nargs = {{ rate = {rate:?} }}\n")?;
@@ -321,15 +320,10 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
     // Other flags give another file, so that the replay lines of earlier commands stay true.
     let hash = XxHash3_64::oneshot(text.as_bytes()) >> 40;
     let file = output.unwrap_or_else(|| format!("store/{}-{hash:06x}.toml", test.workload).into());
-    if file.exists() && !files::begins_with(&file, HEADER) {
-        let mistake = format!("`{}` already exists, and was not written by `dst maelstrom`", file.display());
-        return Err(BadInput::error(mistake, "run that file with `dst sweep`, or choose another file with --output"));
-    }
     let sweep = SweepArgs::augment_args(clap::Command::new("sweep")).try_get_matches_from(["sweep", "--seeds", &seeds]);
     let mut sweep = sweep.and_then(|flags| SweepArgs::from_arg_matches(&flags)).map_err(super::error::Usage)?;
-    let directory = files::directory(&file);
-    fs::create_dir_all(directory).with_context(|| format!("cannot create `{}`", directory.display()))?;
-    files::replace(&file, text).with_context(|| format!("cannot write `{}`", file.display()))?;
+    output::prepare_directory(files::directory(&file))?;
+    Destination::check(&file, output::Kind::Scenario)?.write(text)?;
     console.say(&format!("the scenario is {}\n", file.display()));
     if test.log_stderr > 0 {
         console.say(&format!(

@@ -13,8 +13,8 @@ use seedbed::scenario::suggest;
 
 use self::system::Harness;
 use crate::base::exit::{BadInput, Exit};
-use crate::base::files::{self, Written};
-use crate::base::text;
+use crate::base::output::{self, Destination, Kind};
+use crate::base::{files, text};
 use crate::catalog::registry::{Registry, help_for_omitted};
 use crate::catalog::scenarios;
 use crate::commands::console::Console;
@@ -146,11 +146,8 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
         (None, Some(preset)) => preset,
         (None, None) => programs::text(&args.server)?,
     };
-    let cannot = || format!("cannot write `{path}`");
-    fs::create_dir_all(files::directory(&file)).with_context(cannot)?;
-    if files::write_new(&file, &text).with_context(cannot)? == Written::Taken {
-        return Err(BadInput::error(format!("`{path}` already exists"), "choose another name"));
-    }
+    output::prepare_directory(files::directory(&file))?;
+    Destination::check(&file, Kind::Template)?.write(text)?;
     let path = text::quoted(&path);
     console.print(&format!(
         "wrote {path}\n\n\
@@ -173,13 +170,13 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     let place = directory.clone().unwrap_or_else(|| name.into());
     let shown = place.display().to_string();
     let cannot = || format!("cannot write `{shown}`");
-    if place.exists() {
+    if place.symlink_metadata().is_ok() {
         return Err(BadInput::error(
             format!("`{shown}` already exists"),
             "choose another name, or another directory with --into",
         ));
     }
-    fs::create_dir_all(files::directory(&place)).with_context(cannot)?;
+    output::prepare_directory(files::directory(&place))?;
     // The directory appears atomically.
     let new = tempfile::Builder::new().prefix(".dst-").tempdir_in(files::directory(&place)).with_context(cannot)?;
     let crate_directory = new.path().join("crate");

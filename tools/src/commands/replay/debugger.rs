@@ -1,8 +1,9 @@
 //! What gdb needs to stop in a program. It does not see the files that the simulator loads.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use crate::base::output::{Destination, Kind};
 use crate::base::text;
 
 /// The file of commands that gives gdb the symbols, in the current directory.
@@ -31,8 +32,9 @@ pub(super) fn write_symbols(objects: &[(PathBuf, usize)]) -> String {
         let path = path.to_string_lossy().replace('\\', "\\\\").replace('"', "\\\"");
         format!("add-symbol-file \"{path}\" -o {address:#x}\n")
     };
-    match fs::write(SYMBOLS, objects.iter().map(add).collect::<String>()) {
+    let commands: String = objects.iter().map(add).collect();
+    match Destination::check(Path::new(SYMBOLS), Kind::Symbols).and_then(|file| file.write(commands)) {
         Ok(()) => format!("the program's symbols for gdb: source {SYMBOLS}"),
-        Err(error) => format!("cannot write `{SYMBOLS}`, so gdb lacks the program's symbols: {error}"),
+        Err(error) => format!("gdb lacks the program's symbols: {error:#}"),
     }
 }

@@ -19,13 +19,14 @@ use owo_colors::OwoColorize;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::suggest;
 use seedbed::trace::Kind;
-use seedbed::{Report, Reseed, RunError, RunOptions, Stream, Time};
+use seedbed::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 use serde_json::json;
 
 use crate::analysis::file_systems;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::observer::OnlyProgress;
-use crate::base::{files, text};
+use crate::base::output::{self, Destination};
+use crate::base::text;
 use crate::catalog::bundled;
 use crate::catalog::kept_run;
 use crate::catalog::registry::Registry;
@@ -179,9 +180,8 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         let title = format!("--keep needs a scenario and a seed, but `{}` is a frozen run", args.scenario.display());
         return Err(BadInput::error(title, "copy the file instead; a sweep runs a frozen run exactly once"));
     }
-    if let Some(file) = args.freeze.as_ref().or(args.keep.as_ref()) {
-        files::check_free(file, args.force)?;
-    }
+    let file = args.freeze.as_deref().or(args.keep.as_deref());
+    let file = file.map(|file| Destination::check_or_force(file, output::Kind::Record, args.force)).transpose()?;
     let plan = loaded.plan(seed).map_err(BadScenarios::from)?;
     let nodes = recording::nodes(loaded.entry.system, &plan)?;
     if let Some(unknown) = args.node.iter().find(|node| !nodes.contains(node)) {
@@ -224,12 +224,36 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
     })?;
-    report_end(args, &report, &loaded, &task, console, workers)
+    report_end(args, file.as_ref(), &report, &loaded, &task, console, workers)
 }
 
-/// Reports a run that has finished, and writes the file of `--freeze` or `--keep`.
+/// Writes the file of `--freeze` or `--keep`.
+fn save(args: &ReplayArgs, file: &Destination, report: &Report, task: &Task<'_>, console: &Console) -> Result<()> {
+    let path = text::quoted(&file.path().display().to_string());
+    let (content, next_step) = match &report.frozen {
+        Some(frozen) => (frozen.clone(), format!("frozen: cargo dst replay {path}\n")),
+        None if args.keep.is_none() => return Ok(()),
+        None => (kept_run::text(&task.scenario, &task.planted, report), format!("kept: cargo dst sweep {path}\n")),
+    };
+    file.write(content)?;
+    if !args.json {
+        console.print(&next_step)?;
+    }
+    if args.keep.is_some() && report.outcome != Outcome::Pass {
+        let remedy = match task.planted.is_empty() {
+            true => "fix the cause, or declare the failure with `fails` in [expect]",
+            false => "the entry keeps its planted bugs, so remove `planted` from its [replay] table",
+        };
+        let warning = "warning:".yellow().bold().to_string();
+        console.say(&format!("{warning} the kept run does not pass, so a sweep of {path} will not either; {remedy}\n"));
+    }
+    Ok(())
+}
+
+/// Reports a run that has finished, and saves it to `file`.
 fn report_end(
     args: &ReplayArgs,
+    file: Option<&Destination>,
     report: &Report,
     loaded: &Loaded<'_>,
     task: &Task<'_>,
@@ -247,17 +271,8 @@ fn report_end(
     if !args.json {
         console.print(&report::file_systems::paragraph(file_systems.as_ref()))?;
     }
-    if let (Some(file), Some(text)) = (&args.freeze, &report.frozen) {
-        files::create(file, text, args.force, "the frozen run")?;
-        if !args.json {
-            console.print(&format!("frozen: cargo dst replay {}\n", text::quoted(&file.display().to_string())))?;
-        }
-    }
-    if let Some(file) = &args.keep {
-        files::create(file, kept_run::text(&loaded.scenario, &task.planted, report), args.force, "the corpus entry")?;
-        if !args.json {
-            console.print(&format!("kept: cargo dst sweep {}\n", text::quoted(&file.display().to_string())))?;
-        }
+    if let Some(file) = file {
+        save(args, file, report, task, console)?;
     }
     let drift = drift::note(args, loaded, report);
     if args.json {

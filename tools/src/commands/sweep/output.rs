@@ -25,7 +25,8 @@ use crate::sweep::summary::Summary;
 /// The flags for bundles.
 #[derive(Debug, Args)]
 pub(crate) struct BundleFlags {
-    /// For each distinct bug, write a bundle to DIR: a directory with the shortest failing run, shrunk and explained
+    /// For each distinct bug, write a bundle to DIR: a directory with the shortest failing run, shrunk and explained.
+    /// It replaces an earlier bundle of the same bug, but keeps the files that you have added or edited
     #[arg(long, value_name = "DIR")]
     bundles: Option<PathBuf>,
     /// Do not shrink the runs that --bundles writes

@@ -8,6 +8,7 @@ use clap::Args;
 
 use super::output::Output;
 use crate::base::exit::{BadInput, Exit};
+use crate::base::output::prepare_directory;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::error;
@@ -100,6 +101,11 @@ fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Cons
     let batch = args.parallel.batch(workers, console).interruptible()?;
     args.reports.of(registry, console, |files| {
         let output = Output { console, json: args.reports.json, files, bundles: None };
-        engine::resume(&SweepDirectory::open(&args.directory)?, index, registry, batch, &output)
+        let directory = SweepDirectory::open(&args.directory)?;
+        // The task of a cluster must not end with bad input here, since its retry may find the directory writable.
+        if args.index.is_none() {
+            prepare_directory(&directory.path)?;
+        }
+        engine::resume(&directory, index, registry, batch, &output)
     })
 }

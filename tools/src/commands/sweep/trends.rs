@@ -4,8 +4,8 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use crate::base::exit::{BadInput, Exit};
-use crate::base::files::Destination;
+use crate::base::exit::Exit;
+use crate::base::output::{self, Destination, Kind};
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::reports::Reports;
@@ -18,16 +18,13 @@ use crate::sweep::results::records;
 ///
 /// If the directory has no sweep, or the output cannot be written.
 pub(super) fn run(results: &Path, file: &Path, reports: &Reports, console: &Console) -> Result<Exit> {
-    if reports.markdown.as_deref() == Some(file) {
-        let title = format!("`{}` was given for both reports", file.display());
-        return Err(BadInput::error(title, "use a different file for each report"));
-    }
-    let page_file = Destination::check(file)?;
-    let markdown_file = reports.markdown.as_deref().map(Destination::check).transpose()?;
+    let page_file = Destination::check(file, Kind::Trends)?;
+    let markdown_file = reports.markdown.as_deref().map(|file| Destination::check(file, Kind::Markdown)).transpose()?;
+    output::check_distinct(markdown_file.iter().chain([&page_file]))?;
     let trends = records::load(results)?;
-    page_file.write(&page::html(&trends))?;
+    page_file.write(page::html(&trends))?;
     if let Some(markdown_file) = markdown_file {
-        markdown_file.write(&markdown::page(&trends))?;
+        markdown_file.write(markdown::page(&trends))?;
     }
     if reports.json {
         console.json(&json::line(&trends))?;

@@ -16,7 +16,7 @@ use anyhow::Result;
 use clap::{Args, Command};
 
 use crate::base::exit::{BadInput, Exit};
-use crate::base::files::Destination;
+use crate::base::output::{self, Destination};
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{self, Parallel};
@@ -155,7 +155,7 @@ impl TestArgs {
 pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let directory = std::env::current_dir()?;
     let plan = &args.plan(&directory)?;
-    let junit = args.junit.as_deref().map(Destination::check).transpose()?;
+    let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console);
     let trial = &Trial { registry, batch, seeds: args.seeds.clone(), wants_output: plan.shows_output, cases: 1 };
     let mut all = Vec::new();
@@ -164,7 +164,7 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
         Execution { plan, settings: &settings, trial, console, is_together: args.together }.run(&mut all)
     });
     if let Some(junit) = junit {
-        junit.write(&report::junit(&all, exit.as_ref().err())?)?;
+        junit.write(report::junit(&all, exit.as_ref().err())?)?;
     }
     exit
 }

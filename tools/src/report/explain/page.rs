@@ -1,7 +1,6 @@
 //! The page: one HTML file that needs no other, and no network.
 
 use std::fmt::Write;
-use std::path::Path;
 
 use anyhow::Result;
 use seedbed::check::Details;
@@ -12,7 +11,7 @@ use super::linearization::{self, Clock, escaped, virtual_time};
 use super::pack::pack;
 use super::story::Story;
 use super::{losses, output};
-use crate::base::{files, text};
+use crate::base::text;
 use crate::exec::recording::Recording;
 
 const PAGE: &str = include_str!("page/page.html");
@@ -79,11 +78,6 @@ pub(crate) fn of_history(file: &str, said: &str, details: Option<&Details>, cloc
         filled(head, &values),
         escaped(said)
     )
-}
-
-/// Whether a file is a page that this command wrote.
-pub(crate) fn is_page(file: &Path) -> bool {
-    files::begins_with(file, &PAGE.lines().take(2).collect::<Vec<_>>().join("\n"))
 }
 
 /// A template with `{{name}}` replaced, once, by values that may contain braces themselves.

@@ -1,6 +1,5 @@
 //! Files of histories: Jepsen's EDN or JSON lines, as the extension says.
 
-use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
@@ -8,6 +7,7 @@ use check::jepsen;
 use check::lines::{self, Line};
 
 use crate::base::exit::BadInput;
+use crate::base::files;
 
 /// Whether a file is a history, by its name.
 pub(crate) fn is_history(file: &Path) -> bool {
@@ -31,7 +31,7 @@ pub(crate) fn serialize(lines: &[Line], file: &Path) -> String {
 pub(crate) fn read(file: &Path) -> Result<Vec<Line>> {
     let (name, help) = (file.display(), "specify a history that `dst export --history` wrote");
     let text =
-        fs::read_to_string(file).map_err(|error| BadInput::error(format!("cannot read `{name}`: {error}"), help))?;
+        files::read_text(file).map_err(|error| BadInput::error(format!("cannot read `{name}`: {error}"), help))?;
     let lines = match is_edn(file) {
         true => jepsen::History::parse(&text).and_then(|history| history.lines()),
         false => lines::from_json(&text),

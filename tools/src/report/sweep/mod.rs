@@ -10,8 +10,7 @@ use std::path::Path;
 use anyhow::Result;
 use seedbed::Stamp;
 
-use crate::base::exit::BadInput;
-use crate::base::files::Destination;
+use crate::base::output::{self, Destination, Kind};
 use crate::report::bundle::{MINIMAL, PAGE};
 use crate::sweep::failure::Failure;
 use crate::sweep::summary::{NOT_ENDED, Summary};
@@ -30,15 +29,13 @@ impl Files {
     ///
     /// If a file cannot be written. The other file then has this error.
     pub(crate) fn begin(junit: Option<&Path>, markdown: Option<&Path>) -> Result<Files> {
-        let same = junit.filter(|_| junit == markdown);
-        let mut refused = same.map(|file| {
-            BadInput::error(
-                format!("`{}` was given for both reports", file.display()),
-                "use a different file for each report",
-            )
-        });
-        let mut place = |file: Option<&Path>| Destination::check(file?).map_err(|error| refused = Some(error)).ok();
-        let files = Files { junit: place(junit), markdown: place(markdown) };
+        let mut refused = None;
+        let mut check =
+            |file: Option<&Path>, kind| Destination::check(file?, kind).map_err(|it| refused = Some(it)).ok();
+        let mut files = Files { junit: check(junit, Kind::Junit), markdown: check(markdown, Kind::Markdown) };
+        if let Err(error) = output::check_distinct(files.junit.iter().chain(&files.markdown)) {
+            (refused, files.markdown) = (Some(error), None);
+        }
         match refused {
             None => files.write_notice(SweepVerdict::Incomplete, NOT_ENDED).map(|()| files),
             Some(error) => files.write_notice(SweepVerdict::BadInput, &error.to_string()).and(Err(error)),
@@ -69,8 +66,8 @@ impl Files {
     }
 
     fn write_both(&self, junit: impl FnOnce() -> Result<String>, markdown: impl FnOnce() -> String) -> Result<()> {
-        let junit = self.junit.as_ref().map(|place| place.write(&junit()?)).transpose();
-        let markdown = self.markdown.as_ref().map(|place| place.write(&markdown())).transpose();
+        let junit = self.junit.as_ref().map(|place| place.write(junit()?)).transpose();
+        let markdown = self.markdown.as_ref().map(|place| place.write(markdown())).transpose();
         junit.and(markdown).map(drop)
     }
 }

@@ -20,6 +20,7 @@ use anyhow::Result;
 
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
+use crate::catalog::kept_run;
 use crate::catalog::registry::Registry;
 use crate::catalog::snapshot::Snapshot;
 use crate::exec::batch::Batch;
@@ -77,10 +78,8 @@ impl<'a> Sweep<'a> {
     /// If there is nothing to run, a scenario is invalid, or an option does not fit the scenarios.
     pub(crate) fn new(options: Options, registry: &'a Registry<'a>, observer: &dyn Observer) -> Result<Sweep<'a>> {
         let subjects = subjects::named(&options.scenarios, &options.request, registry, observer)?;
-        let has_kept_run = subjects.iter().any(|subject| subject.loaded.kept_run().is_some());
-        if matches!(options.place, Place::Host { refresh: true, .. }) && !has_kept_run {
-            let help = "specify files that `cargo dst replay --keep` wrote, or their directory";
-            return Err(BadInput::error("--refresh expected a corpus entry among the scenarios, found none", help));
+        if matches!(options.place, Place::Host { refresh: true, .. }) {
+            check_refresh(&subjects)?;
         }
         let executables = subjects::executables(&subjects, observer)?;
         let definition = Definition { executables, ..Definition::new(options.request.clone(), &subjects) };
@@ -135,6 +134,16 @@ impl<'a> Sweep<'a> {
     fn directory_in(&self, results: &Path) -> Result<SweepDirectory> {
         SweepDirectory::create(results, self.definition.clone())
     }
+}
+
+/// Checks that there are corpus entries, and that their new digests can be recorded.
+fn check_refresh(subjects: &[Subject<'_>]) -> Result<()> {
+    let mut entries = subjects.iter().filter(|subject| subject.loaded.kept_run().is_some()).peekable();
+    if entries.peek().is_none() {
+        let help = "specify files that `cargo dst replay --keep` wrote, or their directory";
+        return Err(BadInput::error("--refresh expected a corpus entry among the scenarios, found none", help));
+    }
+    entries.try_for_each(|entry| kept_run::destination(Path::new(entry.loaded.scenario.path())).map(drop))
 }
 
 /// Runs the rest of one shard of a sweep that another process has defined.

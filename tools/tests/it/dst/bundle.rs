@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use seedbed_tools::Exit;
 use serde_json::Value;
@@ -76,9 +76,8 @@ fn a_bundle_has_all_about_the_run() {
     assert!(read["node"].as_str().unwrap().starts_with("client-"));
     assert!(read["process"].as_u64().unwrap() > 0 && read["ended_ns"].as_u64() > read["invoked_ns"].as_u64());
 
-    // Made again, it is the same, and nothing of an older one is left.
+    // Made again, it is the same.
     let before: Vec<String> = files(&bundle).iter().map(|name| text(name)).collect();
-    fs::write(bundle.join("stale"), "").unwrap();
     let ended = dst(&line).expect(Exit::BugFound);
     assert!(ended.out.contains(&format!("bundle: {}", bundle.display())), "{}", ended.out);
     assert_eq!(files(&bundle).iter().map(|name| text(name)).collect::<Vec<_>>(), before);
@@ -125,35 +124,50 @@ fn nothing_is_left_where_nothing_failed() {
     assert_eq!(files(out.path()).len(), 0);
 }
 
-#[test]
-fn what_an_earlier_sweep_made_is_removed_and_nothing_else() {
-    let out = tempfile::tempdir().unwrap();
-    let sweep =
-        |scenario: &str| dst(&format!("sweep tests/{scenario} --seeds 20 --json --bundles {}", out.path().display()));
-    sweep("others/failing.toml").expect(Exit::BugFound);
-    let stale = files(out.path());
-    assert_eq!(stale.len(), 1);
-    sweep("scenarios/calm.toml --shard slice:1/2").expect(Exit::Passed);
-    assert_eq!(files(out.path()), stale, "a shard replaces nothing");
-    fs::create_dir(out.path().join("mine")).unwrap();
-    fs::write(out.path().join("notes.txt"), "mine").unwrap();
-    let last = sweep("scenarios/crash.toml").expect(Exit::BugFound).last();
-    let bundle = Path::new(last["failures"][0]["bundle"].as_str().unwrap()).to_owned();
-    let name = bundle.file_name().unwrap().to_str().unwrap().to_owned();
-    assert_eq!(files(out.path()), BTreeSet::from([name, "mine".to_owned(), "notes.txt".to_owned()]));
-    sweep("scenarios/calm.toml").expect(Exit::Passed);
-    assert_eq!(files(out.path()), BTreeSet::from(["mine", "notes.txt"].map(str::to_owned)));
-    // Not even one that is in the way.
-    fs::create_dir(&bundle).unwrap();
-    fs::write(bundle.join("notes.txt"), "mine").unwrap();
-    let ended = sweep("scenarios/crash.toml").expect(Exit::HarnessFailed);
-    assert!(ended.err.contains("already exists, and is not a bundle"), "{}", ended.err);
-    assert_eq!(files(&bundle), BTreeSet::from(["notes.txt".to_owned()]));
+/// Sweeps a scenario that has a bug, and returns its bundle.
+fn bundle_in(out: &Path) -> PathBuf {
+    let line = format!("sweep tests/scenarios/crash.toml --seeds 20 --json --no-shrink --bundles {}", out.display());
+    dst(&line).expect(Exit::BugFound).last()["failures"][0]["bundle"].as_str().unwrap().into()
 }
 
 #[test]
-fn a_place_without_room_for_directories_is_bad_input() {
-    let ended = dst("sweep tests/scenarios --seeds 1000000 --bundles Cargo.toml").expect(Exit::BadInput);
-    assert!(ended.err.contains("cannot create directories in `Cargo.toml`"), "{}", ended.err);
-    assert_eq!(ended.out, "");
+fn a_sweep_that_does_not_find_a_bug_again_keeps_its_bundle() {
+    let out = tempfile::tempdir().unwrap();
+    let bundle = bundle_in(out.path());
+    let before = files(&bundle);
+    dst(&format!("sweep tests/scenarios/calm.toml --seeds 2 --bundles {}", out.path().display())).expect(Exit::Passed);
+    assert_eq!(files(&bundle), before);
+}
+
+#[test]
+fn the_files_of_the_user_move_to_the_new_bundle() {
+    let out = tempfile::tempdir().unwrap();
+    let bundle = bundle_in(out.path());
+    let text = |name: &str| fs::read_to_string(bundle.join(name)).expect(name);
+    let (readme, count) = (text("README.md"), files(&bundle).len());
+    fs::create_dir_all(bundle.join("tries/empty")).unwrap();
+    std::os::unix::fs::symlink("/dev/zero", bundle.join("link")).unwrap();
+    for (name, notes) in [("notes.txt", "added"), ("tries/1.txt", "below"), ("README.md", "first")] {
+        fs::write(bundle.join(name), notes).unwrap();
+    }
+    bundle_in(out.path());
+    fs::write(bundle.join("README.md"), "second").unwrap();
+    bundle_in(out.path());
+    assert_eq!(["notes.txt", "tries/1.txt", "README.md"].map(text), ["added", "below", &readme]);
+    let edited = BTreeSet::from(["edited-README.md", "edited-edited-README.md"].map(text));
+    assert_eq!(edited, ["first", "second"].map(str::to_owned).into());
+    assert!(bundle.join("tries/empty").is_dir() && bundle.join("link").is_symlink());
+    assert_eq!((files(&bundle).len(), files(out.path()).len()), (count + 5, 1));
+}
+
+#[test]
+fn a_directory_that_is_in_the_way_of_a_bundle_stays() {
+    let out = tempfile::tempdir().unwrap();
+    let bundle = bundle_in(out.path());
+    fs::remove_file(bundle.join(".dst-bundle")).unwrap();
+    let before = files(&bundle);
+    let line = format!("sweep tests/scenarios/crash.toml --seeds 20 --no-shrink --bundles {}", out.path().display());
+    let ended = dst(&line).expect(Exit::HarnessFailed);
+    assert!(ended.err.contains("already exists, and is not a bundle"), "{}", ended.err);
+    assert_eq!(files(&bundle), before);
 }

@@ -114,6 +114,13 @@ fn a_shrunk_scenario_can_be_kept() {
 }
 
 #[test]
+fn keeping_a_run_that_fails_gives_a_warning() {
+    let warns =
+        |run: &str| Results::new().dst(&format!("replay {run} --keep @/run.toml")).err.contains("does not pass");
+    assert!(warns("tests/others/failing.toml 0") && !warns("tests/scenarios/calm.toml 0"));
+}
+
+#[test]
 fn bad_input_is_one_error() {
     let kept = Kept::new("tests/scenarios/calm.toml 1 --planted forgetful.harmless", Exit::Passed);
     kept.0.refuses("replay tests/scenarios/calm.toml 2 --keep @/run.toml", "already exists");

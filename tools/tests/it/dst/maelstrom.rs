@@ -239,9 +239,9 @@ fn the_flags_make_a_scenario_without_warnings() {
     let keys = "--key-count 2 --max-txn-length 1 --max-writes-per-key 3 --consistency-models serializable";
     test.maelstrom(&format!("-w txn-list-append --node-count 4 --concurrency 2n {faults} {keys} -- central"));
     test.dst("check --deny-warnings FILE").expect(Exit::Passed);
-    let lines: Vec<String> =
-        test.scenario().lines().filter(|line| !line.starts_with("command")).map(Into::into).collect();
-    insta::assert_snapshot!(lines.join("\n"));
+    let depends_on_host = |line: &str| line.starts_with("command") || line.contains("Checksum: ");
+    let lines: Vec<String> = test.scenario().lines().filter(|line| !depends_on_host(line)).map(Into::into).collect();
+    insta::assert_snapshot!(lines.join("\n").trim_end());
     let trace = test.dst("replay FILE 0 --kind op").out;
     assert_has(&trace, &["invoke [[\"append\", 0, 3]]", "invoke [[\"append\", 2, 1]]"]);
     assert!(!trace.contains("], [") && !trace.contains(", 4]]"), "{trace}");

@@ -12,11 +12,10 @@ use super::merge::Results;
 fn pages(flags: &str, exit: Exit) -> (String, String) {
     let directory = tempfile::tempdir().unwrap();
     let (junit, markdown) = (directory.path().join("report.xml"), directory.path().join("summary.md"));
-    // What is there is replaced.
-    fs::write(&junit, "old").unwrap();
     dst(&format!("sweep {flags} --junit {} --markdown {}", junit.display(), markdown.display())).expect(exit);
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2, "nothing is left beside them");
-    let text = |file: &Path| fs::read_to_string(file).unwrap();
+    // The checksum in the last line depends on the times.
+    let text = |file: &Path| fs::read_to_string(file).unwrap().rsplit_once("\n<!-- Seedbed ").unwrap().0.to_owned();
     let is_time = |word: &str| word.starts_with("time=\"");
     let junit = text(&junit);
     let junit: Vec<String> = junit
@@ -77,20 +76,9 @@ fn merged_shards_have_the_same_pages() {
 }
 
 #[test]
-fn a_place_that_cannot_be_written_is_bad_input_before_anything_runs() {
-    let directory = tempfile::tempdir().unwrap();
-    let nowhere = directory.path().join("nowhere/x").display().to_string();
-    let is_directory = directory.path().display().to_string();
-    for (flags, says) in [
-        (format!("--junit {nowhere}"), "there is no directory"),
-        (format!("--markdown {nowhere}"), "there is no directory"),
-        (format!("--markdown {is_directory}"), "is a directory"),
-        ("--junit /dev/null".to_owned(), "is not a regular file"),
-    ] {
-        let ended = dst(&format!("sweep tests/scenarios --seeds 1000000 {flags}")).expect(Exit::BadInput);
-        assert!(ended.err.contains(says), "{}", ended.err);
-        assert_eq!(ended.out, "");
-    }
+fn a_report_in_a_missing_directory_is_bad_input_before_anything_runs() {
+    let ended = dst("sweep tests/scenarios --seeds 1000000 --junit tests/nowhere/x").expect(Exit::BadInput);
+    assert!(ended.err.contains("there is no directory `tests/nowhere`"), "{}", ended.err);
 }
 
 #[test]

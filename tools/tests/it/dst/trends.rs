@@ -135,6 +135,6 @@ fn bad_input_writes_nothing() {
     results.dst(&format!("sweep {CRASH} --results @"));
     results.refuses("merge @ --trends @/nowhere/r.html", "there is no directory");
     results.refuses("merge @ --trends @/r.html --markdown @/nowhere/r.md", "there is no directory");
-    results.refuses("merge @ --trends @/r.html --markdown @/r.html", "given for both");
+    results.refuses("merge @ --trends @/r.html --markdown @/r.html", "given for two outputs");
     assert!(!results.path("r.html").exists());
 }

@@ -159,7 +159,7 @@ fn bad_input_replaces_the_reports_of_an_earlier_sweep() {
     for (line, says) in [
         ("sweep invalid.toml", "sedes"),
         ("sweep calm.toml --planted nothing", "unknown planted bug"),
-        ("sweep calm.toml --bundles calm.toml", "cannot create directories"),
+        ("sweep calm.toml --bundles calm.toml", "cannot write to the directory"),
         ("sweep calm.toml --results calm.toml", "cannot write results"),
         ("merge .", "expected a sweep"),
         ("resume . 1", "expected the directory of a sweep"),

@@ -13,6 +13,8 @@ mod host;
 mod interruption;
 mod kept;
 mod limits;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod outputs;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;

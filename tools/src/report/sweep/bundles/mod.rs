@@ -1,15 +1,15 @@
 //! `--bundles DIR`: a directory for each distinct failure, with everything about the run that shows it best.
 //!
 //! A worker repeats that run with a recorder. Each directory is written under a temporary name, and then replaces the
-//! older directory of the same failure. Its name depends only on the system and the identity. Directories of earlier
-//! sweeps have a marker file and are removed at the end; other files stay.
+//! older directory of the same failure. Its name depends only on the system and the identity. The bundles of other
+//! failures stay: a sweep that does not find a bug again has not shown that the bug is gone.
 
 mod directory;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,8 +20,7 @@ use twox_hash::XxHash3_64;
 
 use crate::analysis::failing::FailingRun;
 use crate::analysis::shrink;
-use crate::base::exit::BadInput;
-use crate::base::text;
+use crate::base::{output, text};
 use crate::catalog::bundled;
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
@@ -34,7 +33,7 @@ use crate::report::partial;
 use crate::report::shrink::Output;
 use crate::sweep::failure::Failure;
 use crate::sweep::summary::Summary;
-use directory::{MARK, Mark, beside, mark_of, marked, replace};
+use directory::{Version, beside, bundles_in, replace, version_of};
 
 /// The most letters of a signature that go into a directory's name.
 const LONGEST_SLUG: usize = 60;
@@ -52,10 +51,8 @@ pub(crate) enum Shrinking {
 pub(crate) struct Bundles {
     directory: PathBuf,
     shrinking: Shrinking,
-    /// The bundles that were there before, and their marks.
-    earlier: BTreeMap<PathBuf, Mark>,
-    /// The bundles that this sweep wrote while it went on, and their marks.
-    early: RefCell<BTreeMap<PathBuf, Mark>>,
+    /// The bundles that this sweep wrote while it went on.
+    early: RefCell<BTreeMap<PathBuf, Version>>,
 }
 
 impl Bundles {
@@ -65,25 +62,13 @@ impl Bundles {
     ///
     /// If the directory is not writable.
     pub(crate) fn create(directory: &Path, shrinking: Shrinking) -> Result<Bundles> {
-        if let Err(error) = fs::create_dir_all(directory).and_then(|()| beside(directory)) {
-            let help = "specify a writable directory, or a path where one can be created";
-            return Err(BadInput::error(
-                format!("cannot create directories in `{}`: {error}", directory.display()),
-                help,
-            ));
-        }
-        Ok(Bundles {
-            directory: directory.to_owned(),
-            shrinking,
-            earlier: marked(directory),
-            early: RefCell::default(),
-        })
+        output::prepare_directory(directory)?;
+        Ok(Bundles { directory: directory.to_owned(), shrinking, early: RefCell::default() })
     }
 
-    /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. Removes the
-    /// bundles of earlier sweeps, unless this sweep is a shard or was cut. A run that does not repeat, or a bundle that
-    /// cannot be written, is an error of the summary. A signal ends the work, and leaves the
-    /// [early](Bundles::write_early) bundles.
+    /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. A run that
+    /// does not repeat, or a bundle that cannot be written, is an error of the summary. A signal ends the work, and
+    /// leaves the [early](Bundles::write_early) bundles.
     pub(crate) fn write(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) {
         if let Err(error) = self.write_all(summary, subjects, batch) {
             summary.errors.push(format!("{error:#}"));
@@ -115,11 +100,14 @@ impl Bundles {
             }
             failure.bundle = Some(place.display().to_string());
         }
-        // A partial sweep does not replace the results of a complete sweep.
-        if summary.shard.is_none() && !summary.is_cut() {
-            self.remove(&self.earlier)?;
+        // An early bundle that was not replaced by now is of a failure that the summary does not have.
+        for (place, version) in &*self.early.borrow() {
+            if version_of(place) == Some(*version) {
+                directory::remove(place, &self.directory)
+                    .with_context(|| format!("cannot remove `{}`", place.display()))?;
+            }
         }
-        self.remove(&self.early.borrow())
+        Ok(())
     }
 
     /// Writes a bundle while the sweep goes on, once for each failure: at once with the scenario and the replay line,
@@ -140,22 +128,7 @@ impl Bundles {
         if let Some(batch) = batch.filter(|_| !failure.kind.ends_process()) {
             bundle(&self.directory, &place, failure, subject, batch, None)?;
         }
-        early.extend(mark_of(&place).map(|mark| (place, mark)));
-        Ok(())
-    }
-
-    /// Removes bundles. One that was replaced meanwhile has a new marker, and stays.
-    fn remove(&self, bundles: &BTreeMap<PathBuf, Mark>) -> Result<()> {
-        for (place, _) in bundles.iter().filter(|(place, mark)| mark_of(place).as_ref() == Some(mark)) {
-            // The rename makes the removal atomic.
-            let aside = beside(&self.directory)?;
-            match fs::rename(place, aside.path().join("old")) {
-                Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(error).with_context(|| format!("cannot remove `{}`", place.display()));
-                }
-                _ => {}
-            }
-        }
+        early.extend(version_of(&place).map(|version| (place, version)));
         Ok(())
     }
 }
@@ -164,13 +137,9 @@ fn subject_of<'t, 'a>(failure: &Failure, subjects: &'t [Subject<'a>]) -> Option<
     subjects.iter().find(|subject| subject.loaded.scenario.path() == failure.scenario)
 }
 
-/// A new bundle with its marker and its scenario, under a temporary name.
+/// A new bundle with its scenario, under a temporary name.
 fn begin(out: &Path, subject: &Subject<'_>) -> io::Result<TempDir> {
     let new = beside(out)?;
-    fs::write(
-        new.path().join(MARK),
-        "`dst sweep --bundles` created this directory, and the next such sweep removes it.\n",
-    )?;
     fs::write(new.path().join("scenario.toml"), subject.loaded.scenario.source())?;
     Ok(new)
 }
@@ -242,7 +211,7 @@ fn bundle(
                 if run.path().join(DETAILS).exists() {
                     fs::rename(run.path().join(DETAILS), directory.join(DETAILS))?;
                 }
-                let others: Vec<PathBuf> = marked(out).into_keys().collect();
+                let others: Vec<PathBuf> = bundles_in(out);
                 let not_kept = bundled::write(directory, tasks[0].system, &report, &others).err();
                 let not_kept = not_kept.map(|error| format!("The programs could not be stored: {error:#}."));
                 (not_kept.or_else(|| difference(failure, &report)), true)
@@ -397,7 +366,7 @@ mod tests {
         assert_eq!(note, None, "that it is not made again is as it should be");
         let mut files: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         files.sort();
-        assert_eq!(files, [MARK, "README.md", "scenario.toml"]);
+        assert_eq!(files, [directory::MANIFEST, "README.md", "scenario.toml"]);
         let readme = fs::read_to_string(place.join("README.md")).unwrap();
         for text in ["cargo dst replay x.toml 3", "it was not repeated here", "last words"] {
             assert!(readme.contains(text), "{readme}");

@@ -1,0 +1,216 @@
+//! The files that commands write for the user. A command checks each [`Destination`] before it starts its work.
+//!
+//! An existing file is replaced only if that loses nothing, or with `--force`. Nothing is lost if the file is empty, or
+//! if `dst` generated it as the same [`Kind`] of output and nobody has edited it since. To tell that, a generated file
+//! ends with a *mark*: a comment that names its kind and has a checksum of the text before it.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use twox_hash::XxHash3_64;
+
+use crate::base::exit::BadInput;
+use crate::base::files;
+
+/// A kind of output file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Junit,
+    Markdown,
+    /// The HTML page of a run or of a history.
+    Page,
+    /// The HTML page of `merge --trends`.
+    Trends,
+    /// The scenario of `dst maelstrom`, or of a failure of `dst test`.
+    Scenario,
+    ManualPage,
+    /// Commands for gdb.
+    Symbols,
+    /// A file for the user to edit. It has no mark.
+    Template,
+    /// A shrunk scenario, a frozen run, a corpus entry or an export. It may be the only record of a run, and has no
+    /// mark.
+    Record,
+}
+
+impl Kind {
+    /// The text before and after the checksum in the mark.
+    fn mark(self) -> Option<(String, String)> {
+        let (markup, hash, roff) = (("<!--", " -->"), ("#", ""), (r#".\""#, ""));
+        let (name, (open, close)) = match self {
+            Kind::Junit => ("JUnit report", markup),
+            Kind::Markdown => ("summary", markup),
+            Kind::Page => ("page", markup),
+            Kind::Trends => ("report of trends", markup),
+            Kind::Scenario => ("scenario", hash),
+            Kind::ManualPage => ("manual page", roff),
+            Kind::Symbols => ("script", hash),
+            Kind::Template | Kind::Record => return None,
+        };
+        let before =
+            format!("\n{open} Seedbed generated this {name}, and may replace it unless it is edited. Checksum: ");
+        Some((before, format!("{close}\n")))
+    }
+
+    /// The content of a file, followed by its mark if this kind has one.
+    pub(crate) fn marked(self, content: impl Into<Vec<u8>>) -> Vec<u8> {
+        let mut content = content.into();
+        if let Some((before, after)) = self.mark() {
+            let checksum = XxHash3_64::oneshot(&content);
+            content.extend(format!("{before}{checksum:016x}{after}").bytes());
+        }
+        content
+    }
+
+    /// Whether a regular file is an output of this kind, as it was written.
+    fn is_unedited(self, path: &Path) -> io::Result<bool> {
+        let Some((before, _)) = self.mark() else { return Ok(false) };
+        // Another `dst` may replace the file meanwhile, so everything is read from one descriptor.
+        let file = File::open(path)?;
+        let len = file.metadata()?.len();
+        let Some(content_len) = len.checked_sub(self.marked("").len() as u64) else { return Ok(false) };
+        // A foreign file may be huge, so the place of the mark is read first.
+        let mut found = vec![0; before.len()];
+        file.read_exact_at(&mut found, content_len)?;
+        if found != before.as_bytes() {
+            return Ok(false);
+        }
+        let mut whole = vec![0; len as usize];
+        file.read_exact_at(&mut whole, 0)?;
+        Ok(self.marked(&whole[..content_len as usize]) == whole)
+    }
+}
+
+/// A file that will be written later.
+#[derive(Clone, Debug)]
+pub(crate) struct Destination {
+    path: PathBuf,
+    kind: Kind,
+    /// The value of `--force`; `None` if the command has no such flag.
+    force: Option<bool>,
+}
+
+impl Destination {
+    /// Makes sure that the file can be written. Leaves nothing behind.
+    ///
+    /// # Errors
+    ///
+    /// [`BadInput`] if the file cannot be written, or exists and may not be replaced.
+    pub(crate) fn check(path: &Path, kind: Kind) -> Result<Destination> {
+        Destination { path: path.to_owned(), kind, force: None }.checked()
+    }
+
+    /// As [`Destination::check`], for a command that has the flag `--force`, which replaces any regular file.
+    pub(crate) fn check_or_force(path: &Path, kind: Kind, force: bool) -> Result<Destination> {
+        Destination { path: path.to_owned(), kind, force: Some(force) }.checked()
+    }
+
+    fn checked(self) -> Result<Destination> {
+        let (name, directory) = (self.path.display(), files::directory(&self.path));
+        if self.path.is_dir() || self.path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+            return Err(BadInput::error(format!("`{name}` is a directory"), "specify a file name"));
+        }
+        if !directory.is_dir() {
+            let title = format!("cannot write `{name}`: there is no directory `{}`", directory.display());
+            return Err(BadInput::error(title, "create the directory first"));
+        }
+        self.check_existing()?;
+        probe(directory).map_err(|error| self.unwritable(&error))?;
+        Ok(self)
+    }
+
+    /// Fails if something is at the path that must not be replaced.
+    fn check_existing(&self) -> Result<()> {
+        let name = self.path.display();
+        let existing = match self.path.symlink_metadata() {
+            Ok(existing) => existing,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            Err(error) => return Err(self.unwritable(&error)),
+        };
+        if !existing.is_file() {
+            let what = if existing.is_symlink() { "a symbolic link" } else { "not a regular file" };
+            let help = "specify a regular file, because the output is written atomically with a rename";
+            return Err(BadInput::error(format!("`{name}` is {what}, and would be replaced"), help));
+        }
+        if self.force == Some(true) || existing.len() == 0 || self.kind.is_unedited(&self.path).unwrap_or(false) {
+            return Ok(());
+        }
+        let why = if self.kind.mark().is_some() { ", and is not an unedited output of this command" } else { "" };
+        let remedy = if self.force.is_some() { "overwrite the file with --force" } else { "remove the file" };
+        Err(BadInput::error(format!("`{name}` already exists{why}"), format!("choose another name, or {remedy}")))
+    }
+
+    fn unwritable(&self, error: &io::Error) -> anyhow::Error {
+        let title = format!("cannot write `{}`: {error}", self.path.display());
+        BadInput::error(title, "choose a path in a directory that you can write to")
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Writes the file atomically, with its mark.
+    ///
+    /// # Errors
+    ///
+    /// If that is not possible any more, or a file that may not be replaced has appeared since the check.
+    pub(crate) fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
+        self.check_existing()?;
+        files::replace(&self.path, self.kind.marked(content))
+            .with_context(|| format!("cannot write `{}`", self.path.display()))
+    }
+}
+
+/// Checks that the outputs of one command are different files, however their paths are spelled.
+///
+/// # Errors
+///
+/// [`BadInput`] if two are the same.
+pub(crate) fn check_distinct<'a>(outputs: impl IntoIterator<Item = &'a Destination>) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    for Destination { path, .. } in outputs {
+        if !seen.insert((files::directory(path).canonicalize()?, path.file_name())) {
+            let title = format!("`{}` was given for two outputs", path.display());
+            return Err(BadInput::error(title, "use a different file for each output"));
+        }
+    }
+    Ok(())
+}
+
+/// Creates a directory for outputs if necessary, and makes sure that files can be written to it.
+///
+/// # Errors
+///
+/// [`BadInput`] if they cannot.
+pub(crate) fn prepare_directory(directory: &Path) -> Result<()> {
+    fs::create_dir_all(directory).and_then(|()| probe(directory)).map_err(|error| {
+        let title = format!("cannot write to the directory `{}`: {error}", directory.display());
+        BadInput::error(title, "use a directory that you can write to, or a path where one can be created")
+    })
+}
+
+/// Writes a temporary file. Permissions alone would not show a read-only or full file system.
+fn probe(directory: &Path) -> io::Result<()> {
+    let written = files::temporary_in(directory).and_then(|mut file| file.write_all(b"\n"));
+    // The message of `tempfile` has the name of the temporary file, which means nothing to the user.
+    written.map_err(|error| error.kind().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_appears_after_the_check_is_not_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("report.xml");
+        let destination = Destination::check(&path, Kind::Junit).unwrap();
+        fs::write(&path, "mine").unwrap();
+        assert!(destination.write("report").is_err());
+        assert_eq!(fs::read_to_string(path).unwrap(), "mine");
+    }
+}
