@@ -107,6 +107,6 @@ fn a_restart_after_an_exit_hides_neither_a_panic_nor_a_server_that_stays_down() 
     assert_eq!(run["counters"]["exit.restarted"], 1);
     assert_has(&failure(&supervised("panics-once")), &["program:subject:panic:"]);
     assert_has(&failure(&supervised("aborts-once")), &["program:subject:SIGABRT"]);
-    let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::Inconclusive).out;
+    let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::BugFound).out;
     assert_has(&short, &["FAIL liveness:final", "exited with code 1", "cannot read the log"]);
 }
