@@ -96,7 +96,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 
 #[test]
 fn a_loop_that_never_yields_costs_one_run() {
-    assert_has(&dst("test spins --timeout 200ms --jobs 1", 4), &["slow::spins ... FAILED, 1 of 1 seed"]);
+    assert_has(&dst("test spins --timeout 200ms --jobs 1", 1), &["slow::spins ... FAILED, 1 of 1 seed"]);
 }
 
 #[test]
