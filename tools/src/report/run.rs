@@ -77,6 +77,9 @@ pub(crate) fn ending(report: &Report) -> String {
         text += &format!("\n{}\n", "programs made requests that the simulator declined".bold());
         report.declined.iter().for_each(|what| text += &format!("  {what}\n"));
     }
+    if report.outcome != Outcome::Pass {
+        report.hints.iter().for_each(|hint| text += &format!("\n{} {hint}\n", "hint:".bold()));
+    }
     let Report { events, virtual_ns, digest, world, .. } = report;
     text + &format!("\n{events} events in {} of virtual time\ndigest {digest}\nworld  {world}\n", Stamp(*virtual_ns))
 }
@@ -163,6 +166,9 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     }
     if !report.declined.is_empty() {
         object["declined"] = json!(report.declined);
+    }
+    if !report.hints.is_empty() {
+        object["hints"] = json!(report.hints);
     }
     if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
         object["crash_states"] = json!(states);

@@ -13,6 +13,10 @@ pub struct HostUse {
     pub files: HostFiles,
     /// The calls that were declined, although the host might have answered them: see `Report::declined`.
     pub declined: BTreeSet<String>,
+    /// See `Report::hints`.
+    pub hints: BTreeSet<String>,
+    /// See `Report::breakpoint_hits`.
+    pub breakpoint_hits: u64,
     /// The first trouble on the host. It voids the run: see [`fail_host`].
     pub error: Option<HostError>,
 }

@@ -74,6 +74,9 @@ pub struct Report {
     pub virtual_ns: u64,
     /// The number of events in the digest.
     pub events: u64,
+    /// How often programs have stopped at a breakpoint. That is not an event, but costs about as much CPU time.
+    #[serde(default)]
+    pub breakpoint_hits: u64,
     /// The counters of injected faults, their effects, events and operations.
     pub counters: Counters,
     /// Consistency latency, recovery time and load balance.
@@ -127,6 +130,10 @@ pub struct Report {
     /// the overlay. The feature probes that common runtimes make at every start are omitted.
     #[serde(default)]
     pub declined: BTreeSet<String>,
+    /// The limitations of the simulator to which the output of programs seems to refer, such as a date that is too
+    /// early for a certificate. They are guessed from phrases, so no verdict may depend on them.
+    #[serde(default)]
+    pub hints: BTreeSet<String>,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
     /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
@@ -155,6 +162,7 @@ impl Report {
             world: String::new(),
             virtual_ns: 0,
             events: 0,
+            breakpoint_hits: 0,
             counters: Counters::new(),
             metrics: Metrics::default(),
             held_probes: Vec::new(),
@@ -173,6 +181,7 @@ impl Report {
             file_times: BTreeMap::new(),
             processor: None,
             declined: BTreeSet::new(),
+            hints: BTreeSet::new(),
             frozen: None,
             history: None,
         }
@@ -230,6 +239,7 @@ impl Judged<'_> {
             events,
             counters,
             metrics: self.metrics,
+            breakpoint_hits: seedbed_core::world::with(|world| world.host.breakpoint_hits),
             held_probes,
             missed_probes,
             coverage,
@@ -246,6 +256,7 @@ impl Judged<'_> {
             unread_files: host_files.unread,
             file_times: host_files.modified,
             declined: seedbed_core::world::with(|world| std::mem::take(&mut world.host.declined)),
+            hints: seedbed_core::world::with(|world| std::mem::take(&mut world.host.hints)),
             frozen: None,
             history: None,
         }

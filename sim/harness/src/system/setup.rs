@@ -36,12 +36,14 @@ pub fn refuse(problem: Diagnostic) {
     world::with(|world| world.fail(failure));
 }
 
-/// The diagnostic of [`refuse`], with a list of what the run's programs requested but were denied.
+/// The diagnostic of [`refuse`], with a list of what the run's programs requested but were denied, and the
+/// hints of their output.
 pub(crate) fn take_refusal() -> Option<Diagnostic> {
     let mut problem = REFUSAL.take()?;
     let declined = world::with(|world| Vec::from_iter(world.host.declined.iter().cloned()));
-    if !declined.is_empty() {
-        let note = format!("programs made requests that the simulator declined: {}", declined.join(", "));
+    let list = format!("programs made requests that the simulator declined: {}", declined.join(", "));
+    let hints = world::with(|world| world.host.hints.clone());
+    for note in hints.into_iter().chain((!declined.is_empty()).then_some(list)) {
         problem.help = Some(problem.help.map_or(note.clone(), |help| format!("{help}\n{note}")));
     }
     Some(problem)

@@ -130,6 +130,7 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
 }
 
 fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
+    world::with(|world| world.host.breakpoint_hits += 1);
     let instruction = thread.context().instruction();
     let breakpoint = memory.space().and_then(|space| space.breakpoint_at(instruction).cloned());
     match breakpoint.expect("the thread has stopped at a breakpoint") {

@@ -120,7 +120,7 @@ impl Console {
             self.unread.borrow_mut().push_back(line.to_string());
             announce(&self.changed, IN);
         }
-        declined::note_early_date(&line);
+        declined::note_hint(&line);
         self.add_to_tail(&line);
         self.tell_watcher(&line, stream);
     }

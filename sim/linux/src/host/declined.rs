@@ -37,16 +37,22 @@ pub(crate) fn note_hidden(path: &Path) {
     }
 }
 
-/// Notes a line of output that rejects a certificate because the date of the run is before that of its issue. These are
-/// the words of OpenSSL, Go, GnuTLS, rustls and Java.
-pub(crate) fn note_early_date(line: &str) {
-    const COMPLAINTS: [&str; 5] = ["not yet valid", "not yet activated", "not valid yet", "NotValidYet", "NotYetValid"];
-    if (line.contains(" yet") || line.contains("Yet")) && COMPLAINTS.iter().any(|words| line.contains(words)) {
-        let date = world::with(|world| world.date);
-        note(format!("a later date than {date} (a certificate is not yet valid: set `date` in [run])"));
-    } else if line.contains("certificate verify failed") {
-        // Most users of OpenSSL print no reason.
-        let date = world::with(|world| world.date);
-        note(format!("a certificate that is valid on {date} (if that is too early, set `date` in [run])"));
+/// Notes what a line of output suggests: see `Report::hints`.
+pub(crate) fn note_hint(line: &str) {
+    // The words with which OpenSSL, Go, GnuTLS, rustls and Java reject a certificate before the date of its issue.
+    const TOO_EARLY: [&str; 5] = ["not yet valid", "not yet activated", "not valid yet", "NotValidYet", "NotYetValid"];
+    let is_too_early =
+        (line.contains(" yet") || line.contains("Yet")) && TOO_EARLY.iter().any(|words| line.contains(words));
+    // Most users of OpenSSL print no reason.
+    if is_too_early || line.contains("certificate verify failed") {
+        world::with(|world| {
+            let hint = format!("if a certificate was issued after {}, set `date` in [run]", world.date);
+            world.host.hints.insert(hint);
+        });
+    }
+    // These are the words of Rust's std. No call shows the failure, since the C library only reads `/etc/hosts`.
+    if line.contains("failed to lookup address information") {
+        let hint = "there is no DNS, so only the names in /etc/hosts can be resolved";
+        world::with(|world| world.host.hints.insert(hint.to_owned()));
     }
 }

@@ -386,12 +386,14 @@ fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
 fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
     let scenario = format!("{}{REDIS}", CACHE.replace("\"cache\"", "\"declined\""));
     let ended = on(&scenario, "replay FILE 1").expect(Exit::BugFound);
-    let list = "programs made requests that the simulator declined\n  a later date than 2026-01-01 (a certificate is \
-                not yet valid: set";
-    assert_has(&ended.out, &[list, "\n  inotify_init1\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999"]);
+    let (list, hint) = ("programs made requests that the simulator declined", "issued after 2026-01-01, set `date`");
+    assert_has(
+        &ended.out,
+        &[list, "\n  inotify_init1\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999", hint],
+    );
     assert!(!ended.out.contains("io_uring"), "libuv tries that for each loop: {}", ended.out);
-    assert_has(&on(&scenario, "explain FILE 1 --text").out, &["the simulator declined: a later date"]);
-    assert_eq!(on(&scenario, "replay FILE 1 --json").last()["declined"][1], "inotify_init1");
+    assert_has(&on(&scenario, "explain FILE 1 --text").out, &[list, hint]);
+    assert_eq!(on(&scenario, "replay FILE 1 --json").last()["declined"][0], "inotify_init1");
 }
 
 #[test]

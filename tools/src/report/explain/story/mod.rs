@@ -101,6 +101,7 @@ impl Story {
             let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
             notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
         }
+        notes.extend(report.hints.iter().cloned());
         // If a deadline has passed, no event has caused that.
         let causes = if led > 1 { format!(", of which {led} are direct or indirect causes") } else { String::new() };
         let (events, line) = (run.records.len(), run.command("explain"));
