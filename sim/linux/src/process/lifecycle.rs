@@ -58,6 +58,7 @@ impl Process {
             settings: RefCell::default(),
             futexes: futex::Waiters::of_node(),
             execs: Cell::new(0),
+            exiting_thread: Cell::new(None),
             has_recorded_goroutines: Cell::new(false),
             exe: RefCell::new(exe),
             memory: RefCell::new(memory),

@@ -74,6 +74,8 @@ pub(crate) struct Process {
     pub futexes: Rc<futex::Waiters>,
     /// The number of times that it has replaced its program.
     pub execs: Cell<u32>,
+    /// The thread that has called exit_group(2), unless that may have been in a signal handler.
+    pub exiting_thread: Cell<Option<i32>>,
     /// Whether the trace has the stacks of its goroutines.
     pub has_recorded_goroutines: Cell<bool>,
     exe: RefCell<Rc<Exe>>,

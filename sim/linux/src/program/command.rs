@@ -312,6 +312,14 @@ impl Child {
         }
     }
 
+    /// Returns whether it was the main thread that called `exit`. Returns `None` if no thread did, or if the thread
+    /// says nothing about the caller: in a signal handler, and after an `exec`, which makes any thread the main one.
+    #[doc(hidden)]
+    pub fn has_main_thread_exited(&self) -> Option<bool> {
+        let process = self.0.as_ref().filter(|process| process.execs.get() == 0)?;
+        Some(process.exiting_thread.get()? == process.id)
+    }
+
     /// Sends a signal to the program.
     ///
     /// # Panics

@@ -38,6 +38,8 @@ pub(super) async fn exit_group(thread: &Thread, code: i32) -> Result<()> {
     if code != 0 && thread.is_in_linker() {
         fail_linking(&thread.process);
     }
+    // A signal handler, which has its signal blocked, may run in any thread.
+    thread.process.exiting_thread.set((thread.blocked() == 0).then_some(thread.id));
     thread.end_process(ExitStatus::Exited(code as u8)).await;
     thread.process.tree.processes().first().inspect(|oldest| check_for_deadlock(oldest));
     Ok(())

@@ -19,7 +19,7 @@ use seedbed::{Client, Cluster, FailureKind, Manifest, NoArgs, Phase, System};
 use serde::{Deserialize, Serialize};
 
 use output::Excerpt;
-use runner::{Runner, Verdict};
+use runner::{Ending, Runner, Verdict};
 
 pub(crate) const NAME: &str = "test";
 
@@ -35,6 +35,14 @@ pub fn is_test_failure(kind: &FailureKind) -> bool {
 /// Whether the runner of a test has ended it at its own time limit.
 pub fn is_test_timeout(kind: &FailureKind) -> bool {
     matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == TIMED_OUT)
+}
+
+/// The name in reports of the tests that one run has.
+pub fn name_of_tests(tests: &[String]) -> String {
+    match tests {
+        [test] => test.clone(),
+        tests => format!("{} tests together", tests.len()),
+    }
 }
 
 /// A test may well be busy for seconds. After this long, libtest too warns of one.
@@ -64,8 +72,8 @@ pub(crate) struct Params {
     flags: Vec<String>,
     /// The Cargo target as `PACKAGE/KIND/NAME`, the import path of the Go package, or the name of the command.
     target: String,
-    /// The name of the test in reports.
-    test: String,
+    /// The names of the tests that the arguments select. There are several with `--together`.
+    tests: Vec<String>,
     /// The arguments of the executable, which select the test. For a command, this is the whole command line.
     args: Vec<String>,
     /// The working directory of the test.
@@ -139,10 +147,10 @@ fn program(params: &Params) -> Program {
 }
 
 async fn run(cx: Client<Params>, _: NoArgs) {
-    let Params { runner, target, test, .. } = &*cx.params;
-    let program = program(&cx.params);
+    let Params { runner, target, tests, .. } = &*cx.params;
+    let (program, test) = (program(&cx.params), name_of_tests(tests));
     let call = history::invoke(Run(test.clone()));
-    let seen = Rc::new(RefCell::new((runner.judge(), Excerpt::default())));
+    let seen = Rc::new(RefCell::new((runner.judge(tests), Excerpt::default())));
     let (mut child, watched) = (program.spawn(), seen.clone());
     child.close_stdin();
     child.watch(move |line, _| {
@@ -152,7 +160,7 @@ async fn run(cx: Client<Params>, _: NoArgs) {
     });
     let code = child.wait().await;
     let (judge, excerpt) = &*seen.borrow();
-    let failed = match judge.verdict(code) {
+    let failed = match judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() }) {
         Verdict::Passed => return call.ok(code),
         // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
         Verdict::Skipped(why) => {

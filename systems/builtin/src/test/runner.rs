@@ -1,5 +1,7 @@
 //! The kinds of test executable, and how the verdict of each is read from its output and its exit code.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -17,20 +19,28 @@ pub enum Runner {
 }
 
 impl Runner {
-    /// Returns whether a test with this output and this exit code passed.
-    pub fn passes(self, lines: impl IntoIterator<Item = String>, exit_code: i32) -> bool {
-        let mut judge = self.judge();
+    /// Returns whether these tests passed on the host, given their output and their exit code.
+    pub fn passes(self, tests: &[String], lines: impl IntoIterator<Item = String>, code: i32) -> bool {
+        let mut judge = self.judge(tests);
         lines.into_iter().for_each(|line| judge.read(&line));
-        judge.verdict(exit_code) == Verdict::Passed
+        judge.verdict(Ending { code, is_by_main_thread: None }) == Verdict::Passed
     }
 
-    pub(super) fn judge(self) -> Box<dyn Judge> {
+    pub(super) fn judge(self, tests: &[String]) -> Box<dyn Judge> {
         match self {
             Runner::Cargo => Box::new(Libtest::default()),
-            Runner::Go => Box::new(GoTesting::default()),
+            Runner::Go => Box::new(GoTesting::new(tests)),
             Runner::Command => Box::new(ExitCode),
         }
     }
+}
+
+/// How a test executable has ended.
+#[derive(Clone, Copy)]
+pub(super) struct Ending {
+    pub code: i32,
+    /// Whether its main thread called `exit`, if that is known.
+    pub is_by_main_thread: Option<bool>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -58,9 +68,13 @@ impl Verdict {
 }
 
 /// Reads the output of one run.
+///
+/// The framework shares its output with the test, with threads that outlive it, and with child processes that run the
+/// same framework. So a line of the framework may follow other text without a line break, and others may print lines
+/// that look like it.
 pub(super) trait Judge {
     fn read(&mut self, line: &str);
-    fn verdict(&self, exit_code: i32) -> Verdict;
+    fn verdict(&self, ending: Ending) -> Verdict;
 }
 
 struct ExitCode;
@@ -68,8 +82,8 @@ struct ExitCode;
 impl Judge for ExitCode {
     fn read(&mut self, _: &str) {}
 
-    fn verdict(&self, exit_code: i32) -> Verdict {
-        if exit_code == 0 { Verdict::Passed } else { Verdict::exited(exit_code) }
+    fn verdict(&self, Ending { code, .. }: Ending) -> Verdict {
+        if code == 0 { Verdict::Passed } else { Verdict::exited(code) }
     }
 }
 
@@ -77,68 +91,95 @@ impl Judge for ExitCode {
 struct Libtest {
     /// The number of tests that it has announced.
     tests: Option<usize>,
-    has_passed: bool,
+    has_summary: bool,
 }
 
 impl Judge for Libtest {
     fn read(&mut self, line: &str) {
         let announced = || line.rsplit_once("running ")?.1.trim_end_matches('s').strip_suffix(" test")?.parse().ok();
         self.tests = self.tests.or_else(announced);
-        self.has_passed |= line.contains("test result: ok.");
+        // libtest writes `test result: `, `ok` and the counts separately, so other output may come in between.
+        self.has_summary |= line.contains(" passed; 0 failed; ");
     }
 
-    fn verdict(&self, exit_code: i32) -> Verdict {
-        match exit_code {
+    fn verdict(&self, Ending { code, is_by_main_thread }: Ending) -> Verdict {
+        // Each test has a thread of its own, so an exit of the main thread is that of libtest. Unlike the summary, it
+        // can be neither forged nor redirected.
+        let has_finished = is_by_main_thread.unwrap_or(self.has_summary);
+        match code {
             0 if self.tests.unwrap_or(0) == 0 => Verdict::Missing,
-            0 if self.has_passed => Verdict::Passed,
+            0 if has_finished => Verdict::Passed,
             101 => Verdict::failed(),
             code => Verdict::exited(code),
         }
     }
 }
 
-#[derive(Default)]
+/// The last thing that Go's `testing` package has printed about a test.
+#[derive(Clone, Copy, PartialEq)]
+enum GoState {
+    NotBegun,
+    Running,
+    Passed,
+    Skipped,
+    Failed,
+}
+
+/// It follows the lines that name the selected tests. The final `PASS` or `FAIL` says nothing that the exit code does
+/// not, and is too easily confused with other output.
 struct GoTesting {
-    has_begun: bool,
-    /// Whether any test has passed; subtests do not count.
-    has_passed: bool,
-    /// Whether the last summary was `PASS`; `None` if a test has begun since. Child processes may print summaries too.
-    summary: Option<bool>,
+    tests: BTreeMap<String, GoState>,
     /// Whether the warning that `-test.run` matches nothing has followed the last result.
     matches_nothing: bool,
     has_timed_out: bool,
     has_panicked: bool,
 }
 
+impl GoTesting {
+    fn new(tests: &[String]) -> GoTesting {
+        let tests = tests.iter().map(|name| (name.clone(), GoState::NotBegun)).collect();
+        GoTesting { tests, matches_nothing: false, has_timed_out: false, has_panicked: false }
+    }
+}
+
+/// The test that a line such as `--- PASS: TestA (0.00s)` or `=== RUN   TestA` is about, and its new state.
+fn go_event(line: &str) -> Option<(&str, GoState)> {
+    // The line is read from its end, since anything may precede it. An unfinished escape sequence there even swallows
+    // the text up to the first letter.
+    if let Some((before, name)) = line.strip_suffix("s)").and_then(|it| it.rsplit_once(" (")?.0.rsplit_once(": ")) {
+        let results = [("ASS", GoState::Passed), ("KIP", GoState::Skipped), ("AIL", GoState::Failed)];
+        return results.into_iter().find(|(word, _)| before.ends_with(word)).map(|(_, state)| (name, state));
+    }
+    line.rsplit_once("UN   ").map(|(_, name)| (name, GoState::Running))
+}
+
 impl Judge for GoTesting {
     fn read(&mut self, line: &str) {
-        // These markers follow whatever a test has printed without a line break.
-        if line.contains("=== RUN   ") {
-            (self.has_begun, self.summary) = (true, None);
+        // The real result of a test follows all that it and its children have printed, so the last one counts.
+        if let Some((name, new)) = go_event(line)
+            && let Some(state) = self.tests.get_mut(name)
+        {
+            (*state, self.matches_nothing) = (new, false);
         }
-        if line.split_once("--- PASS: ").is_some_and(|(_, name)| !name.contains('/')) {
-            (self.has_passed, self.matches_nothing) = (true, false);
-        }
-        if let "PASS" | "FAIL" = line {
-            self.summary = Some(line == "PASS");
-        }
-        self.matches_nothing |= line == "testing: warning: no tests to run";
-        self.has_timed_out |= line.starts_with("panic: test timed out after ");
-        self.has_panicked |= line.starts_with("panic: ") || line.starts_with("fatal error: ");
+        self.matches_nothing |= line.ends_with("testing: warning: no tests to run");
+        self.has_timed_out |= line.contains("panic: test timed out after ");
+        self.has_panicked |= line.contains("panic: ") || line.contains("fatal error: ");
     }
 
-    fn verdict(&self, exit_code: i32) -> Verdict {
-        match (exit_code, self.summary) {
-            (2, _) if self.has_timed_out => Verdict::Failed(super::TIMED_OUT, "timed out".to_owned()),
-            (2, _) if self.has_panicked => Verdict::Failed("panic", "panicked".to_owned()),
+    fn verdict(&self, Ending { code, .. }: Ending) -> Verdict {
+        let any = |wanted| self.tests.values().any(|state| *state == wanted);
+        let has_begun = self.tests.values().any(|state| *state != GoState::NotBegun);
+        match code {
+            2 if self.has_timed_out => Verdict::Failed(super::TIMED_OUT, "timed out".to_owned()),
+            2 if self.has_panicked => Verdict::Failed("panic", "panicked".to_owned()),
             // A `TestMain` may lose the result of its tests, and exit with 0.
-            (_, Some(false)) => Verdict::failed(),
-            (0, _) if !self.has_begun && self.matches_nothing => Verdict::Missing,
-            (0, _) if !self.has_begun => Verdict::Skipped("TestMain ran no test"),
-            (0, Some(true)) if self.matches_nothing => Verdict::Skipped("no subtest matches"),
-            (0, Some(true)) if self.has_passed => Verdict::Passed,
-            (0, Some(true)) => Verdict::Skipped("the test skipped itself"),
-            (code, _) => Verdict::exited(code),
+            _ if any(GoState::Failed) => Verdict::failed(),
+            _ if code != 0 || any(GoState::Running) => Verdict::exited(code),
+            _ if !has_begun && self.matches_nothing => Verdict::Missing,
+            _ if !has_begun => Verdict::Skipped("TestMain ran no test"),
+            _ if self.matches_nothing => Verdict::Skipped("no subtest matches"),
+            _ if any(GoState::Passed) => Verdict::Passed,
+            _ => Verdict::Skipped("the test skipped itself"),
         }
     }
 }
@@ -147,20 +188,20 @@ impl Judge for GoTesting {
 mod tests {
     use super::*;
 
-    fn verdict(runner: Runner, output: &str, exit_code: i32) -> Verdict {
-        let mut judge = runner.judge();
+    fn verdict(runner: Runner, output: &str, code: i32) -> Verdict {
+        let mut judge = runner.judge(&["TestA".to_owned()]);
         output.split('|').for_each(|line| judge.read(line));
-        judge.verdict(exit_code)
+        judge.verdict(Ending { code, is_by_main_thread: None })
     }
 
     #[test]
     fn a_go_test_passes_only_if_it_has_run_to_its_end() {
         let go = |output, exit_code| verdict(Runner::Go, output, exit_code);
         let is_skipped = |output| matches!(go(output, 0), Verdict::Skipped(_));
-        assert_eq!(go("=== RUN   TestA|no break--- PASS: TestA (0.00s)|PASS", 0), Verdict::Passed);
+        assert_eq!(go("x=== RUN   TestA|--- FAIL: no break--- PASS: TestA (0.00s)|xPASS", 0), Verdict::Passed);
         assert_eq!(go("=== RUN   TestA|--- PASS: TestA (0.00s)|PASS", 3), Verdict::exited(3));
-        assert_eq!(go("=== RUN   TestA|--- FAIL: TestA (0.00s)|FAIL", 0), Verdict::failed());
-        assert_eq!(go("=== RUN   TestA", 0), Verdict::exited(0));
+        assert_eq!(go("=== RUN   TestA|--- PASS: no break--- FAIL: TestA (0.00s)|PASS", 0), Verdict::failed());
+        assert_eq!(go("=== RUN   TestA|--- PASS: TestAB (0.00s)|PASS", 0), Verdict::exited(0));
         assert_eq!(go("testing: warning: no tests to run|PASS", 0), Verdict::Missing);
         assert!(is_skipped("=== RUN   TestA|--- SKIP: TestA (0.00s)|    --- PASS: TestA/b (0.00s)|PASS"));
         assert!(is_skipped("=== RUN   TestA|--- PASS: TestA (0.00s)|testing: warning: no tests to run|PASS"));
@@ -169,9 +210,16 @@ mod tests {
 
     #[test]
     fn the_child_of_a_go_test_does_not_decide_its_verdict() {
-        for child in ["FAIL", "testing: warning: no tests to run|PASS", "panic: on purpose"] {
+        for child in ["--- FAIL: TestA (0.00s)|FAIL", "testing: warning: no tests to run|PASS", "panic: on purpose"] {
             let output = format!("=== RUN   TestA|{child}|--- PASS: TestA (0.00s)|PASS");
             assert_eq!(verdict(Runner::Go, &output, 0), Verdict::Passed, "{child}");
         }
+    }
+
+    #[test]
+    fn on_the_host_the_summary_shows_that_libtest_has_finished() {
+        let libtest = |output| verdict(Runner::Cargo, output, 0);
+        assert_eq!(libtest("running 1 test|test result: xokx. 1 passed; 0 failed; 0 ignored"), Verdict::Passed);
+        assert_eq!(libtest("running 1 test"), Verdict::exited(0));
     }
 }

@@ -108,10 +108,7 @@ pub(crate) struct Case<'a> {
 impl Case<'_> {
     /// Its name in reports.
     pub(crate) fn name(&self) -> String {
-        match self.tests {
-            [test] => test.clone(),
-            tests => format!("{} tests together", tests.len()),
-        }
+        builtin::name_of_tests(self.tests)
     }
 
     /// The names of the variables whose values a scenario takes from the environment.
@@ -146,7 +143,7 @@ impl Case<'_> {
         output.rewind()?;
         let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
         let lines = lines.map(|line| String::from_utf8_lossy(&line).into_owned());
-        Ok(status.map(|status| status.code().is_some_and(|code| self.suite.runner.passes(lines, code))))
+        Ok(status.map(|status| status.code().is_some_and(|code| self.suite.runner.passes(self.tests, lines, code))))
     }
 
     /// Its scenario. That has a path, but no file is written.
@@ -161,7 +158,7 @@ impl Case<'_> {
         let overlays: BTreeSet<&Path> = SYSTEM_DIRECTORIES.into_iter().map(Path::new).chain(own).collect();
         let table = serde_json::json!({ "system": {
             "name": builtin::TEST, "runner": runner, "project": project, "flags": flags, "target": name,
-            "test": self.name(), "args": self.framework.args(self.tests), "directory": directory,
+            "tests": self.tests, "args": self.framework.args(self.tests), "directory": directory,
             "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": self.env(), "pass_env": self.passed_on(),
         }});
         let loopback = if *varies_loopback { "delay_loopback = { chance = 0.5 }\n" } else { "" };
