@@ -67,7 +67,7 @@ impl Kind {
     }
 
     /// Whether a regular file is an output of this kind, as it was written.
-    fn is_unedited(self, path: &Path) -> io::Result<bool> {
+    pub(crate) fn is_unedited(self, path: &Path) -> io::Result<bool> {
         let Some((before, _)) = self.mark() else { return Ok(false) };
         // Another `dst` may replace the file meanwhile, so everything is read from one descriptor.
         let file = File::open(path)?;

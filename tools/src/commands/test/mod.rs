@@ -42,7 +42,7 @@ pub(crate) struct TestArgs {
     /// libtest options: --exact, --skip FILTER, --ignored, --include-ignored, --list, --nocapture
     #[arg(last = true, value_name = "COMMAND|LIBTEST")]
     trailing: Vec<String>,
-    /// The seeds to run for each test: A to B-1, or 0 to N-1 [default: 100, or fewer for a slow test]
+    /// The seeds to run for each test: A to B-1, or 0 to N-1 [default: 100, or fewer if its runs do much work]
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     seeds: Option<Range<u64>>,
     /// Fail a test that takes longer than this in virtual time [default: 1h, or 10m for Go]
@@ -85,7 +85,8 @@ Examples:
   cargo dst test -- ./run-tests.sh               run any command; it passes if its exit code is 0
 
 A test that fails with every seed is run once on the host, to distinguish a bug from a limitation of the simulator. \
-Doctests and targets with `harness = false` are not run. See \"Running your existing tests\" in the Seedbed book.";
+If it passes there, and the simulator has declined one of its requests, its verdict is unknown (exit code 4). Doctests \
+and targets with `harness = false` are not run. See \"Running your existing tests\" in the Seedbed book.";
 
 /// Lets the arguments of `dst test` have the spelling of Go, in which a long flag has one dash.
 ///

@@ -95,9 +95,7 @@ impl Execution<'_> {
         let try_alone = |ListedTest { name, left_out }: &ListedTest| match left_out {
             None => run(slice::from_ref(name)),
             Some(LeftOut::Ignored) => Ok(Tried::new(name, TestStatus::Ignored)),
-            Some(LeftOut::NoHarness) => {
-                Ok(Tried::new(name, TestStatus::Skipped("libtest, but has `harness = false`".to_owned())))
-            }
+            Some(LeftOut::NoHarness) => Ok(Tried::new(name, TestStatus::NoHarness)),
         };
         let (joined, alone): (Vec<_>, Vec<_>) = suite.tests.iter().partition(|it| is_together && it.left_out.is_none());
         let joined: Vec<String> = joined.into_iter().map(|test| test.name.clone()).collect();

@@ -26,8 +26,7 @@ impl Style for GoStyle {
         let (status, details) = match &test.status {
             TestStatus::Passed | TestStatus::Ignored if !self.is_verbose => return String::new(),
             TestStatus::Passed => ("PASS".green().to_string(), String::new()),
-            TestStatus::Ignored => ("SKIP".yellow().to_string(), String::new()),
-            TestStatus::Skipped(what) => ("SKIP".yellow().to_string(), format!("it needs {what}")),
+            TestStatus::Ignored | TestStatus::NoHarness => ("SKIP".yellow().to_string(), String::new()),
             TestStatus::Unknown(why) => ("UNKNOWN".yellow().to_string(), why.clone()),
             TestStatus::Failed(failed) => ("FAIL".red().to_string(), describe(test, failed)),
         };

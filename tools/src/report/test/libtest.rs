@@ -2,7 +2,7 @@
 
 use owo_colors::OwoColorize;
 
-use super::{Counts, Results, Style, describe, output, share};
+use super::{Counts, NO_HARNESS, Results, Style, describe, output, share};
 use crate::base::text::count;
 use crate::sweep::test::suite::{LeftOut, Suite};
 use crate::sweep::test::trial::{TestStatus, Tried};
@@ -29,7 +29,7 @@ impl Style for LibtestStyle {
             TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
             TestStatus::Passed => "ok".green().to_string(),
             TestStatus::Ignored => "ignored".yellow().to_string(),
-            TestStatus::Skipped(what) => format!("{}, needs {what}", "skipped".yellow()),
+            TestStatus::NoHarness => format!("{}, {NO_HARNESS}", "skipped".yellow()),
             TestStatus::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
             TestStatus::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
         };

@@ -11,9 +11,12 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 use crate::base::text::{self, count};
 use crate::report::sweep::junit;
 use crate::sweep::test::suite::Suite;
-use crate::sweep::test::trial::{Failed, TestStatus, Tried, failure_of, lacks};
+use crate::sweep::test::trial::{Failed, TestStatus, Tried, declined, failure_of};
 pub(crate) use go::GoStyle;
 pub(crate) use libtest::LibtestStyle;
+
+/// Why a test with [`TestStatus::NoHarness`] is skipped.
+const NO_HARNESS: &str = "needs libtest, but has `harness = false`";
 
 /// The form of the output, which is that of the tool whose place `dst test` takes. Each text ends with a line break, or
 /// is empty.
@@ -54,7 +57,7 @@ impl Counts {
                 TestStatus::Passed => counts.passed += 1,
                 TestStatus::Failed(_) => counts.failed += 1,
                 TestStatus::Ignored => counts.ignored += 1,
-                TestStatus::Skipped(_) => counts.skipped += 1,
+                TestStatus::NoHarness => counts.skipped += 1,
                 TestStatus::Unknown(_) => counts.unknown += 1,
             }
         }
@@ -83,15 +86,15 @@ fn describe(test: &Tried, failed: &Failed) -> String {
         }
     }
     if failed.passes_on_host {
-        notes += "note: every seed failed, but one run on the host passed, so the simulator may be the cause\n";
+        notes += "note: no seed passed, but one run on the host passed, so the simulator may be the cause\n";
     }
     if !report.preemptions.is_empty() {
         notes += "note: `shrink` in place of `replay` finds the preemptions that the failure needs\n";
     }
-    let lacked = lacks(report);
-    if !lacked.is_empty() {
-        notes += &format!("note: it requested features that are not simulated: {}\n", lacked.join(", "));
+    if !report.declined.is_empty() {
+        notes += &format!("note: it requested features that are not simulated: {}\n", declined(report));
     }
+    report.hints.iter().for_each(|hint| notes += &format!("note: {hint}\n"));
     if !failed.variables.is_empty() {
         let names = failed.variables.join(", ");
         notes += &format!("note: the values of --env are not saved, so a replay needs {names} in its environment\n");
@@ -133,7 +136,7 @@ pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<St
         let status = match &test.status {
             TestStatus::Passed => TestCaseStatus::success(),
             TestStatus::Ignored => skipped("ignored"),
-            TestStatus::Skipped(what) => skipped(&format!("needs {what}")),
+            TestStatus::NoHarness => skipped(NO_HARNESS),
             TestStatus::Unknown(why) => junit::failed(NonSuccessKind::Error, "unknown", why, ""),
             TestStatus::Failed(it) => {
                 let signature = &failure_of(&it.report).signature;

@@ -11,6 +11,7 @@ use builtin::Runner;
 use seedbed::{Scenario, Time};
 
 use crate::base::exit::BadScenarios;
+use crate::base::output::Kind;
 use crate::base::supervisor;
 
 /// What the seeds vary. None of it is a fault: a correct test meets all of it on a busy host.
@@ -182,7 +183,11 @@ impl Case<'_> {
             words.collect::<Vec<_>>().join("-").chars().take(200).collect::<String>()
         };
         let name: PathBuf = self.name().split("::").map(plain).collect();
-        let path = self.suite.scenarios.join(name).with_extension("toml");
+        let mut path = self.suite.scenarios.join(name).with_extension("toml");
+        // A scenario that the user has edited must neither be replaced, nor keep a new failure from being reported.
+        while path.exists() && !Kind::Scenario.is_unedited(&path).unwrap_or(false) {
+            path.set_extension("new.toml");
+        }
         path.strip_prefix(&self.settings.directory).unwrap_or(&path).to_owned()
     }
 }

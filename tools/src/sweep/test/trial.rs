@@ -1,10 +1,10 @@
 //! The runs of one test, and its status.
 
-use std::ops::{ControlFlow, Range};
+use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::path::{Path, PathBuf};
+use std::slice;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
-use std::{fs, slice};
 
 use anyhow::{Context, Result, ensure};
 use builtin::{OutputPart, OutputParts};
@@ -14,7 +14,8 @@ use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, ProgramFailure, Report,
 use super::culprits;
 use super::suite::Case;
 use crate::base::exit::{BadInput, BadScenarios};
-use crate::base::files;
+use crate::base::output::{self, Destination};
+use crate::base::{files, text};
 use crate::catalog::registry::Registry;
 use crate::exec::batch::Batch;
 use crate::exec::worker::task::{self, Task};
@@ -23,25 +24,32 @@ use crate::exec::worker::{self, Run, death};
 /// The default number of seeds.
 const SEEDS: u64 = 100;
 
-/// By default the tests of a suite share this much real time, after which they get no further seed. The share of each
-/// lies within the bounds.
-const PATIENCE: Duration = Duration::from_secs(20);
-const PATIENCE_OF_TEST: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(10)];
+/// By default the tests of a suite share this much [`work`], after which they get no further seed. The share of each
+/// lies within the bounds. A unit takes about 4 µs of CPU time, so these are some 20 s, and 0.8 to 10 s.
+const WORK_OF_SUITE: u64 = 5_000_000;
+const WORK_OF_TEST: RangeInclusive<u64> = 200_000..=2_500_000;
+
+/// The [`work`] of starting a run. With it, the smallest share still gives all [`SEEDS`] to a trivial test.
+const WORK_OF_START: u64 = 1_000;
+
+/// The runs that must fail before a declined request may excuse them. A bug that four seeds in five find then goes
+/// unrecognised once in a hundred times. Once a test has used up its work, the lower number suffices.
+const RUNS_FOR_EXCUSE: RangeInclusive<usize> = 5..=20;
+
+/// After this much real time, the user is told why a test takes long.
+const SLOW: Duration = Duration::from_secs(30);
 
 /// The most loops of one test that are given breakpoints after a hang. Finding each takes `--timeout`.
 const MAX_SPIN_LOOPS: usize = 4;
-
-/// What std says if a name is not found. No call shows that, since the C library only reads `/etc/hosts`.
-const NO_DNS: &str = "failed to lookup address information";
 
 /// What has become of a test.
 pub(crate) enum TestStatus {
     Passed,
     /// It has `#[ignore]`, or has skipped itself with each seed.
     Ignored,
-    /// It needs this, which is not simulated.
-    Skipped(String),
-    /// No seed has failed for certain, but a limit has prevented a verdict, for this reason.
+    /// It is a target with `harness = false`, and has not been run.
+    NoHarness,
+    /// A limit has prevented a verdict, or the simulator may have caused all failures. The text says which.
     Unknown(String),
     Failed(Box<Failed>),
 }
@@ -55,9 +63,9 @@ pub(crate) struct Failed {
     pub replay: String,
     /// The variables that this command needs in its environment.
     pub variables: Vec<String>,
-    /// Whether all of them have TCP on a loopback that is a link.
+    /// Whether the failure needs delayed loopback traffic.
     pub needs_link: bool,
-    /// Whether every seed has failed, although the test passes on the host.
+    /// Whether no seed has passed, although the test passes on the host.
     pub passes_on_host: bool,
     /// Of several tests that were run together, those that the failure needs. The report is of a run with only these.
     pub culprits: Vec<String>,
@@ -71,7 +79,7 @@ pub(crate) struct Tried {
     pub runs: usize,
     pub virtual_ns: u64,
     pub took: Duration,
-    /// Whether it had fewer seeds than the default, since it is slow.
+    /// Whether it had fewer seeds than the default, since its runs do much work.
     pub is_cut: bool,
     /// What one run has printed, if that was asked for.
     pub output: String,
@@ -96,10 +104,10 @@ impl Tried {
 pub(crate) struct Trial<'a> {
     pub registry: &'a Registry<'a>,
     pub batch: &'a Batch,
-    /// Without them, a test has [`SEEDS`] as far as [`PATIENCE`] lasts.
+    /// Without them, a test has [`SEEDS`] as far as its share of [`WORK_OF_SUITE`] lasts.
     pub seeds: Option<Range<u64>>,
     pub wants_output: bool,
-    /// The number of cases that share the time.
+    /// The number of cases that share the work.
     pub cases: usize,
 }
 
@@ -109,33 +117,54 @@ struct Findings {
     runs: usize,
     /// The number of runs in which the test has passed, and has not just skipped itself.
     passed: usize,
+    skipped: usize,
     virtual_ns: u64,
-    /// Whether seeds were left out because the test is slow.
+    work: u64,
+    /// Whether seeds were left out because of the work.
     is_cut: bool,
     /// The reports of the seeds that failed.
     failed: Vec<Report>,
+    /// Whether a run has failed only at its limit of virtual time, which may take much work to reach.
+    has_timed_out: bool,
+    /// Whether a run has ended its worker process, as it does when it hangs for the whole of `--timeout`.
+    has_died: bool,
     /// Why a seed has no verdict, if there is such a seed.
     unknown: Option<String>,
 }
 
 impl Findings {
-    /// Adds a run. Breaks if further seeds would be futile.
-    fn add(&mut self, report: Report) -> ControlFlow<()> {
+    fn add(&mut self, report: Report) {
         self.runs += 1;
         self.virtual_ns += report.virtual_ns;
-        let is_endless = report.violations().any(|failure| is_endless(&failure.kind));
+        self.work += work(&report);
+        self.has_timed_out |= report.violations().any(|failure| is_timeout(&failure.kind));
+        self.has_died |= death::is_death(&report);
         match &report.failure {
             None => self.passed += 1,
-            // The test has skipped itself.
-            Some(failure) if failure.kind.is_vacuous() => {}
+            Some(failure) if failure.kind.is_vacuous() => self.skipped += 1,
             Some(failure) if report.outcome == Outcome::Unknown => {
                 let reason = failure.explanation.replace('\n', "\n    ");
                 self.unknown = Some(format!("seed {}: {reason}", report.seed));
             }
             Some(_) => self.failed.push(report),
         }
-        if is_endless || self.unknown.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
+
+    /// Whether a further seed would probably take the whole of `--timeout` too, and show nothing new.
+    fn is_futile(&self) -> bool {
+        self.has_died || self.unknown.is_some()
+    }
+
+    /// Whether every run with a verdict has failed, each after a request that the simulator declined.
+    fn has_excuse(&self) -> bool {
+        let all_failed = self.passed + self.skipped == 0 && !self.failed.is_empty();
+        all_failed && self.failed.iter().all(|report| !report.declined.is_empty())
+    }
+}
+
+/// A measure of the CPU time of a run that is the same on every host. It lacks computation, which nothing counts.
+fn work(report: &Report) -> u64 {
+    WORK_OF_START + report.events + report.breakpoint_hits
 }
 
 impl<'a> Trial<'a> {
@@ -151,6 +180,7 @@ impl<'a> Trial<'a> {
     /// If the executable cannot be built, a run cannot be made, or a failure does not repeat.
     pub(crate) fn run(&self, case: Case<'_>) -> Result<Tried> {
         executable(&self.task(case)?)?;
+        output::prepare_directory(&case.suite.scenarios)?;
         let began = Instant::now();
         let (spin_loops, findings) = self.run_through_spin_loops(case)?;
         let case = Case { spin_loops: &spin_loops, ..case };
@@ -165,7 +195,7 @@ impl<'a> Trial<'a> {
     /// Runs the seeds. After a hang in a loop that may be waiting for another thread, it runs them again with a
     /// breakpoint in that loop. Returns the loops that the findings were made with.
     fn run_through_spin_loops(&self, case: Case<'_>) -> Result<(Vec<String>, Findings)> {
-        let run = |spin_loops: &[String]| self.run_seeds(&self.task(Case { spin_loops, ..case })?, |_| false);
+        let run = |spin_loops: &[String]| self.run_seeds(&self.task(Case { spin_loops, ..case })?);
         let (mut loops, mut findings) = (Vec::new(), run(&[])?);
         while let Some(site) = findings.failed.last().and_then(|report| spin_loop(failure_of(report)))
             && loops.len() < MAX_SPIN_LOOPS
@@ -192,22 +222,69 @@ impl<'a> Trial<'a> {
         Ok(Task::new(scenario, system, Vec::new()))
     }
 
-    /// Runs the seeds in order, until the findings suffice, or further seeds would be futile or too slow.
-    fn run_seeds(&self, task: &Task<'_>, suffice: fn(&Findings) -> bool) -> Result<Findings> {
-        let runs: Vec<Run> = self.seeds().map(|seed| Run { scenario: 0, seed }).collect();
-        let (mut findings, began) = (Findings::default(), Instant::now());
-        let [least, most] = PATIENCE_OF_TEST;
-        let patience = PATIENCE.div_f64(self.cases.max(1) as f64).clamp(least, most);
-        self.batch.run(slice::from_ref(task), &runs, |_, report| {
-            let flow = findings.add(*report.expect("the scenario is valid"));
-            findings.is_cut = self.seeds.is_none() && began.elapsed() > patience && findings.runs < runs.len();
-            if findings.is_cut || suffice(&findings) { ControlFlow::Break(()) } else { flow }
-        })?;
+    /// The work that one case may do without `--seeds`.
+    fn budget(&self) -> u64 {
+        (WORK_OF_SUITE / self.cases.max(1) as u64).clamp(*WORK_OF_TEST.start(), *WORK_OF_TEST.end())
+    }
+
+    /// Whether the next of the requested seeds is to be run.
+    fn wants_more(&self, findings: &Findings) -> bool {
+        let is_affordable = findings.work < self.budget();
+        if findings.has_timed_out {
+            // The test has failed. What remains to be seen is whether any seed passes.
+            findings.passed == 0 && findings.runs < *RUNS_FOR_EXCUSE.end() && is_affordable
+        } else {
+            self.seeds.is_some() || is_affordable
+        }
+    }
+
+    /// Whether a seed is to be run in search of one that refutes an excuse, even if that seed was not requested.
+    fn doubts_excuse(&self, findings: &Findings) -> bool {
+        let needed = if findings.work < self.budget() { RUNS_FOR_EXCUSE.end() } else { RUNS_FOR_EXCUSE.start() };
+        findings.has_excuse() && findings.runs < *needed
+    }
+
+    /// Runs the seeds of a case, as far as they are needed.
+    fn run_seeds(&self, task: &Task<'_>) -> Result<Findings> {
+        let (mut findings, seeds) = (Findings::default(), self.seeds());
+        self.run_while(task, seeds.clone(), &mut findings, |findings| self.wants_more(findings))?;
+        let next = seeds.start + findings.runs as u64;
+        findings.is_cut = next < seeds.end;
+        let further = next..next.saturating_add(*RUNS_FOR_EXCUSE.end() as u64);
+        self.run_while(task, further, &mut findings, |findings| self.doubts_excuse(findings))?;
         Ok(findings)
+    }
+
+    /// Adds the runs of some seeds to the findings, in order and as long as a condition holds. The number of runs so
+    /// depends neither on the number of jobs nor on the speed of the host.
+    fn run_while(
+        &self,
+        task: &Task<'_>,
+        seeds: Range<u64>,
+        findings: &mut Findings,
+        condition: impl Fn(&Findings) -> bool,
+    ) -> Result<()> {
+        let goes_on = |findings: &Findings| !findings.is_futile() && condition(findings);
+        if seeds.is_empty() || !goes_on(findings) {
+            return Ok(());
+        }
+        let runs: Vec<Run> = seeds.map(|seed| Run { scenario: 0, seed }).collect();
+        let mut unnoted_since = self.seeds.is_none().then(Instant::now);
+        self.batch.run(slice::from_ref(task), &runs, |_, report| {
+            findings.add(*report.expect("the scenario is valid"));
+            if unnoted_since.take_if(|since| since.elapsed() > SLOW).is_some() {
+                let (runs, seconds) = (text::count(findings.runs as u64, "seed"), SLOW.as_secs());
+                self.batch
+                    .observer
+                    .say(&format!("note: a test took over {seconds}s for {runs}; --seeds sets a limit\n"));
+            }
+            if goes_on(findings) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })
     }
 
     /// Decides what the findings mean for the test.
     fn decide(&self, case: Case<'_>, task: &Task<'_>, findings: Findings) -> Result<TestStatus> {
+        let has_excuse = findings.has_excuse();
         let Findings { passed, failed, unknown, .. } = findings;
         let Some(first) = failed.first() else {
             let status = if passed > 0 { TestStatus::Passed } else { TestStatus::Ignored };
@@ -226,26 +303,30 @@ impl<'a> Trial<'a> {
             self.batch.observer.say(&format!("no seed passed, so `{}` is run once on the host\n", case.name()));
             on_host = case.passes_on_host(&executable(task)?, limit)?;
         }
-        let lacked = failed.iter().all(|report| !lacks(report).is_empty()).then(|| lacks(first).join(", "));
-        Ok(match (lacked, on_host) {
-            (Some(lacked), Some(true)) => {
-                TestStatus::Skipped(format!("{lacked}; it was run once on the host, and passed"))
-            }
-            (Some(lacked), None) => TestStatus::Unknown(format!(
-                "it needs {lacked}; it was run once on the host, and did not finish within {}; raise --timeout if it \
-                 is \
-                 only slow",
-                humantime::format_duration(limit)
-            )),
-            _ => self.blame(case, failed, on_host == Some(true))?,
-        })
+        if !has_excuse || on_host == Some(false) {
+            return self.blame(case, failed, on_host == Some(true));
+        }
+        save(task)?;
+        let host = match on_host {
+            Some(_) => "passed".to_owned(),
+            None => format!("did not finish within {}", humantime::format_duration(limit)),
+        };
+        Ok(TestStatus::Unknown(format!(
+            "{} failed after requests that are not simulated: {}\n    a run on the host {host}; to see the failure: {}",
+            text::count(failed.len() as u64, "seed"),
+            declined(first),
+            task.replay_line(first.seed)
+        )))
     }
 
     /// Reduces a case to the tests that its failure needs, and confirms a failure of these.
     fn blame(&self, case: Case<'_>, mut failed: Vec<Report>, passes_on_host: bool) -> Result<TestStatus> {
         let count = failed.len();
         let tests = culprits::find(case.tests, |tests| {
-            let found = self.run_seeds(&self.task(Case { tests, ..case })?, |it| !it.failed.is_empty())?.failed;
+            let mut findings = Findings::default();
+            let goes_on = |findings: &Findings| findings.failed.is_empty() && self.wants_more(findings);
+            self.run_while(&self.task(Case { tests, ..case })?, self.seeds(), &mut findings, goes_on)?;
+            let found = findings.failed;
             let fails = !found.is_empty();
             if fails {
                 failed = found;
@@ -273,9 +354,7 @@ impl<'a> Trial<'a> {
 
     /// Writes the scenario of a failure, and repeats its run in another process. A hang may not repeat.
     fn confirm(&self, task: &Task<'_>, report: &Report) -> Result<bool> {
-        let path = Path::new(task.scenario.path());
-        fs::create_dir_all(files::directory(path))?;
-        files::replace(path, task.scenario.source()).with_context(|| format!("cannot write `{}`", path.display()))?;
+        save(task)?;
         let is_hang = failure_of(report).kind.is_hang();
         if death::is_death(report) && !is_hang {
             return Ok(true);
@@ -292,6 +371,13 @@ impl<'a> Trial<'a> {
     }
 }
 
+/// Writes the scenario of a task to its file.
+fn save(task: &Task<'_>) -> Result<()> {
+    let path = Path::new(task.scenario.path());
+    output::prepare_directory(files::directory(path))?;
+    Destination::check(path, output::Kind::Scenario)?.write(task.scenario.source())
+}
+
 /// Builds the executable of a test, unless this process has done so, and returns its path.
 fn executable(task: &Task<'_>) -> Result<PathBuf> {
     let executable = task.system.description().executables.pop().context("a test has an executable")?;
@@ -303,15 +389,14 @@ pub(crate) fn failure_of(report: &Report) -> &Failure {
     report.failure.as_ref().expect("the run has failed")
 }
 
-/// What a failed run has asked for in vain.
-pub(crate) fn lacks(report: &Report) -> Vec<&str> {
-    let dns = failure_of(report).explanation.contains(NO_DNS).then_some("getaddrinfo with DNS");
-    report.declined.iter().map(String::as_str).chain(dns).collect()
+/// The requests of a run that the simulator has declined, as a list.
+pub(crate) fn declined(report: &Report) -> String {
+    Vec::from_iter(report.declined.iter().map(String::as_str)).join(", ")
 }
 
-/// Whether no further seeds are run after such a failure, since each takes seconds of real time or more.
-fn is_endless(kind: &FailureKind) -> bool {
-    kind.ends_process() || kind.is_livelock() || kind.is_liveness() || builtin::is_test_timeout(kind)
+/// Whether a run has failed because it reached a limit of virtual time.
+fn is_timeout(kind: &FailureKind) -> bool {
+    kind.is_livelock() || kind.is_liveness() || builtin::is_test_timeout(kind)
 }
 
 /// The entry for `spin_loops` that might end a hang.

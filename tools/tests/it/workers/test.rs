@@ -1,5 +1,6 @@
 //! `dst test`, on the package `tests/suite`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
@@ -81,7 +82,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
         "for another reason\n\nnote: it requested features that are not simulated: inotify_init\n",
         "thread 101 (bad::never_ends) waits",
         "exited with code 0 before it finished",
-        "0 passed; 5 failed; 0 ignored; 1 skipped",
+        "0 passed; 5 failed; 1 unknown; 0 ignored; 0 skipped",
         "note: 1 target did not run",
     ] {
         assert_has(&printed, &[part]);
@@ -90,7 +91,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
-        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="5""#, r#"type="test:failed""#, "needs /proc/self/sched"],
+        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="5""#, r#"type="test:failed""#, r#"type="unknown""#],
     );
 }
 
@@ -168,7 +169,7 @@ fn no_process_of_a_run_on_the_host_survives() {
         let id = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
         fs::remove_file(&file).map(|()| id).unwrap()
     };
-    assert_has(&dst(&line("--env LINGER=0"), 2), &["skipped, needs /proc/self/sched; it was run once on the host"]);
+    assert_has(&dst(&line("--env LINGER=0"), 4), &["not simulated: /proc/self/sched", "on the host passed"]);
     assert!(!is_alive(take_daemon()));
     assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 4), &["UNKNOWN", "did not finish within 5s"]);
     assert!(!is_alive(take_daemon()));
@@ -194,9 +195,11 @@ fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
 }
 
 #[test]
-fn what_is_not_simulated_is_skipped_and_nothing_is_no_pass() {
-    let skipped = ["skipped, needs inotify_init", "skipped, needs /proc/self/sched"];
-    assert_has(&dst("test unsupported --seeds 2", 2), &skipped);
+fn what_is_not_simulated_is_unknown_and_nothing_is_no_pass() {
+    let printed = dst("test watches_files --seeds 2", 4);
+    assert_has(&printed, &["UNKNOWN, 20 seeds failed after requests that are not simulated: inotify_init"]);
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["inotify_init() >= 0"]);
     assert_has(&dst("test good -- --exact", 2), &["expected a test to run, found none"]);
 }
 
@@ -243,6 +246,41 @@ fn a_command_is_judged_by_its_exit_code() {
     assert_has(&dst("test --seeds 2 -- bash host.sh", 1), &["2 of 2 seeds", "the simulator may be the cause"]);
     assert_has(&dst("test -- no-such-command", 2), &["expected a command after `--`"]);
     assert_has(&dst("test", 2), &["expected a Cargo.toml or a go.mod"]);
+}
+
+#[test]
+fn a_single_seed_cannot_excuse_a_failure() {
+    let directory = tempfile::tempdir().unwrap();
+    let script =
+        "cat /proc/self/sched; [ $(uname -n) != test-0 ] || [ $(od -An -N1 -tu1 /dev/urandom) -lt 128 ] || sleep 1d";
+    fs::write(directory.path().join("hangs.sh"), script).unwrap();
+    let code = |seed: u64| {
+        let line = format!("test --seeds {seed}..{} -- sh hangs.sh", seed + 1);
+        command(&line).current_dir(&directory).output().unwrap().status.code().unwrap()
+    };
+    assert_eq!(BTreeSet::from_iter((0..8).map(code)), [0, 1].into());
+}
+
+#[test]
+fn the_default_number_of_seeds_depends_only_on_the_work() {
+    let result = |jobs| {
+        let printed = dst(&format!("test sleeps_often --jobs {jobs}"), 0);
+        printed.lines().find(|line| line.starts_with("test slow::")).unwrap().to_owned()
+    };
+    let alone = result(1);
+    assert!(alone.contains("ok, with "), "{alone}");
+    assert_eq!(result(3), alone);
+}
+
+#[test]
+fn an_edited_scenario_of_a_failure_is_not_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    let fail = || failed_run(&run(command("test --seeds 1 -- false").current_dir(&directory), 1)).0.to_owned();
+    let first = fail();
+    assert_eq!(fail(), first);
+    fs::write(directory.path().join(&first), "mine").unwrap();
+    assert_eq!(fail(), first.replace(".toml", ".new.toml"));
+    assert_eq!(fs::read_to_string(directory.path().join(first)).unwrap(), "mine");
 }
 
 #[test]

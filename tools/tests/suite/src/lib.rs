@@ -248,6 +248,11 @@ mod slow {
     }
 
     #[test]
+    fn sleeps_often() {
+        (0..50_000).for_each(|_| std::thread::sleep(std::time::Duration::from_nanos(1)));
+    }
+
+    #[test]
     fn works_for_long() {
         for _ in 0..100_000_000 {
             std::thread::sleep(std::time::Duration::from_nanos(1));
