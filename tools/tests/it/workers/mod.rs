@@ -27,6 +27,8 @@ mod shipping;
 mod test;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_go;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod test_rows;
 mod throughput;
 mod trends;
 

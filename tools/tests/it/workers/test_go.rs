@@ -63,6 +63,17 @@ fn allocation_takes_virtual_time() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
+fn locks_count_as_work() {
+    let module = Module::new();
+    let test = "package busy
+        import (\"sync\"; \"testing\")
+        func TestLocks(*testing.T) { var m sync.Mutex; for n := 0; n < 200000; n++ { m.Lock(); m.Unlock() } }";
+    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
+    assert_has(&module.dst("test ./busy", 0), &["1 passed (7 runs, "]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
 fn flags_select_as_those_of_go_do() {
     let module = Module::new();
     let listed = module.dst("test -list Ta|Bench -tags extra ./...", 0);
@@ -171,4 +182,10 @@ fn code_from_before_modules_replays_without_its_variable() {
     let printed = run(module.command("test ./flaky -count 20").env("GO111MODULE", "off"), 1);
     let (scenario, seed) = failed_run(&printed);
     assert_has(&module.dst(&format!("replay {scenario} {seed}"), 1), &["the second channel"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn no_defect_passes_and_every_oddity_does() {
+    super::test_rows::go::check_all();
 }
