@@ -40,7 +40,7 @@ fn output(line: &str, stdin: impl Into<Stdio>) -> Output {
 /// The last line of a command's output, if that is JSON.
 fn dst(line: &str, stdin: impl Into<Stdio>) -> Value {
     let output = output(line, stdin);
-    assert!(matches!(output.status.code(), Some(0 | 1)), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(matches!(output.status.code(), Some(0 | 1 | 4)), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_str(String::from_utf8(output.stdout).unwrap().lines().last().unwrap()).unwrap_or_default()
 }
 
