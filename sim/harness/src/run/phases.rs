@@ -78,6 +78,7 @@ impl<'a> Prepared<'a> {
             return Ok(None);
         }
         world::begin_phase(Phase::Main);
+        system::faults::begin_main(self.has_background_faults());
         injector.begin_main(table.main.nanos());
         let main = clients.start(Phase::Main, self)?;
         self.main(world::now() + table.main.nanos());
@@ -95,12 +96,21 @@ impl<'a> Prepared<'a> {
         world::begin_phase(Phase::Final);
         self.loss().inspect(|loss| loss.reboot());
         let healed = world::now();
+        system::faults::begin_quiet(healed + table.quiet.nanos());
         self.quiet(&clients, &main, healed)?;
         self.end_lines();
         if let Some(points) = self.points.as_ref().filter(|points| points.check().is_some()) {
             points.visit_all();
         }
         Ok(Some(healed))
+    }
+
+    /// Whether links or disks fail at random in the main phase.
+    fn has_background_faults(&self) -> bool {
+        let (network, disk) = (self.run.plan.network.get_ref(), &self.run.plan.disk);
+        let links = [*network, network.patched(&network.clients)].map(|link| [link.loss, link.corrupt]);
+        let disks = [disk.read_error, disk.write_error, disk.sync_error, disk.corrupt_read, disk.misdirect];
+        links.as_flattened().iter().chain(&disks).any(|probability| *probability > 0.0)
     }
 
     fn main(&self, ends: u64) {

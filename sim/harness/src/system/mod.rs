@@ -11,6 +11,7 @@
 pub(crate) mod client;
 pub(crate) mod cluster;
 mod description;
+pub(crate) mod faults;
 mod images;
 pub(crate) mod instance;
 pub(crate) mod manifest;
@@ -26,6 +27,7 @@ pub(crate) mod traits;
 use client::Client;
 use cluster::{Cluster, MAX_NODES};
 pub use description::{Description, EventInfo, Suggested};
+pub use faults::{fault_free_since, quiet_time_left};
 pub(crate) use images::{Opener, Snapshot};
 pub use instance::Schemas;
 #[doc(hidden)]

@@ -14,6 +14,7 @@ use crate::run::report::Report;
 use crate::run::{RunError, RunOptions};
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::KNOWN;
+use crate::system::faults;
 
 /// What the first execution has noted.
 #[derive(Default)]
@@ -48,6 +49,7 @@ impl Ended<'_> {
 impl PowerLoss {
     /// Boots the node after the heal.
     pub(in crate::run) fn reboot(&self) {
+        faults::note_change(false);
         world::boot(self.node);
     }
 

@@ -13,7 +13,7 @@ use super::rule::slot;
 use super::{Injector, targets};
 use crate::scenario::plan::{Exact, What};
 use crate::scenario::target::Targets;
-use crate::system::{OPERATOR, RoleMain, of_role};
+use crate::system::{OPERATOR, RoleMain, faults, of_role};
 
 /// The origin of a fault.
 struct Cause<'a> {
@@ -178,6 +178,7 @@ impl Injector {
                 state.push(ends, Due::Undo { id });
             }
             state.applying = true;
+            faults::note_change(!state.active.is_empty());
         }
         fault::apply(id, &fault, &text, self);
         self.state.borrow_mut().applying = false;
@@ -198,6 +199,7 @@ impl Injector {
             return;
         };
         self.assert_ends_now(id, ends);
+        faults::note_change(!self.state.borrow().active.is_empty());
         if let Some((count, means)) = fault.evidence() {
             let idle = world::with(|world| {
                 let idle = count(&world.effects) == before;

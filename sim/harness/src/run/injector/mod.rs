@@ -30,7 +30,7 @@ use crate::run::reseed::{Reseed, Stream};
 use crate::scenario::Plan;
 use crate::scenario::max_down::MaxDown;
 use crate::scenario::roster::Roster;
-use crate::system::{Instance, NamedSelector, NodeSpec, Protected};
+use crate::system::{Instance, NamedSelector, NodeSpec, Protected, faults};
 
 /// Returns the sets of nodes in each of which one must survive.
 type Protections = Rc<dyn Fn() -> Protected>;
@@ -179,6 +179,7 @@ impl Injector {
         }
         world::crash(&stopped, Crash::Process);
         let mut state = self.state.borrow_mut();
+        faults::note_change(!state.active.is_empty());
         for node in stopped {
             state.push(now + SUPERVISOR_NS, Due::Restart { node });
         }

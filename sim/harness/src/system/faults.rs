@@ -1,0 +1,57 @@
+//! What a workload may know about the faults of its run, in order to judge what it sees. The code under test must not
+//! use it.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use seedbed_core::world;
+
+#[derive(Clone, Copy)]
+struct Faults {
+    /// Whether an injected fault is active.
+    has_active: bool,
+    /// Whether links or disks fail at random, as `[network]` and `[disk]` can make them in the main phase.
+    has_background: bool,
+    /// When the last fault began or ended, in virtual nanoseconds.
+    changed_ns: u64,
+    quiet_ends_ns: Option<u64>,
+}
+
+thread_local! {
+    // Each run has a thread of its own.
+    static FAULTS: Cell<Faults> =
+        const { Cell::new(Faults { has_active: false, has_background: false, changed_ns: 0, quiet_ends_ns: None }) };
+}
+
+/// Returns the virtual time since which the run has had no fault, in nanoseconds. It is 0 before the first fault, and
+/// `None` while one is active.
+///
+/// The restart of a process by its supervisor counts as a fault. So does the whole main phase, if links lose messages
+/// or disks fail at random in it.
+pub fn fault_free_since() -> Option<u64> {
+    let Faults { has_active, has_background, changed_ns, .. } = FAULTS.get();
+    (!has_active && !has_background).then_some(changed_ns)
+}
+
+/// Returns the virtual time that remains of the scenario's `quiet` limit, or `None` before the heal.
+pub fn quiet_time_left() -> Option<Duration> {
+    FAULTS.get().quiet_ends_ns.map(|ends| Duration::from_nanos(ends.saturating_sub(world::now())))
+}
+
+/// Notes that a fault has begun or ended now.
+pub(crate) fn note_change(has_active: bool) {
+    // A fault at the very beginning must differ from none at all.
+    FAULTS.set(Faults { has_active, changed_ns: world::now().max(1), ..FAULTS.get() });
+}
+
+pub(crate) fn begin_main(has_background: bool) {
+    FAULTS.set(Faults { has_background, ..FAULTS.get() });
+}
+
+/// Notes the heal, after all faults have been undone.
+pub(crate) fn begin_quiet(ends_ns: u64) {
+    if FAULTS.get().has_background {
+        note_change(false);
+    }
+    FAULTS.set(Faults { has_background: false, quiet_ends_ns: Some(ends_ns), ..FAULTS.get() });
+}
