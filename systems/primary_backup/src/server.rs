@@ -195,6 +195,10 @@ impl Server {
             if !serves || !self.initialised.get() {
                 return Some(Answer::NotPrimary);
             }
+            // The first two views only bring in the first primary and its backup.
+            if view.number > 2 && !matches!(request.op, KvOp::Get { .. }) && planted!("pb.read-only-after-failover") {
+                return Some(Answer::NotPrimary);
+            }
             match self.store.borrow().seen(request) {
                 Seen::New => {}
                 Seen::Answered(answer) => {

@@ -28,6 +28,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("concurrent-clients", 5)
         .found_by("swarm", 5);
     m.planted("pb.stale-read").breaks(["linearizable"]).found_by("deposed-primary", 5).found_by("swarm", 800);
+    m.planted("pb.read-only-after-failover").breaks(["liveness"]).found_by("crash-primary", 5).found_by("swarm", 10);
     m.planted("pb.backup-serves")
         .breaks(["one-server-per-view", "linearizable", "replicas-agree"])
         .found_by("concurrent-clients", 41)

@@ -72,13 +72,16 @@ pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
     pace.run(&cx, one).await;
 }
 
-/// Reads every key once.
+/// Reads every key once, and then writes until that succeeds.
 pub async fn read_all(cx: seedbed::Client<Params>, args: ReadAll) {
     let mut client = Client::default();
     for key in 0..args.keys {
         let op = KvOp::Get { key: format!("k{key}") };
         let _ = cx.record(op.clone(), client.execute(op, args.deadline.duration())).await;
     }
+    // The key is none of those above, which other clients may still be reading.
+    let op = KvOp::Put { key: format!("last-{}", cx.index), value: String::new() };
+    while cx.record(op.clone(), client.execute(op.clone(), args.deadline.duration())).await.is_err() {}
 }
 
 /// Waits until there is a backup that could take over: the state in which a fault can strike without losing data

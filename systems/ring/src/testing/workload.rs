@@ -1,10 +1,12 @@
 //! What clients do.
 
+use std::time::Duration;
+
 use kit::workload::{Pace, Registers};
 use seedbed::collections::{Map, Set};
 use seedbed::{NodeId, Time, rand, rpc, time};
 
-use super::checks::RingOp;
+use super::checks::{LAST_KEY, RingOp};
 use super::metrics;
 use crate::Params;
 use crate::client::{Client, nodes};
@@ -78,8 +80,8 @@ kit::args! {
 }
 
 /// Waits for convergence: all nodes agree on the members, none has a key that it does not own, no member is considered
-/// dead, and the owners of each key have equal versions. The last read returns those. A ring that never converges fails
-/// the run.
+/// dead, and the owners of each key have equal versions. The last read returns those. After the heal, a write follows.
+/// A ring that never converges, or takes no write, fails the run.
 pub async fn settle(cx: seedbed::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
@@ -97,6 +99,11 @@ pub async fn settle(cx: seedbed::Client<Params>, args: Settle) {
         time::sleep(args.poll_interval.duration()).await;
     };
     last.ok(values);
+    if seedbed::system::quiet_time_left().is_some() {
+        let (mut client, by_time) = (Client::new(&cx.params), cx.params.conflicts == Conflicts::LastWriterWins);
+        let op = RingOp::Put { key: LAST_KEY.to_owned(), value: u64::MAX, replaces: Vec::new(), by_time };
+        while cx.record(op.clone(), client.put(LAST_KEY, Some(u64::MAX), Duration::from_secs(2))).await.is_err() {}
+    }
 }
 
 async fn ask(params: &Params, node: NodeId, request: Request) -> Option<Reply> {

@@ -303,8 +303,11 @@ pub async fn settle(cx: Context<Params>, args: Settle) {
         }
     };
     read_all(&mut files, &names, args.slots).await;
-    if !args.full {
+    if !args.full && names.iter().any(|name| has_contents(name)) {
         write_all(&mut files, &names, args.slots, &mut value).await;
+    } else {
+        // No contents can be changed, but the names must still be writable.
+        while name_op(&cx, &mut files.client, NameOp::Create("dir-0/last".to_owned()), within).await.is_err() {}
     }
     // Deleted files are garbage-collected by now, and nothing else is.
     time::sleep(cx.params.trash_retention.duration()).await;
@@ -330,9 +333,14 @@ async fn read_all(files: &mut Recorded<'_>, names: &[String], slots: u32) {
     }
 }
 
+/// Whether the workloads write into a file, and do not only use its name.
+fn has_contents(file: &str) -> bool {
+    file.starts_with("file-") || file.starts_with("log-")
+}
+
 /// Changes each file, also where somebody has only begun to write, copies it, and changes what the copy shares.
 async fn write_all(files: &mut Recorded<'_>, names: &[String], slots: u32, value: &mut u64) {
-    for file in names.iter().filter(|file| file.starts_with("file-") || file.starts_with("log-")) {
+    for file in names.iter().filter(|file| has_contents(file)) {
         change(files, file, slots, value).await;
         let to = format!("last-{file}");
         while !matches!(files.client.snapshot(file, &to, files.within).await, Ok(()) | Err(Error::Name(_))) {}

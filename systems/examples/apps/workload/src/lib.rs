@@ -10,7 +10,7 @@
 //! | `--appends=SHARE` | the share of appends among the writes | 0.8 |
 //! | `--think-ms=N` | the longest pause between two operations | 100 |
 //! | `--ops=N` | the number of operations after which the client exits | no limit |
-//! | `--read-all` | read each key until that succeeds, and then exit | |
+//! | `--read-all` | read each key and then write one, each until that succeeds, and exit | |
 
 use std::error::Error;
 use std::hash::{BuildHasher, RandomState};
@@ -40,15 +40,19 @@ pub fn server_address() -> String {
 /// the reply.
 pub fn run(mut ask: impl FnMut(&str) -> Result<String, NoReply>) {
     let keys: u64 = option("--keys", 3);
+    let name = env::args().nth(2).expect("the second argument is the name of the client");
     if store::has_flag("--read-all") {
         for key in 0..keys {
             while !perform(&mut ask, &format!("k{key}"), &Operation::Get) {
                 thread::sleep(Duration::from_millis(100));
             }
         }
+        // A server that has stayed read-only answers all reads correctly.
+        while !perform(&mut ask, &format!("last-{name}"), &Operation::Put("last;".to_owned())) {
+            thread::sleep(Duration::from_millis(100));
+        }
         return;
     }
-    let name = env::args().nth(2).expect("the second argument is the name of the client");
     let (reads, think_ms): (f64, u64) = (option("--reads", 0.4), option("--think-ms", 100));
     let appends: f64 = option("--appends", 0.8);
     // The keys of std's hasher come from `getrandom`, so in the simulator they depend on the seed.

@@ -107,11 +107,17 @@ pub async fn read_all(cx: seedbed::Client<Params>, args: ReadAll) {
     for op in (0..args.keys).map(|at| StoreOp::Get { key: key(at) }).filter(|_| cx.params.raft.noop) {
         while cx.record(op.clone(), client.perform(op.clone(), false, within)).await.is_err() {}
     }
+    let mut has_written = false;
     for at in 0..args.keys {
         let append = StoreOp::Append { key: key(at), value: format!("{}.last;", cx.index) };
-        for op in [append, StoreOp::Get { key: key(at) }] {
-            let _ = cx.record(op.clone(), client.perform(op, false, within)).await;
-        }
+        has_written |= cx.record(append.clone(), client.perform(append, false, within)).await.is_ok();
+        let get = StoreOp::Get { key: key(at) };
+        let _ = cx.record(get.clone(), client.perform(get, false, within)).await;
+    }
+    // A full store rightly refuses appends, but it has no reason to refuse a delete.
+    while !has_written {
+        let delete = StoreOp::Delete { key: key(0) };
+        has_written = cx.record(delete.clone(), client.perform(delete, false, within)).await.is_ok();
     }
     if cx.index > 0 {
         return;

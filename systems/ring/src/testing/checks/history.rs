@@ -60,6 +60,9 @@ impl Op for RingOp {
     }
 }
 
+/// The key of the write that follows the last read, and that this read therefore lacks.
+pub const LAST_KEY: &str = "last";
+
 /// What a run has written, and what was there in the end.
 #[derive(Default)]
 struct Written {
@@ -106,6 +109,7 @@ impl Written {
             all.settles |= operation.op == RingOp::Last;
             match (operation.op, operation.outcome) {
                 (_, Outcome::Failed { .. }) => {}
+                (RingOp::Put { key, .. }, _) if key == LAST_KEY => {}
                 (RingOp::Put { key, value, replaces, by_time }, _) => {
                     all.writes.insert(value, Put { key, replaces, by_time, invoked, acknowledged });
                 }

@@ -14,7 +14,7 @@ mod writes;
 
 pub use anti_entropy::AntiEntropy;
 pub use deletion::SafeDeletion;
-pub use history::{FreshReads, NoResurrection, NothingLost, RingOp, SessionGuarantees};
+pub use history::{FreshReads, LAST_KEY, NoResurrection, NothingLost, RingOp, SessionGuarantees};
 pub use placement::Placement;
 pub use quorum::OnQuorum;
 pub use restored::RestoredState;
