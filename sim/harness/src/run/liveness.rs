@@ -1,6 +1,6 @@
 //! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
 
-use seedbed_core::api::history::{self, Entry};
+use seedbed_core::api::history::{self, Entry, History, OpClass};
 use seedbed_core::base::{Failure, FailureKind, NodeId, Phase, Time};
 use seedbed_core::world;
 
@@ -52,6 +52,33 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
         let clients: Vec<String> = without.iter().map(|&node| world.name_of(node)).collect();
         let who = clients.join(", ");
         let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
+        world.fail(Failure::new(FailureKind::NoProgress { clients }, world.kernel.now, text));
+    });
+}
+
+/// After the heal a write must succeed, if the clients that are still running have written before and keep trying.
+pub(super) fn await_write(run: &Prepared<'_>, healed: u64, deadline: u64, main: &Running) {
+    let writes = |history: &History, clients: &[NodeId], wanted: &dyn Fn(&Entry) -> bool| {
+        let mut entries = history.after_setup().map(|(_, entry)| entry);
+        entries.any(|entry| entry.class() == OpClass::Write && clients.contains(&entry.node) && wanted(entry))
+    };
+    let clients = main.clients.borrow().clone();
+    let has_writes = |wanted: &dyn Fn(&Entry) -> bool| history::peek(|history| writes(history, &clients, wanted));
+    let is_done = || main.left.get() == 0 || has_writes(&|entry| entry.is_ok() && entry.invoked >= healed);
+    if world::has_failed() || !has_writes(&Entry::is_ok) || is_done() {
+        return;
+    }
+    let watch = Watch::begin();
+    world::with(|world| world.halts.at_progress = true);
+    run.run_until(deadline, &is_done);
+    world::with(|world| world.halts.at_progress = false);
+    if is_done() || world::has_failed() || !has_writes(&|entry| entry.invoked >= healed) {
+        return;
+    }
+    let (tried, quiet) = (watch.describe(&clients), Time::from_nanos(deadline - healed));
+    world::with(|world| {
+        let clients = clients.iter().map(|&node| world.name_of(node)).collect();
+        let text = format!("no write succeeded within {quiet:#} after everything was healed\n{tried}");
         world.fail(Failure::new(FailureKind::NoProgress { clients }, world.kernel.now, text));
     });
 }

@@ -4,7 +4,7 @@
 //! 2. *main*: faults are injected, `main` workloads run.
 //! 3. *heal*: every fault is undone, every failpoint is off, every node is up, and links and disks stop failing.
 //! 4. *quiet*: the system must make progress. `main` workloads end and `final` ones follow; without `final` ones, each
-//!    client must complete an operation that it invoked after the heal.
+//!    client must complete an operation that it invoked after the heal, and a write must succeed if they write.
 //!
 //! The first failure ends the run early.
 
@@ -18,7 +18,7 @@ use seedbed_core::world;
 
 use super::clients::{Clients, Running};
 use super::images::PowerLoss;
-use super::liveness::{await_progress, await_workloads};
+use super::liveness::{await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
 use super::warnings;
 use crate::scenario::ScenarioError;
@@ -139,10 +139,15 @@ impl<'a> Prepared<'a> {
 
     fn quiet(&self, clients: &Clients, main: &Running, healed: u64) -> Result<(), ScenarioError> {
         let plan = &self.run.plan;
-        let deadline = healed + plan.run.quiet.nanos();
+        let mut deadline = healed + plan.run.quiet.nanos();
         let has_final = plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
         if !has_final {
             await_progress(self, plan.run.quiet, main);
+            await_write(self, healed, deadline, main);
+            if world::now() >= deadline {
+                // The clients no longer write, so the wait has taken the time in which they were to stop.
+                deadline += plan.run.quiet.nanos();
+            }
         }
         main.stop.set(true);
         if !world::has_failed() {
@@ -183,6 +188,7 @@ impl<'a> Prepared<'a> {
             if world.failures.found.is_empty() {
                 warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
                 warnings.extend(warnings::missed_preemption(&world.preemptions));
+                warnings.extend(healed_ns.and_then(|healed| self.untested_writes(&history, healed)));
             }
 
             // The warnings have seen only the counters of events. The others follow.

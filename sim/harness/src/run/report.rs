@@ -59,6 +59,7 @@ pub struct Report {
     /// | `vacuous:no-operation-completed`, `vacuous:only-setup` | an operation that a client invoked after the setup phase has succeeded |
     /// | `vacuous:no-operation-after-heal` | an operation that was invoked after the heal has succeeded |
     /// | `vacuous:no-write` | a [write](seedbed_core::api::history::Op::class) has succeeded, if clients tried one |
+    /// | `vacuous:no-write-after-heal` | a write that was invoked after the heal has succeeded, if clients tried one |
     /// | `vacuous:no-read` | a read has succeeded, if clients tried one |
     /// | `vacuous:CHECK` | no check returns [`Verdict::Vacuous`](seedbed_core::check::Verdict::Vacuous), as it does if none of the operations that it examines has succeeded |
     ///

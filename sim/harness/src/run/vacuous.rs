@@ -25,6 +25,7 @@ impl Ended<'_> {
             None if was_cut => self.lacks_success().or_else(|| self.lacks(OpClass::Write))?,
             None => (self.lacks_success().or_else(|| self.lacks_success_after_heal()))
                 .or_else(|| self.lacks(OpClass::Write))
+                .or_else(|| self.lacks_write_after_heal())
                 .or_else(|| self.lacks(OpClass::Read))?,
         };
         Some(Failure::new(FailureKind::Vacuous(requirement), self.finished.end_ns, explanation))
@@ -65,6 +66,14 @@ impl Ended<'_> {
             Tried::Nothing => "no client was still running; add a workload with `phase = \"final\"`".to_owned(),
         };
         Some((Requirement::OperationAfterHeal, format!("no operation succeeded after the heal: {why}")))
+    }
+
+    /// A final workload that gives up on its writes has not shown that the system has recovered.
+    fn lacks_write_after_heal(&self) -> Option<(Requirement, String)> {
+        let healed = self.finished.healed_ns?;
+        let is_late_write = |entry: &Entry| entry.class() == OpClass::Write && entry.invoked >= healed;
+        let Tried::InVain(tried) = self.without_success(is_late_write)? else { return None };
+        Some((Requirement::WriteAfterHeal, format!("no write succeeded after the heal: the clients tried {tried}")))
     }
 
     /// A workload may well only read or only write, so a class is required only if it was tried.

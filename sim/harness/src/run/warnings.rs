@@ -1,12 +1,13 @@
 //! Warnings about likely errors in a system that do not fail the run.
 
-use seedbed_core::api::history::History;
+use seedbed_core::api::history::{Entry, History, OpClass};
 use seedbed_core::base::collections::Set;
-use seedbed_core::base::{Counters, glob_matches};
+use seedbed_core::base::{Counters, Phase, glob_matches};
 use seedbed_core::kernel::{ListedPreemption, Preemptions};
 use seedbed_core::observation::assertion::{Assertions, PREFIX};
 use seedbed_core::world;
 
+use super::prepare::Prepared;
 use crate::scenario::plan::Plan;
 use crate::system::{Description, OPERATOR};
 
@@ -35,6 +36,18 @@ pub(super) fn missed_preemption(preemptions: &Preemptions) -> Option<String> {
         "[run] lists a preemption at hit {hit} of `{at}` on {on}, which the run did not reach: the list is valid \
          for only one build of a program, so remove it and sweep again"
     ))
+}
+
+impl Prepared<'_> {
+    /// Warns of final workloads that only read, although the clients have written under faults.
+    pub(super) fn untested_writes(&self, history: &History, healed: u64) -> Option<String> {
+        let writes = || history.after_setup().map(|(_, entry)| entry).filter(|entry| entry.class() == OpClass::Write);
+        let is_untested = writes().any(Entry::is_ok) && writes().all(|entry| entry.invoked < healed);
+        let has_final = self.run.plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
+        let text = "no client writes after the heal, so a system that stays read-only would pass: end the final \
+                    workload with a write";
+        (is_untested && has_final && !self.injector.injections().is_empty()).then(|| text.to_owned())
+    }
 }
 
 /// All other warnings, as sentences without a full stop.

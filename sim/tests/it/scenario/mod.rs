@@ -16,6 +16,7 @@ mod timeline;
 mod toy;
 mod triggers;
 mod vacuous;
+mod writes;
 
 /// The names of the faults that act on native nodes. `programs/processes.rs` tests the one that needs a program.
 fn native_faults() -> std::collections::BTreeSet<&'static str> {

@@ -54,7 +54,7 @@ pub enum FailureKind {
         /// The clients that were still running.
         clients: Vec<String>,
     },
-    /// `liveness:no-progress`: clients completed no operation after the heal.
+    /// `liveness:no-progress`: clients completed no operation after the heal, or no write.
     NoProgress {
         /// The names of these clients.
         clients: Vec<String>,
@@ -154,6 +154,8 @@ pub enum Requirement {
     OperationAfterHeal,
     /// `no-write`: a successful write.
     Write,
+    /// `no-write-after-heal`: a successful write that was invoked after the heal.
+    WriteAfterHeal,
     /// `no-read`: a successful read.
     Read,
     /// `CHECK`: what the check with this name needs in order to examine the run.
@@ -310,6 +312,7 @@ impl Display for Requirement {
             Self::OperationAfterSetup => "only-setup",
             Self::OperationAfterHeal => "no-operation-after-heal",
             Self::Write => "no-write",
+            Self::WriteAfterHeal => "no-write-after-heal",
             Self::Read => "no-read",
             Self::OfCheck(check) => check,
         })
