@@ -3,7 +3,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `table`, `metrics` | tables, and the lines of metrics |
+//! | `table`, `metrics`, `unmatched` | tables, the lines of metrics, and the replies that matched no pattern |
 //! | `markup` | code spans, blocks and pages of Markdown, for any text |
 //! | `run` | one run: header, trace, result |
 //! | `file_systems` | where a failure that needs a power loss still occurs |
@@ -27,3 +27,4 @@ pub(crate) mod sweep;
 pub(crate) mod table;
 pub(crate) mod test;
 pub(crate) mod trends;
+pub(crate) mod unmatched;

@@ -10,7 +10,7 @@ use crate::analysis::crash_states::CrashStates;
 use crate::analysis::metrics::Figures;
 use crate::base::text::indented;
 use crate::catalog::scenarios::Loaded;
-use crate::report::metrics;
+use crate::report::{metrics, unmatched};
 
 /// The scenario, the seed and the draws.
 pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String], draws: &[(String, String)]) -> String {
@@ -60,6 +60,9 @@ pub(crate) fn ending(report: &Report) -> String {
     }
     if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
         text += &format!("\n{states}\n");
+    }
+    if let total @ 1.. = report.unmatched_replies.values().sum() {
+        text += &format!("\n{}", unmatched::text(total, report.unmatched_replies.iter(), false));
     }
     for known in &report.known {
         text += &format!("\n{} {} at {}\n", "known".yellow().bold(), known.signature, Stamp(known.at_ns));
@@ -163,6 +166,9 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     if !report.host_files.is_empty() {
         object["host_files"] = json!(report.host_files);
         object["processor"] = json!(report.processor);
+    }
+    if !report.unmatched_replies.is_empty() {
+        object["unmatched_replies"] = json!(report.unmatched_replies);
     }
     if !report.declined.is_empty() {
         object["declined"] = json!(report.declined);

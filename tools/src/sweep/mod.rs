@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `definition` | the settings that determine the runs of a sweep |
 //! | `engine` | carries out a sweep, on this host or on a cluster |
-//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `coverage`, `planted`, `probes`, `unexercised` |
+//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `coverage`, `planted`, `probes`, `unexercised`, `unmatched` |
 //! | `confirm`, `canary` | repeats the run of each bug; searches for a planted bug |
 //! | `summary`, `failure` | the totals as they are reported |
 //! | `vacuous`, `drift`, `refresh` | runs that tested nothing; corpus entries whose digests have changed |
@@ -38,5 +38,6 @@ pub(crate) mod test;
 pub(crate) mod totals;
 pub(crate) mod trends;
 pub(crate) mod unexercised;
+pub(crate) mod unmatched;
 pub(crate) mod vacuous;
 pub(crate) mod verdict;

@@ -18,6 +18,7 @@ use super::failure::{Failure, failure};
 use super::planted::Search;
 use super::totals::{Counts, Row, RunError, Totals, Warning};
 use super::unexercised::Unexercised;
+use super::unmatched::UnmatchedReplies;
 use super::vacuous::Vacuous;
 use crate::analysis::crash_states::CrashStates;
 use crate::analysis::metrics::Figures;
@@ -230,6 +231,9 @@ pub(crate) struct ScenarioRow {
     /// Whether these are so many that the sweep is inconclusive.
     #[serde(rename = "mostly_vacuous")]
     pub is_mostly_vacuous: bool,
+    /// The replies that matched no pattern, if there are any.
+    #[serde(skip_serializing_if = "UnmatchedReplies::is_empty")]
+    pub unmatched_replies: UnmatchedReplies,
 }
 
 /// The totals of all scenarios of a system.
@@ -423,6 +427,7 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             abandoned: row.is_abandoned(),
             vacuous: row.vacuous.clone(),
             is_mostly_vacuous: false,
+            unmatched_replies: row.unmatched.clone(),
         });
     }
     for system in systems.keys() {

@@ -15,6 +15,7 @@ use super::coverage::Coverage;
 use super::definition::Definition;
 use super::planted::Search;
 use super::unexercised::Unexercised;
+use super::unmatched::UnmatchedReplies;
 use super::vacuous::Vacuous;
 use crate::base::text;
 use crate::exec::worker::death;
@@ -211,6 +212,8 @@ pub(crate) struct Row {
     pub hangs: u64,
     /// The runs that tested nothing.
     pub vacuous: Option<Vacuous>,
+    /// The replies that matched no pattern.
+    pub unmatched: UnmatchedReplies,
 }
 
 /// A sweep abandons a scenario after so many hangs, since each costs a whole timeout.
@@ -225,6 +228,7 @@ impl Row {
         self.broken += other.broken;
         self.differing += other.differing;
         self.vacuous = Vacuous::sum(self.vacuous.take(), other.vacuous.clone());
+        self.unmatched.add(&other.unmatched);
         // Each shard abandons a scenario on its own.
         self.hangs = self.hangs.max(other.hangs);
     }

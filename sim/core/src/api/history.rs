@@ -57,6 +57,12 @@ pub fn note_reply(text: impl FnOnce() -> String) {
     });
 }
 
+/// Counts a reply that the client could not interpret. Its `shape` is the reply without the parts that vary, such as
+/// numbers. The reports of runs and sweeps list these replies by shape. They are not part of the digest.
+pub fn note_unmatched_reply(shape: &str) {
+    world::with(|world| world.history.note_unmatched(shape));
+}
+
 fn note(content: impl FnOnce() -> (String, Payload)) {
     if world::with(|world| world.kernel.current.alive && world.kernel.shows(Kind::Log)) {
         let content = content();

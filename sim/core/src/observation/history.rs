@@ -1,6 +1,7 @@
 //! The history of client operations, as data.
 
 use std::any::{Any, TypeId};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::rc::Rc;
@@ -197,12 +198,31 @@ pub struct History {
     of_setup: Option<usize>,
     /// The [errors](crate::api::history::Call::note_error) of operations, by their indexes.
     errors: Map<usize, String>,
+    /// The number of [unmatched replies](crate::api::history::note_unmatched_reply) since the setup, by shape.
+    unmatched: Map<String, u64>,
 }
 
 impl History {
     #[doc(hidden)]
     pub fn end_setup(&mut self) {
         self.of_setup = Some(self.entries.len());
+    }
+
+    #[doc(hidden)]
+    pub fn has_ended_setup(&self) -> bool {
+        self.of_setup.is_some()
+    }
+
+    /// During the setup, servers are still starting, and steps are repeated until they are ready.
+    pub(crate) fn note_unmatched(&mut self, shape: &str) {
+        if self.has_ended_setup() {
+            *self.unmatched.entry(shape.to_owned()).or_default() += 1;
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn unmatched_replies(&self) -> BTreeMap<String, u64> {
+        self.unmatched.iter().map(|(shape, count)| (shape.clone(), *count)).collect()
     }
 
     /// The operations that were invoked after the setup phase, with their indexes.

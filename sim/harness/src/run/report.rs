@@ -135,6 +135,10 @@ pub struct Report {
     /// early for a certificate. They are guessed from phrases, so no verdict may depend on them.
     #[serde(default)]
     pub hints: BTreeSet<String>,
+    /// The number of [replies that matched no pattern](seedbed_core::api::history::note_unmatched_reply) after the
+    /// setup phase, by shape.
+    #[serde(default)]
+    pub unmatched_replies: BTreeMap<String, u64>,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
     /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
@@ -183,6 +187,7 @@ impl Report {
             processor: None,
             declined: BTreeSet::new(),
             hints: BTreeSet::new(),
+            unmatched_replies: BTreeMap::new(),
             frozen: None,
             history: None,
         }
@@ -258,6 +263,7 @@ impl Judged<'_> {
             file_times: host_files.modified,
             declined: seedbed_core::world::with(|world| std::mem::take(&mut world.host.declined)),
             hints: seedbed_core::world::with(|world| std::mem::take(&mut world.host.hints)),
+            unmatched_replies: finished.history.unmatched_replies(),
             frozen: None,
             history: None,
         }

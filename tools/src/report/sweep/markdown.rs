@@ -29,6 +29,10 @@ pub(super) fn page(summary: &Summary) -> String {
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
     page.section("Crash states", "\n", summary.crash_states.iter().map(|states| listed(states.to_string())));
     page.caveats(summary);
+    let unmatched = summary.scenarios.iter().flat_map(|row| {
+        row.unmatched_replies.shapes.iter().map(|(shape, count)| [code(&row.path), code(shape), count.to_string()])
+    });
+    page.table("Replies that matched no pattern", ["scenario", "shape", "count"], unmatched);
     page.metrics(summary);
     let never = summary.never.iter().map(|never| [format!("{}!", never.kind), code(&never.name), code(&never.at)]);
     page.table("Probes that never held", ["probe", "name", "where"], never);

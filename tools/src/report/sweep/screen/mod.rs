@@ -12,7 +12,7 @@ use owo_colors::OwoColorize;
 use crate::base::exit::Exit;
 use crate::base::text::{count, quoted, short};
 use crate::catalog::registry::Registry;
-use crate::report::{metrics, table};
+use crate::report::{metrics, table, unmatched};
 use crate::sweep::summary::{ScenarioRow, Summary};
 
 /// The summary in `width` columns.
@@ -25,6 +25,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
         sections.extend(details::sections(summary, registry, width));
     }
     sections.push(unexercised::text(&summary.unexercised, width, is_verbose));
+    sections.push(unmatched::of_sweep(summary, is_verbose));
     sections.push(attention::text(summary, is_verbose));
     sections.push(verdict(summary));
     sections.retain(|section| !section.is_empty());

@@ -1,0 +1,33 @@
+//! The list of the replies that matched no pattern.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::sweep::summary::Summary;
+
+/// The most shapes in a short list.
+const FEW: usize = 3;
+
+/// Lists the most frequent shapes among `total` replies, or with `is_verbose` all. A shape may be given several times.
+/// The text is empty if there are no replies.
+pub(crate) fn text<'a>(total: u64, shapes: impl Iterator<Item = (&'a String, &'a u64)>, is_verbose: bool) -> String {
+    if total == 0 {
+        return String::new();
+    }
+    let mut sums = BTreeMap::<&str, u64>::new();
+    shapes.for_each(|(shape, replies)| *sums.entry(shape).or_default() += replies);
+    let mut sums = Vec::from_iter(sums);
+    sums.sort_by_key(|(_, replies)| Reverse(*replies));
+    sums.truncate(if is_verbose { usize::MAX } else { FEW });
+    let others = total - sums.iter().map(|(_, replies)| replies).sum::<u64>();
+    sums.extend((others > 0).then_some(("(other shapes)", others)));
+    let width = total.to_string().len();
+    let lines: String = sums.iter().map(|(shape, replies)| format!("  {replies:>width$}  {shape}\n")).collect();
+    format!("replies that matched no pattern, so that the outcome is unknown\n{lines}")
+}
+
+/// The list for all scenarios of a sweep.
+pub(crate) fn of_sweep(summary: &Summary, is_verbose: bool) -> String {
+    let all = || summary.scenarios.iter().map(|row| &row.unmatched_replies);
+    text(all().map(|replies| replies.count).sum(), all().flat_map(|replies| &replies.shapes), is_verbose)
+}
