@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use seedbed::scenario::ScenarioError;
+use seedbed::scenario::{Diagnostic, ScenarioError};
 use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, Report};
 
 use super::definition::{Definition, StopAfter};
@@ -85,18 +85,36 @@ impl<'a> Tally<'a> {
                 self.has_no_worker = true;
                 return ControlFlow::Break(());
             }
-            RunResult::BadScenario(error) => {
-                self.totals.bad_scenario = Some(self.error(run, error.render(false)));
-                self.bad_scenario = Some(error);
-                return ControlFlow::Break(());
-            }
+            RunResult::BadScenario(error) => return self.refuse(run, error),
         };
         self.add_report(run, &report);
+        if let Some(error) = self.start_error(run, &report) {
+            return self.refuse(run, Box::new(error));
+        }
         if report.failure.is_some() && !report.is_only_vacuous() {
             let is_new = self.totals.bugs.add_run(run.scenario, &self.subjects[run.scenario], &report);
             failed(report, is_new);
         }
         self.flow()
+    }
+
+    /// Ends the sweep with an error in the scenario of a run.
+    fn refuse(&mut self, run: Run, error: Box<ScenarioError>) -> ControlFlow<()> {
+        self.totals.bad_scenario = Some(self.error(run, error.render(false)));
+        self.bad_scenario = Some(error);
+        ControlFlow::Break(())
+    }
+
+    /// The error for a scenario that is abandoned because a program has hung in every start. These runs then no longer
+    /// count as a bug. A run recognizes any other server that does not start by itself, but a hang ends its process.
+    fn start_error(&mut self, run: Run, report: &Report) -> Option<ScenarioError> {
+        let row = &self.totals.rows[run.scenario];
+        let failure =
+            report.failure.as_ref().filter(|_| row.is_abandoned() && row.hangs_in_start == row.counts.runs)?;
+        let title = format!("the server did not start in any of {} attempts with different seeds", row.counts.runs);
+        self.totals.bugs.by_identity.retain(|_, bug| bug.scenarios.keys().any(|other| *other != run.scenario));
+        let source = self.subjects[run.scenario].loaded.scenario.draft().source().clone();
+        Some(ScenarioError::new(source, vec![Diagnostic::error(title).help(failure.explanation.clone())]))
     }
 
     fn flow(&self) -> ControlFlow<()> {
@@ -115,6 +133,10 @@ impl<'a> Tally<'a> {
             matches!(failure.kind, death::TIMEOUT | FailureKind::Process(ProcessEnd::Hang { .. } | ProcessEnd::Locked))
         };
         row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));
+        let is_hang_in_start = |failure: &Failure| {
+            matches!(failure.kind, FailureKind::Process(ProcessEnd::Hang { is_in_start: true, .. }))
+        };
+        row.hangs_in_start += u64::from(report.failure.as_ref().is_some_and(is_hang_in_start));
         if position < self.definition.measured_seeds() {
             row.metrics.add(&report.metrics);
         }

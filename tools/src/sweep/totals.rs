@@ -210,6 +210,8 @@ pub(crate) struct Row {
     pub differing: u64,
     /// The number of runs that hung or ran out of time.
     pub hangs: u64,
+    /// The number of runs in which a program hung before the setup was complete.
+    pub hangs_in_start: u64,
     /// The runs that tested nothing.
     pub vacuous: Option<Vacuous>,
     /// The replies that matched no pattern.
@@ -231,6 +233,7 @@ impl Row {
         self.unmatched.add(&other.unmatched);
         // Each shard abandons a scenario on its own.
         self.hangs = self.hangs.max(other.hangs);
+        self.hangs_in_start += other.hangs_in_start;
     }
 
     /// Whether the scenario gets no further run.

@@ -90,7 +90,7 @@ pub(crate) fn exit_hanging() -> ! {
         Work::Simulator if node.is_none() => "an event of the network, a disk or a fault".to_owned(),
         Work::Simulator | Work::UnderTest => {
             let text = format!("{} does not return to the simulator: it is {}", running(), caller());
-            exit(failure(ProcessEnd::Hang { spin_loop: None }, text))
+            exit(failure(ProcessEnd::Hang { spin_loop: None, is_in_start: false }, text))
         }
     };
     let place = node.map(|node| format!(" on {node}")).unwrap_or_default();

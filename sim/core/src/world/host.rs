@@ -11,8 +11,9 @@ use crate::base::{Failure, FailureKind, NodeId};
 pub struct HostUse {
     /// The files that they have found or read.
     pub files: HostFiles,
-    /// The calls that were declined, although the host might have answered them: see `Report::declined`.
-    pub declined: BTreeSet<String>,
+    /// The calls that were declined, although the host might have answered them: see `Report::declined`. Each is
+    /// listed once, and the most recent comes last.
+    pub declined: Vec<String>,
     /// See `Report::hints`.
     pub hints: BTreeSet<String>,
     /// See `Report::breakpoint_hits`.

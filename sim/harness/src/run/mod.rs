@@ -9,7 +9,8 @@
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds digest and frozen scenario |
 //!
-//! A run that restarts a node on its crash images goes through these stages once more for each image.
+//! A run that restarts a node on its crash images goes through these stages once more for each image. A run in
+//! which a server does not `start` tries further seeds, to tell a bug from an error in the scenario.
 
 mod availability;
 mod clients;
@@ -22,6 +23,7 @@ mod phases;
 mod prepare;
 pub(crate) mod report;
 pub(crate) mod reseed;
+mod start;
 pub(crate) mod timeline;
 pub(crate) mod vacuous;
 mod warnings;
@@ -68,8 +70,9 @@ pub struct RunOptions {
     /// Whether every power loss and every crash image keeps all unsynced data. A failure that still occurs does not
     /// depend on what a file system loses.
     pub lossless: bool,
-    /// Called before each crash image is opened, so that a watchdog can distinguish a long series of images from a
-    /// hang. It may be called inside the simulator, and must not perform I/O.
+    /// Called before each crash image is opened, and before a failed start is tried with another seed, so that a
+    /// watchdog can distinguish a long series of these from a hang. It may be called inside the simulator, and must not
+    /// perform I/O.
     pub on_image: Option<fn()>,
     #[doc(hidden)]
     pub non_exhaustive: (),
@@ -102,13 +105,24 @@ impl From<ScenarioError> for RunError {
 /// Runs a scenario with a seed, and returns the report.
 ///
 /// A frozen scenario always runs with its own seed, and enables its own planted bugs in addition to those in `options`.
+///
+/// # Errors
+///
+/// Besides an invalid file, a server that does not start is an error in the scenario: a program fails before the setup
+/// is complete, with this seed and with each of the seeds 0 to 4. If one of them starts, the failure is reported as a
+/// bug.
 pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Report, RunError> {
     let mut run = Run::new(system, scenario, seed, options.planted.clone())?;
     run.plan.disk.model = options.model.unwrap_or(run.plan.disk.model);
-    if run.plan.images.as_ref().is_some_and(|images| images.of.is_none()) {
-        return run.restart_on_images(options);
+    let on_execution = options.on_image;
+    let mut report = match run.plan.images.as_ref().is_some_and(|images| images.of.is_none()) {
+        true => run.restart_on_images(options)?,
+        false => run.execute(None, None, options)?.0,
+    };
+    match report.start_error.take() {
+        Some(error) if run.never_starts(on_execution)? => Err(scenario.system_error(&run.plan, &error.into()).into()),
+        _ => Ok(report),
     }
-    Ok(run.execute(None, None, options)?.0)
 }
 
 impl Run<'_> {
@@ -134,7 +148,8 @@ impl Run<'_> {
             let judged = ended.judge();
             let frozen = freeze.then(|| judged.freeze(restart.map(|restart| restart.faults)));
             let history = history.then(|| judged.ended.history());
-            let mut report = Report { frozen, history, ..judged.report() };
+            let start_error = judged.start_error();
+            let mut report = Report { frozen, history, start_error, ..judged.report() };
             restart.inspect(|restart| restart.loss.name_in(&mut report));
             Ok((report, noted))
         })?

@@ -22,7 +22,7 @@ use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_
 
 /// The inputs of a run, with all values of the scenario drawn.
 pub(super) struct Run<'a> {
-    system: &'a dyn DynSystem,
+    pub system: &'a dyn DynSystem,
     pub description: Description,
     pub scenario: &'a Scenario,
     pub plan: Plan,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use seedbed_core::api::history;
 use seedbed_core::api::probe::MissedProbe;
-use seedbed_core::base::{Counters, Failure};
+use seedbed_core::base::{Counters, Diagnostic, Failure};
 use seedbed_core::kernel::ListedPreemption;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
@@ -131,14 +131,17 @@ pub struct Report {
     /// the overlay. The feature probes that common runtimes make at every start are omitted.
     #[serde(default)]
     pub declined: BTreeSet<String>,
-    /// The limitations of the simulator to which the output of programs seems to refer, such as a date that is too
-    /// early for a certificate. They are guessed from phrases, so no verdict may depend on them.
+    /// Remarks that may explain a failure, such as a date that is too early for a certificate, or a daemon that the end
+    /// of its step has killed. Some are guessed from phrases in the output, so no verdict may depend on them.
     #[serde(default)]
     pub hints: BTreeSet<String>,
     /// The number of [replies that matched no pattern](seedbed_core::api::history::note_unmatched_reply) after the
     /// setup phase, by shape.
     #[serde(default)]
     pub unmatched_replies: BTreeMap<String, u64>,
+    /// The error that takes the place of this report if the server does not start with other seeds either.
+    #[serde(skip)]
+    pub(super) start_error: Option<Diagnostic>,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
     /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
@@ -188,6 +191,7 @@ impl Report {
             declined: BTreeSet::new(),
             hints: BTreeSet::new(),
             unmatched_replies: BTreeMap::new(),
+            start_error: None,
             frozen: None,
             history: None,
         }
@@ -261,9 +265,10 @@ impl Judged<'_> {
             host_files: host_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
             unread_files: host_files.unread,
             file_times: host_files.modified,
-            declined: seedbed_core::world::with(|world| std::mem::take(&mut world.host.declined)),
             hints: seedbed_core::world::with(|world| std::mem::take(&mut world.host.hints)),
+            declined: seedbed_core::world::with(|world| world.host.declined.drain(..).collect()),
             unmatched_replies: finished.history.unmatched_replies(),
+            start_error: None,
             frozen: None,
             history: None,
         }

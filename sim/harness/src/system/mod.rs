@@ -10,6 +10,7 @@
 
 pub(crate) mod client;
 pub(crate) mod cluster;
+mod declined;
 mod description;
 pub(crate) mod faults;
 mod images;
@@ -39,7 +40,7 @@ pub use planted::{Planted, PlantedInfo, Search};
 pub use seedbed_core::base::NodeSpec;
 pub(crate) use seedbed_core::base::{OPERATOR, of_role};
 pub(crate) use seedbed_core::world::RoleMain;
-pub use setup::{refuse, run_on, setup_time_left};
+pub use setup::{fail_as_not_ready, note_hint, refuse, run_on, setup_time_left};
 pub(crate) use shared::NamedSelector;
 pub use shared::PerGroup;
 pub use swarm::{Affected, Swarm};

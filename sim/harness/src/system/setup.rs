@@ -7,6 +7,8 @@ use seedbed_core::api::sync::oneshot;
 use seedbed_core::base::{Diagnostic, Failure, FailureKind, NodeId};
 use seedbed_core::world;
 
+use super::declined;
+
 thread_local! {
     // Each run has a thread of its own.
     static SETUP_ENDS_NS: Cell<Option<u64>> = const { Cell::new(None) };
@@ -36,17 +38,31 @@ pub fn refuse(problem: Diagnostic) {
     world::with(|world| world.fail(failure));
 }
 
-/// The diagnostic of [`refuse`], with a list of what the run's programs requested but were denied, and the
-/// hints of their output.
+/// Fails the run with `program:not-ready`, because a server has not become ready within the setup phase. If that
+/// happens with each of the first five seeds, [`run`](crate::run()) returns a scenario error instead.
+pub fn fail_as_not_ready(explanation: String) {
+    world::with(|world| world.fail(Failure::new(FailureKind::NotReady, world.kernel.now, explanation)));
+}
+
+/// Adds a remark on something that may explain a later failure to [`Report::hints`](crate::Report::hints). It is also
+/// shown with the error of [`refuse`], and with that of a server that does not start.
+pub fn note_hint(hint: String) {
+    world::with(|world| world.host.hints.insert(hint));
+}
+
+/// What may explain a failure of the setup that has this explanation: the hints, and the declined requests.
+pub(crate) fn hints(explanation: &str) -> Vec<String> {
+    world::with(|world| {
+        world.host.hints.iter().cloned().chain(declined::describe(&world.host.declined, explanation)).collect()
+    })
+}
+
+/// The diagnostic of [`refuse`], with its [`hints`].
 pub(crate) fn take_refusal() -> Option<Diagnostic> {
-    let mut problem = REFUSAL.take()?;
-    let declined = world::with(|world| Vec::from_iter(world.host.declined.iter().cloned()));
-    let list = format!("programs made requests that the simulator declined: {}", declined.join(", "));
-    let hints = world::with(|world| world.host.hints.clone());
-    for note in hints.into_iter().chain((!declined.is_empty()).then_some(list)) {
-        problem.help = Some(problem.help.map_or(note.clone(), |help| format!("{help}\n{note}")));
-    }
-    Some(problem)
+    let problem = REFUSAL.take()?;
+    let hints = hints(problem.help.as_deref().unwrap_or_default());
+    let help = problem.help.iter().cloned().chain(hints).reduce(|all, next| format!("{all}\n{next}"));
+    Some(Diagnostic { help, ..problem })
 }
 
 /// Runs a future on another node and waits for its result, like an administrator who is logged in to that node. Network

@@ -39,6 +39,8 @@ pub(crate) struct Console {
     stdout_use: StdoutUse,
     /// The last lines of both streams.
     pub tail: RefCell<VecDeque<String>>,
+    /// The last line before these that is not indented. A long stack trace displaces its own message from the tail.
+    pub heading: RefCell<String>,
     /// The unread lines of standard output. It is empty if that is a log.
     pub unread: RefCell<VecDeque<String>>,
     /// Announces a line, the end of a process, and the closing of a stream.
@@ -54,6 +56,7 @@ impl Console {
         Console {
             stdout_use,
             tail: RefCell::default(),
+            heading: RefCell::default(),
             unread: RefCell::default(),
             changed: WaitQueue::default(),
             watcher: RefCell::default(),
@@ -129,6 +132,9 @@ impl Console {
         let mut tail = self.tail.borrow_mut();
         // The oldest line gives its buffer to the newest.
         let mut kept = if tail.len() == TAIL { tail.pop_front().unwrap_or_default() } else { String::new() };
+        if kept.starts_with(|c: char| !c.is_whitespace()) {
+            std::mem::swap(&mut kept, &mut self.heading.borrow_mut());
+        }
         line.clone_into(&mut kept);
         tail.push_back(kept);
     }

@@ -17,11 +17,20 @@ pub(crate) fn decline(what: impl Display, error: Errno) -> Errno {
 
 #[cold]
 fn note(mut what: String) {
+    if what.starts_with("/proc/") {
+        // A program that looks at every process or thread must not displace the other notes.
+        let is_id = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+        what = what.split('/').map(|part| if is_id(part) { "N" } else { part }).collect::<Vec<_>>().join("/");
+    }
     world::with(|world| {
-        if world.host.declined.len() < MAX_NOTES {
-            world.kernel.secrets.mask(&mut what);
-            world.host.declined.insert(what);
+        world.kernel.secrets.mask(&mut what);
+        let declined = &mut world.host.declined;
+        declined.retain(|earlier| *earlier != what);
+        if declined.len() == MAX_NOTES {
+            // Files are the most numerous, and the least likely to matter.
+            declined.remove(declined.iter().position(|earlier| earlier.starts_with('/')).unwrap_or(0));
         }
+        declined.push(what);
     });
 }
 

@@ -31,7 +31,9 @@ fn last_output(process: &Process) -> String {
 /// The last lines of output, as the end of an explanation.
 pub(super) fn last_lines(process: &Process) -> String {
     let tail = process.tree.console.tail.borrow();
-    let lines = tail.iter().filter(|line| !line.trim().is_empty());
+    let heading = process.tree.console.heading.borrow();
+    let is_continued = tail.front().is_some_and(|first| first.starts_with(char::is_whitespace));
+    let lines = is_continued.then_some(&*heading).into_iter().chain(tail.iter()).filter(|line| !line.trim().is_empty());
     let lines: String = lines
         .map(|line| format!("\n    {}", printable(line).chars().take(MAX_LINE_SHOWN).collect::<String>()))
         .collect();
@@ -161,7 +163,8 @@ pub(crate) fn exit_hanging(thread: &Thread) -> ! {
     let help = format!("that code has no system call or breakpoint{}", remedy.unwrap_or_default());
     let whose = format!("{} of {} on {}", thread.title(), thread.process.name(), node::this().name());
     let text = format!("{whose} does not return to the simulator: it is {place}; {help}");
-    fatal::exit(fatal::failure(ProcessEnd::Hang { spin_loop: site }, text))
+    let is_in_start = world::with(|world| !world.history.has_ended_setup());
+    fatal::exit(fatal::failure(ProcessEnd::Hang { spin_loop: site, is_in_start }, text))
 }
 
 /// Ends the process with `SIGBUS`, as Linux does when a store to a shared mapping fails.

@@ -320,6 +320,17 @@ impl Child {
         Some(process.exiting_thread.get()? == process.id)
     }
 
+    /// Returns the names of the processes that the program has left running, such as a daemon. The list is empty until
+    /// the program itself has terminated.
+    pub fn orphans(&self) -> Vec<String> {
+        let Some(main) = &self.0 else { return Vec::new() };
+        let running = main.tree.processes();
+        if running.iter().any(|process| Rc::ptr_eq(process, main)) {
+            return Vec::new();
+        }
+        running.iter().map(|process| process.name().to_string()).collect()
+    }
+
     /// Sends a signal to the program.
     ///
     /// # Panics

@@ -14,7 +14,7 @@ use super::task::Task;
 use super::watchdog::{Overrun, hang_after};
 
 /// A hang about which nothing more is known.
-pub(crate) const HANG: FailureKind = FailureKind::Process(ProcessEnd::Hang { spin_loop: None });
+pub(crate) const HANG: FailureKind = FailureKind::Process(ProcessEnd::Hang { spin_loop: None, is_in_start: false });
 
 /// The kinds of runs that were ended at a limit.
 pub(crate) const TIMEOUT: FailureKind = FailureKind::Limit(Limit::Time);
@@ -226,7 +226,7 @@ mod tests {
         let exited = failure(Death::Ended(ExitStatus::from_raw(1 << 8)), words(ProcessEnd::Exit(7)));
         assert_eq!(exited.signature, "process:exit-7");
         assert_eq!(exited.explanation, "server-1 called it at x.rs:1\nits last output:\n  printed");
-        let spins = ProcessEnd::Hang { spin_loop: Some("main+0x4".to_owned()) };
+        let spins = ProcessEnd::Hang { spin_loop: Some("main+0x4".to_owned()), is_in_start: false };
         let hung = failure(spinning(), words(spins.clone()));
         assert_eq!((&*hung.signature, hung.kind), ("process:hang", FailureKind::Process(spins)));
         assert!(hung.explanation.contains("for 1m") && hung.explanation.contains("\nserver-1 called it"));

@@ -402,7 +402,7 @@ fn is_timeout(kind: &FailureKind) -> bool {
 /// The entry for `spin_loops` that might end a hang.
 fn spin_loop(failure: &Failure) -> Option<String> {
     match &failure.kind {
-        FailureKind::Process(ProcessEnd::Hang { spin_loop }) => spin_loop.clone(),
+        FailureKind::Process(ProcessEnd::Hang { spin_loop, .. }) => spin_loop.clone(),
         _ => None,
     }
 }

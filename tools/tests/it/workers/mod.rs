@@ -24,6 +24,8 @@ mod resumption;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod shipping;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod start;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_go;

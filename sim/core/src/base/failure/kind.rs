@@ -47,6 +47,8 @@ pub enum FailureKind {
         /// What happened to it.
         how: ProgramFailure,
     },
+    /// `program:not-ready`: a server did not become ready within the setup phase.
+    NotReady,
     /// `liveness:PHASE`: the workloads of a phase did not finish in time.
     Unfinished {
         /// The phase.
@@ -178,6 +180,8 @@ pub enum ProcessEnd {
     Hang {
         /// The entry for `spin_loops` in `[run]` that would put a breakpoint into the loop of a program.
         spin_loop: Option<String>,
+        /// Whether a program hung before the setup phase was complete.
+        is_in_start: bool,
     },
     /// `hang`: the code under test waited for a real lock.
     Locked,
@@ -268,6 +272,7 @@ impl Display for FailureKind {
             Self::Panic { check: Some(check), file, message } => write!(f, "check-panic:{check}:{file}:{message}"),
             Self::RefusedCall { call, file } => write!(f, "boundary:{}:{file}", call.replace(' ', "-")),
             Self::Program { name, how } => write!(f, "program:{name}:{how}"),
+            Self::NotReady => f.write_str("program:not-ready"),
             Self::Unfinished { phase, .. } => write!(f, "liveness:{phase}"),
             Self::NoProgress { .. } => f.write_str("liveness:no-progress"),
             Self::Deadlock { .. } => f.write_str("deadlock"),
