@@ -25,6 +25,7 @@ impl Params {
         let client = self.roles.get(CLIENT).filter(|client| client.operations.is_empty())?;
         let steps = || self.actions.values().chain([&self.setup]).flat_map(|steps| steps.iter());
         let of_requests = self.connect().key_of_requests().filter(|_| steps().all(|step| step.run.is_some()));
+        let of_operations = self.connect().leader_only.then_some(("connect.leader_only", "it needs `operations`"));
         let runs_nothing = client.executable().is_none() && steps().next().is_none();
         let of_programs = [
             ("env", !client.env.is_empty()),
@@ -34,6 +35,7 @@ impl Params {
         ];
         let of_programs = of_programs.into_iter().find_map(|(key, is_set)| (is_set && runs_nothing).then_some(key));
         let (key, help) = (of_requests.map(|key| (key, "it needs `operations`, or a step with `send` or `http`")))
+            .or(of_operations)
             .or(of_programs.map(|key| (key, "a client that only connects runs no program")))?;
         Some(Diagnostic::error(format!("`{key}` has no effect here")).key(format!("roles.client.{key}")).help(help))
     }

@@ -33,7 +33,8 @@ use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 use clients::history::{Judged, Printed};
-use clients::{connect, program, trial, workloads};
+use clients::service::{RepliesMatch, ServersServe};
+use clients::{connect, mixed, program, read_all, trial};
 use folds::{Candidates, Invariant, Metrics, Selector};
 use output::{Event, READY, event_name};
 use params::Params;
@@ -106,11 +107,14 @@ impl Programs {
             m.workload("program", program::run);
         }
         if has("operations") {
-            m.workload("mixed", workloads::mixed).workload("read-all", workloads::read_all);
+            m.workload("mixed", mixed::run).workload("read-all", read_all::run);
             m.suggest_on(Phase::Final, "read-all", "client-0");
         }
         if has_program || has("operations") {
             m.ops::<Printed>().check::<Judged<0>>().check::<Judged<1>>().check::<Judged<2>>();
+        }
+        if has("operations") {
+            m.check::<ServersServe>().check::<RepliesMatch>();
         }
         if client.is_none() || !has_program && !has("operations") {
             m.workload("connect", connect::any).workload("connect-all", connect::all).ops::<connect::Connection>();

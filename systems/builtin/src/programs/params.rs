@@ -12,10 +12,10 @@ use seedbed::{NodeId, node, rand};
 use serde::{Deserialize, Serialize};
 
 use super::clients::log::Log;
-use super::clients::values::NAME_BYTES;
+use super::clients::values::{DEFAULT_BYTES, NAME_BYTES, ValueFormat};
 use super::folds::{Invariant, Metrics, Selector};
 use super::output::Event;
-use super::requests::{Connect, Requests};
+use super::requests::{Connect, Request, Requests};
 use super::role::{Role, Version};
 use super::template::{self, CLIENT, Node, Scope, Settings, Values};
 
@@ -65,6 +65,9 @@ pub(crate) struct Params {
     /// Whether the workload `ready` has begun.
     #[serde(skip)]
     pub(super) has_set_up: Cell<bool>,
+    /// Whether the trial has found that the servers close a connection after one operation.
+    #[serde(skip)]
+    pub(super) has_single_use_connections: Cell<bool>,
     #[serde(skip)]
     nodes: OnceCell<Vec<Node>>,
     #[serde(skip)]
@@ -135,13 +138,40 @@ impl Params {
         client.keys.unwrap_or(if client.operations.has_keys() { 3 } else { 1 })
     }
 
-    /// The length of the values of the built-in client. Base64 comes in groups of four characters.
-    pub(super) fn value_bytes(&self) -> usize {
-        self.roles[CLIENT].value_bytes.map_or(NAME_BYTES, |bytes| bytes / 4 * 4)
+    /// The values of the built-in client. Their lengths vary, unless a request may depend on one length.
+    fn value_format(&self) -> ValueFormat {
+        let client = &self.roles[CLIENT];
+        let requests = || client.operations.all().flat_map(Requests::iter);
+        // Base64 comes in groups of four characters.
+        let given = client.value_bytes.map(|bytes| bytes / 4 * 4);
+        let stated = given.unwrap_or(NAME_BYTES);
+        let is_stated = requests().any(|request| request.may_state_length(stated));
+        let bytes = if is_stated { stated..=stated } else { NAME_BYTES..=given.unwrap_or(DEFAULT_BYTES) };
+        ValueFormat::new(bytes, requests().flat_map(Request::sources))
     }
 
     pub(super) fn log(&self) -> &Rc<Log> {
-        self.log.get_or_init(|| Rc::new(Log::new(self.roles[CLIENT].history.clone().unwrap_or_default())))
+        let settings = || self.roles[CLIENT].history.clone().unwrap_or_default();
+        self.log.get_or_init(|| Rc::new(Log::new(settings(), self.value_format())))
+    }
+
+    /// Describes what a server has printed last during the setup.
+    pub(super) fn last_output(&self, server: &Node) -> String {
+        let starts = self.starts.borrow();
+        let lines = starts.get(&server.id).into_iter().flat_map(|start| &start.last_lines);
+        match lines.map(|line| format!("\n    {line}")).collect::<String>() {
+            lines if lines.is_empty() => format!("{} printed nothing", server.name),
+            lines => format!("the last output of {}:{lines}", server.name),
+        }
+    }
+
+    /// Ends the run with an error of its setup. The servers often know better than their client why a request has
+    /// failed, so the error includes the last output of the first one of each role.
+    pub(super) fn refuse_setup(&self, error: Diagnostic) {
+        let has_printed = |node: &&Node| node.index == 0 && self.starts.borrow().contains_key(&node.id);
+        let outputs = self.nodes().iter().filter(has_printed).map(|server| self.last_output(server));
+        let help = error.help.iter().cloned().chain(outputs).reduce(|all, next| format!("{all}\n{next}"));
+        refuse(Diagnostic { help, ..error });
     }
 
     /// Whether a workload may begin. If the scenario omits its setup, the run ends with an error.

@@ -83,9 +83,14 @@ pub(super) struct Role {
     /// The number of distinct keys that `operations` use. The default is 3.
     #[schemars(range(min = 1, max = 1000))]
     pub keys: Option<u64>,
-    /// The length of `{value}` in `operations`, in bytes, rounded down to a multiple of 4. The default is 8.
+    /// The greatest length of `{value}` in `operations`, in bytes, rounded down to a multiple of 4. The default is 24.
+    /// If a request states a length, as in `$8\r\n{value}`, all values have this one length, and the default is 8.
     #[schemars(range(min = 8, max = 16_777_216))]
     pub value_bytes: Option<usize>,
+    /// For the model `mutex`: whether the servers free a lock whose owner has gone, as with a lease or a session. By
+    /// default, the final workload releases such a lock before it requires that the lock can be acquired.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leases: bool,
 }
 
 fn one() -> usize {
@@ -256,7 +261,8 @@ impl Role {
         let of_output = self.history.as_ref().and_then(CheckSettings::key_of_programs);
         let is_hidden = self.disk.keys().any(|path| self.files.contains_key(path));
         let is_counter = self.history.as_ref().and_then(CheckSettings::model) == Some(Model::Counter);
-        let rules: [(_, &[_], _); 11] = [
+        let has_locks = operations.1 && self.history.as_ref().and_then(CheckSettings::model) == Some(Model::Lock);
+        let rules: [(_, &[_], _); 12] = [
             (
                 operations.1,
                 &[(of_output.unwrap_or_default(), of_output.is_some())],
@@ -271,6 +277,7 @@ impl Role {
             (!self.operations.has_keys(), &[keys], "it needs operations with `{key}`"),
             (!operations.1, &[value_bytes], "it needs `operations`"),
             (is_counter, &[value_bytes], "the `{value}` of a counter is an amount"),
+            (!has_locks, &[("leases", self.leases)], "it needs the `operations` of the model `mutex`"),
             (self.restart_on_exit, &of_server[..1], "with `restart_on_exit`, an exit is not a failure"),
         ];
         let mut applying = rules.into_iter().filter(|(applies, ..)| *applies);

@@ -10,7 +10,7 @@ use super::params::Params;
 use super::role::Ready;
 use super::setup;
 
-/// How many lines the report about a server that is not ready shows.
+/// How many lines of a server an error of the setup shows.
 const LAST_LINES: usize = 5;
 
 /// The code of a server.

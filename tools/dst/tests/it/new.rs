@@ -39,8 +39,8 @@ fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
         assert!(text.lines().count() <= 30, "{text}");
     }
     assert_eq!(ended(directory, "check --deny-warnings", 0), "4 scenarios: all right\n");
-    let replayed = ended(directory, "replay scenarios/programs/redis.toml 1", 1);
-    assert!(replayed.contains("FAIL program:sleep:exit-0 at 5.0"), "{replayed}");
+    let replayed = ended(directory, "replay scenarios/programs/redis.toml 1", 2);
+    assert!(replayed.contains("did not start") && replayed.contains("program:sleep:exit-0"), "{replayed}");
     assert!(ended(directory, "new scenario programs none", 2).contains("expected the command of a server"));
     assert!(ended(directory, "new scenario kv one --port 80 -- sleep", 2).contains("does not take a command"));
 }

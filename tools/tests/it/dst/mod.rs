@@ -20,6 +20,7 @@ mod replay;
 mod screen;
 mod setup;
 mod shrink;
+mod start;
 #[path = "../../../../sim/tests/it/scenario/store.rs"]
 mod store;
 mod stories;

@@ -4,7 +4,7 @@ use std::fs;
 
 use seedbed_tools::Exit;
 
-use super::programs::{assert_has, failure, on};
+use super::programs::{assert_has, on, start_error};
 use super::templates::refusal;
 
 /// Two servers that run a shell line and then sleep, with further keys of `[system]` and of their role.
@@ -102,8 +102,8 @@ fn a_step_that_fails_is_an_error_in_the_scenario_with_its_output() {
     }
     assert_has(&refusal(&servers("setup = 'echo begun; sleep 99'", "true", "")), &["timed out", "begun"]);
     assert_has(&refusal(&servers("setup = 'kill -SEGV $$'", "true", "")), &["exited with code 139"]);
-    // The failure of a server stays a failure, although a step then fails too.
-    assert_has(&failure(&servers("setup = 'sleep 2; false'", "sleep 1; exit 4", "")), &["program:sh:exit-4"]);
+    // The failure of a server is the cause, although a step then fails too.
+    assert_has(&start_error(&servers("setup = 'sleep 2; false'", "sleep 1; exit 4", "")), &["program:sh:exit-4"]);
 }
 
 #[test]

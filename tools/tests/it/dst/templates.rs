@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use seedbed_tools::Exit;
 
-use super::programs::{CACHE, assert_has, failure, on};
+use super::programs::{assert_has, failure, on};
+use super::verdicts::STORE;
 
 const GET: &str = r#"{ send = "get {key}\n", ok = 'END\n' }"#;
 const PUT: &str = r#"{ send = "put {key} {value}\n", ok = '^OK\n' }"#;
@@ -27,7 +28,7 @@ pub(super) fn lists(server: &str, client: &str, operations: &str) -> String {
     format!(
         "{}{server}\n[system.roles.client]\n{count}\n{port}\n{client}\n[system.roles.client.operations]\n{operations}\n\
          [[workload]]\nname = 'mixed'\nargs.think = '20ms'\n",
-        CACHE.replace("\"cache\"", "\"lists\"")
+        STORE.to_owned() + "args = ['forgets']\n"
     )
 }
 
@@ -70,7 +71,8 @@ fn each_model_accepts_a_correct_server_and_rejects_one_that_forgets() {
 #[test]
 fn transactions_that_are_not_isolated_are_found_without_a_fault() {
     let operations = format!("read = {GET}\nappend = {PUSH}\n{TRANSACTION}");
-    let scenario = lists("env.UNISOLATED = 1", "history.model = 'list-append'", &operations).replace("20ms", "1ms");
+    let scenario = lists("", "history.model = 'list-append'", &operations).replace("20ms", "1ms");
+    let scenario = scenario.replace("'forgets'", "'unisolated'");
     assert_has(&failure(&scenario), &["isolation:"]);
 }
 
@@ -118,7 +120,8 @@ fn a_rejection_of_a_later_request_leaves_the_outcome_unknown() {
     // The second request is rejected for one key in three.
     let put = format!("[{PUT}, {{ run = 'test {{key}} != k001 || echo busy' }}]");
     let scenario = lists("", "connect.fail = 'busy'", &format!("get = {GET}\nput = {put}"));
-    on(&(scenario + "[expect.run]\nops_unknown = 1"), "replay FILE 1").expect(Exit::Passed);
+    let expect = "[expect]\nknown = ['liveness:final']\nrun.ops_unknown = 1";
+    on(&(scenario + expect), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
@@ -142,9 +145,10 @@ fn long_values_are_sent_whole_and_the_history_has_their_names() {
     ] {
         let scenario = lists("", &format!("value_bytes = 103\nhistory.model = '{model}'"), &operations);
         assert_passes(&scenario);
-        // The length is rounded down, and a key has 4 bytes.
+        // The greatest length is rounded down, and a key has 4 bytes.
         let lengths: BTreeSet<_> = requests(&scenario, word).join(" ").split(' ').map(str::len).collect();
-        assert_eq!(lengths, [4, 100].into(), "{model}");
+        assert!(lengths.len() > 5 && lengths.iter().all(|len| len % 4 == 0), "{model}: {lengths:?}");
+        assert_eq!((lengths.first(), lengths.last()), (Some(&4), Some(&100)), "{model}");
         let trace = on(&scenario, "replay FILE 1 --trace").out;
         assert!(trace.split('"').any(|text| text.starts_with("v0") && text.len() == 8), "{trace}");
     }
@@ -152,7 +156,9 @@ fn long_values_are_sent_whole_and_the_history_has_their_names() {
 
 #[test]
 fn a_long_value_that_is_cut_short_or_mixed_with_another_is_a_failure() {
-    for (spoiled, expected) in [("{head}{middle}", "only the first 36 in"), ("v9999999{middle}{tail}", "of v9999999")] {
+    for (spoiled, expected) in
+        [("{head}{middle}", "the 40 bytes of"), ("v9999999{middle}{tail}", "after the value v9999999")]
+    {
         let action = format!(
             r#"[system.actions]
 spoil = [
@@ -163,7 +169,7 @@ spoil = [
         let client = "keys = 1\nvalue_bytes = 40\nhistory.model = 'register'";
         let scenario = lists(&action, client, &format!("read = {GET}\nwrite = {PUT}"));
         let scenario = scenario + "args.reads = 1.0\n[[fault]]\nat = '9ms'\ndo.action.name = 'spoil'";
-        assert_has(&failure(&scenario), &["program:bad-reply", "expected the 40 bytes", expected]);
+        assert_has(&failure(&scenario), &["program:bad-reply", expected]);
     }
 }
 
@@ -175,12 +181,13 @@ fn requests(scenario: &str, word: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_share_of_zero_leaves_an_operation_to_the_trial() {
+fn a_share_of_zero_leaves_an_operation_out_of_the_main_phase() {
     let register = lists("", "history.model = 'register'", &format!("read = {GET}\nwrite = {PUT}\ncas = {CAS}"));
     let kv = lists("", "", &format!("get = {GET}\nput = {PUT}\nappend = {PUSH}"));
     for (scenario, word, argument) in [(register, "cas", "cas"), (kv, "push", "appends")] {
-        assert!(requests(&scenario, word).len() > 2);
-        assert_eq!(requests(&format!("{scenario}args.{argument} = 0.0"), word).len(), 2);
+        assert!(requests(&scenario, word).len() > 5);
+        // The trial has two, and the final workload one for each key.
+        assert_eq!(requests(&format!("{scenario}args.{argument} = 0.0"), word).len(), 5);
     }
 }
 
@@ -211,7 +218,7 @@ fn http_follows_redirects_and_judges_statuses() {
     // Without a leader, each server has data of its own.
     on(&lists("count = 3", client, operations), "sweep FILE --seeds 3").expect(Exit::BugFound);
     let error = refusal(&lists("", client, &operations.replace("/put/", "/set/")));
-    assert_has(&error, &["`write` does not work", "409 Conflict ERROR unknown command set"]);
+    assert_has(&error, &["`write` does not work", "500 Internal Server Error unknown command set"]);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use seedbed_tools::Exit;
 use serde_json::json;
 
 use super::dst;
-use super::programs::{CACHE, REDIS, assert_has, failure, on};
+use super::programs::{CACHE, REDIS, assert_has, failure, on, start_error};
 
 /// A server with a flaw, and the client that only connects.
 fn flawed(flaw: &str, keys: &str) -> String {
@@ -74,7 +74,7 @@ fn a_client_whose_writing_transactions_all_fail_does_not_pass() {
 fn a_listening_socket_is_not_a_server() {
     on(&flawed("none", "ready.port = 80"), "replay FILE 1").expect(Exit::Passed);
     let deaf = "server-0 listens on port 80, but does not call accept";
-    assert_has(&failure(&flawed("never-accepts", "ready.port = 80")), &["program:not-ready", deaf]);
+    assert_has(&start_error(&flawed("never-accepts", "ready.port = 80")), &["program:not-ready", deaf]);
     assert_has(&failure(&flawed("never-accepts", "")), &["liveness:final", deaf]);
 }
 
@@ -102,11 +102,11 @@ fn an_invariant_sees_output_that_a_pipe_or_a_missing_line_break_would_hold_back(
 #[test]
 fn a_restart_after_an_exit_hides_neither_a_panic_nor_a_server_that_stays_down() {
     let supervised = |flaw| flawed(flaw, "restart_on_exit = true");
-    assert_has(&failure(&flawed("exits-once", "")), &["program:subject:exit-1"]);
+    assert_has(&start_error(&flawed("exits-once", "")), &["program:subject:exit-1"]);
     let run = on(&supervised("exits-once"), "replay FILE 1 --json").expect(Exit::Passed).last();
     assert_eq!(run["counters"]["exit.restarted"], 1);
-    assert_has(&failure(&supervised("panics-once")), &["program:subject:panic:"]);
-    assert_has(&failure(&supervised("aborts-once")), &["program:subject:SIGABRT"]);
+    assert_has(&start_error(&supervised("panics-once")), &["program:subject:panic:"]);
+    assert_has(&start_error(&supervised("aborts-once")), &["program:subject:SIGABRT"]);
     let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::BugFound).out;
     assert_has(&short, &["FAIL liveness:final", "exited with code 1", "cannot read the log"]);
 }

@@ -302,7 +302,7 @@ impl Project {
         project.write("start", &format!("#!/bin/sh\nsleep 0.1 && exec /app/link {mib}\n"));
         let roles = format!(
             "server = {{ count = 2, command = './start', mounts = ['{}:/app'] }}\n\
-             client = {{ command = 'sleep', args = [1] }}",
+             client = {{ command = 'sh', args = ['-c', 'echo up; sleep 1'], history.model = 'none' }}",
             project.path("program").display()
         );
         project

@@ -102,12 +102,12 @@ fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
 
 #[test]
 fn a_bug_of_a_shard_must_repeat_on_this_host() {
-    let directory = project("grep -q good /app/word && exit 3; exec sleep 99", "app");
+    let directory = project("grep -q good /app/word && sleep 0.5 && exit 3; exec sleep 99", "app");
     let summary = on_slurm(&directory, &format!("{SLURM} --bundles bugs"), "", "").expect(1).summary();
     assert_eq!(summary["failures"][0]["repeats"], true);
     assert!(directory.path().join(summary["failures"][0]["bundle"].as_str().unwrap()).join("root/app/word").exists());
 
-    let directory = project("[ -e /app/late ] || exit 3; exec sleep 99", "app");
+    let directory = project("sleep 0.5; [ -e /app/late ] || exit 3; exec sleep 99", "app");
     let summary = on_slurm(&directory, SLURM, "", "touch app/late").expect(3).summary();
     assert_eq!(summary["failures"][0]["repeats"], false);
     assert!(summary["errors"][0].as_str().unwrap().contains("runs differently on this host"), "{summary}");
@@ -126,7 +126,7 @@ fn a_sweep_does_not_go_on_with_other_files() {
 fn nothing_is_submitted_if_the_programs_cannot_reach_the_shards() {
     for (script, mount, error) in [
         (GREPS, "none", "cannot mount `none`"),
-        (GREPS, "app/../..", "expected a mount within the working directory"),
+        ("exec sleep 99", "app/../..", "expected a mount within the working directory"),
         // The copy of this mount is in the same directory as those of the libraries.
         ("ls /app; exec sleep 99", "lib", "runs differently with the copies"),
     ] {

@@ -235,6 +235,11 @@ impl<const CHECK: usize> Check for Judged<CHECK> {
     }
 }
 
+/// The log of a run's clients, unless they have invoked no operation.
+pub(super) fn log_of(run: &Finished) -> Option<Rc<Log>> {
+    run.history.of::<Printed>().first().map(|first| first.op.log.clone())
+}
+
 fn judge(run: &Finished, check: usize) -> Result<Verdict, String> {
     let operations = run.history.of::<Printed>();
     let Some(log) = operations.first().map(|first| &first.op.log).filter(|log| log.settings.check() == Some(check))

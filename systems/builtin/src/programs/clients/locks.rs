@@ -7,7 +7,7 @@ use seedbed::{OpError, time};
 use super::log::{Log, Process};
 use super::operations::Kind;
 use super::performer::{Performer, Unsuccessful, text};
-use crate::programs::requests::Problem;
+use crate::programs::requests::{Problem, Reply};
 use crate::programs::setup::PAUSE;
 use crate::programs::template::Values;
 
@@ -16,19 +16,44 @@ const ATTEMPTS: usize = 5;
 
 /// A lock that this client holds, or may hold.
 pub(super) struct Hold {
-    /// Its key and its owner, until it is released.
-    lock: Option<(String, String)>,
+    key: String,
+    /// Its owner, until a release is invoked.
+    owner: Option<String>,
     /// Whether the acquire is known to have succeeded.
     is_held: bool,
+    /// Whether the lock is known not to be held: the acquire has failed, or the servers have answered its release.
+    is_settled: bool,
     /// The arguments and the groups of the acquire.
     values: Values,
     log: Rc<Log>,
 }
 
+/// An acquire whose lock may still be held, although its client has moved on.
+pub(super) struct Leftover {
+    key: String,
+    /// The arguments and the groups of the acquire.
+    values: Values,
+    /// Whether the outcome of the acquire is unknown. It may then take effect even after a release.
+    may_be_late: bool,
+}
+
+/// What has become of the leftovers of a lock.
+pub(super) enum Leftovers {
+    /// Each has been sent its release, or has a lease. So the lock must become free.
+    Released,
+    /// The release of one needs a reply that was lost, so the lock may rightly stay taken.
+    Unreleasable,
+}
+
 /// A client that crashes never releases its lock, and the servers may then rightly give it to another.
 impl Drop for Hold {
     fn drop(&mut self) {
-        self.log.abandoned.borrow_mut().extend(self.lock.take());
+        let (key, values) = (std::mem::take(&mut self.key), std::mem::take(&mut self.values));
+        self.log.abandoned.borrow_mut().extend(self.owner.take().map(|owner| (key.clone(), owner)));
+        if !self.is_settled {
+            let leftover = Leftover { key, values, may_be_late: !self.is_held };
+            self.log.leftovers.borrow_mut().push(leftover);
+        }
     }
 }
 
@@ -38,7 +63,8 @@ impl Performer<'_> {
         let owner = self.new_value();
         let open = self.invoke(Kind::Acquire.name(), Some(key), text(&owner));
         let values = self.arguments(&[("key", key), ("value", &self.padded(&owner))]);
-        let mut hold = Hold { lock: Some((key.to_owned(), owner)), is_held: false, values, log: self.log.clone() };
+        let log = self.log.clone();
+        let mut hold = Hold { key: key.to_owned(), owner: Some(owner), is_held: false, is_settled: false, values, log };
         let result = self.send(Kind::Acquire, &mut hold.values, true).await.map(drop);
         for (key, owner) in self.log.abandoned.take() {
             let deputy = Process { number: 1, ..self.process };
@@ -47,8 +73,9 @@ impl Performer<'_> {
         }
         open.end(result.as_ref().map(|()| None).map_err(Unsuccessful::cause));
         hold.is_held = result.is_ok();
-        hold.lock.take_if(|_| result.as_ref().is_err_and(|it| it.outcome == OpError::Failed));
-        (Some(hold).filter(|hold| hold.lock.is_some()), result)
+        hold.is_settled = result.as_ref().is_err_and(|it| it.outcome == OpError::Failed);
+        hold.owner.take_if(|_| hold.is_settled);
+        (Some(hold).filter(|hold| !hold.is_settled), result)
     }
 
     /// Releases a lock, with a few attempts.
@@ -59,8 +86,8 @@ impl Performer<'_> {
         if !(hold.is_held || names_owner && self.session.can_send(release, &hold.values)) {
             return Ok(());
         }
-        let (key, owner) = hold.lock.take().expect("a hold is released once");
-        let open = self.invoke(Kind::Release.name(), Some(&key), text(&owner));
+        let owner = hold.owner.take().expect("a hold is released once");
+        let open = self.invoke(Kind::Release.name(), Some(&hold.key), text(&owner));
         let is_repeatable = |it: &Unsuccessful| {
             !matches!(it.problem, Problem::Failed(_)) && (names_owner || it.outcome == OpError::Failed)
         };
@@ -71,6 +98,7 @@ impl Performer<'_> {
                 result = self.send(Kind::Release, &mut hold.values, true).await;
             }
         }
+        hold.is_settled = hold.is_held && is_answered(&result);
         // Once its holder lets go, the servers may free a lock at any time, as when its lease expires.
         open.end(match &result {
             Ok(_) if hold.is_held => Ok(None),
@@ -79,4 +107,39 @@ impl Performer<'_> {
         });
         result.map(drop)
     }
+
+    /// Acquires a lock, and releases it at once.
+    pub(super) async fn take_and_release(&mut self, key: &str) -> Result<(), Unsuccessful> {
+        match self.acquire(key).await {
+            (Some(hold), acquired) => acquired.and(self.release(hold).await),
+            (None, acquired) => acquired,
+        }
+    }
+
+    /// Releases a lock for the owners that may have left it taken, unless the servers are to do that. No other client
+    /// may be running. The history already has a release with an unknown outcome for each of these owners.
+    pub(super) async fn release_leftovers(&mut self, key: &str) -> Leftovers {
+        let mut result = Leftovers::Released;
+        if self.has_leases {
+            return result;
+        }
+        let release = self.operations.get(Kind::Release).expect("the model needs it");
+        let leftovers: Vec<Values> = {
+            let all = self.log.leftovers.borrow();
+            all.iter().filter(|it| it.key == key).map(|it| it.values.clone()).collect()
+        };
+        for values in leftovers {
+            if !self.session.can_send(release, &values) {
+                result = Leftovers::Unreleasable;
+            } else if is_answered(&self.send(Kind::Release, &mut values.clone(), true).await) {
+                self.log.leftovers.borrow_mut().retain(|it| it.values != values || it.may_be_late);
+            }
+        }
+        result
+    }
+}
+
+/// Whether the servers have said that a release has succeeded, or that its owner does not hold the lock.
+fn is_answered(release: &Result<Reply, Unsuccessful>) -> bool {
+    matches!(release, Ok(_) | Err(Unsuccessful { problem: Problem::Failed(_), .. }))
 }

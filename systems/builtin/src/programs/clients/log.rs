@@ -9,8 +9,11 @@ use seedbed::history::{self, Call};
 use seedbed::{OpError, node};
 
 use super::history::{Answer, CheckSettings, Printed};
+use super::locks::Leftover;
+use super::service::Service;
+use super::values::ValueFormat;
 
-/// The events of all clients of a run, in order.
+/// What the clients of a run share: above all their events, in order.
 pub(in crate::programs) struct Log {
     pub settings: CheckSettings,
     pub(super) recorder: RefCell<Recorder>,
@@ -18,16 +21,29 @@ pub(in crate::programs) struct Log {
     numbers: Cell<u64>,
     /// The keys and owners of the locks that their clients will never release.
     pub abandoned: RefCell<Vec<(String, String)>>,
+    /// The acquires whose locks may still be held.
+    pub(super) leftovers: RefCell<Vec<Leftover>>,
+    pub(super) values: RefCell<ValueFormat>,
+    pub(super) service: RefCell<Service>,
+    /// The keys that clients have tried to write after the trial, each with whether its last write has succeeded.
+    pub(super) written: RefCell<BTreeMap<String, bool>>,
+    /// The number of clients that are in the middle of their final reads.
+    pub(super) final_readers: Cell<usize>,
 }
 
 impl Log {
-    pub(in crate::programs) fn new(settings: CheckSettings) -> Log {
+    pub(in crate::programs) fn new(settings: CheckSettings, values: ValueFormat) -> Log {
         Log {
             settings,
             recorder: RefCell::default(),
             sessions: Cell::new(0),
             numbers: Cell::new(0),
             abandoned: RefCell::default(),
+            leftovers: RefCell::default(),
+            values: RefCell::new(values),
+            service: RefCell::default(),
+            written: RefCell::default(),
+            final_readers: Cell::new(0),
         }
     }
 

@@ -7,15 +7,18 @@
 //! | `connect` | the built-in client that only connects |
 //! | `operations`, `performer`, `locks` | the built-in client with templates: its keys, and single operations |
 //! | `values` | the values that it writes, and finds in replies |
-//! | `workloads`, `trial` | the operations that it draws, and those that try its templates |
+//! | `service` | which servers have served it, and which replies have matched no pattern |
+//! | `trial`, `mixed`, `read_all` | its workloads for the setup, the main phase and the final phase |
 
 pub(super) mod connect;
 pub(super) mod history;
 mod locks;
 pub(super) mod log;
+pub(super) mod mixed;
 pub(super) mod operations;
 mod performer;
 pub(super) mod program;
+pub(super) mod read_all;
+pub(super) mod service;
 pub(super) mod trial;
 pub(super) mod values;
-pub(super) mod workloads;

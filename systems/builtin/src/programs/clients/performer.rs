@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use check::jepsen::{Model, Value};
-use seedbed::{OpError, rand};
+use seedbed::{OpError, history, rand};
 
 use super::log::{Log, Open, Process};
 use super::operations::{Kind, Operations, Repertoire};
-use super::values::{self, DIGITS, names_in};
+use super::service::Attempt;
+use super::values::{DIGITS, has_repeats, names_in};
 use crate::programs::complaints::complain;
 use crate::programs::params::Params;
 use crate::programs::requests::{Problem, Reply, Session, quoted};
@@ -35,9 +36,14 @@ pub(super) struct Performer<'a> {
     pub session: Session<'a>,
     /// Whether its reads are the final ones, which the level `eventual` checks.
     pub is_final: bool,
+    /// Whether the lengths of its values are drawn, as in the main workload. In the trial, a shorter value might leave
+    /// a stale tail, and that bug would pass for an error in a template. The final writes try the longest value, which
+    /// a server is the likeliest to refuse.
+    pub draws_lengths: bool,
     pub log: Rc<Log>,
     pub process: Process,
-    value_bytes: usize,
+    /// Whether the servers free a lock whose owner has gone.
+    pub has_leases: bool,
 }
 
 pub(super) fn key(index: u64) -> String {
@@ -56,9 +62,10 @@ impl<'a> Performer<'a> {
             repertoire: Repertoire::of(log.settings.model()).expect("the model has been validated"),
             session: Session::new(params, None),
             is_final: false,
+            draws_lengths: false,
             process: Process { session: log.begin_session(), number: 0 },
             log,
-            value_bytes: params.value_bytes(),
+            has_leases: params.roles[CLIENT].leases,
         }
     }
 
@@ -66,14 +73,20 @@ impl<'a> Performer<'a> {
         self.log.settings.is_eventual()
     }
 
+    /// The kinds of write that the scenario has. A compare-and-set comes last.
+    pub(super) fn write_kinds(&self) -> Vec<Kind> {
+        let kinds = self.repertoire.writes.iter().copied().chain([Kind::Cas]);
+        kinds.filter(|kind| self.operations.has(*kind)).collect()
+    }
+
     /// The name of a value that no client of the run has used, also before a restart.
     pub(super) fn new_value(&self) -> String {
-        values::name(self.log.next_number())
+        self.log.values.borrow_mut().issue(self.log.next_number(), self.draws_lengths)
     }
 
     /// The value of this name, as a request has it.
     pub(super) fn padded(&self, name: &str) -> String {
-        values::padded(name, self.value_bytes)
+        self.log.values.borrow().padded(name)
     }
 
     /// The placeholders of an operation.
@@ -93,6 +106,24 @@ impl<'a> Performer<'a> {
         values: &mut Values,
         is_first: bool,
     ) -> Result<Reply, Unsuccessful> {
+        let (began, key) = (history::now_ns(), values.get("key").cloned());
+        let result = self.send_requests(kind, values, is_first).await;
+        let attempt = Attempt { server: self.session.entry(), kind, key };
+        if let Some(key) = attempt.key.clone().filter(|_| !self.session.is_trial && self.write_kinds().contains(&kind))
+        {
+            self.log.written.borrow_mut().insert(key, result.is_ok());
+        }
+        match &result {
+            Ok(_) => self.log.service.borrow_mut().note_success(attempt, began),
+            Err(Unsuccessful { problem: Problem::Unmatched(reply), .. }) if !self.session.is_trial => {
+                self.log.service.borrow_mut().note_unmatched(&attempt, reply);
+            }
+            Err(_) => {}
+        }
+        result
+    }
+
+    async fn send_requests(&mut self, kind: Kind, values: &mut Values, is_first: bool) -> Result<Reply, Unsuccessful> {
         let requests = self.operations.get(kind).expect("only the given operations are drawn");
         let mut result = Reply::default();
         for (index, request) in requests.iter().enumerate() {
@@ -137,57 +168,71 @@ impl<'a> Performer<'a> {
         if self.repertoire.model == Model::Counter { reply.has_group } else { names_in(&reply.result).next().is_some() }
     }
 
-    /// What a text says about the object, or `None` if it cannot be a state of the model.
-    fn parse(&self, result: &str) -> Option<Value> {
-        let distinct = || names_in(result).collect::<BTreeSet<_>>().into_iter().map(text);
+    /// What the result of a read says about the object. An error says why it cannot be a state of the model.
+    fn parse(&self, result: &str) -> Result<Value, String> {
+        if self.repertoire.model == Model::Counter {
+            let count = if result.is_empty() { Ok(0) } else { result.trim().parse() };
+            return count.map(Value::Int).map_err(|_| "expected an integer as the group `value`".to_owned());
+        }
+        let values = self.log.values.borrow();
+        values.verify(result)?;
+        let distinct: BTreeSet<&str> = names_in(result).collect();
         match self.repertoire.model {
-            _ if values::damaged(result, self.value_bytes).is_some() => None,
-            Model::Counter if result.is_empty() => Some(Value::Int(0)),
-            Model::Counter => result.trim().parse().ok().map(Value::Int),
-            Model::Kv => Some(text(&names_in(result).collect::<String>())),
-            Model::ListAppend => Some(Value::Seq(names_in(result).map(text).collect())),
-            Model::Set => Some(Value::Seq(distinct().collect())),
-            _ => (distinct().count() <= 1).then(|| distinct().next().unwrap_or_default()),
+            Model::Kv => Ok(text(&names_in(result).collect::<String>())),
+            Model::ListAppend => Ok(Value::Seq(names_in(result).map(text).collect())),
+            Model::Set => Ok(Value::Seq(distinct.into_iter().map(text).collect())),
+            _ if distinct.len() > 1 || (has_repeats(result) && !values.allows_repeats()) => {
+                Err("expected one value (select it with a group `(?<value>..)`), but found several".to_owned())
+            }
+            _ => Ok(distinct.into_iter().next().map(text).unwrap_or_default()),
         }
     }
 
     /// Sends the requests of a read, and interprets the reply.
     async fn fetch(&mut self, values: &mut Values, is_first: bool) -> Result<Found, Unsuccessful> {
         let kind = self.repertoire.read;
-        let reply = self.send(kind, values, is_first).await?;
-        let why = match (self.flaw(&reply), self.parse(&reply.result)) {
-            (None, Some(value)) => return Ok(Found { value, reply: reply.text }),
-            (Some(flaw), _) => format!("{flaw} {}", quoted(&reply.text)),
-            (None, None) => {
-                let expected = match (self.repertoire.model, values::damaged(&reply.result, self.value_bytes)) {
-                    (Model::Counter, _) => "an integer as the group `value` of",
-                    (_, Some((name, intact))) => {
-                        &format!("the {} bytes of {name}, but found only the first {intact} in", self.value_bytes)
-                    }
-                    (_, None) => "one value (select it with a group `(?<value>..)`), but found several in",
-                };
-                let why = format!("expected {expected} {}", quoted(&reply.text));
-                // The trial has shown that the template is right, so the server is wrong.
-                if !self.session.is_trial {
-                    complain("bad-reply", why.clone());
-                }
-                why
+        let found = match self.send(kind, values, is_first).await {
+            Ok(reply) => self.interpret(reply),
+            Err(Unsuccessful { problem: Problem::Unmatched(reply), .. }) if reply.is_corrupt => {
+                Err(Problem::Wrong(reply.why))
             }
+            Err(unsuccessful) => return Err(unsuccessful),
         };
-        self.session.close();
-        Err(Unsuccessful { kind, problem: Problem::Unexpected(why), outcome: OpError::Unknown })
+        found.map_err(|problem| {
+            // The trial has shown that the template is right, so the server is wrong.
+            if let (Problem::Wrong(why), false) = (&problem, self.session.is_trial) {
+                complain("bad-reply", why.clone());
+            }
+            self.session.close();
+            Unsuccessful { kind, problem, outcome: OpError::Unknown }
+        })
     }
 
-    /// Why the result of a read could be incomplete or too large, although the server is right.
-    fn flaw(&self, reply: &Reply) -> Option<&'static str> {
+    /// The state that the reply to a read shows.
+    fn interpret(&self, reply: Reply) -> Result<Found, Problem> {
+        let wrong = |why: &str| Problem::Wrong(format!("{why} in {}", quoted(&reply.text)));
+        if self.session.is_trial {
+            self.log.values.borrow_mut().learn(&reply);
+            self.template_flaw(&reply).map_or(Ok(()), |flaw| Err(wrong(flaw)))?;
+        }
+        let value = self.parse(&reply.result);
+        // An object with one value has nothing after that, which a fault could have cut off.
+        let has_one_value = matches!(self.repertoire.model, Model::Register | Model::Queue);
+        if reply.may_be_cut && !(has_one_value && matches!(value, Ok(Value::String(_)))) {
+            return Err(Problem::NoReply(format!("a fault may have cut {}", quoted(&reply.text))));
+        }
+        let value = value.map_err(|why| wrong(&why))?;
+        Ok(Found { value, reply: reply.text })
+    }
+
+    /// Why the result of a read in the trial could be incomplete or too large, although the server is right.
+    fn template_flaw(&self, reply: &Reply) -> Option<&'static str> {
         let is_list = matches!(self.repertoire.model, Model::Kv | Model::ListAppend);
-        let has_repeats = || names_in(&reply.result).count() > names_in(&reply.result).collect::<BTreeSet<_>>().len();
-        if reply.may_be_cut {
-            Some("a response without a length may be truncated, so `ok` must match the end of")
-        } else if reply.extremes.as_ref().is_some_and(|[first, whole]| self.parse(first) != self.parse(whole)) {
-            Some("`ok` must match the reply up to its end, but it matches before the last value of")
-        } else if self.session.is_trial && is_list && has_repeats() {
-            Some("expected each value once (select them with a group `(?<value>..)`), but found one twice in")
+        let differ = |[first, whole]: &[String; 2]| self.parse(first).ok() != self.parse(whole).ok();
+        if reply.extremes.as_ref().is_some_and(differ) {
+            Some("`ok` must match the reply up to its end, but it matches before the last value")
+        } else if is_list && has_repeats(&reply.result) {
+            Some("expected each value once (select them with a group `(?<value>..)`), but found one twice")
         } else {
             None
         }

@@ -6,7 +6,6 @@
 use check::jepsen::{Model, Value};
 use seedbed::OpError;
 use seedbed::scenario::Diagnostic;
-use seedbed::system::refuse;
 use seedbed::time::{self, Instant};
 
 use super::operations::Kind;
@@ -25,12 +24,10 @@ pub(in crate::programs) async fn run(params: &Params) {
     let trial = async {
         if client.repertoire.model == Model::Lock {
             let mut clients = [client, Performer::new(params)];
+            clients[1].session.is_trial = true;
             persist(deadline, Kind::Acquire, async || lock(&mut clients, &key).await).await?;
             // This shows that the release has worked.
-            let again = async || match clients[1].acquire(&key).await {
-                (Some(hold), acquired) => acquired.and(clients[1].release(hold).await),
-                (None, acquired) => acquired,
-            };
+            let again = async || clients[1].take_and_release(&key).await;
             return persist(deadline, Kind::Release, again).await;
         }
         // An object that does not exist yet often has a reply of its own.
@@ -44,12 +41,15 @@ pub(in crate::programs) async fn run(params: &Params) {
         Ok(())
     };
     if let Err(Unsuccessful { kind, problem, .. }) = trial.await {
-        let help = match problem {
-            Problem::Unexpected(_) => "`replay --kind log` shows each request and reply".to_owned(),
+        let mut help = match problem {
+            Problem::Unmatched(_) | Problem::Wrong(_) => "`replay --kind log` shows each request and reply".to_owned(),
             _ => format!("`replay --kind log` shows each request and the servers' output\n{MORE_TIME}"),
         };
+        if params.log().values.borrow().has_varied() {
+            help += "\nvalues have different lengths; if the server or a pattern needs one, set `value_bytes = 8`";
+        }
         let title = format!("`{}` does not work, although no fault has been injected yet", kind.name());
-        refuse(Diagnostic::error(title).key(kind.key()).help(format!("{problem}\n{help}")));
+        params.refuse_setup(Diagnostic::error(title).key(kind.key()).help(format!("{problem}\n{help}")));
     }
 }
 
@@ -81,7 +81,7 @@ async fn persist(
 }
 
 fn wrong(kind: Kind, why: String) -> Unsuccessful {
-    Unsuccessful { kind, problem: Problem::Unexpected(why), outcome: OpError::Unknown }
+    Unsuccessful { kind, problem: Problem::Wrong(why), outcome: OpError::Unknown }
 }
 
 /// Writes twice, and reads until the writes show. A pattern may stop at the first of several values.
@@ -118,7 +118,8 @@ async fn see(client: &mut Performer<'_>, after: Kind, key: &str, mut missing: Ve
                 format!("expected {value} after `{}` succeeded, found the reply {}", after.name(), quoted(&reply));
             return Err(wrong(kind, why));
         } else if attempts > 0 {
-            time::sleep(PAUSE / 4).await;
+            // At the level `eventual` the attempts take four seconds, and so fit twice into the default setup phase.
+            time::sleep(if client.is_eventual() { PAUSE * 4 } else { PAUSE / 4 }).await;
         }
     }
 }
@@ -131,8 +132,8 @@ async fn cas(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> 
     see(client, Kind::Cas, key, vec![new]).await?;
     match client.cas(key, old).await {
         Err(Unsuccessful { problem: Problem::Failed(_) | Problem::Rejected(_), .. }) => Ok(()),
-        Err(Unsuccessful { problem: Problem::Unexpected(why), .. }) => {
-            Err(wrong(Kind::Cas, format!("`fail` must match the reply to a wrong old value: {why}")))
+        Err(Unsuccessful { problem: problem @ (Problem::Unmatched(_) | Problem::Ambiguous(_)), .. }) => {
+            Err(wrong(Kind::Cas, format!("`fail` must match the reply to a wrong old value: {problem}")))
         }
         Err(unsuccessful) => Err(unsuccessful),
         Ok(Found { reply, .. }) => {

@@ -1,21 +1,143 @@
 //! The values that the built-in client writes, and how it finds them in a reply.
 //!
-//! A value is a *name*, such as `v0000123`, followed by padding up to `value_bytes`. The history has only the name.
+//! A value is a *name*, such as `v0000123`, followed by padding. The history has only the name. The client has no
+//! parser for the server's protocol, so it verifies a reply from both sides: each value must be complete, and what
+//! stands between the values must look like the protocol, as far as the templates and the trial have shown it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Range, RangeInclusive};
+
+use seedbed::rand;
+
+use crate::programs::requests::{Reply, is_unprintable, quoted};
 
 /// The number of digits of a name. With its letter, a name has 8 bytes and a key has 4. Both are therefore valid
-/// Base64, and the length of a request is a constant.
+/// Base64.
 pub(super) const DIGITS: usize = 7;
 
 /// The length of a name.
 pub(in crate::programs) const NAME_BYTES: usize = 1 + DIGITS;
 
-pub(super) fn name(number: u64) -> String {
-    format!("v{number:0DIGITS$}")
+/// The length of the longest value, unless the scenario sets it. A short value fits the buffers of any server.
+pub(in crate::programs) const DEFAULT_BYTES: usize = 24;
+
+/// The punctuation with which protocols set a value off, apart from white space.
+const DELIMITERS: &str = r#""'`,;:=()[]{}<>|\/+-*&$."#;
+
+/// The values of one run, and what is known about the replies that carry them.
+pub(in crate::programs) struct ValueFormat {
+    /// The lengths of new values, in bytes. Both ends are multiples of 4.
+    bytes: RangeInclusive<usize>,
+    /// The length of each value that has been handed out, by its name.
+    lengths: BTreeMap<String, usize>,
+    /// The words that the templates spell. Only these may touch a value.
+    words: BTreeSet<String>,
+    /// Whether the trial has had a result with values and only printable characters. Otherwise the protocol is binary,
+    /// and any byte may stand beside a value.
+    is_text: bool,
+    /// If the trial has had results with nothing but values and delimiters, these delimiters.
+    separators: Option<BTreeSet<char>>,
+    /// Whether the trial has had a result with one value twice.
+    has_repeats: bool,
 }
 
-/// The value of this name, with a length of `bytes`.
-pub(super) fn padded(name: &str, bytes: usize) -> String {
-    name.chars().chain(padding(name).map(char::from)).take(bytes).collect()
+impl ValueFormat {
+    /// The format for values of these lengths. `templates` are the texts of the requests and of their patterns.
+    pub(in crate::programs) fn new<'t>(bytes: RangeInclusive<usize>, templates: impl Iterator<Item = &'t str>) -> Self {
+        let words = templates.flat_map(words_of).collect();
+        ValueFormat { bytes, lengths: BTreeMap::new(), words, is_text: false, separators: None, has_repeats: false }
+    }
+
+    /// Whether values of different lengths have been handed out.
+    pub(super) fn has_varied(&self) -> bool {
+        self.lengths.values().min() != self.lengths.values().max()
+    }
+
+    /// Gives a new value its length, and returns its name. Unless the length `is_drawn`, it is the greatest; only the
+    /// first value of a run is the shortest.
+    pub(super) fn issue(&mut self, number: u64, is_drawn: bool) -> String {
+        let (least, most) = (*self.bytes.start(), *self.bytes.end());
+        let len = match is_drawn {
+            false if self.lengths.is_empty() => least,
+            false => most,
+            // The scenario has chosen the greatest length, so that one is not left to chance.
+            true if least == most || rand::chance(0.25) => most,
+            true => least + 4 * rand::below(((most - least) / 4) as u64) as usize,
+        };
+        let name = format!("v{number:0DIGITS$}");
+        self.lengths.insert(name.clone(), len);
+        name
+    }
+
+    /// The whole value of this name, as a request has it.
+    pub(super) fn padded(&self, name: &str) -> String {
+        name.chars().chain(padding(name).map(char::from)).take(self.len_of(name)).collect()
+    }
+
+    /// A name that no client has written has no padding. It is left to the checker of the history.
+    fn len_of(&self, name: &str) -> usize {
+        self.lengths.get(name).copied().unwrap_or(NAME_BYTES)
+    }
+
+    /// Learns what stands between the values in a reply of the trial.
+    pub(super) fn learn(&mut self, reply: &Reply) {
+        let result = &reply.result;
+        let Ok(spans) = self.spans(result) else { return };
+        if spans.is_empty() || result.contains(is_unprintable) {
+            return;
+        }
+        self.is_text = true;
+        self.has_repeats |= has_repeats(result);
+        let between: BTreeSet<char> = gaps(result, &spans).flat_map(str::chars).collect();
+        if reply.is_delimited && between.iter().copied().all(is_delimiter) {
+            self.separators.get_or_insert_default().extend(between);
+        }
+    }
+
+    /// Whether a reply may have a value more than once, although the object has it once.
+    pub(super) fn allows_repeats(&self) -> bool {
+        self.has_repeats || !self.is_text
+    }
+
+    /// Verifies the values in the result of a read, and what surrounds them. An error says what was expected and found.
+    pub(super) fn verify(&self, result: &str) -> Result<(), String> {
+        let spans = self.spans(result)?;
+        if !self.is_text {
+            return Ok(());
+        }
+        if result.contains('\0') {
+            return Err("expected text, but found a NUL byte".to_owned());
+        }
+        let gaps: Vec<&str> = gaps(result, &spans).collect();
+        for (span, around) in spans.iter().zip(gaps.windows(2)) {
+            let name = &result[span.start..span.start + NAME_BYTES];
+            for (word, side) in [(word_at_end(around[0]), "before"), (word_at_start(around[1]), "after")] {
+                if !word.is_empty() && !self.words.contains(word) {
+                    return Err(format!("expected a delimiter {side} the value {name}, but found {}", quoted(word)));
+                }
+            }
+        }
+        // The reply for an object without values may have any form.
+        let Some(separators) = self.separators.as_ref().filter(|_| !spans.is_empty()) else { return Ok(()) };
+        let is_foreign = |c: char| !c.is_ascii_whitespace() && !separators.contains(&c);
+        match gaps.iter().find(|gap| gap.contains(is_foreign)) {
+            Some(gap) => Err(format!("expected nothing but values, but found {}", quoted(gap))),
+            None => Ok(()),
+        }
+    }
+
+    /// Where the values are. An error describes the first one that is not complete.
+    fn spans(&self, result: &str) -> Result<Vec<Range<usize>>, String> {
+        let span = |(at, name): (usize, &str)| {
+            let len = self.len_of(name);
+            let pairs = result[at + NAME_BYTES..].bytes().zip(padding(name)).take(len - NAME_BYTES);
+            match NAME_BYTES + pairs.take_while(|(found, expected)| found == expected).count() {
+                intact if intact == len => Ok(at..at + len),
+                intact => Err(format!("expected the {len} bytes of {name}, but found only the first {intact}")),
+            }
+        };
+        find(result).map(span).collect()
+    }
 }
 
 /// Pseudo-random digits, so that no part of a value fits another value or another offset. Letters could spell a word
@@ -38,11 +160,99 @@ pub(super) fn names_in(reply: &str) -> impl Iterator<Item = &str> {
     find(reply).map(|(_, name)| name)
 }
 
-/// The first value in a reply that does not have its `bytes`: its name, and the number of its bytes that are right.
-pub(super) fn damaged(reply: &str, bytes: usize) -> Option<(&str, usize)> {
-    find(reply).find_map(|(at, name)| {
-        let pairs = reply[at + NAME_BYTES..].bytes().zip(padding(name)).take(bytes - NAME_BYTES);
-        let intact = NAME_BYTES + pairs.take_while(|(found, expected)| found == expected).count();
-        (intact < bytes).then_some((name, intact))
-    })
+pub(super) fn has_repeats(reply: &str) -> bool {
+    names_in(reply).count() > names_in(reply).collect::<BTreeSet<_>>().len()
+}
+
+/// The texts before, between and after the values.
+fn gaps<'r>(result: &'r str, spans: &[Range<usize>]) -> impl Iterator<Item = &'r str> {
+    let starts = [0].into_iter().chain(spans.iter().map(|span| span.end));
+    let ends = spans.iter().map(|span| span.start).chain([result.len()]);
+    starts.zip(ends).map(|(start, end)| &result[start..end])
+}
+
+fn is_delimiter(c: char) -> bool {
+    c.is_ascii_whitespace() || DELIMITERS.contains(c)
+}
+
+/// What follows the last delimiter of a text. An escape counts as a delimiter.
+fn word_at_end(text: &str) -> &str {
+    let word = text.rsplit(is_delimiter).next().unwrap_or_default();
+    let has_backslash = text[..text.len() - word.len()].ends_with('\\');
+    let is_escape = match word.as_bytes() {
+        [b'n' | b'r' | b't'] => has_backslash,
+        [b'u', digits @ ..] => has_backslash && is_hex(digits, 4),
+        [b'x', digits @ ..] if has_backslash => is_hex(digits, 2),
+        bytes => bytes.last_chunk::<3>().is_some_and(is_percent_escape),
+    };
+    if is_escape { "" } else { word }
+}
+
+/// What precedes the first delimiter of a text. A backslash is one, and so is an escape such as the `%22` of a URL.
+fn word_at_start(text: &str) -> &str {
+    let is_escape = text.as_bytes().first_chunk::<3>().is_some_and(is_percent_escape);
+    if is_escape { "" } else { text.split(is_delimiter).next().unwrap_or_default() }
+}
+
+fn is_percent_escape([percent, digits @ ..]: &[u8; 3]) -> bool {
+    *percent == b'%' && is_hex(digits, 2)
+}
+
+fn is_hex(digits: &[u8], len: usize) -> bool {
+    digits.len() == len && digits.iter().all(u8::is_ascii_hexdigit)
+}
+
+/// The words of a template. The letter of an escape such as `\d` is not a part of them.
+fn words_of(template: &str) -> Vec<String> {
+    let without_escapes = template.split('\\').enumerate().map(|(index, piece)| match index {
+        0 => piece,
+        _ => piece.strip_prefix(|c: char| c.is_ascii_alphabetic()).unwrap_or(piece),
+    });
+    let words = without_escapes.flat_map(|piece| piece.split(|c| is_delimiter(c) || c == '^'));
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Verifies a reply after a trial that had another. `A` and `B` stand for values of 8 and of 12 bytes.
+    fn verify(in_trial: &str, is_delimited: bool, later: &str) -> Result<(), String> {
+        let mut format = ValueFormat::new(8..=12, [r"^val=\w*end\n"].into_iter());
+        let [a, b] = [1, 2].map(|number| format.issue(number, false));
+        let [in_trial, later] = [in_trial, later].map(|text| text.replace('A', &a).replace('B', &format.padded(&b)));
+        format.learn(&Reply { result: in_trial, is_delimited, ..Reply::default() });
+        format.verify(&later)
+    }
+
+    #[test]
+    fn values_may_stand_in_any_protocol() {
+        for (in_trial, is_delimited, later) in [
+            ("$8\r\nA\r\n", false, "$20\r\nBA\r\n"),
+            (r#"{"value":"A"}"#, true, r#"{"took":"3µs","value":"A\nB"}"#),
+            (r#"["A","B"]"#, true, r#"[ "B", "A", "A" ]"#),
+            ("v=A", true, r"v=%5b%22A%22,\u0022B\x22A"),
+            ("A", true, "null"),
+            ("val=Aend\n", false, "val=Bend\n"),
+            ("\u{8}A\0", false, "\u{c}Bx\0"),
+        ] {
+            assert_eq!(verify(in_trial, is_delimited, later), Ok(()), "{later}");
+        }
+    }
+
+    #[test]
+    fn a_damaged_value_and_junk_beside_one_are_rejected() {
+        for (in_trial, is_delimited, later, expected) in [
+            ("$8\r\nA\r\n", false, "$8\r\nv0000002\r\n", "only the first 8"),
+            ("$8\r\nA\r\n", false, "$12\r\nA4711\r\n", "after the value v0000001, but found `4711`"),
+            ("$8\r\nA\r\n", false, "$9\r\nwA\r\n", "before the value v0000001, but found `w`"),
+            (r#"{"value":"A"}"#, true, r#"{"value":"A?"}"#, "but found `?`"),
+            ("A", true, "A and more", "nothing but values"),
+            ("A", true, "A;", "nothing but values"),
+            ("A", true, "\0\0\0\0\0\0\0\0", "NUL"),
+        ] {
+            let error = verify(in_trial, is_delimited, later).unwrap_err();
+            assert!(error.contains(expected), "{later}: {error}");
+        }
+    }
 }

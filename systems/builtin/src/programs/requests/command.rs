@@ -11,7 +11,7 @@ use seedbed::scenario::Diagnostic;
 use seedbed::time;
 use serde::{Deserialize, Serialize};
 
-use super::{Problem, quoted};
+use super::{Problem, Unmatched, quoted};
 use crate::programs::template::{Scope, Template};
 
 /// The name of the executable that runs shell lines.
@@ -63,9 +63,18 @@ impl Command {
     }
 }
 
-/// Runs a program on the calling node. Returns its exit code and the lines of both its streams. The code is `None` if
-/// the program was killed at the timeout.
-pub(in crate::programs) async fn execute(program: Program, timeout: Duration) -> (Option<i32>, String) {
+/// How a command has ended.
+pub(in crate::programs) struct Ended {
+    /// The exit code, or `None` if the command was killed at its timeout.
+    code: Option<i32>,
+    /// The lines of both its streams.
+    pub output: String,
+    /// The names of the processes that it has left running. They have been killed.
+    orphans: Vec<String>,
+}
+
+/// Runs a program on the calling node, until it has exited and its output is closed.
+pub(in crate::programs) async fn execute(program: Program, timeout: Duration) -> Ended {
     let (mut child, output) = (program.spawn(), Rc::new(RefCell::new(String::new())));
     let lines = output.clone();
     child.watch(move |line, _| lines.borrow_mut().extend([line, "\n"]));
@@ -75,15 +84,30 @@ pub(in crate::programs) async fn execute(program: Program, timeout: Duration) ->
         child.wait().await
     };
     let code = time::timeout(timeout, end).await.ok();
-    (code, output.take())
+    Ended { code, output: output.take(), orphans: child.orphans() }
 }
 
-/// Accepts only the exit code 0.
-pub(in crate::programs) fn judge_exit(code: Option<i32>, output: &str) -> Result<(), Problem> {
-    let output = if output.is_empty() { "no output".to_owned() } else { format!("the output {}", quoted(output)) };
-    match code {
-        Some(0) => Ok(()),
-        Some(code) => Err(Problem::Unexpected(format!("the command exited with code {code} and {output}"))),
-        None => Err(Problem::NoReply(format!("the command timed out with {output}"))),
+impl Ended {
+    /// Accepts only the exit code 0.
+    pub(in crate::programs) fn judge(&self) -> Result<(), Problem> {
+        let output = &self.output;
+        let shown = if output.is_empty() { "no output".to_owned() } else { format!("the output {}", quoted(output)) };
+        match self.code {
+            Some(0) => Ok(()),
+            Some(code) => {
+                let why = format!("the command exited with code {code} and {shown}");
+                Err(Problem::Unmatched(Unmatched::new(why, if output.is_empty() { "(no output)" } else { output })))
+            }
+            None => Err(Problem::NoReply(format!("the command timed out with {shown}"))),
+        }
+    }
+
+    /// If the command has left a daemon, the remark that later steps cannot use it.
+    pub(in crate::programs) fn killed_daemon(&self) -> Option<String> {
+        Some(format!(
+            "a step left the daemon `{}` running, and the end of that step has killed it: start and stop it within \
+             one step, or give it a role",
+            self.orphans.first()?
+        ))
     }
 }

@@ -18,6 +18,10 @@ pub(in crate::programs) struct Connect {
     /// The node, role or list of them from which each connection picks a random node, available as `{host}`. The
     /// default is the role `server` or, if there is no such role, all servers.
     server: Option<Names>,
+    /// Whether only some of these nodes serve at a time, such as a leader. By default, each of them must complete an
+    /// operation after the heal, itself or by a redirect.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub leader_only: bool,
     /// The server's TCP port, available as `{port}`.
     #[schemars(range(min = 1))]
     pub port: Option<u16>,
@@ -33,6 +37,9 @@ pub(in crate::programs) struct Connect {
     /// A pattern for a reply that means that the request had no effect. The operation counts as failed only if this was
     /// its first request, or if it is a transaction.
     pub(super) fail: Option<ReplyPattern>,
+    /// A pattern for a reply that leaves it unknown whether the request had an effect, such as a timeout inside the
+    /// server.
+    pub(super) unknown: Option<ReplyPattern>,
     /// How long to wait for a connection. This is also the default timeout for replies.
     pub timeout: Time,
 }
@@ -47,8 +54,17 @@ enum Names {
 
 impl Default for Connect {
     fn default() -> Connect {
-        let (handshake, timeout) = (Requests::default(), Time::new(Duration::from_secs(1)));
-        Connect { server: None, port: None, run: None, handshake, redirect: None, fail: None, timeout }
+        Connect {
+            server: None,
+            leader_only: false,
+            port: None,
+            run: None,
+            handshake: Requests::default(),
+            redirect: None,
+            fail: None,
+            unknown: None,
+            timeout: Time::new(Duration::from_secs(1)),
+        }
     }
 }
 
@@ -72,7 +88,9 @@ impl Connect {
         let server = self.servers(scope.nodes).map_err(at("server"))?[0];
         let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
         self.run.iter().try_for_each(|command| command.validate(scope)).map_err(at("run"))?;
-        self.fail.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at("fail"))?;
+        for (key, pattern) in [("fail", &self.fail), ("unknown", &self.unknown)] {
+            pattern.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at(key))?;
+        }
         if let Some(redirect) = &self.redirect
             && !redirect.compile(scope).map_err(at("redirect"))?.capture_names().any(|name| name == Some("host"))
         {
@@ -89,6 +107,7 @@ impl Connect {
             ("connect.handshake", !self.handshake.is_empty()),
             ("connect.redirect", self.redirect.is_some()),
             ("connect.fail", self.fail.is_some()),
+            ("connect.unknown", self.unknown.is_some()),
         ];
         keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
     }

@@ -5,6 +5,7 @@
 //! | `request`, `pattern` | the keys of a request, and the patterns that classify its reply |
 //! | `connect`, `session` | the server of a client: its choice, the handshake and redirects |
 //! | `stream`, `http`, `command` | the three ways to exchange a request and a reply |
+//! | `unmatched` | replies that match no pattern |
 
 mod command;
 mod connect;
@@ -13,23 +14,28 @@ mod pattern;
 mod request;
 mod session;
 mod stream;
+mod unmatched;
 
 use std::fmt;
 
-pub(super) use command::{Command, SHELL, execute, judge_exit};
+pub(super) use command::{Command, SHELL, execute};
 pub(super) use connect::Connect;
 pub(super) use request::{Place, Request, Requests};
 pub(super) use session::Session;
 pub(super) use stream::connect;
+pub(super) use unmatched::{Unmatched, is_unprintable};
 
 /// A reply that `ok` or `empty` has accepted.
 #[derive(Default)]
 pub(super) struct Reply {
-    /// The part that contains the result: the group `value`, or else all the text that was evaluated.
+    /// The part that contains the result: the group `value`, the body of an HTTP response, or else all the text that
+    /// was evaluated.
     pub result: String,
     /// Whether that is the group `value`.
     pub has_group: bool,
-    /// Whether nothing shows that it is complete, since only the end of the connection has ended it.
+    /// Whether that is such a group or a body, and so contains nothing of the protocol's framing.
+    pub is_delimited: bool,
+    /// Whether a fault may have cut it short, since only the end of the connection has ended it.
     pub may_be_cut: bool,
     /// Whether `empty` has accepted it.
     pub is_empty: bool,
@@ -49,21 +55,27 @@ pub(super) enum Problem {
     Rejected(String),
     /// It was sent, and nothing came back.
     NoReply(String),
+    /// The reply leaves the outcome open, as the scenario has foreseen.
+    Ambiguous(String),
     /// No pattern has matched the reply, or the command has exited with an error.
-    Unexpected(String),
+    Unmatched(Unmatched),
+    /// `ok` has matched the reply, but its result cannot be right.
+    Wrong(String),
 }
 
 impl Problem {
     /// Whether a server has said anything.
     pub(super) fn is_an_answer(&self) -> bool {
-        matches!(self, Problem::Failed(_) | Problem::Rejected(_) | Problem::Unexpected(_))
+        !matches!(self, Problem::NotSent(_) | Problem::NoReply(_))
     }
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Problem::NotSent(why) | Problem::NoReply(why) | Problem::Unexpected(why) => f.write_str(why),
+            Problem::NotSent(why) | Problem::NoReply(why) | Problem::Wrong(why) => f.write_str(why),
+            Problem::Unmatched(unmatched) => f.write_str(&unmatched.why),
+            Problem::Ambiguous(reply) => write!(f, "the reply {} leaves the outcome unknown", quoted(reply)),
             Problem::Failed(reply) | Problem::Rejected(reply) => {
                 write!(f, "`fail` matches the reply {}", quoted(reply))
             }

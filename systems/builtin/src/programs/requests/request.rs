@@ -11,7 +11,7 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::pattern::ReplyPattern;
-use super::{Command, Connect};
+use super::{Command, Connect, is_unprintable};
 use crate::programs::template::{self, Scope, Template, Values};
 
 /// A request and the patterns that classify its reply. Set exactly one of `run`, `send` and `http`.
@@ -68,8 +68,38 @@ pub(in crate::programs) enum Place {
 impl Request {
     /// Whether its text or its body has this placeholder.
     pub(in crate::programs) fn uses(&self, word: &str) -> bool {
+        self.texts().any(|text| text.uses(word))
+    }
+
+    fn texts(&self) -> impl Iterator<Item = &Template> {
         let command = self.run.iter().flat_map(Command::words);
-        command.chain(&self.send).chain(&self.http).chain(&self.body).any(|text| text.uses(word))
+        command.chain(&self.send).chain(&self.http).chain(&self.body)
+    }
+
+    /// The texts that it sends and the pattern `ok`, as the scenario has them.
+    pub(in crate::programs) fn sources(&self) -> impl Iterator<Item = &str> {
+        self.texts().map(Template::as_str).chain(self.ok.iter().map(ReplyPattern::as_str))
+    }
+
+    /// Whether it may rely on all values having this length, as `$8\r\n{value}` and `ok = '\w{8}'` do. A wrong `true`
+    /// only costs the variation of lengths, and the trial reports a wrong `false`.
+    pub(in crate::programs) fn may_state_length(&self, bytes: usize) -> bool {
+        // The length of a frame includes what surrounds the value.
+        const MOST_OVERHEAD: usize = 256;
+        fn numbers(text: &str) -> impl Iterator<Item = usize> {
+            text.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok())
+        }
+        let has_value =
+            |text: &Template| text.uses("value") || text.uses("old") || (text.uses("body") && !text.uses("length"));
+        let has_length = |text: &Template| {
+            let is_binary = text.as_str().contains(is_unprintable);
+            is_binary || numbers(text.as_str()).any(|number| (bytes..=bytes + MOST_OVERHEAD).contains(&number))
+        };
+        let mut framed = self.run.iter().flat_map(Command::words).chain(&self.send);
+        let in_header = self.http.as_ref().is_some_and(|http| http.as_str().to_lowercase().contains("content-length"));
+        // A pattern may count the digits after the letter of a value.
+        let in_pattern = self.ok.iter().flat_map(|ok| numbers(ok.as_str())).any(|n| n == bytes || n == bytes - 1);
+        framed.any(|text| has_value(text) && has_length(text)) || in_header || in_pattern
     }
 
     /// `values`, with `{body}` and `{length}` if there is a body.

@@ -14,7 +14,7 @@ use seedbed::{Date, Simulation, Time, time};
 
 use super::disk::{self, Contents};
 use crate::programs::params::Params;
-use crate::programs::requests::{execute, judge_exit};
+use crate::programs::requests::execute;
 use crate::programs::template::{Node, Values};
 
 /// How many images are kept although no run uses them.
@@ -74,9 +74,11 @@ impl Recipe {
         let recipe = self.clone();
         let work = move || async move {
             recipe.write_files().await.map_err(|why| (None, why))?;
+            let mut notes = String::new();
             for (index, (program, timeout)) in recipe.commands.into_iter().enumerate() {
-                let (code, output) = execute(program, timeout).await;
-                judge_exit(code, &output).map_err(|problem| (Some(index), problem.to_string()))?;
+                let ended = execute(program, timeout).await;
+                notes.extend(ended.killed_daemon().map(|note| format!("\n{note}")));
+                ended.judge().map_err(|problem| (Some(index), format!("{problem}{notes}")))?;
             }
             DiskImage::capture().await.map_err(|error| (None, error.to_string()))
         };

@@ -11,7 +11,7 @@ use seedbed::program::Program;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use crate::programs::requests::{SHELL, execute, judge_exit};
+use crate::programs::requests::{SHELL, execute};
 use crate::programs::template::{Scope, Template};
 
 /// An entry of a disk: the text of a file, `{}` for a directory, or a table with `copy` or `base64`.
@@ -70,8 +70,7 @@ pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), St
                 // A program reads the host, so that a bundle keeps these files like all others.
                 let line = r#"cp -RT /.original "$0" && chmod -R u+w "$0""#;
                 let copy = Program::new(SHELL).args(["-c", line, path]).mount(original, "/.original");
-                let (code, output) = execute(copy, Duration::from_secs(3600)).await;
-                judge_exit(code, &output).map_err(|problem| cannot(&problem))?;
+                execute(copy, Duration::from_secs(3600)).await.judge().map_err(|problem| cannot(&problem))?;
             }
         }
     }

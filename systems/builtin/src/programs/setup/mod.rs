@@ -44,7 +44,10 @@ pub(super) fn deadline() -> Instant {
 pub(super) async fn run(params: &Rc<Params>) -> bool {
     params.has_set_up.set(true);
     let steps = Steps { params, table: "setup".to_owned(), deadline: Some(deadline()) };
-    ready::wait(params).await && steps.run(&params.setup, 0).await.map_err(|failed| refuse(failed.error)).is_ok()
+    if !ready::wait(params).await {
+        return false;
+    }
+    steps.run(&params.setup, 0).await.map_err(|failed| params.refuse_setup(failed.error)).is_ok()
 }
 
 /// The event that an action has succeeded.

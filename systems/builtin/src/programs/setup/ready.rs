@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use seedbed::system::fail_as_not_ready;
 use seedbed::time;
 
 use super::{MORE_TIME, init};
 use crate::programs::clients::connect;
-use crate::programs::complaints::complain;
 use crate::programs::params::Params;
 use crate::programs::role::Ready;
 use crate::programs::template::{CLIENT, Node};
@@ -24,15 +24,8 @@ pub(super) async fn wait(params: &Params) -> bool {
             }
         };
         if time::timeout_at(deadline, wait).await.is_err() {
-            let start = params.starts.borrow().get(&node.id).cloned().unwrap_or_default();
-            let lines: String = start.last_lines.iter().map(|line| format!("\n    {line}")).collect();
-            let output = if lines.is_empty() {
-                "it printed nothing".to_owned()
-            } else {
-                format!("its last lines of output:{lines}")
-            };
-            let help = format!("{output}\n  {MORE_TIME}");
-            complain("not-ready", format!("at the end of the setup phase, {} {lack}\n  {help}", node.name));
+            let help = format!("{}\n  {MORE_TIME}", params.last_output(node));
+            fail_as_not_ready(format!("at the end of the setup phase, {} {lack}\n  {help}", node.name));
             return false;
         }
     }

@@ -43,7 +43,7 @@ impl Steps<'_> {
             for target in targets.unwrap_or(vec![None]) {
                 let place = if step.run.is_some() { target.unwrap_or(home) } else { home };
                 values = self.repeat(step, place, target, &values).await.map_err(|problem| Failed {
-                    is_unexpected: matches!(problem, Problem::Unexpected(_)),
+                    is_unexpected: matches!(problem, Problem::Unmatched(_)),
                     error: self.error(step, target.unwrap_or(home), &problem).key(steps.key(&self.table, index)),
                 })?;
             }

@@ -1,17 +1,16 @@
-//! The workloads of the built-in client.
+//! The main workload of the built-in client.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use check::jepsen::{Model, Value};
 use schemars::JsonSchema;
-use seedbed::{Client, OpError, Time, rand, time};
+use seedbed::{Client, Time, rand, time};
 use serde::{Deserialize, Serialize};
 
 use super::operations::Kind;
 use super::performer::{Performer, key};
 use crate::programs::params::Params;
-use crate::programs::setup::PAUSE;
 
 /// The arguments of the workload `mixed`.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -50,11 +49,11 @@ impl Mixed {
 }
 
 /// Draws operations, keys and pauses. No two values are the same.
-pub(in crate::programs) async fn mixed(cx: Client<Params>, args: Mixed) {
+pub(in crate::programs) async fn run(cx: Client<Params>, args: Mixed) {
     if !cx.params.is_set_up() {
         return;
     }
-    let mut client = Performer::new(&cx.params);
+    let mut client = Performer { draws_lengths: true, ..Performer::new(&cx.params) };
     let draw_key = || key(rand::below(cx.params.keys()));
     // The value that it has last seen in each register, for a compare-and-set that can succeed.
     let mut seen = BTreeMap::new();
@@ -93,48 +92,4 @@ async fn access(client: &mut Performer<'_>, key: &str, seen: Option<&String>, ar
     // The second kind is an append.
     let kind = *writes[usize::from(writes.len() > 1 && rand::chance(args.appends))];
     client.write(kind, key).await.ok()
-}
-
-/// The arguments of the workload `read-all`.
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct ReadAll {
-    /// How long to wait before reading, so that the replicas can converge. The default is 5s at the level `eventual`,
-    /// and zero otherwise.
-    settle: Option<Time>,
-}
-
-/// Reads each key until that succeeds. It empties each queue, and asks for each lock until it gets an answer.
-pub(in crate::programs) async fn read_all(cx: Client<Params>, ReadAll { settle }: ReadAll) {
-    let mut client = Performer::new(&cx.params);
-    let default = Duration::from_secs(if client.is_eventual() { 5 } else { 0 });
-    time::sleep(settle.map_or(default, Time::duration)).await;
-    client.is_final = client.is_eventual() && client.repertoire.model != Model::Queue;
-    for key in (0..cx.params.keys()).map(key) {
-        while !read_to_the_end(&mut client, &key).await {
-            time::sleep(PAUSE).await;
-        }
-    }
-}
-
-async fn read_to_the_end(client: &mut Performer<'_>, key: &str) -> bool {
-    match client.repertoire.model {
-        Model::Lock => match client.acquire(key).await {
-            (Some(hold), result) => client.release(hold).await.is_ok() && result.is_ok(),
-            (None, result) => result.is_err_and(|it| it.outcome == OpError::Failed && it.problem.is_an_answer()),
-        },
-        Model::Queue => loop {
-            match client.read(key).await {
-                Ok(found) if found.value == Value::Nil => {
-                    if client.is_eventual() {
-                        client.note_drained(key);
-                    }
-                    return true;
-                }
-                Ok(_) => {}
-                Err(_) => return false,
-            }
-        },
-        _ => client.read(key).await.is_ok(),
-    }
 }

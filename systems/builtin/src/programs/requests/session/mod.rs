@@ -1,20 +1,24 @@
 //! A client's link to one server at a time: the choice of the server, the handshake and redirects.
 
+mod fetch;
+
 use std::time::Duration;
 
-use seedbed::history::{note_reply, note_request};
-use seedbed::{Time, time};
+use seedbed::history::{note_reply, note_request, note_unmatched_reply};
+use seedbed::system::note_hint;
+use seedbed::{NodeId, Time, time};
 
 use super::connect::{Address, Connect};
 use super::http::Message;
 use super::pattern::{Match, ReplyPattern};
 use super::stream::{self, Stream};
-use super::{Command, Place, Problem, Reply, Request, Requests, execute, judge_exit, quoted, readable};
+use super::unmatched::repaired;
+use super::{Command, Place, Problem, Reply, Request, Requests, Unmatched, execute, quoted, readable};
 use crate::programs::output;
 use crate::programs::params::Params;
 use crate::programs::template::{Node, Scope, Values};
 
-/// How many redirects a request follows.
+/// How many replies that match `redirect` a request follows.
 const REDIRECTS: usize = 5;
 
 /// In a trial, a reply counts as complete after this much silence.
@@ -43,6 +47,7 @@ enum Meaning {
     Ok,
     Fail,
     Reject,
+    Unknown,
 }
 
 /// The requests of one client, one after another.
@@ -52,6 +57,10 @@ pub(in crate::programs) struct Session<'a> {
     /// The only server, in place of those of `connect`.
     server: Option<&'a Node>,
     link: Option<Link<'a>>,
+    /// The server that was chosen for the last link, before any redirect.
+    entry: Option<&'a Node>,
+    /// The server for the next link, in place of a random one.
+    chosen: Option<&'a Node>,
     /// Whether the request has nothing to do with `connect`.
     is_local: bool,
     /// Whether a reply on a stream is read to its end, for [`Reply::extremes`].
@@ -61,12 +70,24 @@ pub(in crate::programs) struct Session<'a> {
 impl<'a> Session<'a> {
     /// A session of the running node with one server, or by default with those of `connect`.
     pub(in crate::programs) fn new(params: &'a Params, server: Option<&'a Node>) -> Session<'a> {
-        Session { params, this: params.this(), server, link: None, is_local: false, is_trial: false }
+        let this = params.this();
+        Session { params, this, server, link: None, entry: None, chosen: None, is_local: false, is_trial: false }
     }
 
     /// Closes the link. Otherwise a late reply, or an open transaction, would be taken for that of the next operation.
     pub(in crate::programs) fn close(&mut self) {
         self.link = None;
+    }
+
+    /// Makes the next operation begin with a new link to this server.
+    pub(in crate::programs) fn choose(&mut self, server: &'a Node) {
+        self.close();
+        self.chosen = Some(server);
+    }
+
+    /// The server at which the last operation began.
+    pub(in crate::programs) fn entry(&self) -> NodeId {
+        self.entry.expect("the first request of an operation chooses a server").id
     }
 
     /// Sends a request, and adds the groups of its reply to `values`. Only the first request of an operation opens a
@@ -119,11 +140,23 @@ impl<'a> Session<'a> {
         {
             self.close();
         }
-        if self.link.is_some() {
+        if self.link.is_some() && !self.params.has_single_use_connections.get() {
             return Ok(());
         }
-        let node = self.server.unwrap_or_else(|| self.params.draw_server());
+        let node = self.server.or(self.chosen.take()).unwrap_or_else(|| self.params.draw_server());
+        self.entry = Some(node);
         self.open(Address { node, port: self.params.connect().port }).await
+    }
+
+    /// The problem of a request on a used connection that has ended without a reply.
+    ///
+    /// Some servers close a connection after one reply without saying so. A request that follows at once then never
+    /// succeeds, and cannot be repeated safely. If the trial sees this, the run does not reuse connections.
+    fn lost_connection(&self, why: String) -> Problem {
+        if self.is_trial {
+            self.params.has_single_use_connections.set(true);
+        }
+        Problem::NoReply(why)
     }
 
     async fn open(&mut self, address: Address<'a>) -> Result<(), Problem> {
@@ -155,7 +188,10 @@ impl<'a> Session<'a> {
     }
 
     fn resolve(&self, host: &str) -> Result<&'a Node, Problem> {
-        let node = self.params.nodes().iter().find(|node| node.name == host || node.id.ip().to_string() == host);
+        // A host name ignores case, and may end with the dot of the root.
+        let name = host.strip_suffix('.').unwrap_or(host);
+        let is_named = |node: &&Node| node.name.eq_ignore_ascii_case(name) || node.id.ip().to_string() == host;
+        let node = self.params.nodes().iter().find(is_named);
         node.ok_or_else(|| Problem::NotSent(format!("expected the name or the address of a node, found `{host}`")))
     }
 
@@ -165,7 +201,7 @@ impl<'a> Session<'a> {
         let scope = self.params.scope(self.this, &all);
         let scope = Scope { values: &request.with_body(scope).expect("it has been validated"), ..scope };
         let timeout = request.timeout.unwrap_or(self.params.connect().timeout).duration();
-        match request {
+        let answer = match request {
             Request { run: Some(command), .. } => self.run(request, command, scope, timeout).await,
             Request { http: Some(http), .. } => {
                 let message = Message::new(&http.fill(scope), request.body.as_ref().map(|body| body.fill(scope)));
@@ -175,7 +211,11 @@ impl<'a> Session<'a> {
                 let text = send.as_ref().expect("it has been validated").fill(scope);
                 self.send(request, &text, scope, timeout).await
             }
+        };
+        if let Err(Problem::Unmatched(unmatched)) = &answer {
+            note_unmatched_reply(&unmatched.shape);
         }
+        answer
     }
 
     async fn run(
@@ -186,53 +226,10 @@ impl<'a> Session<'a> {
         timeout: Duration,
     ) -> Result<Answer<'a>, Problem> {
         note_request(request.uses("host").then_some(&self.link().address.node.name), || readable(&command.line(scope)));
-        let (code, output) = execute(self.params.equip(command.program(scope), self.this), timeout).await;
-        self.observe(&output);
-        self.judge(request, scope, &output, &output, judge_exit(code, &output))
-    }
-
-    async fn fetch(
-        &mut self,
-        request: &Request,
-        mut message: Message,
-        scope: Scope<'_>,
-        timeout: Duration,
-    ) -> Result<Answer<'a>, Problem> {
-        for _ in 0..=REDIRECTS {
-            // A URL leaves the link as it is.
-            let address = match &message.target.authority {
-                Some((host, port)) => Some(Address { node: self.resolve(host)?, port: Some(*port) }),
-                None => None,
-            };
-            let idle = self.link().stream.take_if(|_| address.is_none());
-            let Address { node, port } = address.unwrap_or(self.link().address);
-            let port = port.expect("it has been validated");
-            let mut stream = match idle {
-                Some(Stream::Tcp(stream)) => stream,
-                _ => stream::connect(node.id, port, timeout).await.map_err(Problem::NotSent)?,
-            };
-            note_request(Some(&node.name), || readable(message.summary().trim_end()));
-            let response =
-                time::timeout(timeout, message.exchange(&mut stream, &format!("{}:{port}", node.name))).await;
-            let response = response.unwrap_or_else(|_| Err(silence(timeout))).map_err(Problem::NoReply)?;
-            self.observe(&response.summary());
-            if address.is_none() && response.keeps_alive {
-                self.link().stream = Some(Stream::Tcp(stream));
-            }
-            let Some(mut target) = response.redirect(&message) else {
-                let (is_success, shown) = ((200..300).contains(&response.status), response.summary());
-                let default = || Problem::Unexpected(format!("the response is {}", quoted(&shown)));
-                let default = if is_success || request.ok.is_some() { Ok(()) } else { Err(default()) };
-                let mut answer = self.judge(request, scope, &response.text(), &shown, default)?;
-                if let Answer::Accepted(reply, _) = &mut answer {
-                    reply.may_be_cut = response.lacks_length && request.ok.is_none() && !reply.is_empty;
-                }
-                return Ok(answer);
-            };
-            target.authority = target.authority.or(message.target.authority);
-            message.target = target;
-        }
-        Err(Problem::NotSent(format!("the request was redirected more than {REDIRECTS} times")))
+        let ended = execute(self.params.equip(command.program(scope), self.this), timeout).await;
+        ended.killed_daemon().filter(|_| self.is_local).into_iter().for_each(note_hint);
+        self.observe(&ended.output);
+        self.judge(request, scope, &ended.output, &ended.output, ended.judge())
     }
 
     /// Classifies a complete reply. `ok` is tried before `fail`, and only if `default` is not an error.
@@ -246,14 +243,14 @@ impl<'a> Session<'a> {
     ) -> Result<Answer<'a>, Problem> {
         let is_possible = |meaning| match &default {
             Ok(()) => true,
-            Err(Problem::Unexpected(_)) => meaning != Meaning::Ok,
+            Err(Problem::Unmatched(_)) => meaning != Meaning::Ok,
             Err(_) => false,
         };
         let found = self.matches(request, text, scope).into_iter().find(|(meaning, _)| is_possible(*meaning));
         match (found, &request.ok) {
             (Some(found), _) => self.answer(found, text, shown),
             (None, None) => default.and_then(|()| self.answer((Meaning::Ok, Match::whole(text)), text, shown)),
-            (None, Some(ok)) => Err(default.err().unwrap_or_else(|| mismatch(ok, shown))),
+            (None, Some(ok)) => Err(default.err().unwrap_or_else(|| mismatch(ok, scope, text, shown))),
         }
     }
 
@@ -265,6 +262,7 @@ impl<'a> Session<'a> {
         timeout: Duration,
     ) -> Result<Answer<'a>, Problem> {
         let (Address { node, port }, connect) = (self.link().address, self.params.connect());
+        let is_reused = self.link().stream.is_some();
         let mut stream = match (self.link().stream.take(), &connect.run) {
             (Some(stream), _) => stream,
             (None, Some(command)) => Stream::spawn(self.params.equip(command.program(scope).terminal(true), self.this)),
@@ -287,14 +285,19 @@ impl<'a> Session<'a> {
             }
             Ok((Meaning::Ok, Match::whole("")))
         };
-        let found = time::timeout(timeout, talk).await.unwrap_or_else(|_| Err(silence(timeout)));
+        let found = time::timeout(timeout, talk).await;
         if !reply.is_empty() {
             self.observe(&reply);
         }
-        let (meaning, found) = found.map_err(|why| match &request.ok {
-            Some(ok) if !reply.is_empty() => mismatch(ok, &reply),
-            _ => Problem::NoReply(why),
-        })?;
+        let is_echo = connect.run.is_some() && is_only_echo(&reply, text);
+        let has_reply = !(reply.is_empty() || is_echo);
+        let (meaning, found) = match (found, &request.ok) {
+            (Ok(Ok(found)), _) => found,
+            (_, Some(ok)) if has_reply => return Err(mismatch(ok, scope, &reply, &reply)),
+            (Ok(Err(why)), _) if is_reused && connect.run.is_none() => return Err(self.lost_connection(why)),
+            (Ok(Err(why)), _) => return Err(Problem::NoReply(why)),
+            (Err(_), _) => return Err(Problem::NoReply(silence(timeout))),
+        };
         let judged = reply[..found.end].to_owned();
         let mut extremes = None;
         if let (true, Meaning::Ok, Some(ok)) = (self.is_trial, meaning, &request.ok) {
@@ -318,14 +321,15 @@ impl<'a> Session<'a> {
 
     /// The patterns that match, in the order of their meanings.
     fn matches(&self, request: &Request, text: &str, scope: Scope<'_>) -> Vec<(Meaning, Match)> {
-        let Connect { redirect, fail, .. } = self.params.connect();
-        let (redirect, fail) = if self.is_local { (&None, &None) } else { (redirect, fail) };
+        let Connect { redirect, fail, unknown, .. } = self.params.connect();
+        let [redirect, fail, unknown] = if self.is_local { [&None; 3] } else { [redirect, fail, unknown] };
         let patterns = [
             (Meaning::Redirect, redirect),
             (Meaning::Empty, &request.empty),
             (Meaning::Ok, &request.ok),
             (Meaning::Fail, &request.fail),
             (Meaning::Reject, fail),
+            (Meaning::Unknown, unknown),
         ];
         let find = |(meaning, it): (_, &Option<ReplyPattern>)| Some((meaning, it.as_ref()?.find(text, scope)?));
         patterns.into_iter().filter_map(find).collect()
@@ -338,10 +342,11 @@ impl<'a> Session<'a> {
             Meaning::Empty => Ok(Answer::Accepted(Reply { is_empty: true, ..reply }, Values::new())),
             Meaning::Ok => {
                 let (result, has_group) = (found.result(judged), found.groups.contains_key("value"));
-                Ok(Answer::Accepted(Reply { result, has_group, ..reply }, found.groups))
+                Ok(Answer::Accepted(Reply { result, has_group, is_delimited: has_group, ..reply }, found.groups))
             }
             Meaning::Fail => Err(Problem::Failed(reply.text)),
             Meaning::Reject => Err(Problem::Rejected(reply.text)),
+            Meaning::Unknown => Err(Problem::Ambiguous(reply.text)),
         }
     }
 }
@@ -350,6 +355,15 @@ fn silence(timeout: Duration) -> String {
     format!("there was no reply within {}", Time::new(timeout))
 }
 
-fn mismatch(ok: &ReplyPattern, reply: &str) -> Problem {
-    Problem::Unexpected(format!("expected a reply that matches {}, found {}", quoted(ok.as_str()), quoted(reply)))
+/// Whether a client program has only repeated its input, as some do before they execute it.
+fn is_only_echo(output: &str, input: &str) -> bool {
+    let rest = output.rsplit_once(input.trim_end_matches(|c: char| !c.is_alphanumeric()));
+    rest.is_some_and(|(_, rest)| !rest.contains(char::is_alphanumeric))
+}
+
+/// The problem of a reply that no pattern matches. The patterns have searched `text`, and messages have `shown`.
+fn mismatch(ok: &ReplyPattern, scope: Scope<'_>, text: &str, shown: &str) -> Problem {
+    let why = format!("expected a reply that matches {}, found {}", quoted(ok.as_str()), quoted(shown));
+    let is_corrupt = repaired(text).is_some_and(|repaired| ok.find(&repaired, scope).is_some());
+    Problem::Unmatched(Unmatched { is_corrupt, ..Unmatched::new(why, shown) })
 }

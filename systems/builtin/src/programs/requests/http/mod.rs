@@ -1,0 +1,156 @@
+//! HTTP/1.1 as a client speaks it (RFC 9110 and RFC 9112).
+//!
+//! | file | contents |
+//! |---|---|
+//! | this one | a request, its exchange for a response, and the request that a redirect leads to |
+//! | `target` | paths and URLs |
+//! | `response` | the parser of responses |
+
+mod response;
+mod target;
+
+use seedbed::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+pub(super) use response::Response;
+use response::{Context, Malformed};
+use target::Target;
+
+/// A request.
+pub(super) struct Message {
+    method: String,
+    pub target: Target,
+    headers: Vec<String>,
+    body: Option<String>,
+}
+
+/// Why an exchange has no response.
+pub(super) enum NoResponse {
+    /// The connection has ended in this way before any byte arrived.
+    Closed(String),
+    /// The connection has ended within the response, or what has arrived is not HTTP.
+    Invalid(&'static str),
+}
+
+impl Message {
+    /// Reads the value of the key `http`.
+    pub(super) fn new(text: &str, body: Option<String>) -> Result<Message, String> {
+        let mut lines = text.lines().filter(|line| !line.is_empty());
+        let first = lines.next().unwrap_or_default();
+        let parts = first.split_once(' ').filter(|(_, target)| !target.contains(' '));
+        let Some((method, target)) = parts.and_then(|(method, target)| Some((method, Target::parse(target)?))) else {
+            return Err(format!("expected a method and a path or an `http://` URL, such as `GET /x`, found `{first}`"));
+        };
+        Ok(Message { method: method.to_owned(), target, headers: lines.map(str::to_owned).collect(), body })
+    }
+
+    /// The request without its headers, for traces.
+    pub(super) fn summary(&self) -> String {
+        format!("{} {} {}", self.method, self.target.path, self.body.as_deref().unwrap_or_default())
+    }
+
+    /// Whether the method is `GET` or `HEAD`.
+    pub(super) fn is_retrieval(&self) -> bool {
+        matches!(self.method.as_str(), "GET" | "HEAD")
+    }
+
+    fn encode(&self, host: &str) -> String {
+        let body = self.body.as_deref().unwrap_or_default();
+        let kind = if body.starts_with(['{', '[']) { "application/json" } else { "application/x-www-form-urlencoded" };
+        let has_length = self.body.is_some() || !self.is_retrieval();
+        let defaults = [
+            Some(("host:", host.to_owned())),
+            // Without this field, a server may choose any content coding (RFC 9110, section 12.5.3).
+            Some(("accept-encoding:", "identity".to_owned())),
+            has_length.then(|| ("content-length:", body.len().to_string())),
+            self.body.is_some().then(|| ("content-type:", kind.to_owned())),
+        ];
+        let is_given = |name| self.headers.iter().any(|header| begins_with(header, name));
+        let defaults = defaults.into_iter().flatten().filter(|(name, _)| !is_given(name));
+        let headers = defaults.map(|(name, value)| format!("{name} {value}")).chain(self.headers.iter().cloned());
+        let headers: String = headers.map(|header| header + "\r\n").collect();
+        format!("{} {} HTTP/1.1\r\n{headers}\r\n{body}", self.method, self.target.path)
+    }
+
+    /// Sends the request to `host`, which is a name and a port, and receives the whole response. The bytes are added
+    /// to `received` as they arrive, so that the caller still has them after a timeout.
+    pub(super) async fn exchange(
+        &self,
+        stream: &mut TcpStream,
+        host: &str,
+        received: &mut Vec<u8>,
+    ) -> Result<Response, NoResponse> {
+        // A server may respond and close before it has read the whole request (RFC 9112, section 9.5). If it has not
+        // responded, the read below reports the end of the connection.
+        _ = stream.write_all(self.encode(host).as_bytes()).await;
+        loop {
+            received.reserve(1 << 14);
+            let read = stream.read_buf(received).await;
+            // Only an orderly close ends a body that has no length. A reset does not (RFC 9112, section 8).
+            let context = Context { is_head: self.method == "HEAD", is_closed: matches!(read, Ok(0)) };
+            match (Response::parse(received, context), read) {
+                (Ok(Some(response)), _) => return Ok(response),
+                (Err(Malformed(why)), _) => return Err(NoResponse::Invalid(why)),
+                (Ok(None), Ok(1..)) => {}
+                (Ok(None), _) if !received.is_empty() => return Err(NoResponse::Invalid("the response is incomplete")),
+                (Ok(None), Ok(0)) => return Err(NoResponse::Closed("the server closed the connection".to_owned())),
+                (Ok(None), Err(error)) => return Err(NoResponse::Closed(error.to_string())),
+            }
+        }
+    }
+
+    /// The request that follows a redirect from `host`, if the response is one that can be followed (RFC 9110, section
+    /// 15.4).
+    pub(super) fn redirected(&self, response: &Response, host: &str) -> Option<Message> {
+        let becomes_get = match (response.status, self.method.as_str()) {
+            (303, "HEAD") => false,
+            (303, _) => true,
+            // Some servers mean that the request has been performed, and others that it must be repeated.
+            (302, "POST" | "PATCH") => return None,
+            (301 | 302 | 307 | 308, _) => false,
+            _ => return None,
+        };
+        let target = self.target.resolve(host, response.header("location")?)?;
+        let leaves_host = target.authority.as_ref().is_some_and(|(name, port)| format!("{name}:{port}") != host);
+        let is_obsolete = |header: &String| {
+            (leaves_host && begins_with(header, "host:")) || (becomes_get && begins_with(header, "content-"))
+        };
+        let headers = self.headers.iter().filter(|header| !is_obsolete(header)).cloned().collect();
+        let (method, body) = if becomes_get { ("GET", None) } else { (self.method.as_str(), self.body.clone()) };
+        Some(Message { method: method.to_owned(), target, headers, body })
+    }
+}
+
+/// The names of fields ignore case.
+fn begins_with(header: &str, prefix: &str) -> bool {
+    header.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_given_header_replaces_the_default() {
+        let message = Message::new("PUT http://a:81/x?y\nContent-Type: text/plain", Some("{}".to_owned())).unwrap();
+        assert_eq!(message.target.authority, Some(("a".to_owned(), 81)));
+        let expected = "PUT /x?y HTTP/1.1\r\nhost: a:81\r\naccept-encoding: identity\r\ncontent-length: 2\r\n\
+                        Content-Type: text/plain\r\n\r\n{}";
+        assert_eq!(message.encode("a:81"), expected);
+    }
+
+    #[test]
+    fn the_status_of_a_redirect_decides_on_the_method_and_the_body() {
+        let follow = |method: &str, status: u16| {
+            let message = Message::new(&format!("{method} /x\nContent-Type: a/b"), Some("body".to_owned())).unwrap();
+            let text = format!("HTTP/1.1 {status} Moved\r\nLocation: /y\r\nContent-Length: 0\r\n\r\n");
+            let response = Response::parse(text.as_bytes(), Context::default()).ok().flatten().unwrap();
+            message.redirected(&response, "a:80").map(|next| (next.summary(), next.headers.len()))
+        };
+        assert_eq!(follow("POST", 303), Some(("GET /y ".to_owned(), 0)));
+        assert_eq!(follow("POST", 301), Some(("POST /y body".to_owned(), 1)));
+        assert_eq!(follow("POST", 308), Some(("POST /y body".to_owned(), 1)));
+        assert_eq!(follow("PUT", 302), Some(("PUT /y body".to_owned(), 1)));
+        assert_eq!([follow("POST", 302), follow("PUT", 201), follow("GET", 304)], [None, None, None]);
+    }
+}

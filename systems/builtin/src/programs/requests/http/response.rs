@@ -1,0 +1,257 @@
+//! The parser of responses. The sections in its comments are those of RFC 9112.
+
+use std::io::Read;
+
+use flate2::read::{MultiGzDecoder, ZlibDecoder};
+use httparse::Status;
+
+/// A complete response.
+pub(in crate::programs::requests) struct Response {
+    pub status: u16,
+    /// As in `200 OK`.
+    status_line: String,
+    headers: Vec<(String, String)>,
+    /// The content, without any transfer coding or content coding.
+    pub body: String,
+    /// Whether only the end of the connection has ended the body. It may then have been cut short.
+    pub lacks_length: bool,
+    /// Whether the connection can take another request.
+    pub keeps_alive: bool,
+}
+
+/// What the bytes of a response do not tell.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Context {
+    /// Whether the method of the request was `HEAD`.
+    pub is_head: bool,
+    /// Whether the server has closed the connection after these bytes.
+    pub is_closed: bool,
+}
+
+/// What makes a response invalid, as a clause.
+#[derive(Debug)]
+pub(super) struct Malformed(pub &'static str);
+
+/// How the end of a body is found (section 6.3).
+#[derive(Clone, Copy, PartialEq)]
+enum Framing {
+    Length(usize),
+    Chunked,
+    UntilClose,
+}
+
+impl Response {
+    /// The response, or `None` if it is not complete yet. Interim responses before it are skipped.
+    pub(super) fn parse(mut bytes: &[u8], context: Context) -> Result<Option<Response>, Malformed> {
+        let mut response = loop {
+            let Some((response, len)) = Response::parse_head(bytes)? else { return Ok(None) };
+            bytes = &bytes[len..];
+            if response.status >= 200 {
+                break response;
+            }
+        };
+        let framing = response.framing(context)?;
+        let framed = match framing {
+            Framing::Length(len) => bytes.split_at_checked(len).map(|(body, rest)| (body.to_vec(), rest)),
+            Framing::Chunked => join_chunks(bytes)?,
+            Framing::UntilClose => context.is_closed.then(|| (bytes.to_vec(), &[][..])),
+        };
+        let Some((body, rest)) = framed else { return Ok(None) };
+        // Old servers end a body with a line break that its length omits (section 2.2).
+        if !rest.trim_ascii().is_empty() {
+            return Err(Malformed("further bytes follow the response"));
+        }
+        response.lacks_length = framing == Framing::UntilClose;
+        response.keeps_alive &= !context.is_closed;
+        response.body = String::from_utf8_lossy(&response.decode(body)?).into_owned();
+        Ok(Some(response))
+    }
+
+    /// A response without its body, and the length of its head.
+    fn parse_head(bytes: &[u8]) -> Result<Option<(Response, usize)>, Malformed> {
+        // The number of fields has no limit, but each takes a line.
+        let mut fields = vec![httparse::EMPTY_HEADER; bytes.iter().filter(|byte| **byte == b'\n').count()];
+        let mut head = httparse::Response::new(&mut fields);
+        let parsed = httparse::ParserConfig::default()
+            .allow_multiple_spaces_in_response_status_delimiters(true) // Section 4.
+            .allow_spaces_after_header_name_in_responses(true) // Section 5.1.
+            .allow_obsolete_multiline_headers_in_responses(true) // Section 5.2.
+            .parse_response(&mut head, bytes);
+        let Status::Complete(len) = parsed.map_err(|_| Malformed("the response is not HTTP/1"))? else {
+            return Ok(None);
+        };
+        let unfolded = |field: &httparse::Header<'_>| {
+            let lines: Vec<_> = String::from_utf8_lossy(field.value).lines().map(|it| it.trim().to_owned()).collect();
+            (field.name.to_owned(), lines.join(" ").trim().to_owned())
+        };
+        let status = head.code.expect("a complete head has a status");
+        let mut response = Response {
+            status,
+            status_line: format!("{status} {}", head.reason.unwrap_or_default()),
+            headers: head.headers.iter().map(unfolded).collect(),
+            body: String::new(),
+            lacks_length: false,
+            keeps_alive: false,
+        };
+        response.keeps_alive = head.version == Some(1) && response.list("connection").all(|option| option != "close");
+        Ok(Some((response, len)))
+    }
+
+    fn framing(&self, context: Context) -> Result<Framing, Malformed> {
+        if context.is_head || matches!(self.status, 204 | 304) {
+            return Ok(Framing::Length(0));
+        }
+        if let Some(coding) = self.list("transfer-encoding").last() {
+            return Ok(if coding == "chunked" { Framing::Chunked } else { Framing::UntilClose });
+        }
+        // A length may be repeated, also within one field.
+        let mut lengths = self.list("content-length").map(|len| len.parse().ok());
+        match lengths.next() {
+            None => Ok(Framing::UntilClose),
+            Some(Some(first)) if lengths.all(|other| other == Some(first)) => Ok(Framing::Length(first)),
+            Some(_) => Err(Malformed("the response has an invalid Content-Length")),
+        }
+    }
+
+    /// Removes the codings of a body that is no longer chunked. They are listed in the order of their application.
+    fn decode(&self, mut body: Vec<u8>) -> Result<Vec<u8>, Malformed> {
+        let codings: Vec<String> = self.list("content-encoding").chain(self.list("transfer-encoding")).collect();
+        for coding in codings.iter().rev() {
+            let mut decoded = Vec::new();
+            let read = match coding.as_str() {
+                _ if body.is_empty() => break,
+                "gzip" | "x-gzip" => MultiGzDecoder::new(&body[..]).read_to_end(&mut decoded),
+                "deflate" => ZlibDecoder::new(&body[..]).read_to_end(&mut decoded),
+                // Besides `chunked` and `identity`, a store may repeat any coding that its client has claimed.
+                _ => continue,
+            };
+            read.map_err(|_| Malformed("the body of the response cannot be decompressed"))?;
+            body = decoded;
+        }
+        Ok(body)
+    }
+
+    fn fields(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.headers.iter().filter(move |(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
+    }
+
+    /// The value of the first field with this name.
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        self.fields(name).next()
+    }
+
+    /// The elements of all fields with this name, in lower case (RFC 9110, section 5.6.1).
+    fn list(&self, name: &str) -> impl Iterator<Item = String> {
+        let elements = self.fields(name).flat_map(|value| value.split(',')).map(str::trim);
+        elements.filter(|element| !element.is_empty()).map(str::to_ascii_lowercase)
+    }
+
+    /// What the patterns see: the status, the headers, an empty line and the body.
+    pub(in crate::programs::requests) fn text(&self) -> String {
+        let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+        format!("{}\r\n{headers}\r\n{}", self.status_line, self.body)
+    }
+
+    /// The response without its headers, for traces and messages.
+    pub(in crate::programs::requests) fn summary(&self) -> String {
+        format!("{} {}", self.status_line, self.body)
+    }
+}
+
+/// A body, and the bytes that follow it.
+type Framed<'a> = (Vec<u8>, &'a [u8]);
+
+/// Decodes a chunked body (section 7.1). The result is `None` if its last chunk or its trailer has not arrived yet.
+fn join_chunks(mut bytes: &[u8]) -> Result<Option<Framed<'_>>, Malformed> {
+    const INVALID: Malformed = Malformed("the response has an invalid chunk");
+    let mut body = Vec::new();
+    loop {
+        let Status::Complete((start, len)) = httparse::parse_chunk_size(bytes).map_err(|_| INVALID)? else {
+            return Ok(None);
+        };
+        bytes = &bytes[start..];
+        if len == 0 {
+            break;
+        }
+        match bytes.split_at_checked(usize::try_from(len).map_err(|_| INVALID)?) {
+            Some((chunk, [b'\r', b'\n', rest @ ..])) => {
+                body.extend(chunk);
+                bytes = rest;
+            }
+            None | Some((_, [] | [b'\r'])) => return Ok(None),
+            Some(_) => return Err(INVALID),
+        }
+    }
+    // The trailer ends with an empty line.
+    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+        bytes = &bytes[line.len()..];
+        if matches!(line, b"\r\n" | b"\n") {
+            return Ok(Some((body, bytes)));
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    fn parse(bytes: &[u8]) -> Result<Option<Response>, Malformed> {
+        Response::parse(bytes, Context::default())
+    }
+
+    #[test]
+    fn a_response_is_complete_only_with_its_last_byte() {
+        let many = format!("{}Content-Length: 5\r\n\r\nhello", "A: b\r\n".repeat(200));
+        for (rest, keeps_alive) in [
+            ("Content-Length: 5\r\n\r\nhello", true),
+            ("Content-Length : 005, 5\nContent-Length:\r\n 5\n\nhello", true),
+            ("Connection: TE, Close\r\nContent-Length: 5\r\n\r\nhello", false),
+            ("Transfer-Encoding: chunked\r\n\r\n2;a=\"b\"\r\nhe\r\n03\r\nllo\r\n000\r\nA: b\r\n\r\n", true),
+            ("Content-Length: 1\r\nTransfer-Encoding: , Chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n", true),
+            (&many, true),
+        ] {
+            for interim in ["", "\r\n", "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 \r\nLink: </a>\r\n\r\n"] {
+                let text = format!("{interim}HTTP/1.1 200 OK\r\n{rest}");
+                assert!((0..text.len()).all(|len| parse(&text.as_bytes()[..len]).unwrap().is_none()), "{text}");
+                let response = parse(text.as_bytes()).unwrap().unwrap();
+                assert_eq!((response.summary().as_str(), response.keeps_alive), ("200 OK hello", keeps_alive));
+                assert!(
+                    parse(format!("{text}\r\n").as_bytes()).is_ok() && parse(format!("{text}x").as_bytes()).is_err()
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_body_without_a_length_ends_with_the_connection() {
+        let bytes = b"HTTP/1.1 404 Not Found\r\n\r\nno";
+        assert!(parse(bytes).unwrap().is_none());
+        let response = Response::parse(bytes, Context { is_head: false, is_closed: true }).unwrap().unwrap();
+        assert_eq!((response.text().as_str(), response.lacks_length), ("404 Not Found\r\n\r\nno", true));
+    }
+
+    #[test]
+    fn a_compressed_body_is_decoded() {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+        encoder.write_all(b"hello").unwrap();
+        let body = encoder.finish().unwrap();
+        let head = format!("HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\nContent-Length: {}\r\n\r\n", body.len());
+        assert_eq!(parse(&[head.as_bytes(), &body].concat()).unwrap().unwrap().body, "hello");
+    }
+
+    #[test]
+    fn an_invalid_response_is_rejected() {
+        assert!(parse(b"-ERR unknown command\r\n").is_err());
+        for rest in [
+            "Content-Length: 5, 6\r\n\r\nhello!",
+            "Content-Length: five\r\n\r\nhello",
+            "Transfer-Encoding: chunked\r\n\r\n3\r\nhello\r\n0\r\n\r\n",
+            "Content-Encoding: gzip\r\nContent-Length: 5\r\n\r\nhello",
+        ] {
+            assert!(parse(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes()).is_err(), "{rest}");
+        }
+    }
+}
