@@ -31,6 +31,7 @@ mod templates;
 mod trends;
 mod usage;
 mod vacuous;
+mod verdicts;
 mod width;
 
 use std::io::{self, Write};

@@ -40,6 +40,14 @@ pub(super) fn failure(scenario: &str) -> String {
     format!("{}: {}", failure["signature"].as_str().unwrap(), failure["explanation"].as_str().unwrap())
 }
 
+/// The error for a server that does not start. It has the signature and the explanation of the failure.
+#[track_caller]
+pub(super) fn start_error(scenario: &str) -> String {
+    let error = on(scenario, "replay FILE 1").expect(Exit::BadInput).err;
+    assert_has(&error, &["the server did not start"]);
+    error
+}
+
 #[track_caller]
 pub(super) fn assert_has(text: &str, parts: &[&str]) {
     parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
@@ -109,9 +117,9 @@ fn a_fault_at_an_event_ends_on_time_although_no_timer_is_pending() {
 
 #[test]
 fn a_line_that_never_comes_is_a_failure() {
-    let unready = failure(&format!("{CACHE}ready.line = 'up'\nfiles.'/etc/banner' = \"waiting\\n\"\n{REDIS}"));
-    assert_has(&unready, &["program:not-ready: ", "server-0", "`up`", "    waiting"]);
-    assert_has(&failure(&format!("{CACHE}ready.port = 1\n{REDIS}")), &["program:not-ready: ", "port 1"]);
+    let unready = start_error(&format!("{CACHE}ready.line = 'up'\nfiles.'/etc/banner' = \"waiting\\n\"\n{REDIS}"));
+    assert_has(&unready, &["program:not-ready with seed 1: ", "server-0", "`up`", "    waiting"]);
+    assert_has(&start_error(&format!("{CACHE}ready.port = 1\n{REDIS}")), &["program:not-ready", "port 1"]);
     assert_has(&failure(&format!("{CACHE}{REDIS}[system.events]\nup.line = 'up'")), &["expect:program.up"]);
 }
 
@@ -237,7 +245,7 @@ fn a_node_restarts_as_another_file_of_the_same_name() {
     let client = printing("history.model = 'none'", &["any line"]);
     on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&format!("{server}{client}{upgrade}")), &["program:server:exit-1"]);
-    assert_has(&failure(&format!("version = 'v2'\n{server}{client}")), &["program:server:exit-1"]);
+    assert_has(&start_error(&format!("version = 'v2'\n{server}{client}")), &["program:server:exit-1"]);
 }
 
 #[test]
@@ -378,13 +386,17 @@ fn the_schema_has_its_keys() {
 #[test]
 fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
     let panicking = format!("{}{REDIS}", CACHE.replace("[\"cache\"]", "[\"panics\", \"thread\"]"));
-    assert_has(&failure(&panicking), &[":panic:src/bin/subject/panics.rs: "]);
-    assert_has(&failure(&panicking.replace("publish", "allow_panics = true\npublish")), &[":exit-0: "]);
+    assert_has(&start_error(&panicking), &[":panic:src/bin/subject/panics.rs with"]);
+    assert_has(&start_error(&panicking.replace("publish", "allow_panics = true\npublish")), &[":exit-0 with"]);
 }
 
 #[test]
 fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
-    let scenario = format!("{}{REDIS}", CACHE.replace("\"cache\"", "\"declined\""));
+    let server = CACHE.replace("\"cache\"", "\"declined\"");
+    assert_has(&start_error(&format!("{server}{REDIS}")), &["inotify_init1", "issued after 2026-01-01, set `date`"]);
+    // As a client, the same program has no start to fail in.
+    let client = server.replace("roles.server", "roles.client");
+    let scenario = format!("{client}history.model = 'none'\n");
     let ended = on(&scenario, "replay FILE 1").expect(Exit::BugFound);
     let (list, hint) = ("programs made requests that the simulator declined", "issued after 2026-01-01, set `date`");
     assert_has(
@@ -405,7 +417,11 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1234);
     fs::File::create(app.join("settings")).and_then(|file| file.set_modified(modified)).unwrap();
     let server = format!("{}mounts = ['{}:/app']\n", CACHE.replace("\"cache\"", "\"furniture\""), app.display());
-    fs::write(&path, format!("{}{server}{REDIS}", HEADER.replace("[run]", "[run]\ndate = '2030-01-01'"))).unwrap();
+    // The program exits at once, which is a failure only after the start: here as another version of a healthy server.
+    let server = server.replace("args = [\"furniture\"]", "args = ['cache']\nversions.v2.args = ['furniture']");
+    let upgrade = "[[fault]]\nat = '0s'\ndo.restart_as = { nodes = 'server', version = 'v2' }\n";
+    let header = HEADER.replace("[run]", "[run]\ndate = '2030-01-01'");
+    fs::write(&path, format!("{header}{server}{REDIS}{upgrade}")).unwrap();
 
     let sweep = format!("sweep {} --seeds 1 --json --no-shrink --bundles {}", path.display(), bugs.display());
     let bundle = dst(&sweep).expect(Exit::BugFound).last()["failures"][0]["bundle"].take();

@@ -7,7 +7,6 @@ mod failures;
 mod files;
 mod fuzz;
 mod library;
-mod lists;
 mod maelstrom;
 mod mappings;
 mod node;
@@ -38,7 +37,6 @@ fn main() {
         "pointers" => pointers(),
         "echo" => echo(),
         "cache" => cache(),
-        "lists" => lists::lists(),
         "server" => servers::server(&args[1]),
         "writer" => writer(),
         "ask" => ask(&args[1]),

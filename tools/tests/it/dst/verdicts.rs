@@ -1,0 +1,185 @@
+//! The planted bugs of the built-in client. `tools/tests/verdicts/README.md` describes the two lists.
+
+use std::collections::BTreeMap;
+use std::{env, fs};
+
+use seedbed_tools::Exit;
+use serde::Deserialize;
+use serde_json::json;
+use toml::{Table, Value};
+
+use super::{Ended, dst};
+
+/// The role of the server that misbehaves on request.
+pub(super) const STORE: &str = concat!(
+    "[system.roles.server]\nbin = \"store\"\nworkspace = '",
+    env!("CARGO_MANIFEST_DIR"),
+    "/../sim/tests/programs'\n"
+);
+
+const BASE: &str = r#"
+run = { main = "2s", max_down = "all" }
+[system]
+name = "programs"
+events.quirk = { line = "^quirk ", optional = true }
+roles.client.count = 3
+"#;
+
+const RESTART: &str = r#"fault = [{ at = "1s", for = "100ms", do.kill = "server" }]"#;
+
+/// The name of each model in the lists, with its operations and the request of `templates.toml` for each.
+const MODELS: [(&str, &[(&str, &str)]); 11] = [
+    ("kv", &[("get", "get"), ("put", "put"), ("append", "push")]),
+    ("kv-put", &[("get", "get"), ("put", "put")]),
+    ("register", &[("read", "get"), ("write", "put"), ("cas", "cas")]),
+    ("set", &[("read", "get"), ("add", "push")]),
+    ("eventual-set", &[("read", "get"), ("add", "push")]),
+    ("counter", &[("read", "sum"), ("add", "push")]),
+    ("eventual-counter", &[("read", "sum"), ("add", "push")]),
+    ("queue", &[("dequeue", "pop"), ("enqueue", "push")]),
+    ("eventual-queue", &[("dequeue", "pop"), ("enqueue", "push")]),
+    ("mutex", &[("acquire", "lock"), ("release", "unlock")]),
+    ("list-append", &[("read", "get"), ("append", "push"), ("begin", "begin"), ("commit", "commit")]),
+];
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Row {
+    quirks: Vec<String>,
+    from: Option<String>,
+    every: Option<i64>,
+    protocols: Option<Vec<String>>,
+    models: Option<Value>,
+    restart: Option<bool>,
+    seeds: Option<u64>,
+    scenario: Table,
+    expect: Option<String>,
+    says: Option<String>,
+}
+
+fn read<T: serde::de::DeserializeOwned>(file: &str) -> T {
+    toml::from_str(&fs::read_to_string(format!("{}/tests/verdicts/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap())
+        .unwrap()
+}
+
+/// Adds the keys of one table to another, and descends into the tables that both have.
+fn merge(base: &mut Table, more: Table) {
+    for (key, value) in more {
+        match (base.get_mut(&key), value) {
+            (Some(Value::Table(base)), Value::Table(more)) => merge(base, more),
+            (_, value) => _ = base.insert(key, value),
+        }
+    }
+}
+
+fn table(json: serde_json::Value) -> Table {
+    Table::try_from(json).unwrap()
+}
+
+fn client(protocol: &str, model: &str) -> serde_json::Value {
+    let templates: Table = read::<BTreeMap<String, Table>>("templates.toml").remove(protocol).expect(protocol);
+    let (_, operations) = MODELS.iter().find(|(name, _)| *name == model).expect(model);
+    let operations: Table = operations.iter().map(|(name, it)| ((*name).to_owned(), templates[*it].clone())).collect();
+    let history = match model.strip_prefix("eventual-") {
+        Some(model) => json!({ "model": model, "level": "eventual" }),
+        None => json!({ "model": model.trim_end_matches("-put") }),
+    };
+    json!({ "connect": templates["connect"], "operations": operations, "history": history })
+}
+
+impl Row {
+    fn models(&self) -> Vec<&str> {
+        match &self.models {
+            None => vec!["kv"],
+            Some(Value::Array(models)) => models.iter().map(|model| model.as_str().unwrap()).collect(),
+            Some(_) => MODELS.iter().map(|(name, _)| *name).collect(),
+        }
+    }
+
+    fn scenario(&self, protocol: &str, model: &str) -> Table {
+        let from = self.from.as_deref().unwrap_or("start");
+        let mut scenario: Table = BASE.parse().unwrap();
+        merge(
+            &mut scenario,
+            table(json!({ "system": { "roles": { "client": client(protocol, model), "server": {} } } })),
+        );
+        if self.restart.unwrap_or(from == "restart") {
+            merge(&mut scenario, RESTART.parse().unwrap());
+        }
+        merge(&mut scenario, self.scenario.clone());
+        // Every role but the client runs the server.
+        let mut server = STORE.parse::<Table>().unwrap()["system"]["roles"]["server"].as_table().unwrap().clone();
+        let env = json!({ "FROM": from, "EVERY": self.every.unwrap_or(1) });
+        merge(&mut server, table(json!({ "args": self.quirks, "env": env })));
+        let roles = scenario["system"]["roles"].as_table_mut().unwrap();
+        for (_, role) in roles.iter_mut().filter(|(name, _)| *name != "client") {
+            let given = std::mem::replace(role.as_table_mut().unwrap(), server.clone());
+            merge(role.as_table_mut().unwrap(), given);
+        }
+        scenario
+    }
+
+    /// Sweeps a scenario of this row. An error says what is wrong with the verdict.
+    fn check(&self, scenario: &Table, is_defect: bool) -> Result<(), String> {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("row.toml");
+        fs::write(&path, scenario.to_string()).unwrap();
+        let sweep = format!("sweep {} --seeds {} --jobs 1", path.display(), self.seeds.unwrap_or(3));
+        let ended = dst(&format!("{sweep} --json"));
+        let expected = match &self.expect {
+            _ if !is_defect => Exit::Passed,
+            Some(signature) if signature.starts_with("unknown:") => Exit::Inconclusive,
+            Some(_) => Exit::BugFound,
+            None => Exit::BadInput,
+        };
+        let screen = || {
+            let Ended { out, err, .. } = dst(&sweep);
+            out + &err
+        };
+        let wrong = |what: String| Err(format!("{what}\n{}", screen()));
+        if ended.exit != expected {
+            return wrong(format!("expected {expected:?}, found {:?}", ended.exit));
+        }
+        if let Some(text) = self.says.as_ref().filter(|text| !screen().contains(*text)) {
+            return wrong(format!("expected the text `{text}`"));
+        }
+        if expected == Exit::BadInput {
+            return Ok(());
+        }
+        let summary = ended.last();
+        let mut signatures = summary["failures"].as_array().unwrap().iter().map(|it| it["signature"].as_str().unwrap());
+        match &self.expect {
+            Some(expected) if !signatures.any(|it| it.starts_with(expected)) => wrong(format!("expected {expected}")),
+            _ if !self.quirks.is_empty() && summary["counters"]["program.quirk"].is_null() => {
+                wrong("no quirk has acted".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Checks all rows of a list, so that one run of the test shows all that are wrong.
+fn check_list(file: &str, is_defect: bool) {
+    let (wanted, mut wrong) = (env::var("ROW").unwrap_or_default(), Vec::new());
+    for (name, row) in read::<BTreeMap<String, Row>>(file).into_iter().filter(|(name, _)| name.contains(&wanted)) {
+        for protocol in row.protocols.clone().unwrap_or(["redis", "lines", "http"].map(str::to_owned).into()) {
+            for model in row.models() {
+                if let Err(why) = row.check(&row.scenario(&protocol, model), is_defect) {
+                    println!("--- {name}, {protocol}, {model}: {why}");
+                    wrong.push(format!("{name} ({protocol}, {model})"));
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "these rows of {file} have the wrong verdict: {wrong:#?}");
+}
+
+#[test]
+fn no_defect_passes() {
+    check_list("defects.toml", true);
+}
+
+#[test]
+fn each_oddity_passes() {
+    check_list("oddities.toml", false);
+}
