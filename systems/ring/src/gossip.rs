@@ -33,7 +33,11 @@ impl Node {
             if round.is_empty() {
                 round = self.others(&Status::MEMBERS);
             }
-            if !round.is_empty() {
+            if round.is_empty() {
+                // The last member has nobody to gossip with, and nobody is left who could have removed it.
+                self.has_gossiped.set(true);
+                monitor::gossip::probed_nobody(&self);
+            } else {
                 // Each once in a round, in random order.
                 let next = round.swap_remove(rand::below(round.len() as u64) as usize);
                 let node = self.step();

@@ -47,7 +47,8 @@ pub(super) struct Node {
     pub params: Rc<Params>,
     pub view: Rc<View>,
     pub store: Rc<Store>,
-    /// Whether it has gossiped with another node since its start. Until then it may not know that it was removed.
+    /// Whether it has gossiped with another node since its start, or is the only member. Until then it may not know
+    /// that it was removed.
     pub has_gossiped: Rc<Cell<bool>>,
     /// The view in which it has transferred its partitions to their next owners. Only with strict quorums.
     pub transferred: Rc<RefCell<Option<Rc<Rings>>>>,

@@ -94,6 +94,13 @@ pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
     }
 }
 
+/// A node ends a period without a probe only if it is the only member.
+pub(crate) fn probed_nobody(node: &Node) {
+    let members = node.view.members().with(&Status::MEMBERS);
+    always!(members.iter().all(|of| *of == node.me), "ring.only-the-last-member-is-alone", "{members:?}");
+    node.monitor.records.has_heard.set(true);
+}
+
 /// At the end of a period, exactly those are declared dead that were suspects in one incarnation for the timeout.
 /// `before` is the table before that.
 pub(crate) fn declared_dead(node: &Node, before: &Members) {

@@ -40,7 +40,7 @@ pub(crate) struct Monitor {
 /// What the monitor has seen since the node's start.
 #[derive(Default)]
 struct Records {
-    /// Whether a probe was answered.
+    /// Whether a probe was answered, or there was no other member to probe.
     has_heard: Cell<bool>,
     /// Whether the disk has failed: steps are then cut short.
     has_failed: Cell<bool>,

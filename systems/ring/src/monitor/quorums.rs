@@ -76,7 +76,8 @@ pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool
     }
 }
 
-/// A coordinator has gossiped since its start, and asks all owners: with sloppy quorums, all that are alive.
+/// A coordinator has gossiped since its start, unless it was the only member. It asks all owners: with sloppy quorums,
+/// all that are alive.
 fn coordinates(node: &Node, owners: &Set<NodeId>, calls: &[&Call]) {
     let (step, sloppy) = (node.monitor.step(), node.params.sloppy);
     always!(node.monitor.records.has_heard.get() || group::home().nodes().len() == 1, "ring.coordinator-has-gossiped");
