@@ -14,6 +14,7 @@ use std::rc::Rc;
 
 use crate::observation::history::{AnyOp, OpError, Value};
 pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpClass};
+use crate::observation::occurrence::Occurrence;
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::{Kind, Payload};
 use crate::world;
@@ -131,7 +132,7 @@ fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
 fn end(index: Option<usize>, how: Ended, hash: u64, ret: Option<Rc<dyn Value>>) {
     let Some(index) = index else { return };
     let text = ret.as_ref().and_then(|ret| world::format_if_shown(Kind::Op, ret)).unwrap_or_default();
-    world::try_with(|world| {
+    let watched = world::try_with(|world| {
         // A crashed node reports nothing, so the outcome stays unknown.
         let how = if world.kernel.current.alive { how } else { Ended::Unknown };
         world.kernel.halted |= world.halts.at_progress && how == Ended::Ok;
@@ -141,7 +142,12 @@ fn end(index: Option<usize>, how: Ended, hash: u64, ret: Option<Rc<dyn Value>>) 
         world.kernel.hash(Tag::Complete, how as u64, hash ^ index as u64);
         world.record(world.kernel.current.node, Kind::Op, |_| format!("{} {text}", how.name()).trim_end().to_owned());
         world.history.end(index, world.kernel.now, how, ret.as_ref());
+        let is_watched = how == Ended::Ok && world.listeners.watch.replies;
+        world.history.entries().get(index).filter(|_| is_watched).map(|entry| (entry.node, entry.kind))
     });
+    if let Some((client, kind)) = watched.flatten() {
+        world::announce_occurrence(client, Occurrence::Reply(kind));
+    }
 }
 
 /// Reads the history so far, which is empty outside of a run. The world is borrowed meanwhile.

@@ -117,6 +117,7 @@ impl UdpSocket {
             let incarnation = world.kernel.current.incarnation;
             if world.kernel.current.alive {
                 world.node(here).sockets.bind(port)?;
+                world.note_open_port(here.port(port));
             }
             Ok(UdpSocket { local: here.port(port), incarnation })
         })
@@ -134,10 +135,13 @@ impl UdpSocket {
     pub fn send_to(&self, payload: impl Into<Vec<u8>>, to: Addr) {
         let payload = payload.into();
         assert!(payload.len() as u64 <= codec::LIMIT, "a datagram of {} bytes is over the limit", payload.len());
-        world::try_with(|world| {
+        let is_watched = world::try_with(|world| {
             self.check(world);
-            world.send(self.local.port, to, payload);
+            world.send(self.local.port, to, payload)
         });
+        if is_watched == Some(true) {
+            world::announce_sends();
+        }
     }
 
     /// Receives the next datagram, in order of arrival. Only one task should wait at a time, because only the most
@@ -247,5 +251,7 @@ fn note_taken(world: &mut World, arrival: u32) {
 
 /// Sends a datagram from a port of the running node.
 pub(super) fn send_from(port: u16, to: Addr, payload: Vec<u8>) {
-    world::try_with(|world| world.send(port, to, payload));
+    if world::try_with(|world| world.send(port, to, payload)) == Some(true) {
+        world::announce_sends();
+    }
 }

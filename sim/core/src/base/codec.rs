@@ -52,8 +52,9 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
     with_scratch(|out| encode_into(out, value))
 }
 
-/// Specifies how traces display bytes that were encoded in another format. `description` is called only if the run is
-/// being recorded, so it must not affect the run.
+/// Specifies how traces display bytes that were encoded in another format. The name in the description is also the type
+/// of message by which a scenario can aim a fault at these bytes. `description` is called only if the run is being
+/// recorded or waits for messages, so it must not affect the run.
 ///
 /// ```
 /// use seedbed::codec::{self, Description};
@@ -67,7 +68,7 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
 #[inline]
 pub fn describe(bytes: &[u8], description: impl FnOnce() -> Description) {
     if content::is_wanted() {
-        content::remember(bytes, description().truncated());
+        content::note_described(bytes, description());
     }
 }
 

@@ -3,6 +3,8 @@
 //! The network and the disk carry bytes. While a recorder is on, the codec stores a description of each encoding, and
 //! the trace shows `Grant { token: 5 }` in place of a number of bytes. Bytes inside a value, such as a command in a log
 //! entry, are looked up the same way. Without a recorder, an encoding only tests a flag.
+//!
+//! The same flag says whether the [types of messages](super::message_type) are noted.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -12,6 +14,7 @@ use serde::Serialize;
 use twox_hash::XxHash3_64;
 
 use super::data::{Builder, Data};
+use super::message_type::{self, MessageType};
 
 /// Longer text is truncated, which also bounds the time to describe a snapshot.
 const LIMIT: usize = 600;
@@ -27,41 +30,92 @@ pub struct Description {
     pub data: Arc<Data>,
 }
 
+/// What is noted of each encoding.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Wanted {
+    descriptions: bool,
+    types: bool,
+}
+
 // This state belongs to one run, but cannot be in its `World`, which is a higher layer than the codec. The `World`
 // calls `end` when it is dropped.
 thread_local! {
-    /// Whether a recorder is on. A separate cell makes the test one instruction.
-    static ON: Cell<bool> = const { Cell::new(false) };
+    /// A separate cell makes the test one instruction.
+    static WANTED: Cell<Wanted> = const { Cell::new(Wanted { descriptions: false, types: false }) };
     /// By hash. A `HashMap` would change the hash keys that the code under test gets.
     static KNOWN: RefCell<BTreeMap<u64, Arc<Description>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Starts to collect descriptions on this thread.
-pub(crate) fn begin() {
-    ON.set(true);
+pub(crate) fn begin_descriptions() {
+    WANTED.set(Wanted { descriptions: true, ..WANTED.get() });
 }
 
-/// Drops all descriptions, and stops collecting.
+/// Starts to note the types of messages on this thread.
+pub(crate) fn begin_types() {
+    WANTED.set(Wanted { types: true, ..WANTED.get() });
+}
+
+/// Stops noting the types of messages. Those that are known keep their names.
+pub(crate) fn end_types() {
+    WANTED.set(Wanted { types: false, ..WANTED.get() });
+}
+
+/// Drops all descriptions and types, and stops collecting.
 pub(crate) fn end() {
-    if ON.replace(false) {
+    if WANTED.take().descriptions {
         drop(KNOWN.take());
+    }
+    message_type::clear();
+}
+
+/// Whether anything is noted of an encoding.
+#[inline]
+pub(crate) fn is_wanted() -> bool {
+    WANTED.get() != Wanted::default()
+}
+
+/// Notes that `bytes` are the encoding of `value`.
+#[cold]
+pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
+    let Wanted { descriptions, types } = WANTED.get();
+    if descriptions {
+        remember(bytes, of_value(value));
+    }
+    if types {
+        MessageType::of_value(value).note(bytes);
     }
 }
 
-/// Whether a recorder needs descriptions.
-#[inline]
-pub(crate) fn is_wanted() -> bool {
-    ON.get()
-}
-
-/// Stores the description of `value` under its encoding `bytes`.
+/// Notes bytes that were encoded in another format. The name in their description is their type.
 #[cold]
-pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
-    remember(bytes, of_value(value));
+pub(crate) fn note_described(bytes: &[u8], description: Description) {
+    let Wanted { descriptions, types } = WANTED.get();
+    if types {
+        MessageType::named(&description.name).note(bytes);
+    }
+    if descriptions {
+        remember(bytes, description.truncated());
+    }
 }
 
-/// Stores the description of `bytes`.
-pub(crate) fn remember(bytes: &[u8], description: Description) {
+/// Notes that `bytes` are the encoded `body` in a frame. The trace shows `label` before the body.
+#[cold]
+pub(crate) fn note_framed(bytes: &[u8], label: &str, body: &[u8]) {
+    let Wanted { descriptions, types } = WANTED.get();
+    if descriptions {
+        let description = match of(body) {
+            Some(body) => Description { text: format!("{label} {}", body.text).trim().to_owned(), ..(*body).clone() },
+            None => Description { name: String::new(), text: label.to_owned(), data: Data::Unit.into() },
+        };
+        remember(bytes, description);
+    }
+    if types {
+        MessageType::of(body).inspect(|known| known.note(bytes));
+    }
+}
+
+fn remember(bytes: &[u8], description: Description) {
     KNOWN.with_borrow_mut(|known| known.insert(XxHash3_64::oneshot(bytes), Arc::new(description)));
 }
 
@@ -84,7 +138,7 @@ impl Description {
     }
 
     /// Limits the length of the text.
-    pub(crate) fn truncated(mut self) -> Description {
+    fn truncated(mut self) -> Description {
         if self.text.len() > LIMIT {
             self.text.truncate(self.text.floor_char_boundary(LIMIT));
             self.text.push('…');
@@ -145,7 +199,7 @@ mod tests {
 
     #[test]
     fn bytes_that_were_encoded_say_what_they_are() {
-        begin();
+        begin_descriptions();
         let command = codec::encode(&Body::Grant { token: 5, to: None }).unwrap();
         assert_eq!(
             shown(Body::Log(vec![command])),

@@ -28,7 +28,7 @@ macro_rules! effects {
 effects! {
     /// Dropped by a partition.
     partitioned => "net.partitioned",
-    /// Dropped by random packet loss.
+    /// Dropped by random packet loss, or by the fault `message`.
     lost => "net.lost",
     /// Duplicates sent.
     duplicated => "net.duplicated",

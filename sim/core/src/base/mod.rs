@@ -23,11 +23,12 @@
 //! | [`collections`] | an ordered map and set that compile fast |
 //! | `data` | values without their types, for traces and exports |
 //! | `content` | descriptions of encoded messages, for traces |
+//! | [`message_type`] | the types of encoded messages, for triggers |
 
 pub mod codec;
 pub mod collections;
 pub(crate) mod content;
-pub(crate) mod data;
+pub mod data;
 mod diagnostic;
 pub(crate) mod effects;
 mod errno;
@@ -36,6 +37,7 @@ mod glob;
 mod ids;
 mod intern;
 mod latency;
+pub mod message_type;
 mod nodes;
 mod phase;
 mod problem;

@@ -36,7 +36,9 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
     let former = text.strip_prefix("power_cycle").map(|nodes| format!("restart{nodes}"));
     world::with(|world| {
         world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(former.as_deref().unwrap_or(text).as_bytes()));
-        world.record_with(NodeId::HOST, Kind::Fault, |world| (text.to_owned(), Payload::Fault(traced(world, fault))));
+        world.record_with(NodeId::HOST, Kind::Fault, |world| {
+            (text.to_owned(), Payload::Fault(traced(world, id, fault)))
+        });
         if let Some(coverage) = &mut world.coverage {
             fault.targets().into_iter().flatten().for_each(|&node| coverage.fault(node, fault.name()));
         }
@@ -100,7 +102,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
     world::with(|world| {
         world.kernel.hash(Tag::Undo, u64::from(id), 0);
         world.record_with(NodeId::HOST, Kind::Fault, |world| {
-            let fault = traced(world, fault);
+            let fault = traced(world, id, fault);
             (format!("undo {}", fault.description), Payload::Undo(fault))
         });
     });
@@ -227,6 +229,8 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, to: Switch) -> Vec<Waker
             pairs(from, to).for_each(|(a, b)| world.net.link(a, b).patch(now, id, *set))
         }
         Fault::Link { from, to, .. } => pairs(from, to).for_each(|(a, b)| world.net.link(a, b).unpatch(now, id)),
+        Fault::Message(fault) if on => world.fault_message(id, *fault),
+        Fault::Message(_) => world.release_message(id),
 
         Fault::Disk { nodes, set } => {
             wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).patch(now, id, on.then_some(**set))));

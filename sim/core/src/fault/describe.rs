@@ -3,11 +3,19 @@
 use super::{Bridge, Fault, InFlight, Nemesis};
 use crate::base::NodeId;
 use crate::trace::{self, FaultClass};
-use crate::world::World;
+use crate::world::{FaultedMessage, World};
 
-/// Describes a resolved fault: `crash server-0`, `partition {server-0 | server-1 server-2}`.
+/// Describes a resolved fault that is about to be applied: `crash server-0`,
+/// `partition {server-0 | server-1 server-2}`, `delay Vote server-0 -> server-1`.
 #[doc(hidden)]
 pub fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
+    describe_with(world, fault, world.faulted_message(None).as_ref())
+}
+
+fn describe_with(world: &World, fault: &Fault<Vec<NodeId>>, message: Option<&FaultedMessage>) -> String {
+    if let (Fault::Message(fault), Some(FaultedMessage { from, to, name, .. })) = (fault, message) {
+        return format!("{} {name} {} -> {}", fault.name(), world.name_of(*from), world.name_of(*to));
+    }
     fault.describe(|nodes| {
         nodes
             .iter()
@@ -18,7 +26,7 @@ pub fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
 }
 
 /// A resolved fault as the payload of a record.
-pub(super) fn traced(world: &World, fault: &Fault<Vec<NodeId>>) -> Box<trace::Fault> {
+pub(super) fn traced(world: &World, id: u32, fault: &Fault<Vec<NodeId>>) -> Box<trace::Fault> {
     let class = match fault {
         Fault::Crash(_) => FaultClass::PowerLoss,
         Fault::Terminate(_) => FaultClass::Terminate,
@@ -28,11 +36,16 @@ pub(super) fn traced(world: &World, fault: &Fault<Vec<NodeId>>) -> Box<trace::Fa
         _ => FaultClass::Other,
     };
     let names = |nodes: &Vec<NodeId>| nodes.iter().map(|&node| world.name_of(node)).collect();
+    let message = matches!(fault, Fault::Message(_)).then(|| world.faulted_message(Some(id))).flatten();
+    let targets = match &message {
+        Some(message) => vec![names(&vec![message.from]), names(&vec![message.to])],
+        None => fault.targets().into_iter().map(names).collect(),
+    };
     Box::new(trace::Fault {
         class,
-        targets: fault.targets().into_iter().map(names).collect(),
+        targets,
         is_instant: fault.is_momentary() || matches!(fault, Fault::Reconfigure { .. }),
-        description: describe(world, fault),
+        description: describe_with(world, fault, message.as_ref()),
     })
 }
 
@@ -76,6 +89,7 @@ impl<N> Fault<N> {
                 let on = on.as_ref().map(|on| format!(" on {}", list(on))).unwrap_or_default();
                 format!("{name} {action}{args}{on}")
             }
+            Fault::Message(fault) => format!("{} the message", fault.name()),
             Fault::Buggify(points) => format!("{name} {points}"),
             Fault::SlowCpu { nodes, poll } => format!("{name} {} {poll} a poll", list(nodes)),
             Fault::Disk { nodes, set } => {

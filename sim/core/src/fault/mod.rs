@@ -24,6 +24,7 @@ pub use nemesis::Nemesis;
 use crate::base::{Effects, NodeId, Offset, Size, Time};
 use crate::devices::disk::DiskPatch;
 use crate::devices::net::LinkPatch;
+pub use crate::devices::net::MessageFault;
 
 /// A fault. It is undone after the duration given by `for`, or at the latest when the run heals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -98,6 +99,9 @@ pub enum Fault<N> {
         /// The settings to override.
         set: LinkPatch,
     },
+    /// Drops, delays or duplicates the one message that has triggered the rule, whose `when` must have `sent` or
+    /// `delivered`. On a TCP connection, only a delay is possible.
+    Message(MessageFault),
     /// Skews the nodes' clocks. The wall clock is stepped by `offset`, and both the wall clock and the monotonic clock
     /// drift by `drift_ppm`. When the fault is undone, the rate and the wall clock are corrected, but the monotonic
     /// clock keeps the time that it gained or lost.
@@ -252,6 +256,7 @@ impl<N> Fault<N> {
             Fault::Isolate(_) => "isolate",
             Fault::Clog { .. } => "clog",
             Fault::Link { .. } => "link",
+            Fault::Message(_) => "message",
             Fault::Clock { .. } => "clock",
             Fault::SlowCpu { .. } => "slow_cpu",
             Fault::Disk { .. } => "disk",
@@ -268,7 +273,7 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 25] = [
+    pub const NAMES: [&'static str; 26] = [
         "crash",
         "kill",
         "terminate",
@@ -282,6 +287,7 @@ impl<N> Fault<N> {
         "isolate",
         "clog",
         "link",
+        "message",
         "clock",
         "slow_cpu",
         "disk",
@@ -322,7 +328,7 @@ impl<N> Fault<N> {
             Fault::Partition { groups, .. } => groups.iter().collect(),
             Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => vec![from, to],
             Fault::Action { on, .. } => on.iter().collect(),
-            Fault::Buggify(_) => Vec::new(),
+            Fault::Message(_) | Fault::Buggify(_) => Vec::new(),
         }
     }
 
@@ -356,6 +362,7 @@ impl<N> Fault<N> {
             Fault::Reconfigure { nodes, with } => Fault::Reconfigure { nodes: rename(nodes), with },
             Fault::RestartAs { nodes, version } => Fault::RestartAs { nodes: rename(nodes), version },
             Fault::Action { name, args, on } => Fault::Action { name, args, on: on.map(rename) },
+            Fault::Message(fault) => Fault::Message(fault),
             Fault::Buggify(points) => Fault::Buggify(points),
         }
     }
@@ -380,6 +387,7 @@ impl<N> Fault<N> {
             Fault::PowerCycle(_)
                 | Fault::KillProcess { .. }
                 | Fault::RestartAs { .. }
+                | Fault::Message(MessageFault::Drop)
                 | Fault::Action { .. }
                 | Fault::BitRot { .. }
                 | Fault::BadSectors { .. }

@@ -5,6 +5,7 @@ use std::any::{Any, TypeId};
 use std::rc::Rc;
 
 use super::event::{AnyEvent, EVENTS, EventKind, Moment, dense_id};
+use super::occurrence::{OccurrenceListener, Watch};
 use crate::base::{NodeId, Violation};
 
 /// The scope of one fold.
@@ -46,6 +47,9 @@ pub struct Listeners {
     pub ops: Rc<Vec<OpListener>>,
     /// Called at the coordinates of a frozen fault that fires in the middle of a poll.
     pub exact_fault: Option<ExactFaultListener>,
+    /// The occurrences to announce, and their listener.
+    pub watch: Watch,
+    pub occurrences: Option<OccurrenceListener>,
     /// Called after each operation that changes a disk.
     pub disk: Option<Rc<dyn Fn(NodeId)>>,
 }

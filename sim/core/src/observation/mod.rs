@@ -7,4 +7,5 @@ pub mod event;
 mod export;
 pub mod history;
 pub(crate) mod listeners;
+pub mod occurrence;
 pub mod probe;

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use super::profile::{self, Consumer};
 use super::progress::{self, Work};
-use super::{World, context, panics, waker, with};
+use super::{World, context, interception, panics, waker, with};
 use crate::base::{Failure, FailureKind, NodeId};
+use crate::devices::net::MessageId;
 use crate::kernel::{BoxFuture, Current, DeferredDrop, Step, Stop, TaskId};
 use crate::trace::record::Kind;
 
@@ -15,6 +16,8 @@ use crate::trace::record::Kind;
 enum Next {
     Poll(BoxFuture, ManuallyDrop<Waker>),
     Wake(Waker),
+    /// The delivery of a message that a trigger may wait for.
+    Deliver(MessageId),
     DropDeferred,
     Stop(Stop),
 }
@@ -52,6 +55,7 @@ fn drive() -> Stop {
                 polled = Some((future, done));
             }
             Next::Wake(waker) => waker.wake(),
+            Next::Deliver(message) => interception::deliver(message).into_iter().for_each(Waker::wake),
             Next::DropDeferred => drop_deferred(),
             Next::Stop(stop) => return stop,
         }
@@ -115,6 +119,7 @@ impl World {
                     let waker = if spins { waker::of_spinning(&self.kernel) } else { waker::of_current(&self.kernel) };
                     return Next::Poll(future, waker);
                 }
+                Step::Deliver(message) if self.interception.is_some() => return Next::Deliver(message.cast()),
                 Step::Deliver(message) => {
                     if let Some(waker) = self.deliver(message.cast()) {
                         return Next::Wake(waker);

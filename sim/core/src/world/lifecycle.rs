@@ -7,6 +7,7 @@ use super::events::announce;
 use super::{RoleMain, World, drop_deferred, with};
 use crate::base::{NodeId, Phase};
 use crate::devices::disk::CrashState;
+use crate::devices::net::REPLY_PORT;
 use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
 use crate::trace::digest::Tag;
@@ -119,6 +120,7 @@ pub fn boot(node: NodeId) {
         // The closure is code of the node, so it is called inside the first poll.
         world.kernel.spawn_on(node, Box::pin(async move { main().await }), place);
         world.repeat_old_messages(node);
+        world.note_open_port(node.port(REPLY_PORT));
         Some(incarnation)
     });
     if let Some(incarnation) = incarnation {

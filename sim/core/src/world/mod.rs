@@ -11,6 +11,7 @@
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
+//! | `occurrences`, `interception` | what triggers see besides events, and the faults that act on one message |
 //! | `outputs` | the messages and results after which crash images are taken |
 //! | `host` | what programs have used of the host |
 //! | `failures` | the failures of the run, and the violations that are tolerated |
@@ -44,11 +45,13 @@ mod failures;
 pub mod fatal;
 pub(crate) mod hook;
 pub mod host;
+mod interception;
 mod lifecycle;
 pub mod log;
 mod mutation;
 mod network;
 mod nodes;
+mod occurrences;
 mod outputs;
 pub mod panics;
 pub mod profile;
@@ -69,9 +72,12 @@ pub use events::subscribe_by_name;
 pub(crate) use events::{format_if_shown, subscribe, subscribe_to_notes};
 pub use failures::has_failed;
 pub use host::fail_host;
+pub use interception::FaultedMessage;
+pub(crate) use interception::{announce_sends, announce_write};
 pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
 pub use nodes::{RoleMain, RunningProgram, programs, server_processes};
+pub use occurrences::{announce_occurrence, stop_watching_messages, watch};
 pub use outputs::Outputs;
 pub use panics::guarded;
 pub use runaway::Traffic;
@@ -91,6 +97,7 @@ use disks::Disks;
 use drive::StdClock;
 use failures::Failures;
 use host::HostUse;
+use interception::Interception;
 use mutation::Mutations;
 use nodes::{Group, Node};
 use transport::Transport;
@@ -166,6 +173,8 @@ pub struct World {
     /// The links, and the messages on them.
     pub net: Net,
     transport: Transport,
+    /// Present if a trigger waits for a message.
+    interception: Option<Box<Interception>>,
     /// The disk of each node.
     pub disks: Disks,
     /// The hits of probes, and the planted bugs that are on.
@@ -227,6 +236,7 @@ impl World {
             groups: Vec::new(),
             net: Net::new(config.seed, config.network),
             transport: Transport::new(config.policy),
+            interception: None,
             disks,
             probes: Probes::new(),
             mutations: Mutations::new(config.seed, &config.planted),
@@ -245,7 +255,7 @@ impl World {
         world.kernel.livelock_polls = config.livelock_polls;
         world.probes.plant(&config.planted);
         if let Some(recorder) = config.recorder {
-            content::begin();
+            content::begin_descriptions();
             world.kernel.recorder = Some(Box::new(recorder));
         }
         world

@@ -13,19 +13,34 @@ use crate::trace::segment::{Segment, excerpt};
 use crate::trace::{self, Data, Fields, Kind, Payload};
 
 impl World {
-    /// Sends a datagram from the running node. On a crashed node it has no effect.
-    pub(crate) fn send(&mut self, from_port: u16, to: Addr, payload: Vec<u8>) {
+    /// Sends a datagram from the running node. On a crashed node it has no effect. Returns whether the caller must
+    /// [announce](super::announce_sends) it.
+    #[must_use]
+    pub(crate) fn send(&mut self, from_port: u16, to: Addr, payload: Vec<u8>) -> bool {
         let from = self.kernel.here().port(from_port);
         if !self.kernel.current.alive {
-            return;
+            return false;
         }
         assert!(to.node.index() < self.nodes.len(), "seedbed: sent to {to}, which is not a node of the cluster");
-        let mut message = Message::new(from, self.kernel.current.incarnation, to, payload);
+        self.send_datagram(Message::new(from, self.kernel.current.incarnation, to, payload));
+        self.listeners.watch.sends
+    }
+
+    #[inline(always)]
+    pub(super) fn send_datagram(&mut self, mut message: Message) {
         self.announce_send(&mut message);
-        if self.mutations.affect_network() {
-            return self.transmit_mutated(message);
-        }
-        self.transmit(message, 0);
+        if self.watches_messages() { self.intercept_send(message) } else { self.transmit_datagram(message) }
+    }
+
+    /// Whether a trigger waits for a message to be sent or delivered.
+    #[inline(always)]
+    pub(crate) fn watches_messages(&self) -> bool {
+        self.listeners.watch.sends | self.listeners.watch.deliveries
+    }
+
+    #[inline(always)]
+    pub(super) fn transmit_datagram(&mut self, message: Message) {
+        if self.mutations.affect_network() { self.transmit_mutated(message) } else { self.transmit(message, 0) }
     }
 
     /// Puts a new message into digest and trace.
@@ -59,7 +74,18 @@ impl World {
     /// Delivers a message. Returns the receiver's waker if it is foreign.
     #[inline(never)]
     pub(super) fn deliver(&mut self, id: MessageId) -> Option<Waker> {
-        match self.net.arrive(id, |node| self.kernel.live_incarnation(node)) {
+        let arrival = self.arrive(id);
+        self.complete_arrival(arrival)
+    }
+
+    #[inline(always)]
+    pub(super) fn arrive(&mut self, id: MessageId) -> Arrival {
+        self.net.arrive(id, |node| self.kernel.live_incarnation(node))
+    }
+
+    #[inline(always)]
+    pub(super) fn complete_arrival(&mut self, arrival: Arrival) -> Option<Waker> {
+        match arrival {
             Arrival::Delivered(message) => return self.receive(message),
             Arrival::AtMachine(message) => self.receive_packet(message),
             Arrival::Held => self.effects.held += 1,

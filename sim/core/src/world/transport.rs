@@ -198,8 +198,7 @@ impl World {
     pub(crate) fn send_udp(&mut self, from: Addr, to: Addr, header: IpHeader, payload: Vec<u8>) {
         let mut message = self.new_packet(Packet::Udp, from, to, payload);
         message.header = Some(Box::new(header));
-        self.announce_send(&mut message);
-        if self.mutations.affect_network() { self.transmit_mutated(message) } else { self.transmit(message, 0) }
+        self.send_datagram(message);
     }
 
     /// Takes a packet that is for the node, whether its process is up or not.

@@ -167,13 +167,27 @@ impl Socket {
     /// As [`Socket::send`]. TCP ignores the options.
     #[inline]
     pub fn send_with(&self, data: &[u8], options: &SendOptions) -> Result<usize, Errno> {
+        let mut is_watched = false;
+        let taken = self.call(|world| {
+            is_watched = world.watches_messages();
+            match self.protocol {
+                Protocol::Tcp if world.mutations.affect_network() => {
+                    world.write_mutated(self.node, self.id.cast(), data)
+                }
+                Protocol::Tcp => {
+                    world.tcp(self.node, |stack, cx| stack.with(self.id.cast(), cx, |tcp, cx| tcp.send(data, cx)))
+                }
+                Protocol::Udp => self.send_datagram(world, data, options),
+            }
+        })?;
         match self.protocol {
-            Protocol::Tcp => self.call(|world| match world.mutations.affect_network() {
-                true => world.write_mutated(self.node, self.id.cast(), data),
-                false => world.tcp(self.node, |stack, cx| stack.with(self.id.cast(), cx, |tcp, cx| tcp.send(data, cx))),
-            }),
-            Protocol::Udp => self.call(|world| self.send_datagram(world, data, options)),
+            Protocol::Tcp if is_watched && taken > 0 => {
+                world::announce_write(self.node, self.id.cast(), &data[..taken])
+            }
+            Protocol::Udp if is_watched => world::announce_sends(),
+            _ => {}
         }
+        Ok(taken)
     }
 
     /// Appends at most `limit` bytes to `into`. The rest of a longer datagram is lost, unless this is a peek.

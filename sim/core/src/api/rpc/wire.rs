@@ -3,8 +3,7 @@
 use serde::Serialize;
 
 use crate::base::codec::{self, CodecError};
-use crate::base::content::{self, Description};
-use crate::base::data::Data;
+use crate::base::content;
 
 /// The header of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +59,7 @@ pub(super) fn encode<T: Serialize>(frame: Frame, body: &T) -> Result<Vec<u8>, Co
     Ok(bytes)
 }
 
-/// Stores the description of a message for the trace: `request Put { key: "k" }`.
+/// Notes the type of a message, and its description for the trace: `request Put { key: "k" }`.
 #[cold]
 fn note(bytes: &[u8]) {
     let Some((frame, body)) = split(bytes) else { return };
@@ -70,11 +69,7 @@ fn note(bytes: &[u8]) {
         Frame::Reply(_) => "reply",
         Frame::Malformed(_) => "malformed",
     };
-    let description = match content::of(body) {
-        Some(body) => Description { text: format!("{what} {}", body.text).trim().to_owned(), ..(*body).clone() },
-        None => Description { name: String::new(), text: what.to_owned(), data: Data::Unit.into() },
-    };
-    content::remember(bytes, description);
+    content::note_framed(bytes, what, body);
 }
 
 /// Splits a message into frame and body. `None` if it has no frame.

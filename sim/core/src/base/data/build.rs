@@ -6,7 +6,7 @@
 use serde::{Serialize, ser};
 
 use super::{Data, Fields, Name, Named};
-use crate::base::{NodeId, content};
+use crate::base::{NodeId, content, message_type};
 
 /// The name of the newtype struct that a [`NodeId`] is serialized as.
 pub(crate) const NODE_ID: &str = "seedbed::NodeId";
@@ -25,6 +25,8 @@ pub(crate) struct Builder {
     /// Whether the next value is the only content of that variant.
     is_wrapped: bool,
     first_struct: Option<&'static str>,
+    /// In an outline, the variants so far, as the name of a [type](crate::base::message_type).
+    variants: Option<String>,
 }
 
 struct Compound {
@@ -71,6 +73,7 @@ impl Builder {
             first_variant: None,
             is_wrapped: false,
             first_struct: None,
+            variants: None,
         }
     }
 
@@ -78,6 +81,21 @@ impl Builder {
     /// by their [description](content::of), their text or their length.
     pub(crate) fn summary(limit: usize) -> Builder {
         Builder { room: Some(limit + 2), ..Builder::complete() }
+    }
+
+    /// A builder that keeps only what [`Builder::type_name`] needs. It is a mode of this builder, because a second
+    /// serializer would compile every message type once more.
+    pub(crate) fn outline() -> Builder {
+        Builder { variants: Some(String::new()), ..Builder::complete() }
+    }
+
+    /// The name of the [type](crate::base::message_type) of an outlined value.
+    pub(crate) fn type_name(&self) -> &str {
+        self.variants.as_deref().filter(|variants| !variants.is_empty()).or(self.first_struct).unwrap_or_default()
+    }
+
+    fn is_outline(&self) -> bool {
+        self.variants.is_some()
     }
 
     /// The kind of message that the value is: its first variant, or else its first struct.
@@ -101,6 +119,9 @@ impl Builder {
 
     /// Adds a finished value to the compound that contains it.
     fn attach(&mut self, value: Data) {
+        if self.is_outline() {
+            return;
+        }
         match self.open.last_mut() {
             Some(compound) => compound.parts.push((compound.field, value)),
             None => self.result = Some(value),
@@ -114,12 +135,18 @@ impl Builder {
     }
 
     fn text(&mut self, text: &str) -> Data {
+        if self.is_outline() {
+            return Data::Unit;
+        }
         let kept = self.room.map_or(text, |room| &text[..text.ceil_char_boundary(room)]);
         self.consume(kept.len());
         Data::Str(kept.to_owned())
     }
 
     fn bytes(&mut self, bytes: &[u8]) -> Data {
+        if self.is_outline() {
+            return Data::Unit;
+        }
         if self.room.is_none() {
             return Data::List(bytes.iter().map(|byte| Data::Unsigned(u64::from(*byte))).collect());
         }
@@ -135,6 +162,11 @@ impl Builder {
     }
 
     fn note_variant(&mut self, name: &'static str) {
+        // `Err` stays in a type, because refusals are rare and worth aiming at.
+        if let Some(variants) = self.variants.as_mut().filter(|_| name != "Ok") {
+            variants.extend((!variants.is_empty()).then_some(message_type::SEPARATOR));
+            variants.push_str(name);
+        }
         // These variants name an outcome, not a kind of message.
         if (self.first_variant.is_none() || self.is_wrapped) && !matches!(name, "Ok" | "Err") {
             self.first_variant = Some(name);
@@ -159,10 +191,15 @@ impl Builder {
         self.is_wrapped = is_wrapped;
     }
 
-    /// Begins the next part of the innermost compound. Returns false if a summary has no room for it.
+    /// Begins the next part of the innermost compound. Returns false if a summary has no room for it, or an outline no
+    /// use.
     fn begin_part(&mut self, field: &'static str) -> bool {
+        let is_outline = self.is_outline();
         if let Some(compound) = self.open.last_mut() {
             compound.field = field;
+            if is_outline && matches!(compound.shape, Shape::List | Shape::Map) {
+                return false;
+            }
         }
         self.room != Some(0)
     }
@@ -174,6 +211,9 @@ impl Builder {
     /// Ends the innermost compound.
     fn close(&mut self) {
         let Some(Compound { shape, parts, bytes, .. }) = self.open.pop() else { return };
+        if self.is_outline() {
+            return;
+        }
         let values = |parts: Vec<(&str, Data)>| parts.into_iter().map(|(_, value)| value).collect::<Vec<Data>>();
         let fields = |parts: Vec<(&'static str, Data)>| {
             Fields::Struct(parts.into_iter().map(|(name, value)| (Name::Borrowed(name), value)).collect())

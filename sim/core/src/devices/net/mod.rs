@@ -15,6 +15,10 @@ pub use link::{LinkConfig, LinkPatch, Order};
 pub use sockets::BindError;
 pub(crate) use sockets::{Arrived, Port, REPLY_PORT, Sockets};
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::message_type::MessageType;
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::base::slab::{Id, Slab};
 use crate::base::{Addr, Effects, NodeId, Phase};
@@ -59,6 +63,10 @@ pub(crate) struct Message {
     pub checksum: u64,
     /// The message's number in the trace; 0 without a recorder.
     pub number: u32,
+    /// The type of a datagram, if the messages of the run are watched.
+    pub message_type: Option<MessageType>,
+    /// Whether a trigger has seen its delivery.
+    pub was_announced: bool,
     /// Whether a bit was flipped in flight. Only then the checksum needs verifying.
     is_altered: bool,
     /// Whether the message counts in [`Link::backlog`].
@@ -80,10 +88,40 @@ impl Message {
             payload,
             header: None,
             number: 0,
+            message_type: None,
+            was_announced: false,
             is_altered: false,
             was_held: false,
             incarnation,
             severed: 0,
+        }
+    }
+}
+
+/// What a fault does to the one message that has triggered it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum MessageFault {
+    /// The message is lost.
+    Drop,
+    /// The message is held back until the fault is undone. Later datagrams overtake it, whereas later data on a TCP
+    /// connection waits behind it.
+    Delay,
+    /// The message arrives as usual, and a copy of it follows when the fault is undone.
+    Duplicate,
+    /// As `duplicate`, but the copy follows earlier if the receiver restarts: as soon as it has opened its port again.
+    DuplicateAfterBoot,
+}
+
+impl MessageFault {
+    /// Returns its name in a scenario.
+    pub fn name(self) -> &'static str {
+        match self {
+            MessageFault::Drop => "drop",
+            MessageFault::Delay => "delay",
+            MessageFault::Duplicate => "duplicate",
+            MessageFault::DuplicateAfterBoot => "duplicate_after_boot",
         }
     }
 }
@@ -99,6 +137,8 @@ pub(crate) enum Loss {
     NotBound,
     OldIncarnation,
     BufferFull,
+    /// [`MessageFault::Drop`]
+    Fault,
 }
 
 impl Loss {
@@ -112,6 +152,7 @@ impl Loss {
             Loss::NotBound => "port not bound",
             Loss::OldIncarnation => "from an earlier incarnation",
             Loss::BufferFull => "receive buffer full",
+            Loss::Fault => "dropped by a fault",
         }
     }
 
@@ -119,7 +160,7 @@ impl Loss {
     pub(crate) fn counter(self, effects: &mut Effects) -> &mut u64 {
         match self {
             Loss::Partition => &mut effects.partitioned,
-            Loss::Random => &mut effects.lost,
+            Loss::Random | Loss::Fault => &mut effects.lost,
             Loss::QueueFull => &mut effects.overflowed,
             Loss::Checksum => &mut effects.corrupted,
             Loss::NodeDown => &mut effects.node_down,
@@ -294,6 +335,11 @@ impl Net {
         }
         schedule(at, order, self.messages.insert(message));
         Ok(())
+    }
+
+    /// Puts a message that has arrived back at the end of its link, so that it can arrive again.
+    pub(crate) fn requeue(&mut self, message: Message) -> MessageId {
+        self.messages.insert(message)
     }
 
     /// Takes a message off its link. `incarnation_of` gives `None` for a node that is down.

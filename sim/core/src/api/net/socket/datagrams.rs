@@ -38,7 +38,9 @@ impl Socket {
 
     pub(super) fn bind_udp(&self, world: &mut World, address: SocketAddr) -> Result<(), Errno> {
         let draw = world.draw_port(self.node, self.id);
-        world.node(self.node).sockets.bind_udp(self.id.cast(), self.node, address, draw)
+        world.node(self.node).sockets.bind_udp(self.id.cast(), self.node, address, draw)?;
+        world.note_open_port(self.node.port(address.port()));
+        Ok(())
     }
 
     /// Gives the socket a port if it has none.

@@ -169,6 +169,11 @@ impl Socket {
         has_peer.then_some(self.remote).ok_or(Errno(libc::ENOTCONN))
     }
 
+    /// The sequence number that follows the last byte that was written.
+    pub(crate) fn end_of_written(&self) -> u64 {
+        self.outgoing.end()
+    }
+
     pub(crate) fn readable_bytes(&self) -> usize {
         self.incoming.buffer.len()
     }

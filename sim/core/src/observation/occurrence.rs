@@ -1,0 +1,78 @@
+//! Occurrences: what the simulator itself sees of a system, and what can trigger a fault although the system reports no
+//! event for it.
+//!
+//! Unlike events, occurrences are not part of the digest. They are announced only if a [`Watch`] asks for them, and a
+//! run is the same whether it is watched or not.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::base::NodeId;
+use crate::base::content;
+use crate::base::data::Data;
+use crate::base::message_type::MessageType;
+
+/// Something that happens on a node.
+#[derive(Clone, Copy)]
+pub enum Occurrence<'a> {
+    /// The node sends a message. A datagram is not on its link yet.
+    Sent(&'a SeenMessage<'a>),
+    /// A message has reached the node, whose code has not seen it yet.
+    Delivered(&'a SeenMessage<'a>),
+    /// An operation of this kind has succeeded on the node, which is a client.
+    Reply(&'a str),
+    /// A program makes a system call, which has had no effect yet.
+    SyscallEntry(&'a SeenCall),
+    /// A system call has succeeded, and the program has not seen its result yet.
+    SyscallExit(&'a SeenCall),
+    /// A program enters the function with this name.
+    Function(&'a str),
+}
+
+/// A datagram, or the bytes of one write to a TCP connection.
+pub struct SeenMessage<'a> {
+    /// The node at the other end.
+    pub peer: NodeId,
+    /// The type, unless the bytes did not come from the codec.
+    pub message_type: Option<MessageType>,
+    /// The bytes.
+    pub bytes: &'a [u8],
+}
+
+impl SeenMessage<'_> {
+    /// The content as the trace shows it. It is known only with [`Watch::message_fields`].
+    pub fn data(&self) -> Option<Arc<Data>> {
+        content::of(self.bytes).map(|description| description.data.clone())
+    }
+}
+
+/// A system call.
+pub struct SeenCall {
+    /// Its name, as Linux has it.
+    pub name: &'static str,
+    /// The absolute paths of the files and directories that its arguments name. They are known only with
+    /// [`Watch::paths`].
+    pub paths: Vec<String>,
+}
+
+/// Receives each occurrence with its node. It is called with the world released, and may inject faults.
+pub type OccurrenceListener = Rc<dyn Fn(NodeId, Occurrence<'_>)>;
+
+/// The occurrences that a run announces. Each kind has a cost, so none is announced by default.
+#[derive(Clone, Default)]
+pub struct Watch {
+    /// Whether to announce the messages that are sent.
+    pub sends: bool,
+    /// Whether to announce the messages that are delivered.
+    pub deliveries: bool,
+    /// Whether the listener reads the fields of messages.
+    pub message_fields: bool,
+    /// Whether to announce successful operations.
+    pub replies: bool,
+    /// The system calls to announce.
+    pub syscalls: Vec<&'static str>,
+    /// Whether the listener reads the paths of system calls.
+    pub paths: bool,
+    /// The functions to announce.
+    pub functions: Vec<String>,
+}

@@ -1,0 +1,31 @@
+//! The announcement of [occurrences](crate::observation::occurrence) to the listener that watches them.
+
+use super::{try_with, with};
+use crate::base::{NodeId, content};
+use crate::observation::occurrence::{Occurrence, OccurrenceListener, Watch};
+
+/// Begins to announce occurrences. It must be called before any node boots, since the types of messages are noted when
+/// they are encoded, and breakpoints are set when a program is loaded.
+pub fn watch(watch: Watch, listener: OccurrenceListener) {
+    if watch.sends || watch.deliveries {
+        content::begin_types();
+        with(|world| world.interception = Some(Box::default()));
+    }
+    if watch.message_fields {
+        content::begin_descriptions();
+    }
+    with(|world| (world.listeners.watch, world.listeners.occurrences) = (watch, Some(listener)));
+}
+
+/// Stops announcing messages, which are the only occurrences with a noticeable cost.
+pub fn stop_watching_messages() {
+    content::end_types();
+    with(|world| (world.listeners.watch.sends, world.listeners.watch.deliveries) = (false, false));
+}
+
+/// Passes an occurrence to the listener. The world must be released.
+pub fn announce_occurrence(node: NodeId, occurrence: Occurrence<'_>) {
+    if let Some(listener) = try_with(|world| world.listeners.occurrences.clone()).flatten() {
+        listener(node, occurrence);
+    }
+}
