@@ -6,13 +6,13 @@
 
 mod script;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use platform::loader::{AddressSpace, Exec, LoadError, MappedFile, SLOTS, Selection, SiteFilter};
+use platform::loader::{AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Selection, SiteFilter};
 pub(crate) use script::MAX_SCRIPTS;
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
@@ -95,14 +95,27 @@ impl Invocation {
 
 /// The breakpoints that the plan of the run asks for.
 fn breakpoints() -> Selection {
+    let functions = watched_functions();
     world::with(|world| {
         let preemptions = &world.preemptions;
         let choice = || Box::new(preemptions.choice_of_breakpoints()) as SiteFilter;
         Selection {
             synchronization: preemptions.are_at_sites().then(choice),
             spin_loops: preemptions.plan.spin_loops.clone(),
+            functions,
         }
     })
+}
+
+/// The functions that the triggers of this run wait for. All of its programs share the value.
+pub(crate) fn watched_functions() -> Option<Rc<Functions>> {
+    // Each run has a thread of its own.
+    thread_local!(static WATCHED: OnceCell<Option<Rc<Functions>>> = const { OnceCell::new() });
+    let select = || {
+        let names = world::with(|world| world.listeners.watch.functions.clone());
+        (!names.is_empty()).then(|| Rc::new(Functions::named(names)))
+    };
+    WATCHED.with(|watched| watched.get_or_init(select).clone())
 }
 
 fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {

@@ -3,9 +3,11 @@
 //! | file | contents |
 //! |---|---|
 //! | `run` | the loop that resumes a thread and handles its traps |
+//! | `occurrences` | announces system calls and functions to the triggers of faults |
 //! | `polling` | tells a thread that polls from one that computes |
 //! | `slices` | the time slices of a thread, and the virtual time that they take |
 
+mod occurrences;
 mod polling;
 mod run;
 mod slices;

@@ -8,12 +8,14 @@ use std::task::Poll;
 use platform::loader::{Breakpoint, Counters, Fault, Trap};
 use seedbed_core::api::task;
 use seedbed_core::kernel::{CALL_STEPS, Slice};
+use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::trace::Kind;
 use seedbed_core::trace::digest::Tag;
 use seedbed_core::world::profile::Consumer;
 use seedbed_core::world::progress::{self, Work};
 use seedbed_core::world::{self, fatal};
 
+use super::occurrences;
 use super::polling::CallEffect;
 use super::slices::Slices;
 use crate::abi::errno::ENOSYS;
@@ -49,6 +51,7 @@ async fn run(thread: &Thread) {
     task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
     let mut slices = Slices::new();
     slices.begin(thread);
+    let watches_calls = world::with(|world| !world.listeners.watch.syscalls.is_empty());
     while !task.has_exited() {
         // `SIGCONT` wakes all threads.
         poll_fn(|_| if thread.process.is_stopped() { Poll::Pending } else { Poll::Ready(()) }).await;
@@ -78,9 +81,9 @@ async fn run(thread: &Thread) {
         }
 
         match trap {
-            Trap::Call => answer(thread, &memory, &mut slices).await,
+            Trap::Call => answer(thread, &memory, &mut slices, watches_calls).await,
             Trap::Preempt => {}
-            Trap::Breakpoint => hit_breakpoint(thread, &memory, &mut slices),
+            Trap::Breakpoint => hit_breakpoint(thread, &memory, &mut slices).await,
             Trap::Spin => {
                 let instruction = thread.context().instruction();
                 if memory.change("mprotect", |space| space.break_spin_loop(instruction)) != Ok(true) {
@@ -129,7 +132,7 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
     trap
 }
 
-fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
+async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
     world::with(|world| world.host.breakpoint_hits += 1);
     let instruction = thread.context().instruction();
     let breakpoint = memory.space().and_then(|space| space.breakpoint_at(instruction).cloned());
@@ -140,6 +143,12 @@ fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) 
         }
         Breakpoint::SpinLoop => slices.spend(thread, CALL_STEPS),
         Breakpoint::TestFailure => goroutines::record(&thread.process),
+        // It costs no steps, so that the run is the same without it.
+        Breakpoint::Function(names) => {
+            for name in names {
+                occurrences::announce(Occurrence::Function(&name), slices).await;
+            }
+        }
     }
 }
 
@@ -151,7 +160,7 @@ async fn save_stores(thread: &Thread) {
 
 /// Answers the system call that the thread has made.
 #[inline(always)]
-async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
+async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, watches_calls: bool) {
     let (number, args) = thread.context().call();
     let Some(call) = Sysno::new(number) else {
         thread.finish_call(Err(decline(format_args!("the system call {number}"), ENOSYS)));
@@ -166,6 +175,14 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
     // A test may also fail by `log.Fatal`.
     if call == Sysno::exit_group && args[0] as u8 != 0 {
         goroutines::record(&thread.process);
+    }
+    let watched = if watches_calls { occurrences::watched_call(thread, call, args) } else { None };
+    if let Some(seen) = &watched {
+        occurrences::announce(Occurrence::SyscallEntry(seen), slices).await;
+        // A fault that has killed the process here must also prevent the call.
+        if thread.task.has_exited() || thread.process.is_being_killed() {
+            return;
+        }
     }
     thread.call.number.set(Some(call));
     progress::switch_to(Work::Trap(Some(call.name())));
@@ -201,6 +218,9 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
     thread.call.has_deadline.set(false);
     if next == AfterCall::Crashed {
         return pending().await;
+    }
+    if let Some(seen) = watched.as_ref().filter(|_| result.is_ok()) {
+        occurrences::announce(Occurrence::SyscallExit(seen), slices).await;
     }
     if slices.are_at_sites && is_site(call) {
         slices.hit(thread, call.name());

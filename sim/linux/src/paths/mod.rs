@@ -318,6 +318,27 @@ pub(crate) fn of_descriptor(thread: &Thread, fd: Fd) -> Result<Resolved> {
     })
 }
 
+/// The absolute path that an open file or directory has now.
+pub(crate) fn path_of_descriptor(thread: &Thread, fd: Fd) -> Option<String> {
+    let path = match fd {
+        Fd::CWD => thread.process.fs.directory.borrow().path().ok()?,
+        _ => match &thread.file(fd).ok()?.object {
+            Object::Regular(regular) => regular.file.current_path(),
+            Object::ReadOnly(read_only) => read_only.path.to_string(),
+            Object::Directory(directory) => directory.path().ok()?,
+            Object::Memory(_) | Object::Stream(_) | Object::Socket(_) => return None,
+        },
+    };
+    Some(format!("/{path}"))
+}
+
+/// The argument of a call as an absolute path. Unlike [`resolve`], it follows no link, and changes nothing on the disk.
+pub(crate) fn absolute(thread: &Thread, at: Fd, path: Ptr<u8>) -> Option<String> {
+    let path = read_path(thread, path).ok()?;
+    let start = if path.starts_with('/') { String::new() } else { path_of_descriptor(thread, at)? };
+    Some(format!("/{}", normalize(&format!("{start}/{path}"))))
+}
+
 /// Changes the working directory.
 pub(crate) fn enter(thread: &Thread, directory: Directory) -> Result<()> {
     caller().may(libc::X_OK, directory.metadata().attributes)?;

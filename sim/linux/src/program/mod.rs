@@ -241,6 +241,7 @@ mod image;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod test_target;
 mod tool;
+mod triggers;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use command::{Child, MainProcessKilled, Program};
@@ -251,3 +252,4 @@ pub use image::DiskImage;
 pub use platform::processor::describe as processor;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use test_target::TestTarget;
+pub use triggers::{functions_unless_found, system_calls, system_calls_named};

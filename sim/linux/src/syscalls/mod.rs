@@ -46,4 +46,4 @@ mod table;
 mod time;
 mod timers;
 
-pub(crate) use table::{describe, dispatch};
+pub(crate) use table::{describe, dispatch, names, paths_in};

@@ -12,6 +12,7 @@ use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
 
+use crate::loader::breakpoints::entries::Entry;
 use crate::loader::breakpoints::sites::{self, Site};
 use crate::loader::go::Sites;
 use crate::loader::{FIXED, Frame, LoadError, PAGE};
@@ -31,6 +32,8 @@ pub struct MappedFile {
     len: usize,
     /// The functions at each address that a backtrace has had.
     pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
+    /// The functions of each name that a run has asked for.
+    pub(crate) entries: Mutex<BTreeMap<String, Vec<Entry>>>,
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
 }
@@ -128,6 +131,7 @@ impl MappedFile {
             address: address as usize,
             len,
             frames: Mutex::default(),
+            entries: Mutex::default(),
             go_sites: OnceLock::new(),
             synchronization_sites: OnceLock::new(),
         };

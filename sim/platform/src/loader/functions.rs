@@ -9,10 +9,11 @@ use std::ops::Range;
 use addr2line::gimli::{self, BaseAddresses, CieOrFde, EhFrame, UnwindSection};
 use iced_x86::{Decoder, DecoderOptions, Instruction};
 use object::LittleEndian as Le;
-use object::elf::{SHT_DYNSYM, SHT_SYMTAB};
+use object::elf::{SHT_DYNSYM, SHT_SYMTAB, STT_FUNC};
 use object::read::elf::{FileHeader, SectionHeader, Sym};
 
 use crate::loader::MappedFile;
+use crate::loader::breakpoints::entries::Entry;
 use crate::loader::go::FunctionTable;
 
 /// A function of a file.
@@ -39,6 +40,23 @@ impl MappedFile {
             all.entry(addresses.start).or_insert(Function { addresses, symbol, is_go: true, file: self });
         }
         all.into_values().collect()
+    }
+
+    /// The beginning of each function that has a name, once for each of its names.
+    pub(crate) fn named_entries(&self) -> Vec<(String, Entry)> {
+        if let Some(table) = FunctionTable::of(self) {
+            let entry = |address| Entry { address, is_go: true };
+            return table.functions().map(|it| (demangled(it.name), entry(it.addresses.start))).collect();
+        }
+        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+        let mut entries = Vec::new();
+        for table in [SHT_SYMTAB, SHT_DYNSYM].into_iter().flat_map(|kind| sections.symbols(Le, self.bytes(), kind)) {
+            for symbol in table.iter().filter(|symbol| symbol.st_type() == STT_FUNC && symbol.st_size(Le) > 0) {
+                let entry = Entry { address: symbol.st_value(Le), is_go: false };
+                entries.extend(table.symbol_name(Le, symbol).map(|name| (demangled(name), entry)));
+            }
+        }
+        entries
     }
 
     /// The addresses of each entry of `.eh_frame`.

@@ -52,7 +52,7 @@ use std::ops::Range;
 pub use address_space::{AddressSpace, Area, Backing, MapRequest, OnFork, SLOTS, Source, SpaceId};
 pub use arch::{check_platform, trap_system_calls};
 pub use backtrace::Frame;
-pub use breakpoints::{Breakpoint, Selection, SiteFilter};
+pub use breakpoints::{Breakpoint, Functions, Selection, SiteFilter};
 pub use context::{Context, Counters, Fault, Trap};
 pub use exec::{Exec, MAX_ARGUMENTS, STACK};
 pub use file::{MappedFile, memory_file};

@@ -86,6 +86,11 @@ impl OfProcess {
 }
 
 impl Process {
+    /// Whether a signal is ending the process, so that its threads must not do anything more.
+    pub(crate) fn is_being_killed(&self) -> bool {
+        self.signals.fatal.get().is_some()
+    }
+
     /// Sets the action of a signal. One that is ignored from now on is no longer pending.
     pub(crate) fn set_action(&self, signal: i32, action: Action) {
         if self.signals.is_ignored(signal) {

@@ -82,10 +82,19 @@ fn pointer(address: usize) -> String {
     if address == 0 { "NULL".to_owned() } else { format!("{address:#x}") }
 }
 
+/// How an argument names a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Naming {
+    Descriptor,
+    Path,
+}
+
 /// The type of a parameter in the table.
 pub(super) trait Argument {
     /// What the handler gets.
     type Value;
+
+    const NAMING: Option<Naming> = None;
 
     /// An argument that is narrower than its register leaves the upper half undefined.
     fn decode(register: usize) -> Self::Value;
@@ -114,6 +123,8 @@ numbers!(i32, u32, i64, u64, usize);
 impl Argument for Fd {
     type Value = Fd;
 
+    const NAMING: Option<Naming> = Some(Naming::Descriptor);
+
     fn decode(register: usize) -> Fd {
         Fd(register as i32)
     }
@@ -123,6 +134,23 @@ impl Argument for Fd {
             Fd::CWD => "AT_FDCWD".to_owned(),
             Fd(number) => number.to_string(),
         }
+    }
+}
+
+/// A path, or another string.
+pub(super) struct Text;
+
+impl Argument for Text {
+    type Value = Ptr<u8>;
+
+    const NAMING: Option<Naming> = Some(Naming::Path);
+
+    fn decode(register: usize) -> Ptr<u8> {
+        Ptr::new(register)
+    }
+
+    fn show(argument: &Traced) -> String {
+        argument.pointee(|address| argument.text(address))
     }
 }
 
@@ -192,8 +220,6 @@ shown_as! {
     Hex: usize = |it| pointer(it.register());
     /// The type and the permissions of a file.
     Mode: u32 = |it| format!("0{:02o}", it.register() as u16);
-    /// A path, or another string.
-    Text: Ptr<u8> = |it| it.pointee(|address| it.text(address));
     /// An array of strings that ends with a null pointer.
     Texts: Ptr<usize> = |it| it.pointee(|address| {
         let array = Ptr::<usize>::new(address);

@@ -12,12 +12,14 @@ mod calls;
 #[cfg(test)]
 mod page;
 
-use arguments::Traced;
+use arguments::{Naming, Traced};
 pub(crate) use calls::dispatch;
 use platform::loader::Memory;
 
 use crate::abi::errno::{self, ERESTARTNOINTR, ERESTARTSYS};
-use crate::abi::{Fd, Result, Sysno};
+use crate::abi::{Fd, Ptr, Result, Sysno};
+use crate::paths;
+use crate::process::Thread;
 
 /// How much of a call is simulated.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,8 +34,8 @@ enum Support {
     Probed,
 }
 
-/// The name of a parameter, and the function that shows its argument.
-type Parameter = (&'static str, fn(&Traced) -> String);
+/// The name of a parameter, the function that shows its argument, and how that argument names a file.
+type Parameter = (&'static str, fn(&Traced) -> String, Option<Naming>);
 
 struct Row {
     call: Sysno,
@@ -83,7 +85,7 @@ macro_rules! table {
         /// The rows, below the titles of their groups.
         pub(super) static SECTIONS: &[(&str, &[Row])] = &[$(($title, &[$(Row {
             call: Sysno::$call,
-            parameters: &[$((stringify!($parameter), <$kind as Argument>::show)),*],
+            parameters: &[$((stringify!($parameter), <$kind as Argument>::show, <$kind as Argument>::NAMING)),*],
             support: Support::$support,
             note: concat!($($note),*),
         }),*])),*];
@@ -108,13 +110,39 @@ macro_rules! table {
 }
 use table;
 
+fn rows() -> impl Iterator<Item = &'static Row> {
+    calls::SECTIONS.iter().flat_map(|(_, rows)| *rows)
+}
+
+/// The names of the calls that have a row.
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    rows().map(|row| row.call.name())
+}
+
+/// The absolute paths that the arguments of a call name, as they are written: links are not followed.
+pub(crate) fn paths_in(thread: &Thread, call: Sysno, registers: [usize; 6]) -> Vec<String> {
+    let parameters = rows().find(|row| row.call == call).map_or(&[][..], |row| row.parameters);
+    let naming = |index: usize| parameters.get(index).and_then(|(_, _, naming)| *naming);
+    let descriptor = |index: usize| Fd(registers[index] as i32);
+    let path_at = |index: usize| match naming(index)? {
+        // As in openat(2), a descriptor before a path is only the directory in which that path begins.
+        Naming::Descriptor if naming(index + 1) == Some(Naming::Path) => None,
+        Naming::Descriptor => paths::path_of_descriptor(thread, descriptor(index)),
+        Naming::Path => {
+            let before = index.checked_sub(1).filter(|before| naming(*before) == Some(Naming::Descriptor));
+            paths::absolute(thread, before.map_or(Fd::CWD, descriptor), Ptr::new(registers[index]))
+        }
+    };
+    (0..parameters.len()).filter_map(path_at).collect()
+}
+
 /// A call as strace shows it, such as `openat(AT_FDCWD, "data", O_RDONLY, 0) = -1 ENOENT (No such file or directory)`.
 /// The memory is read after the call, so it has the results.
 #[cold]
 pub(crate) fn describe(memory: Memory, call: Sysno, registers: [usize; 6], result: Result) -> String {
-    let row = calls::SECTIONS.iter().flat_map(|(_, rows)| *rows).find(|row| row.call == call);
+    let row = rows().find(|row| row.call == call);
     let arguments = row.map_or(vec!["...".to_owned()], |row| {
-        let show = |(index, (_, show)): (usize, &Parameter)| show(&Traced { memory, registers, index, result });
+        let show = |(index, (_, show, _)): (usize, &Parameter)| show(&Traced { memory, registers, index, result });
         row.parameters.iter().enumerate().map(show).collect()
     });
     let result = match result {

@@ -273,6 +273,13 @@ impl AddressSpace {
         }
     }
 
+    /// The last free range of this length in the slot. Unlike the others, it does not change where later mappings go.
+    pub(crate) fn find_last(&self, len: usize) -> Result<Range<usize>, i32> {
+        let (slot, len) = (self.regions.all.borrow()[0].clone(), len.next_multiple_of(PAGE));
+        let gap = self.areas.gaps(&slot).filter(|gap| gap.len() >= len + 2 * PAGE).last().ok_or(ENOMEM)?;
+        self.pages(gap.end - PAGE - len, len)
+    }
+
     /// Sets addresses aside without mapping them.
     pub(crate) fn reserve(&mut self, len: usize) -> Result<Range<usize>, i32> {
         let range = self.find(len)?;

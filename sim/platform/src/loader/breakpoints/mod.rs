@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `sites` | the instructions of a file that can have one |
+//! | `entries` | those at the entries of named functions |
 //! | `displaced` | the copies of those instructions |
 //!
 //! A breakpoint replaces the first byte of an instruction with `hlt`, which faults in user mode. Unlike `int3`, it
@@ -11,6 +12,7 @@
 //! code is therefore written only once, and processes can share it.
 
 mod displaced;
+pub(crate) mod entries;
 pub(crate) mod sites;
 
 use std::collections::BTreeMap;
@@ -19,6 +21,7 @@ use std::rc::Rc;
 
 pub(crate) use displaced::Original;
 use displaced::SLOT;
+pub use entries::Functions;
 use libc::{PROT_EXEC, PROT_READ};
 
 use crate::loader::address_space::Text;
@@ -35,6 +38,8 @@ pub enum Breakpoint {
     SpinLoop,
     /// A Go test is being marked as failed.
     TestFailure,
+    /// The function with these names begins there.
+    Function(Vec<Rc<str>>),
 }
 
 /// Tells by its name whether an instruction is meant.
@@ -47,6 +52,8 @@ pub struct Selection {
     pub synchronization: Option<SiteFilter>,
     /// The names of instructions in spin loops.
     pub spin_loops: Vec<String>,
+    /// The functions whose entries get one.
+    pub functions: Option<Rc<Functions>>,
 }
 
 /// The breakpoints in one mapping of code.
@@ -75,22 +82,36 @@ impl AddressSpace {
         let failure = text.file.go_sites().and_then(go::Sites::test_failure);
         wanted.extend(failure.map(|address| (address, Breakpoint::TestFailure)));
         let loaded = |(address, breakpoint)| Some((text.loaded_address(address)?, breakpoint));
-        self.set_breakpoints(self.texts.len() - 1, wanted.into_iter().filter_map(loaded).collect())
+        let (index, wanted) = (self.texts.len() - 1, wanted.into_iter().filter_map(loaded).collect());
+        self.set_breakpoints_nearby(index, wanted)?;
+        selection.functions.as_ref().map_or(Ok(()), |functions| self.set_entry_breakpoints(index, functions))
     }
 
     /// Sets a breakpoint at the instruction of a [`Trap::Spin`](crate::loader::Trap::Spin). Returns false if that is
     /// not code of a file, since a just-in-time compiler may move or replace its own.
     pub fn break_spin_loop(&mut self, address: usize) -> Result<bool, i32> {
         if let Some(text) = self.texts.iter().rposition(|text| text.range.contains(&address)) {
-            self.set_breakpoints(text, vec![(address, Breakpoint::SpinLoop)])?;
+            self.set_breakpoints_nearby(text, vec![(address, Breakpoint::SpinLoop)])?;
         }
         Ok(self.breakpoint_at(address).is_some())
     }
 
-    /// Sets breakpoints in the text with this index. An instruction that cannot be displaced gets none.
-    fn set_breakpoints(&mut self, text: usize, wanted: Vec<(usize, Breakpoint)>) -> Result<(), i32> {
+    /// Sets breakpoints whose copies are near enough to reach the operands of their instructions.
+    fn set_breakpoints_nearby(&mut self, text: usize, wanted: Vec<(usize, Breakpoint)>) -> Result<(), i32> {
         let Some(&(first, _)) = wanted.first() else { return Ok(()) };
         let copies = self.find_near(first, wanted.len() * SLOT)?;
+        self.set_breakpoints(text, wanted, copies)
+    }
+
+    /// Sets breakpoints in the text with this index, and maps their copies at a free range. An instruction that cannot
+    /// be displaced gets none.
+    fn set_breakpoints(
+        &mut self,
+        text: usize,
+        wanted: Vec<(usize, Breakpoint)>,
+        copies: Range<usize>,
+    ) -> Result<(), i32> {
+        let (first, _) = wanted[0];
         let (mut code, mut breakpoints) = (Vec::new(), Breakpoints::clone(&self.texts[text].breakpoints));
         for (address, breakpoint) in wanted {
             let copy = copies.start + code.len();

@@ -1,0 +1,50 @@
+//! The names of system calls and functions, as the triggers of scenarios use them.
+
+/// The calls that do the same in slightly different ways. A runtime chooses among them as it likes, so the first name
+/// of each row stands for all of them.
+const VARIANTS: [&[&str]; 12] = [
+    &["open", "openat", "creat"],
+    &["read", "readv", "pread64", "preadv", "preadv2"],
+    &["write", "writev", "pwrite64", "pwritev", "pwritev2"],
+    &["fsync", "fdatasync"],
+    &["truncate", "ftruncate"],
+    &["rename", "renameat", "renameat2"],
+    &["link", "linkat"],
+    &["symlink", "symlinkat"],
+    &["unlink", "unlinkat"],
+    &["mkdir", "mkdirat"],
+    &["accept", "accept4"],
+    &["fork", "vfork", "clone", "clone3"],
+];
+
+/// The system calls that a trigger with this name waits for. There are none if no such call is simulated.
+#[doc(hidden)]
+pub fn system_calls_named(name: &str) -> Vec<&'static str> {
+    match VARIANTS.iter().find(|variants| variants[0] == name) {
+        Some(variants) => variants.to_vec(),
+        None => system_calls().into_iter().filter(|call| *call == name).collect(),
+    }
+}
+
+/// The names of all system calls that are simulated.
+#[doc(hidden)]
+pub fn system_calls() -> Vec<&'static str> {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    return crate::syscalls::names().collect();
+    #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+    Vec::new()
+}
+
+/// If the programs of this run have no function with a name that it watches, returns the names that they do have.
+#[doc(hidden)]
+pub fn functions_unless_found(name: &str) -> Option<Vec<String>> {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    return crate::binfmt::watched_functions()
+        .filter(|functions| !functions.is_found(name))
+        .map(|functions| functions.known_names().into_iter().collect());
+    #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+    {
+        let _ = name;
+        None
+    }
+}

@@ -1,0 +1,120 @@
+//! Breakpoints at the entries of functions, for faults that are aimed at them.
+//!
+//! Such a breakpoint must leave no mark on the program, so that a run can be repeated without it. Its copy therefore
+//! lies at the far end of the address space, where no other mapping moves because of it.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::{Arc, PoisonError};
+
+use iced_x86::Mnemonic;
+
+use super::{Breakpoint, Original, SLOT};
+use crate::loader::{AddressSpace, MappedFile, Memory};
+
+/// Go's check for room on the stack has at most this many instructions, including its one or two branches.
+const STACK_CHECK: usize = 6;
+
+/// The names of the functions that get a breakpoint, and the files in which they were searched for.
+#[derive(Default)]
+pub struct Functions {
+    names: Vec<String>,
+    searched: RefCell<Vec<Arc<MappedFile>>>,
+}
+
+/// The beginning of a function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Entry {
+    /// The address that the file states.
+    pub address: u64,
+    pub is_go: bool,
+}
+
+impl Functions {
+    /// Selects the functions with these names. A name is a symbol, in Rust without its hash. In Go, the directories of
+    /// the package may be omitted.
+    pub fn named(names: Vec<String>) -> Functions {
+        Functions { names, searched: RefCell::default() }
+    }
+
+    /// Returns whether a file that was loaded so far has a function with this name.
+    pub fn is_found(&self, name: &str) -> bool {
+        self.searched.borrow().iter().any(|file| !file.entries_named(name).is_empty())
+    }
+
+    /// The names of all functions in the files that were loaded so far, in their shortest form.
+    pub fn known_names(&self) -> BTreeSet<String> {
+        let searched = self.searched.borrow();
+        let all = searched.iter().flat_map(|file| file.named_entries());
+        all.map(|(name, entry)| short_name(&name, entry).to_owned()).collect()
+    }
+
+    fn search(&self, file: &Arc<MappedFile>) -> Vec<(Entry, Rc<str>)> {
+        let mut searched = self.searched.borrow_mut();
+        if !self.names.is_empty() && !searched.iter().any(|known| Arc::ptr_eq(known, file)) {
+            searched.push(file.clone());
+        }
+        let entries_of = |name: &String| {
+            let name = Rc::<str>::from(name.as_str());
+            file.entries_named(&name).into_iter().map(move |entry| (entry, name.clone()))
+        };
+        self.names.iter().flat_map(entries_of).collect()
+    }
+}
+
+/// `raft.(*raft).send` for `go.etcd.io/etcd/raft.(*raft).send`.
+fn short_name(name: &str, entry: Entry) -> &str {
+    // The type arguments of a generic function may have slashes too.
+    let package_and_name = name.split('[').next().unwrap_or(name);
+    package_and_name.rfind('/').filter(|_| entry.is_go).map_or(name, |slash| &name[slash + 1..])
+}
+
+impl MappedFile {
+    /// The functions with a name. The search reads all symbols, so its result is kept for later runs.
+    fn entries_named(&self, wanted: &str) -> Vec<Entry> {
+        let search = || {
+            let all = self.named_entries().into_iter();
+            let found = all.filter(|(name, entry)| name == wanted || short_name(name, *entry) == wanted);
+            Vec::from_iter(found.map(|(_, entry)| entry).collect::<BTreeSet<Entry>>())
+        };
+        let mut known = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        known.entry(wanted.to_owned()).or_insert_with(search).clone()
+    }
+}
+
+impl AddressSpace {
+    /// Sets breakpoints at the entries of the selected functions in the text with this index.
+    pub(super) fn set_entry_breakpoints(&mut self, index: usize, functions: &Functions) -> Result<(), i32> {
+        let (text, mut wanted) = (&self.texts[index], Vec::<(usize, Breakpoint)>::new());
+        for (entry, name) in functions.search(&text.file) {
+            let start = text.loaded_address(entry.address);
+            let Some(address) = start.and_then(|start| first_stop(self.memory(), start, entry.is_go)) else { continue };
+            // Two names may be those of one function.
+            match wanted.iter_mut().find(|(known, _)| *known == address) {
+                Some((_, Breakpoint::Function(names))) => names.push(name),
+                _ => wanted.push((address, Breakpoint::Function(vec![name]))),
+            }
+        }
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        let copies = self.find_last(wanted.len() * SLOT)?;
+        self.set_breakpoints(index, wanted, copies)
+    }
+}
+
+/// The first instruction that each call of a function executes exactly once, and whose copy can be far away.
+fn first_stop(memory: Memory, start: usize, is_go: bool) -> Option<usize> {
+    let from = |address| {
+        let next = move |previous: &Original| Original::at(memory, previous.instruction.next_ip() as usize);
+        std::iter::successors(Original::at(memory, address), next)
+    };
+    // A Go function starts again after its stack has grown, or after the runtime has preempted it at that check.
+    let stack_check = from(start).take(STACK_CHECK).find(|it| is_go && it.instruction.mnemonic() == Mnemonic::Jbe);
+    let body = stack_check.map_or(start, |branch| branch.instruction.next_ip() as usize);
+    let leaves =
+        |it: &Original| matches!(it.instruction.mnemonic(), Mnemonic::Call | Mnemonic::Jmp | Mnemonic::Syscall);
+    let stop = from(body).find(|it| it.can_be_displaced() || leaves(it))?;
+    stop.can_be_displaced().then(|| stop.instruction.ip() as usize)
+}
