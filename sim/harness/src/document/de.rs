@@ -60,6 +60,14 @@ impl<'t> Reader<'t> {
         }
     }
 
+    /// The entries of a table that may have these keys.
+    fn entries(self, keys: &'static [&'static str]) -> Result<Entries<'t>> {
+        match self.0.get_ref().as_table() {
+            Some(table) => Ok(Entries { rest: table.iter(), current: None }),
+            None => Err(self.mismatch(&"a table").with_keys(keys)),
+        }
+    }
+
     /// The elements of an array, which must have `len` of them if that is given.
     fn elements(self, len: Option<usize>) -> Result<Elements<'t>> {
         let wanted = || len.map_or_else(|| "an array".to_owned(), |len| format!("an array of {len} values"));
@@ -141,20 +149,19 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let table = self.0.get_ref().as_table().ok_or_else(|| self.mismatch(&"a table"))?;
-        visitor.visit_map(Entries { rest: table.iter(), current: None })
+        visitor.visit_map(self.entries(&[])?)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &'static str,
-        _: &'static [&'static str],
+        fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
         if is_spanned(name) {
             visitor.visit_map(SpannedDeserializer::new(self, self.0.span()))
         } else {
-            self.deserialize_map(visitor)
+            visitor.visit_map(self.entries(fields)?)
         }
     }
 
@@ -266,7 +273,7 @@ impl<'de> VariantAccess<'de> for Entry<'_> {
             Some((key, value)) => {
                 Err(Entry { key, value }.locate(ReadError::unknown_field(key.get_ref(), fields).or_at(key.span())))
             }
-            None => Reader(self.value).deserialize_map(visitor),
+            None => Reader(self.value).entries(fields).and_then(|entries| visitor.visit_map(entries)),
         }
         .map_err(|error| self.locate(error))
     }

@@ -28,7 +28,12 @@ pub(crate) enum ErrorKind {
     #[error("missing key `{0}`")]
     MissingKey(&'static str),
     #[error("expected {expected}, found {found}")]
-    Mismatch { expected: String, found: String },
+    Mismatch {
+        expected: String,
+        found: String,
+        /// The keys, if a table with certain keys was expected.
+        keys: &'static [&'static str],
+    },
     /// Usually `[fault]` in place of `[[fault]]`.
     #[error("expected an array, found a table")]
     TableForArray,
@@ -52,6 +57,14 @@ impl ReadError {
     /// Whether the system's own code has rejected a value, although its type is right.
     pub(crate) fn is_objection(&self) -> bool {
         matches!(*self.kind, ErrorKind::Custom(_))
+    }
+
+    /// Adds the keys of the table that was expected.
+    pub(super) fn with_keys(mut self, known: &'static [&'static str]) -> ReadError {
+        if let ErrorKind::Mismatch { keys, .. } = &mut *self.kind {
+            *keys = known;
+        }
+        self
     }
 
     /// Puts `step` in front of the path, as the error leaves a table or an array.
@@ -110,7 +123,7 @@ impl de::Error for ReadError {
             Unexpected::Float(number) => format!("the number `{number:?}`"),
             other => format!("the {other}"),
         };
-        ErrorKind::Mismatch { expected: expected.to_string(), found }.into()
+        ErrorKind::Mismatch { expected: expected.to_string(), found, keys: &[] }.into()
     }
 
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> ReadError {
@@ -118,7 +131,7 @@ impl de::Error for ReadError {
     }
 
     fn invalid_length(found: usize, expected: &dyn Expected) -> ReadError {
-        ErrorKind::Mismatch { expected: expected.to_string(), found: format!("an array of {found}") }.into()
+        ErrorKind::Mismatch { expected: expected.to_string(), found: format!("an array of {found}"), keys: &[] }.into()
     }
 
     fn unknown_variant(name: &str, known: &'static [&'static str]) -> ReadError {

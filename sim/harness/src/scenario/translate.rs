@@ -27,6 +27,9 @@ pub(super) fn diagnostic(error: &ReadError) -> Diagnostic {
                 .help(suggest(name, "expected one of", known.iter().copied()) + example)
         }
         ErrorKind::MissingKey(name) => missing_key(diagnostic, name),
+        ErrorKind::Mismatch { expected, keys: keys @ [first, ..], .. } => diagnostic
+            .label(format!("expected {expected}"))
+            .help(format!("write it as {{ {first} = ... }}; its keys: `{}`", keys.join("`, `"))),
         ErrorKind::Mismatch { expected, .. } => diagnostic.label(format!("expected {expected}")),
         ErrorKind::TableForArray => {
             diagnostic.label("expected an array").help("write an array of tables with double brackets, as in [[fault]]")
