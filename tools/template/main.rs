@@ -191,6 +191,7 @@ impl System for FirstLock {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name("first_lock", "A lock service: leases and fencing tokens").role("server", server).client_role("client");
+        m.service::<Locks>();
         m.ops::<Request>().events_in_module_of::<Acquired>().workload("mixed", client).invariant::<TokensAscend>();
         m.planted("first_lock.token-in-memory").breaks(["tokens-ascend"]).found_by("crashes", 5).found_by("swarm", 10);
     }

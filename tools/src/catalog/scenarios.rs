@@ -84,7 +84,7 @@ impl Loaded<'_> {
 
     /// The `[replay]` table, if the file is a [corpus entry](crate::catalog::kept_run).
     pub(crate) fn kept_run(&self) -> Option<&Replay> {
-        self.replay.as_ref().filter(|replay| replay.digest.is_some() && self.frozen.is_none())
+        self.replay.as_ref().filter(|replay| replay.digest.is_some())
     }
 
     /// The digest that a corpus entry must have. That of programs changes with each build and library, and is not

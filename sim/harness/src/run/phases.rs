@@ -2,7 +2,8 @@
 //!
 //! 1. *setup*: all nodes boot; `setup` workloads run until they are done.
 //! 2. *main*: faults are injected, `main` workloads run.
-//! 3. *heal*: every fault is undone, every failpoint is off, every node is up, and links and disks stop failing.
+//! 3. *heal*: every fault is undone, every failpoint is off, every node is up, and links and disks stop failing. Only
+//!    the faults that last forever remain, on a minority of each group.
 //! 4. *quiet*: the system must make progress. `main` workloads end and `final` ones follow; without `final` ones, each
 //!    client must complete an operation that it invoked after the heal, and a write must succeed if they write.
 //!
@@ -15,13 +16,15 @@ use seedbed_core::base::{Counters, NodeId, Phase};
 use seedbed_core::check::Finished;
 use seedbed_core::trace::{Kind, Payload};
 use seedbed_core::world;
+use seedbed_linux::program::functions_unless_found;
+use toml::Spanned;
 
 use super::clients::{Clients, Running};
 use super::images::PowerLoss;
 use super::liveness::{await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
 use super::warnings;
-use crate::scenario::ScenarioError;
+use crate::scenario::{self, ScenarioError, When};
 use crate::system;
 
 /// A run whose code under test has been dropped.
@@ -53,7 +56,21 @@ impl<'a> Prepared<'a> {
         if let Some(problem) = system::setup::take_refusal() {
             return Err(self.run.refusal(problem));
         }
+        if healed_ns.is_some() {
+            self.check_functions()?;
+        }
         Ok(self.end(healed_ns))
+    }
+
+    /// Reports the triggers whose function no program has. That is known only after all programs have been loaded.
+    fn check_functions(&self) -> Result<(), ScenarioError> {
+        let unknown = |when: &Spanned<When>| {
+            let name = when.get_ref().function.as_ref()?;
+            let known = functions_unless_found(name)?;
+            Some(scenario::unknown_function(name, &known).at(when.span()))
+        };
+        let problems: Vec<_> = self.run.plan.faults.iter().filter_map(|rule| unknown(rule.when.as_ref()?)).collect();
+        if problems.is_empty() { Ok(()) } else { Err(self.run.scenario.error(problems)) }
     }
 
     /// Returns the time of the heal, if the run gets there.

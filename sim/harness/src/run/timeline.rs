@@ -13,7 +13,7 @@ use seedbed_core::trace::{Kind, Payload, Record, Recorder};
 use super::injector::Rule;
 use super::prepare::Run;
 use super::{RunError, RunOptions};
-use crate::scenario::plan::{What, When};
+use crate::scenario::plan::What;
 use crate::scenario::{Plan, Scenario, Targets};
 use crate::system::DynSystem;
 
@@ -24,7 +24,8 @@ pub struct Planned {
     pub rule: String,
     /// Virtual nanoseconds since the run began, as in its trace, if that is known.
     pub at_ns: Option<u64>,
-    /// The duration in nanoseconds, or `None` if the fault lasts until the end of the main phase.
+    /// The duration in nanoseconds, or `None` if the fault lasts until the end of the main phase. It is
+    /// [`FOREVER_NS`](crate::scenario::FOREVER_NS) for a fault that is never undone.
     pub lasts_ns: Option<u64>,
     /// The trigger or condition, if the rule has one.
     pub waits_for: Option<String>,
@@ -98,7 +99,7 @@ fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &Map<&str, Vec<u64
                 None => break,
             }
         }
-    } else if let Some(after) = &rule.rule.after
+    } else if let (Some(after), None) = (&rule.rule.after, &rule.rule.when)
         && let Some(other) = rules.iter().find(|other| other.name == *after.get_ref())
     {
         let starts = times.get(other.name.as_str()).into_iter().flatten().enumerate();
@@ -129,7 +130,11 @@ fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
         What::Nemesis(nemesis) => nemesis.describe(list),
     };
     let mut waits: Vec<String> = Vec::new();
-    waits.extend(rule.rule.when.as_ref().map(|when| trigger(when.get_ref())));
+    waits.extend(rule.rule.when.as_ref().map(|when| when.get_ref().to_string()));
+    if rule.rule.when.is_some() {
+        waits.extend(rule.rule.at.as_ref().map(|at| format!("from {} on", at.get_ref())));
+        waits.extend(rule.rule.every.as_ref().map(|every| format!("at intervals of {}", every.get_ref())));
+    }
     waits.extend(
         rule.rule.after.as_ref().filter(|_| at_ns.is_none()).map(|after| format!("the end of `{}`", after.get_ref())),
     );
@@ -139,23 +144,4 @@ fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
     waits.extend(rule.rule.during.as_ref().map(|during| format!("while `{}` is active", during.get_ref())));
     let waits_for = (!waits.is_empty()).then(|| waits.join(", "));
     Planned { rule: rule.name.clone(), at_ns, lasts_ns: rule.lasts(i), waits_for, what }
-}
-
-/// Describes a trigger: `pb.applied number 20 on backup`.
-fn trigger(when: &When) -> String {
-    let mut text =
-        when.event.clone().or_else(|| when.op.as_ref().map(|op| format!("the operation {op}"))).unwrap_or_default();
-    if let Some(nth) = when.nth.filter(|nth| *nth > 1) {
-        text += &format!(" number {nth}");
-    }
-    if let Some(node) = &when.node {
-        text += &format!(" on {node}");
-    }
-    if let Some(group) = &when.group {
-        text += &format!(" of {group}");
-    }
-    if !when.fields.is_empty() {
-        text += &format!(" with {}", toml::Value::Table(when.fields.clone()));
-    }
-    text
 }

@@ -5,17 +5,20 @@ use std::ops::Range;
 use seedbed_core::api::probe::{PROBES, ProbeKind};
 use seedbed_core::base::collections::Set;
 use seedbed_core::base::failure::{VACUOUS, is_of};
+use seedbed_core::base::message_type::SEPARATOR;
 use seedbed_core::base::{Phase, glob_matches};
 use seedbed_core::fault::Fault;
+use seedbed_linux::program::{system_calls, system_calls_named};
 use toml::{Table, Value};
 
 use super::error::{Diagnostic, ScenarioError, suggest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
-use super::plan::{ImagesTable, Plan, What, When, WorkloadTable};
+use super::plan::{ImagesTable, Plan, What, WorkloadTable};
 use super::target::{Target, Targets, ZONES};
 use super::translate::diagnostic;
+use super::when::{Awaited, MessagePattern, When};
 use crate::system::{Description, Instance, NodeSpec, OPERATOR};
 
 /// Compares the names in a plan with those of its system. `nodes` are the cluster's.
@@ -110,6 +113,20 @@ pub(super) fn unmet_preconditions(plan: &Plan, instance: &dyn Instance, nodes: &
     problems
 }
 
+/// The error for a trigger whose function is not among the `known` ones of a run.
+pub(crate) fn unknown_function(name: &str, known: &[String]) -> Diagnostic {
+    // A name often lacks its module or its type, which an edit distance would count as many errors.
+    let last_word = name.rsplit(['.', ':']).next().unwrap_or(name).to_lowercase();
+    let mut similar: Vec<&str> = known.iter().map(String::as_str).collect();
+    if similar.iter().any(|known| known.to_lowercase().contains(&last_word)) {
+        similar.retain(|known| known.to_lowercase().contains(&last_word));
+    }
+    let causes = "a function has no name if its executable is stripped, or if the compiler has inlined it";
+    Diagnostic::error(format!("unknown function `{name}`"))
+        .label("no program or library of the run has it")
+        .help(format!("{}\n{causes}", suggest(name, "similar functions", similar)))
+}
+
 struct Names<'a> {
     places: &'a Places<'a>,
     description: &'a Description,
@@ -170,30 +187,66 @@ impl Names<'_> {
     }
 
     fn when(&mut self, when: &When, span: &Range<usize>) {
-        let description = self.description;
-        if let Some(op) = &when.op {
-            self.known("operation", "operations", op, &description.ops, self.find(span, Item::Text(op)));
-        }
-        if let Some(event) = &when.event {
-            let names: Vec<String> = description.events.iter().map(|event| event.name.clone()).collect();
-            if self.known("event", "events", event, &names, self.find(span, Item::Text(event)))
-                && let Some(info) = description.events.iter().find(|info| info.name == *event)
-            {
-                for field in when.fields.keys().filter(|field| info.fields.iter().all(|known| known != *field)) {
-                    let help = suggest(field, "its fields", info.fields.iter().map(|known| &**known));
-                    let problem = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
-                    let place = self.find(span, Item::Key(field));
-                    self.report(problem.at(place).label("not a field of this event").help(help));
+        for awaited in when.awaited() {
+            match awaited {
+                Awaited::Event(event) => self.event(event, &when.fields, span),
+                Awaited::Op(op) | Awaited::Reply(op) => {
+                    self.known("operation", "operations", op, &self.description.ops, self.find(span, Item::Text(op)));
                 }
+                Awaited::Sent(pattern) | Awaited::Delivered(pattern) => self.messages(pattern, span),
+                Awaited::SyscallEntry(_) | Awaited::SyscallExit(_) | Awaited::Function(_)
+                    if self.description.executables.is_empty() =>
+                {
+                    let (key, system) = (awaited.key(), &self.description.name);
+                    let problem = Diagnostic::error(format!("`{key}` needs a program"));
+                    let problem = problem.at(self.find(span, Item::Key(key))).label(format!("`{system}` runs none"));
+                    self.report(problem.help("wait for one of its events or messages instead"));
+                }
+                Awaited::SyscallEntry(name) | Awaited::SyscallExit(name) if system_calls_named(name).is_empty() => {
+                    let problem = Diagnostic::error(format!("unknown system call `{name}`"));
+                    let problem = problem.at(self.find(span, Item::Text(name))).label("not a simulated system call");
+                    self.report(problem.help(suggest(name, "system calls", system_calls())));
+                }
+                // A function may be in a library or in a child process, so only a run can tell whether it exists.
+                Awaited::SyscallEntry(_) | Awaited::SyscallExit(_) | Awaited::Function(_) => {}
             }
         }
-        if let Some(node) = &when.node {
-            self.targets(node, Choice::WhenFired, span);
+        for nodes in when.node.iter().chain(&when.peer) {
+            self.targets(nodes, Choice::WhenFired, span);
         }
         if let (Some(group), Some(nodes)) = (&when.group, self.nodes)
             && !nodes.iter().any(|node| glob_matches(group, &node.group))
         {
             self.unknown_group(group, nodes.iter(), "a group", span);
+        }
+    }
+
+    fn event(&mut self, event: &str, fields: &Table, span: &Range<usize>) {
+        let events = &self.description.events;
+        let names: Vec<String> = events.iter().map(|event| event.name.clone()).collect();
+        self.known("event", "events", event, &names, self.find(span, Item::Text(event)));
+        let Some(info) = events.iter().find(|info| info.name == event) else { return };
+        for field in fields.keys().filter(|field| info.fields.iter().all(|known| known != *field)) {
+            let help = suggest(field, "its fields", info.fields.iter().map(|known| &**known));
+            let problem = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
+            let place = self.find(span, Item::Key(field));
+            self.report(problem.at(place).label("not a field of this event").help(help));
+        }
+    }
+
+    /// Checks that a pattern matches one of the system's messages, if it has declared them.
+    fn messages(&mut self, pattern: &MessagePattern, span: &Range<usize>) {
+        let Description { name: system, messages, executables, .. } = self.description;
+        if messages.is_empty() || !executables.is_empty() || messages.iter().any(|name| pattern.matches_type(name)) {
+            return;
+        }
+        let written = pattern.as_str();
+        if let Some(unknown) = written.split(SEPARATOR).find(|part| !messages.contains(part)) {
+            let help = suggest(unknown, &format!("messages of `{system}`"), messages.iter().copied());
+            let problem = Diagnostic::error(format!("unknown message `{unknown}`"));
+            let problem =
+                problem.at(self.find(span, Item::Text(written))).label(format!("not a message of `{system}`"));
+            self.report(problem.help(help));
         }
     }
 

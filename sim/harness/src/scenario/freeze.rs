@@ -7,13 +7,12 @@ use std::fmt::Write;
 
 use seedbed_core::api::fs::DiskConfig;
 use seedbed_core::api::net::LinkConfig;
-use seedbed_core::base::Time;
 use seedbed_core::fault::Fault;
 use serde::Serialize;
 use toml::ser::ValueSerializer;
 
 use super::parse::Scenario;
-use super::plan::{Exact, Expect, Frozen, ImagesTable, Plan, RunTable, WorkloadTable};
+use super::plan::{Every, Exact, Expect, Frozen, ImagesTable, Plan, RunTable, WorkloadTable};
 
 /// An injected fault, with the nodes that it hit and a unique name.
 #[derive(Clone, Debug)]
@@ -24,8 +23,10 @@ pub(crate) struct FrozenFault {
     pub fault: Fault<Vec<String>>,
     /// The time at which the fault fired.
     pub exact: Exact,
+    /// The trigger that finds its moment within that nanosecond, if an occurrence has triggered it.
+    pub when: Option<toml::Table>,
     /// The duration, if the fault had one.
-    pub lasts: Option<Time>,
+    pub lasts: Option<Every>,
 }
 
 /// The tables that are copied from the plan, in the order of the file.
@@ -82,8 +83,11 @@ fn frozen_table(frozen: &Frozen) -> String {
 
 fn fault_table(fault: &FrozenFault) -> String {
     let mut text = format!("\n[[fault]]\nname = {}\nexact = {}\n", inline(&fault.name), inline(&fault.exact));
+    if let Some(when) = &fault.when {
+        let _ = writeln!(text, "when = {}", inline(when));
+    }
     if let Some(lasts) = &fault.lasts {
-        let _ = writeln!(text, "for = {}", inline(lasts));
+        let _ = writeln!(text, "for = {}", inline(&lasts.to_string()));
     }
     let _ = writeln!(text, "do = {}", inline(&fault.fault));
     text

@@ -30,9 +30,10 @@ mod swarm;
 pub(crate) mod target;
 mod translate;
 mod warnings;
+pub(crate) mod when;
 
 pub use bounds::{Bounds, Unit};
-pub(crate) use check::{check, check_preconditions};
+pub(crate) use check::{check, check_preconditions, unknown_function};
 pub use counters::is_minimum_a_guarantee;
 pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT};
 pub use error::{Place, ScenarioError, suggest};
@@ -43,8 +44,8 @@ pub use max_down::MaxDown;
 pub use parse::Draft;
 pub(crate) use parse::Scenario;
 pub use plan::{
-    Action, DECLARED, Every, Exact, Expect, FaultRule, Frozen, ImagesTable, KNOWN, Panics, Plan, Replay, RunTable,
-    Weighted, What, When, WorkloadTable,
+    Action, DECLARED, Every, Exact, Expect, FOREVER_NS, FaultRule, Frozen, ImagesTable, KNOWN, Panics, Plan, Replay,
+    RunTable, Weighted, What, WorkloadTable,
 };
 pub use read::read;
 pub use schema::schema;
@@ -52,6 +53,7 @@ pub use seedbed_core::base::{Diagnostic, Level};
 pub use source::Source;
 pub use swarm::declared_draw;
 pub use target::Targets;
+pub use when::{MessagePattern, When};
 
 #[cfg(test)]
 mod tests;

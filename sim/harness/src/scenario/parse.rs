@@ -77,7 +77,7 @@ impl Draft {
         &self.source
     }
 
-    pub(super) fn error(&self, problems: Vec<Diagnostic>) -> ScenarioError {
+    pub(crate) fn error(&self, problems: Vec<Diagnostic>) -> ScenarioError {
         ScenarioError::new(self.source.clone(), problems)
     }
 
@@ -297,7 +297,7 @@ impl Scenario {
         self.error(vec![self.draft.in_table(rule.what.span(), error)])
     }
 
-    pub(super) fn error(&self, problems: Vec<Diagnostic>) -> ScenarioError {
+    pub(crate) fn error(&self, problems: Vec<Diagnostic>) -> ScenarioError {
         self.draft.error(problems)
     }
 }

@@ -21,6 +21,7 @@ use super::known::Known;
 use super::max_down::MaxDown;
 use super::schema;
 use super::target::Targets;
+use super::when::When;
 use crate::system::{Description, Instance, Swarm};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
@@ -336,7 +337,8 @@ pub struct FaultRule {
     #[serde(default)]
     #[schemars(with = "Option<Every>")]
     pub every: Option<Spanned<Every>>,
-    /// Fires when the system observes an event, or when a client invokes an operation.
+    /// Fires at an event, an operation, a message, a system call or a function. Together with `at`, `every` or `after`,
+    /// it fires at the first match after the time that these give.
     #[serde(default)]
     #[schemars(with = "Option<When>")]
     pub when: Option<Spanned<When>>,
@@ -351,7 +353,8 @@ pub struct FaultRule {
     /// The delay between the trigger and the fault.
     #[serde(default)]
     pub delay: Time,
-    /// The duration of the fault. By default, it lasts until the end of the main phase.
+    /// The duration of the fault. By default, it lasts until the end of the main phase. With `"forever"` it outlasts
+    /// the heal, and the other nodes must make progress without those that it affects.
     #[serde(default, rename = "for")]
     pub lasts: Option<Every>,
     /// The maximum number of times that the rule fires. The default is 1, or unlimited with `every`.
@@ -376,14 +379,37 @@ pub enum Every {
         /// The bounds of the range, both inclusive.
         draw: (Time, Time),
     },
+    /// `"forever"`, which only `for` can be.
+    Forever,
 }
 
+/// [`Every::Forever`] as a number of nanoseconds.
+pub const FOREVER_NS: u64 = u64::MAX;
+
+impl fmt::Display for Every {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Every::Fixed(time) => fmt::Display::fmt(time, f),
+            Every::Drawn { draw: (low, high) } => write!(f, "{low} to {high}"),
+            Every::Forever => f.write_str(FOREVER),
+        }
+    }
+}
+
+const FOREVER: &str = "forever";
+
 impl Every {
+    /// Returns the duration of a fault that lasts this many nanoseconds, or [`FOREVER_NS`].
+    pub fn from_nanos(ns: u64) -> Every {
+        if ns == FOREVER_NS { Every::Forever } else { Every::Fixed(Time::from_nanos(ns)) }
+    }
+
     /// The minimum and the maximum.
     pub(super) fn ends(&self) -> (Time, Time) {
         match *self {
             Every::Fixed(time) => (time, time),
             Every::Drawn { draw } => draw,
+            Every::Forever => (Time::from_nanos(FOREVER_NS), Time::from_nanos(FOREVER_NS)),
         }
     }
 }
@@ -403,6 +429,9 @@ impl<'de> Deserialize<'de> for Every {
                 f.write_str("a duration such as \"2s\" or { draw = [\"1s\", \"4s\"] }")
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Every, E> {
+                if text == FOREVER {
+                    return Ok(Every::Forever);
+                }
                 Time::deserialize(serde::de::value::StrDeserializer::new(text)).map(Every::Fixed)
             }
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Every, A::Error> {
@@ -412,26 +441,6 @@ impl<'de> Deserialize<'de> for Every {
         }
         deserializer.deserialize_any(EveryVisitor)
     }
-}
-
-/// A trigger that fires on an event or on a client operation.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub struct When {
-    /// The name of the event that fires the trigger.
-    pub event: Option<String>,
-    /// The kind of client operation whose invocation fires the trigger.
-    pub op: Option<String>,
-    /// The trigger ignores matches before the n-th. The default is 1.
-    pub nth: Option<u64>,
-    /// Matches only on these nodes.
-    pub node: Option<Targets>,
-    /// Matches only events about a group with this name. `*` matches any characters.
-    pub group: Option<String>,
-    /// Matches only events whose fields have these values.
-    #[serde(rename = "where")]
-    #[schemars(with = "schema::Table")]
-    pub fields: toml::Table,
 }
 
 /// The effect of a rule.

@@ -168,7 +168,7 @@ schemas! {
         let time = generator.subschema_for::<Time>();
         let draw = json!({ "type": "array", "items": time, "minItems": 2, "maxItems": 2 });
         let drawn = json!({ "type": "object", "properties": { "draw": draw }, "required": ["draw"], "additionalProperties": false });
-        json_schema!({ "anyOf": [time, drawn] })
+        json_schema!({ "anyOf": [time, drawn, { "enum": ["forever"] }] })
     };
     Targets, "Targets", "A node, a group, a role, a selector, a glob, `all`, `group(..)`, `random(..)`, `minority(..)`, or a list of them", |_generator| {
         json_schema!({ "type": ["string", "array"], "items": { "type": "string" } })

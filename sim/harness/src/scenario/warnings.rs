@@ -20,8 +20,9 @@ use super::entries::phase;
 use super::error::{Diagnostic, suggest};
 use super::known::setting;
 use super::locate::{Item, Places, key_at, table_at, value_at};
-use super::plan::{Action, DECLARED, FaultRule, Plan, What, When};
+use super::plan::{Action, DECLARED, FaultRule, Plan, What};
 use super::target::{Count, Target, Targets};
+use super::when::When;
 use crate::document::{Table, Value};
 use crate::system::{Description, EventInfo, Instance};
 
@@ -231,6 +232,7 @@ impl Linter<'_, '_> {
                     .label("nothing is undone after this time")
                     .help(match all[0].name() {
                         "bit_rot" | "bad_sectors" => "remove it; the damage remains until the sector is written again",
+                        "message" => "remove it, or use `delay`, which holds the message back for this time",
                         _ => "remove it, or use `crash`, which keeps the nodes down for this time",
                     })
             });
@@ -442,7 +444,7 @@ impl Linter<'_, '_> {
         {
             let place = node.0.first().map_or(span.clone(), |first| self.warnings.places.of_target(first, span));
             let invokes = nodes.iter().any(|node| self.cluster.is_client(*node));
-            self.note(place, "node", when.op.is_some() && !invokes, || {
+            self.note(place, "node", (when.op.is_some() || when.reply.is_some()) && !invokes, || {
                 Diagnostic::warning("the trigger never fires")
                     .label("none of these is a client")
                     .help("only clients invoke operations")

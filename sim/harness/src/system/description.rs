@@ -1,7 +1,7 @@
 //! The static description of a system.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use seedbed_core::api::probe::{PROBES, ProbeKind};
@@ -50,6 +50,9 @@ pub struct Description {
     pub suggested: Vec<Suggested>,
     /// The kinds of its client operations.
     pub ops: Vec<String>,
+    /// The names in the types of its messages.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub messages: BTreeSet<&'static str>,
     /// The declared events.
     pub events: Vec<EventInfo>,
     /// The names of the checks and invariants.

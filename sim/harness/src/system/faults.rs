@@ -1,9 +1,10 @@
 //! What a workload may know about the faults of its run, in order to judge what it sees. The code under test must not
 //! use it.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use seedbed_core::base::NodeId;
 use seedbed_core::world;
 
 #[derive(Clone, Copy)]
@@ -21,6 +22,7 @@ thread_local! {
     // Each run has a thread of its own.
     static FAULTS: Cell<Faults> =
         const { Cell::new(Faults { has_active: false, has_background: false, changed_ns: 0, quiet_ends_ns: None }) };
+    static FAILED_PERMANENTLY: RefCell<Vec<NodeId>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Returns the virtual time since which the run has had no fault, in nanoseconds. It is 0 before the first fault, and
@@ -36,6 +38,16 @@ pub fn fault_free_since() -> Option<u64> {
 /// Returns the virtual time that remains of the scenario's `quiet` limit, or `None` before the heal.
 pub fn quiet_time_left() -> Option<Duration> {
     FAULTS.get().quiet_ends_ns.map(|ends| Duration::from_nanos(ends.saturating_sub(world::now())))
+}
+
+/// Returns whether a fault with `for = "forever"` has affected the node. The heal does not undo such a fault, so a final
+/// workload must not wait for the node, and a check must not expect it to catch up.
+pub fn has_failed_permanently(node: NodeId) -> bool {
+    FAILED_PERMANENTLY.with_borrow(|nodes| nodes.contains(&node))
+}
+
+pub(crate) fn note_permanent_failures(nodes: &[NodeId]) {
+    FAILED_PERMANENTLY.with_borrow_mut(|known| known.extend(nodes));
 }
 
 /// Notes that a fault has begun or ended now.

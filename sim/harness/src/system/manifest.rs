@@ -7,7 +7,8 @@ use std::rc::Rc;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use seedbed_core::api::event::{Event, Scope};
 use seedbed_core::api::history::Op;
-use seedbed_core::base::{Diagnostic, Phase};
+use seedbed_core::api::rpc::Service;
+use seedbed_core::base::{Diagnostic, Phase, message_type};
 use seedbed_core::check::{Check, Finished, ImageCheck, Invariant, Verdict};
 use seedbed_core::kernel::BoxFuture;
 use seedbed_linux::program::Executable;
@@ -197,6 +198,35 @@ impl<S: System> Manifest<S> {
     pub fn ops<O: Op>(&mut self) -> &mut Self {
         self.shared.description.ops.extend(O::KINDS.iter().map(|&kind| kind.to_owned()));
         self
+    }
+
+    /// Declares a type whose values nodes send to each other, encoded by [`codec`](seedbed_core::base::codec).
+    ///
+    /// Faults can be aimed at messages without this declaration. With it, `dst list` shows their names, and a misspelled
+    /// name is an error in the scenario. The names are those of the enum variants in `T`, outside of lists and maps, or
+    /// else the name of the struct. A system that declares some of its messages must declare all of them.
+    ///
+    /// ```
+    /// # use seedbed::{Manifest, System};
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// enum Gossip {
+    ///     Ping,
+    ///     Members(Vec<u16>),
+    /// }
+    ///
+    /// # fn describe<S: System>(m: &mut Manifest<S>) {
+    /// // A scenario can now have `when = { sent = "Members" }`.
+    /// m.messages::<Gossip>();
+    /// # }
+    /// ```
+    pub fn messages<T: DeserializeOwned>(&mut self) -> &mut Self {
+        self.shared.description.messages.extend(message_type::names_in::<T>());
+        self
+    }
+
+    /// Declares the requests and the replies of an RPC service as [messages](Manifest::messages).
+    pub fn service<V: Service>(&mut self) -> &mut Self {
+        self.messages::<V::Request>().messages::<V::Reply>()
     }
 
     /// Declares a selector, such as `leader`, which scenarios can use as a target.

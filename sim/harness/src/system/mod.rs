@@ -28,7 +28,7 @@ pub(crate) mod traits;
 use client::Client;
 use cluster::{Cluster, MAX_NODES};
 pub use description::{Description, EventInfo, Suggested};
-pub use faults::{fault_free_since, quiet_time_left};
+pub use faults::{fault_free_since, has_failed_permanently, quiet_time_left};
 pub(crate) use images::{Opener, Snapshot};
 pub use instance::Schemas;
 #[doc(hidden)]

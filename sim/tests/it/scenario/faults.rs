@@ -340,9 +340,18 @@ fn every_fault_has_its_effect_while_it_is_in_force_and_none_before_and_after() {
 #[test]
 fn the_table_has_every_fault_and_every_property_of_a_link() {
     let covered: BTreeSet<&str> = table().iter().map(|row| row.fault.name()).collect();
-    // An action is the system's: `triggers.rs`. Those of disks: `fs/faults.rs`.
-    let elsewhere =
-        ["action", "restart_as", "disk", "disk_stall", "abort_journal", "disk_full", "bit_rot", "bad_sectors"];
+    // An action is the system's: `triggers.rs`. Those of disks: `fs/faults.rs`. That of one message: `messages.rs`.
+    let elsewhere = [
+        "action",
+        "message",
+        "restart_as",
+        "disk",
+        "disk_stall",
+        "abort_journal",
+        "disk_full",
+        "bit_rot",
+        "bad_sectors",
+    ];
     assert_eq!(&covered | &BTreeSet::from(elsewhere), super::native_faults());
     // One property more does not compile here.
     let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, corrupt: _, bandwidth: _, queue: _ } =

@@ -117,6 +117,29 @@ do = { crash_loop = { nodes = "self", up = "10ms", down = "10ms" } }
 name = "after-loop"
 after = "loop"
 do = { action = { name = "poke", args = { round = 8 } } }
+[[fault]]
+name = "at-send"
+every = { draw = ["100ms", "900ms"] }
+when = { sent = ".*" }
+for = "40ms"
+do = { one_of = [{ message = "drop" }, { message = "delay" }, { message = "duplicate_after_boot" }, { kill = "self" }] }
+[[fault]]
+name = "at-delivery"
+at = "1s"
+when = { delivered = "Put|Gossip", node = "server", nth = 3 }
+times = 4
+for = "20ms"
+do = { one_of = [{ message = "duplicate" }, { crash = "self" }, { halves = "server" }] }
+[[fault]]
+name = "at-reply"
+after = "at-delivery"
+when = { reply = "put" }
+do = { power_cycle = "random(server)" }
+[[fault]]
+name = "for-good"
+at = "2900ms"
+for = "forever"
+do = { isolate = "server-2" }
 "#;
 
 fn frozen_again(report: &Report) -> Report {

@@ -7,6 +7,7 @@ mod groups;
 mod history_out;
 mod images;
 mod interim;
+mod messages;
 mod power;
 mod restarts;
 mod rules;

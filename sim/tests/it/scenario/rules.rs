@@ -8,7 +8,7 @@ use seedbed::trace::{Kind, Record, Recorder};
 use seedbed::{Report, RunOptions, Scenario};
 
 /// What a run did, line by line, and its report.
-fn recorded(system: &str, run_table: &str, rules: &str) -> (Vec<Record>, Report) {
+pub(super) fn recorded(system: &str, run_table: &str, rules: &str) -> (Vec<Record>, Report) {
     recorded_with(1, system, run_table, rules)
 }
 
@@ -22,7 +22,7 @@ fn recorded_with(seed: u64, system: &str, run_table: &str, rules: &str) -> (Vec<
 }
 
 /// When each fault happened, in milliseconds, and what it was.
-fn faults(report: &Report) -> Vec<(f64, String)> {
+pub(super) fn faults(report: &Report) -> Vec<(f64, String)> {
     let parse = |line: &String| {
         let (at, rest) = line.split_once("s ").unwrap();
         ((at.parse::<f64>().unwrap() * 1e9).round() / 1e6, rest.to_owned())
@@ -30,7 +30,7 @@ fn faults(report: &Report) -> Vec<(f64, String)> {
     report.faults.iter().map(parse).collect()
 }
 
-fn moments(report: &Report) -> Vec<f64> {
+pub(super) fn moments(report: &Report) -> Vec<f64> {
     faults(report).into_iter().map(|(at, _)| at).collect()
 }
 

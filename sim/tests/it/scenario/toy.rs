@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
 use seedbed::event::{Booted, Crashed, On};
 use seedbed::history::Op;
-use seedbed::system::{Protect, Selector};
+use seedbed::system::{Protect, Selector, has_failed_permanently};
 use seedbed::time::SystemTime;
 use seedbed::{
     Client, Cluster, Manifest, NodeId, Report, RunOptions, Scenario, System, buggify, fs, node, observe, planted, rand,
@@ -88,7 +88,11 @@ impl System for Toy {
         m.name("toy", "Servers that answer and beat.").role("server", server).client_role("client");
         m.event::<Handling>().event::<Handled>().event::<Spawned>().event::<Written>().event::<Beat>();
         m.event::<Found>().event::<Gossip>().event::<Holding>().event::<Poked>();
-        m.ops::<Ask>().workload("load", load).workload("probe", probe);
+        m.ops::<Ask>()
+            .workload("load", load)
+            .workload("probe", probe)
+            .workload("roll-call", roll_call)
+            .service::<Toy>();
         m.action("poke", async |_: Client<Params>, poke: Poke| {
             observe!(Poked { round: poke.round });
             let _ = rpc::send::<Toy>(node::of_role("server")[0].port(1), &Ask::Gossip { round: poke.round });
@@ -186,7 +190,7 @@ async fn load(cx: Client<Params>, _: seedbed::NoArgs) {
 
 /// Every server answers, with its own parameters, and its wall clock is right.
 async fn probe(cx: Client<Params>, _: seedbed::NoArgs) {
-    for server in node::of_role("server") {
+    for server in node::of_role("server").into_iter().filter(|server| !has_failed_permanently(*server)) {
         let call = cx.invoke(Ask::Ping);
         let options = rpc::CallOptions::timeout(Duration::from_secs(5)).retry(Duration::from_millis(50));
         let answer = rpc::call::<Toy>(server.port(1), &Ask::Ping, options).await.unwrap();
@@ -194,6 +198,13 @@ async fn probe(cx: Client<Params>, _: seedbed::NoArgs) {
         assert_eq!(batch, cx.params.batch, "{}", server.name());
         assert!((SystemTime::now().as_nanos() - wall).abs() < 1_000_000, "the clock of {}", server.name());
         call.ok(answer);
+    }
+}
+
+/// Waits for an answer from every server, whatever has happened to it.
+async fn roll_call(_: Client<Params>, _: seedbed::NoArgs) {
+    for server in node::of_role("server") {
+        while rpc::call::<Toy>(server.port(1), &Ask::Ping, Duration::from_millis(50)).await.is_err() {}
     }
 }
 

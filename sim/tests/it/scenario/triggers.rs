@@ -505,7 +505,9 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
 
 #[test]
 fn the_table_has_every_fault_and_every_nemesis() {
-    let covered: BTreeSet<&str> = FAULTS.iter().map(|(what, ..)| what.split(' ').next().unwrap()).collect();
+    // The fault `message` has only its own triggers: `messages.rs`.
+    let covered: BTreeSet<&str> =
+        FAULTS.iter().map(|(what, ..)| what.split(' ').next().unwrap()).chain(["message"]).collect();
     let all: BTreeSet<&str> = super::native_faults().into_iter().chain(Nemesis::<()>::NAMES).collect();
     assert_eq!(covered, all);
 }

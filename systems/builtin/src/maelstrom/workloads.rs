@@ -6,6 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use seedbed::check::transactions::{Access, Txn};
 use seedbed::models::{CounterOp, SetOp, SetRet, StoreOp, StoreRet};
+use seedbed::system::has_failed_permanently;
 use seedbed::{Client, NoArgs, event, node, rand, time};
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +25,7 @@ pub(super) async fn init(cx: Client<Params>, _: NoArgs) {
     let deadline = time::now() + INITIALIZATION;
     for node in node::of_role(NODE).into_iter().filter(|_| cx.index == 0) {
         let unanswered = || cx.params.shared.borrow().unanswered.get(&node).copied().unwrap_or(Some("init"));
-        while let Some(step) = unanswered() {
+        while let Some(step) = unanswered().filter(|_| !has_failed_permanently(node)) {
             if time::now() >= deadline {
                 let (node, help) = (node.name(), "a node must end each message with a newline and flush its output");
                 return complain(
@@ -101,7 +102,8 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
         Workload::UniqueIds => client.insist(Generate).await,
         Workload::Broadcast | Workload::GSet | Workload::GCounter | Workload::PnCounter => {
             time::sleep(CONVERGENCE).await;
-            for node in 0..params.nodes {
+            let nodes = node::of_role(NODE);
+            for node in (0..params.nodes).filter(|node| !has_failed_permanently(nodes[*node])) {
                 client.connection.node = node;
                 while !client.read_replica().await {
                     time::sleep(RETRY).await;

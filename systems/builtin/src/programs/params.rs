@@ -127,6 +127,11 @@ impl Params {
         self.connect().servers(self.nodes()).expect("the name has been validated")
     }
 
+    /// The servers that must serve after the heal.
+    pub(super) fn surviving_servers(&self) -> Vec<&Node> {
+        self.servers().into_iter().filter(|server| !seedbed::system::has_failed_permanently(server.id)).collect()
+    }
+
     pub(super) fn draw_server(&self) -> &Node {
         let servers = self.servers();
         servers[rand::below(servers.len() as u64) as usize]

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use anyhow::Result;
 use seedbed::Report;
 use seedbed::system::NodeSpec;
-use toml::Value;
+use toml::{Table, Value};
 
 use super::case::{Case, nanos, rename, time};
 use super::judge::Judge;
@@ -62,7 +62,7 @@ pub(crate) fn necessity(judge: &mut Judge<'_>, case: &Case) -> Result<Necessity>
 pub(crate) fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
     let mut all = Vec::new();
     for index in 0..case.faults.len().min(MAX_FAULTS) {
-        let Some(at) = case.faults[index].get("at").and_then(nanos) else { continue };
+        let Some(at) = time_of(&case.faults[index]) else { continue };
         for variant in by_event(judge, case, index, at)? {
             let faults = vec![variant.faults[index].clone()];
             let seeds = (0..ALONE_SEEDS).map(|n| case.seed.wrapping_add(n));
@@ -80,7 +80,7 @@ pub(crate) fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
 pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut Report) -> Result<bool> {
     let mut has_changed = false;
     for index in 0..case.faults.len() {
-        let Some(at) = case.faults[index].get("at").and_then(nanos) else { continue };
+        let Some(at) = time_of(&case.faults[index]) else { continue };
         if case.faults.len() > MAX_FAULTS || judge.cutoff().is_some() {
             break;
         }
@@ -102,6 +102,11 @@ pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut
         }
     }
     Ok(has_changed)
+}
+
+/// The time of a fault that waits for nothing else.
+fn time_of(fault: &Table) -> Option<u64> {
+    fault.get("at").filter(|_| !fault.contains_key("when")).and_then(nanos)
 }
 
 /// The case with a fault that follows one of the last events before it, on its own nodes or on any.

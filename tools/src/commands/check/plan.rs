@@ -5,6 +5,7 @@
 
 use anyhow::Result;
 use owo_colors::OwoColorize;
+use seedbed::scenario::FOREVER_NS;
 use seedbed::scenario::Plan;
 use seedbed::scenario::WorkloadTable;
 use seedbed::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
@@ -128,7 +129,10 @@ fn rules(planned: &[Planned]) -> String {
     let width = planned.iter().map(|planned| planned.rule.chars().count()).max().unwrap_or(0);
     let mut text = String::new();
     for Planned { rule, at_ns, lasts_ns, waits_for, what } in planned {
-        let lasts = lasts_ns.as_ref().map_or(String::new(), |ns| format!(" for {:#}", Time::from_nanos(*ns)));
+        let lasts = lasts_ns.as_ref().map_or(String::new(), |ns| match *ns {
+            FOREVER_NS => " forever".to_owned(),
+            ns => format!(" for {:#}", Time::from_nanos(ns)),
+        });
         let did = format!("{rule:<width$}  {what}{lasts}");
         text += &match (at_ns, waits_for) {
             (Some(at), None) => format!("  {:>14}  {did}\n", Stamp(*at)),

@@ -45,6 +45,7 @@ impl<'a> System<'a> {
             ("executables", system.executables.iter().map(|executable| executable.name().to_owned()).collect()),
             ("selectors", system.selectors.clone()),
             ("operations", system.ops.clone()),
+            ("messages", system.messages.iter().map(|&name| name.to_owned()).collect()),
             ("checks", system.checks.clone()),
             ("failpoints", system.buggify.iter().map(|&name| name.to_owned()).collect()),
         ];

@@ -29,6 +29,7 @@ mod system;
 mod tcp;
 mod templates;
 mod trends;
+mod triggers;
 mod usage;
 mod vacuous;
 mod verdicts;

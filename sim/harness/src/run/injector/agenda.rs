@@ -14,7 +14,7 @@ use seedbed_core::fault::nemesis::NemesisRun;
 use seedbed_core::world;
 
 use super::rule::Rule;
-use crate::scenario::plan::Exact;
+use crate::scenario::plan::{Exact, FOREVER_NS};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
@@ -38,7 +38,8 @@ pub(super) struct Active {
     pub ends_rule: bool,
     /// The counter of the fault's effects at its beginning.
     pub before: u64,
-    /// The virtual time at which it must end, unless the main phase ends earlier; `None` if it lasts to the heal.
+    /// The virtual time at which it must end, unless the main phase ends earlier; `None` if it lasts to the heal,
+    /// and [`FOREVER_NS`] if it outlasts that too.
     pub ends: Option<u64>,
 }
 
@@ -57,6 +58,8 @@ pub(super) struct InjectedFault {
     /// The description of the fault.
     pub text: String,
     pub exact: Exact,
+    /// The trigger that finds the occurrence at which it fired.
+    pub when: Option<toml::Table>,
     pub lasts: Option<u64>,
 }
 
@@ -72,6 +75,8 @@ pub(super) struct State {
     /// Triggers that matched while a fault was being applied; they fire afterwards.
     pub waiting: Vec<(usize, Moment)>,
     pub applying: bool,
+    /// Whether a rule is firing at an occurrence, which is in the middle of a poll or of a delivery.
+    pub is_at_occurrence: bool,
     pub in_main: bool,
     /// When the main phase ends.
     pub main_ends: u64,
@@ -79,15 +84,37 @@ pub(super) struct State {
     pub exact_faults: Vec<(Exact, usize)>,
 }
 
-/// The first time from `at` on at which the injector can act.
-///
-/// In the middle of a poll other polls of this nanosecond may follow. The next moment that is surely between two steps,
-/// and the same in a frozen run, is then the next nanosecond.
-pub(super) fn between_polls(at: u64) -> u64 {
-    world::with(|world| if world.kernel.current.node == NodeId::HOST { at } else { at.max(world.kernel.now + 1) })
+impl Active {
+    pub(super) fn is_permanent(&self) -> bool {
+        self.ends == Some(FOREVER_NS)
+    }
 }
 
 impl State {
+    /// The first time from `at` on at which the injector can act.
+    ///
+    /// In the middle of a poll other polls of this nanosecond may follow. The next moment that is surely between two
+    /// steps, and the same in a frozen run, is then the next nanosecond.
+    pub(super) fn between_polls(&self, at: u64) -> u64 {
+        let (is_in_poll, now) = world::with(|world| (world.kernel.current.node != NodeId::HOST, world.kernel.now));
+        if is_in_poll || self.is_at_occurrence { at.max(now + 1) } else { at }
+    }
+
+    /// Whether a fault is active. After the heal, the permanent ones are a part of the cluster's normal state.
+    pub(super) fn has_active_fault(&self) -> bool {
+        self.active.values().any(|active| self.in_main || !active.is_permanent())
+    }
+
+    /// Schedules a rule whose trigger has matched on a node.
+    pub(super) fn schedule_triggered(&mut self, at: u64, index: usize, node: NodeId) {
+        // Counted now, so that a storm of matches before the delay is over fires it no more often than `times`.
+        let rule = &mut self.rules[index];
+        if rule.fired + rule.scheduled < rule.times() {
+            rule.scheduled += 1;
+            self.schedule(at, index, Some(node));
+        }
+    }
+
     /// Schedules a rule for that time.
     pub(super) fn schedule(&mut self, at: u64, rule: usize, about: Option<NodeId>) {
         self.sequence += 1;
@@ -97,7 +124,7 @@ impl State {
 
     /// Adds an entry to the agenda, unless it would start a fault after the main phase.
     pub(super) fn push(&mut self, at: u64, due: Due) {
-        let at = between_polls(at);
+        let at = self.between_polls(at);
         if matches!(due, Due::Step { .. } | Due::Fire { .. }) && at >= self.main_ends {
             return;
         }

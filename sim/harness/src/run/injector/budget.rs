@@ -6,13 +6,16 @@ use seedbed_core::fault::{Fault, SystemHooks};
 use seedbed_core::world::{self, guarded};
 
 use super::{Injector, id};
-use crate::system::Protected;
+use crate::system::{OPERATOR, Protected, has_failed_permanently};
 
 impl Injector {
     /// The reason why the budget rejects the fault; `None` if the budget allows it.
-    pub(super) fn over_budget(&self, fault: &Fault<Vec<NodeId>>) -> Option<String> {
+    pub(super) fn over_budget(&self, fault: &Fault<Vec<NodeId>>, is_permanent: bool) -> Option<String> {
         if let Some(why) = self.protects_from(fault) {
             return Some(why.to_owned());
+        }
+        if let Some(why) = is_permanent.then(|| self.leaves_no_majority(fault)).flatten() {
+            return Some(why);
         }
         let nodes = &self.roster.nodes;
         let mut by_group: Map<&str, (NodeId, usize)> = Map::new();
@@ -32,6 +35,22 @@ impl Injector {
         None
     }
 
+    /// The reason, if progress could not be demanded from the nodes that a permanent fault spares.
+    fn leaves_no_majority(&self, fault: &Fault<Vec<NodeId>>) -> Option<String> {
+        let (nodes, disabled, client) = (&self.roster.nodes, disabled_by(fault), self.instance.client_role());
+        disabled.iter().map(|node| &nodes[node.index()]).find_map(|node| {
+            if node.role == OPERATOR || Some(&node.role) == client.as_ref() {
+                return Some(format!("only servers can fail forever, and {} is none", node.name));
+            }
+            let group: Vec<NodeId> =
+                (0..nodes.len()).filter(|&index| nodes[index].group == node.group).map(id).collect();
+            let failed = group.iter().filter(|it| disabled.contains(it) || has_failed_permanently(**it)).count();
+            let (all, name) = (group.len(), &node.group);
+            (2 * failed >= all)
+                .then(|| format!("{failed} of {all} {name} nodes would fail forever, which is no minority"))
+        })
+    }
+
     /// The reason, if the fault would destroy the last copy of protected data.
     pub(in crate::run) fn protects_from(&self, fault: &Fault<Vec<NodeId>>) -> Option<&'static str> {
         if fault.destroys().is_empty() && fault.damages().is_empty() {
@@ -41,6 +60,17 @@ impl Injector {
             self.protected.iter().filter_map(|groups| guarded(|| "what is protected".to_owned(), || groups()));
         each.find_map(|protected| loses(fault, &protected))
     }
+}
+
+/// The nodes that cannot be relied on while a fault lasts. A fault with several sides, such as a partition, spares the
+/// largest one.
+pub(super) fn disabled_by(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
+    let mut sides = fault.targets();
+    if sides.len() > 1 {
+        sides.sort_by_key(|side| side.len());
+        sides.pop();
+    }
+    sides.into_iter().flatten().copied().collect()
 }
 
 /// The reason, if the fault would permanently destroy protected data.

@@ -8,18 +8,28 @@ use seedbed_core::kernel::BoxFuture;
 use seedbed_core::trace::Kind;
 use seedbed_core::world;
 
-use super::agenda::{Active, Due, Firing, InjectedFault, between_polls};
+use super::agenda::{Active, Due, Firing, InjectedFault};
 use super::rule::slot;
-use super::{Injector, targets};
-use crate::scenario::plan::{Exact, What};
+use super::{Injector, budget, targets};
+use crate::scenario::plan::{Exact, FOREVER_NS, What};
 use crate::scenario::target::Targets;
 use crate::system::{OPERATOR, RoleMain, faults, of_role};
+
+/// Where in a run a fault fires.
+#[derive(Clone, Copy)]
+pub(super) enum Point<'a> {
+    /// Before everything else of its nanosecond.
+    BetweenSteps,
+    /// At an event or an invocation, inside a poll.
+    Observation(&'a Moment),
+    /// At the occurrence that this `when` finds from the current nanosecond on.
+    Occurrence(&'a toml::Table),
+}
 
 /// The origin of a fault.
 struct Cause<'a> {
     rule: usize,
-    /// The observation at which it fires, if it fires inside a poll.
-    moment: Option<&'a Moment>,
+    point: Point<'a>,
     /// Whether the rule's firing ends with this fault.
     ends_rule: bool,
     /// The node between the sides, if the fault is the partition of a `bridge`.
@@ -28,7 +38,7 @@ struct Cause<'a> {
 
 impl Injector {
     /// Fires a rule: draws the fault, resolves its targets, checks the budget, applies and records it.
-    pub(super) fn fire(&self, index: usize, moment: Option<&Moment>, about: Option<NodeId>) {
+    pub(super) fn fire(&self, index: usize, point: Point<'_>, about: Option<NodeId>) {
         let (what, lasts, i) = {
             let mut state = self.state.borrow_mut();
             let rule = &mut state.rules[index];
@@ -43,11 +53,11 @@ impl Injector {
         };
         match what {
             What::Fault(fault) => match self.resolve_fault(fault, index, i, about) {
-                Ok(fault) => self.inject(Cause { rule: index, moment, ends_rule: true, bridge: None }, fault, lasts),
+                Ok(fault) => self.inject(Cause { rule: index, point, ends_rule: true, bridge: None }, fault, lasts),
                 Err(why) => self.missed(index, why),
             },
             What::Nemesis(nemesis) => {
-                self.begin(nemesis, Cause { rule: index, moment, ends_rule: true, bridge: None }, i, lasts, about)
+                self.begin(nemesis, Cause { rule: index, point, ends_rule: true, bridge: None }, i, lasts, about)
             }
         }
     }
@@ -99,11 +109,11 @@ impl Injector {
             }
             firing
         };
-        self.step(firing, cause.moment);
+        self.step(firing, cause.point);
     }
 
     /// Takes the next step of a nemesis.
-    pub(super) fn step(&self, firing: u32, moment: Option<&Moment>) {
+    pub(super) fn step(&self, firing: u32, point: Point<'_>) {
         let now = world::now();
         let (Step { fault, lasts, then }, rule, left, main_ends) = {
             let mut state = self.state.borrow_mut();
@@ -114,7 +124,7 @@ impl Injector {
         // No fault outlasts its nemesis. A fault that lasts to the heal needs no end of its own.
         let lasts = Some(lasts.min(left)).filter(|lasts| now.saturating_add(*lasts) < main_ends);
         match targets::hits(fault) {
-            Ok(fault) => self.inject(Cause { rule, moment, ends_rule: false, bridge: None }, fault, lasts),
+            Ok(fault) => self.inject(Cause { rule, point, ends_rule: false, bridge: None }, fault, lasts),
             Err(why) => self.missed(rule, why),
         }
         let mut state = self.state.borrow_mut();
@@ -138,9 +148,10 @@ impl Injector {
 
     /// Injects a fault, unless the budget refuses it.
     fn inject(&self, cause: Cause<'_>, fault: Fault<Vec<NodeId>>, lasts: Option<u64>) {
-        let Cause { rule: index, moment, ends_rule, bridge } = cause;
+        let Cause { rule: index, point, ends_rule, bridge } = cause;
+        let is_permanent = lasts == Some(FOREVER_NS) && !fault.is_momentary();
         if !self.frozen
-            && let Some(why) = self.over_budget(&fault)
+            && let Some(why) = self.over_budget(&fault, is_permanent)
         {
             world::with(|world| {
                 world.effects.refused += 1;
@@ -154,8 +165,10 @@ impl Injector {
         let text = world::with(|world| fault::describe(world, &fault));
         let (id, exact, before) = world::with(|world| {
             world.faults.injected += 1;
-            let observation = moment.map_or(0, |moment| moment.observation);
-            let poll = moment.map_or(world.kernel.polls, |moment| moment.poll);
+            let (poll, observation) = match point {
+                Point::Observation(moment) => (moment.poll, moment.observation),
+                Point::BetweenSteps | Point::Occurrence(_) => (world.kernel.polls, 0),
+            };
             let before = fault.evidence().map_or(0, |(count, _)| count(&world.effects));
             (world.faults.injected, Exact { ns: world.kernel.now, poll, observation }, before)
         });
@@ -169,16 +182,19 @@ impl Injector {
                 Some(node) => format!("{text} via {}", self.roster.nodes[node.index()].name),
                 None => text.clone(),
             };
-            state.injected.push(InjectedFault { name, fault: fault.clone(), text, exact, lasts });
-            let ends = lasts.map(|lasts| between_polls(exact.ns.saturating_add(lasts)));
+            let when = if let Point::Occurrence(when) = point { Some(when.clone()) } else { None };
+            state.injected.push(InjectedFault { name, fault: fault.clone(), text, exact, when, lasts });
+            let ends = lasts.map(|lasts| state.between_polls(exact.ns.saturating_add(lasts)));
             if !fault.is_momentary() {
                 state.active.insert(id, Active { rule: index, fault: fault.clone(), ends_rule, before, ends });
             }
-            if let Some(ends) = ends {
+            if is_permanent {
+                faults::note_permanent_failures(&budget::disabled_by(&fault));
+            } else if let Some(ends) = ends.filter(|ends| *ends != FOREVER_NS) {
                 state.push(ends, Due::Undo { id });
             }
             state.applying = true;
-            faults::note_change(!state.active.is_empty());
+            faults::note_change(state.has_active_fault());
         }
         fault::apply(id, &fault, &text, self);
         self.state.borrow_mut().applying = false;
@@ -199,7 +215,7 @@ impl Injector {
             return;
         };
         self.assert_ends_now(id, ends);
-        faults::note_change(!self.state.borrow().active.is_empty());
+        faults::note_change(self.state.borrow().has_active_fault());
         if let Some((count, means)) = fault.evidence() {
             let idle = world::with(|world| {
                 let idle = count(&world.effects) == before;

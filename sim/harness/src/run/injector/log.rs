@@ -10,6 +10,7 @@ use super::agenda::InjectedFault;
 use super::{Injector, Rule};
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
+use crate::scenario::plan::{Every, FOREVER_NS};
 
 impl Injector {
     pub(crate) fn add_to(&self, counters: &mut Counters) {
@@ -80,7 +81,8 @@ impl Injector {
             name: if self.frozen { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
             fault: with_defaults(injected.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
             exact: injected.exact,
-            lasts: injected.lasts.map(Time::from_nanos),
+            when: injected.when.clone(),
+            lasts: injected.lasts.map(Every::from_nanos),
         });
         each.collect()
     }
@@ -89,6 +91,7 @@ impl Injector {
     pub(crate) fn lines(&self) -> Vec<String> {
         let state = self.state.borrow();
         let line = |InjectedFault { name, text, exact, lasts, .. }: &InjectedFault| match lasts {
+            Some(FOREVER_NS) => format!("{} {name}: {text} forever", Stamp(exact.ns)),
             Some(lasts) => format!("{} {name}: {text} for {:#}", Stamp(exact.ns), Time::from_nanos(*lasts)),
             None => format!("{} {name}: {text}", Stamp(exact.ns)),
         };

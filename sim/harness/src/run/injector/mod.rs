@@ -2,7 +2,8 @@
 //!
 //! Its agenda is checked before the kernel advances time, so a fault precedes everything else at its nanosecond. Order
 //! on the agenda: time; undoing before applying; then rules in file order (faults in the order in which they were
-//! applied). A fault that an event triggers fires at that `observe!`, inside the poll.
+//! applied). A fault that an event triggers fires at that `observe!`, inside the poll. So does one that an occurrence
+//! triggers, such as a message or a system call.
 //!
 //! Each resolved fault is recorded with its exact moment. That list replays the run without the rules.
 
@@ -10,6 +11,7 @@ mod agenda;
 mod budget;
 mod fire;
 mod log;
+mod occurrences;
 mod rule;
 mod targets;
 mod triggers;
@@ -19,6 +21,7 @@ use std::cmp::Reverse;
 use std::rc::Rc;
 
 use agenda::{Due, State};
+use fire::Point;
 pub(crate) use rule::Rule;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::seed::{Purpose, Seed};
@@ -74,6 +77,7 @@ impl Injector {
             state: RefCell::new(State { rules: Rule::all(&plan.faults, seed), ..State::default() }),
         });
         injector.listen();
+        injector.watch();
         injector
     }
 
@@ -96,8 +100,10 @@ impl Injector {
         state.in_main = true;
         state.main_ends = now.saturating_add(main);
         for index in 0..state.rules.len() {
-            let rule = &state.rules[index];
-            if let Some(after) = rule.first() {
+            let rule = &mut state.rules[index];
+            if rule.rule.when.is_some() {
+                rule.begin_waiting(now);
+            } else if let Some(after) = rule.first() {
                 state.schedule(now.saturating_add(after), index, None);
             } else if let Some(exact) = rule.rule.exact {
                 // Exact faults are scheduled only now, so a fault at the last nanosecond of setup follows setup. A
@@ -113,9 +119,10 @@ impl Injector {
         state.in_main = false;
         state.main_ends = state.main_ends.min(world::now());
         world::with(|world| world.faults.next_exact = None);
+        world::stop_watching_messages();
     }
 
-    /// Ends the main phase: undoes all faults, in the order in which they were applied.
+    /// Ends the main phase: undoes all faults but the permanent ones, in the order in which they were applied.
     pub(super) fn heal(&self) {
         self.end_main();
         let ids: Vec<u32> = {
@@ -124,8 +131,11 @@ impl Injector {
             state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
             state.firings.clear();
             state.exact_faults.clear();
-            state.active.keys().copied().collect()
+            state.active.iter().filter(|(_, active)| !active.is_permanent()).map(|(id, _)| *id).collect()
         };
+        if ids.len() < self.state.borrow().active.len() {
+            faults::note_change(!ids.is_empty());
+        }
         for id in ids {
             self.undo(id);
         }
@@ -179,7 +189,7 @@ impl Injector {
         }
         world::crash(&stopped, Crash::Process);
         let mut state = self.state.borrow_mut();
-        faults::note_change(!state.active.is_empty());
+        faults::note_change(state.has_active_fault());
         for node in stopped {
             state.push(now + SUPERVISOR_NS, Due::Restart { node });
         }
@@ -201,11 +211,11 @@ impl Injector {
                 // A node that a fault holds down boots at the end of that fault.
                 Some(Due::Restart { node }) if self.is_held_down(node) => {}
                 Some(Due::Restart { node }) => world::boot(node),
-                Some(Due::Step { firing }) => self.step(firing, None),
+                Some(Due::Step { firing }) => self.step(firing, Point::BetweenSteps),
                 Some(Due::Over { firing }) => self.end(firing),
                 Some(Due::Fire { rule, about, .. }) => {
                     if self.is_unfired(rule) && self.is_due(rule) {
-                        self.fire(rule, None, about);
+                        self.fire(rule, Point::BetweenSteps, about);
                     }
                     self.again(rule, now);
                 }

@@ -5,9 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use seedbed_core::base::collections::Map;
+use seedbed_core::base::message_type::MessageType;
 use seedbed_core::base::seed::{Draw, Key, Purpose, Seed};
+use twox_hash::XxHash3_64;
 
-use crate::scenario::plan::{Action, Every, FaultRule, What};
+use super::occurrences::Matcher;
+use crate::scenario::plan::{Action, Every, FOREVER_NS, FaultRule, What};
 
 /// The index of each draw of a rule. Targets and nemeses use the slots from `TARGETS` on.
 pub(super) mod slot {
@@ -15,6 +19,19 @@ pub(super) mod slot {
     pub(crate) const LASTS: u64 = 1;
     pub(crate) const ACTION: u64 = 2;
     pub(crate) const TARGETS: u64 = 3;
+}
+
+/// The time of a trigger that is not armed.
+const NEVER: u64 = u64::MAX;
+
+/// A trigger that counts its matches.
+#[derive(Clone, Copy)]
+pub(super) struct Arming {
+    /// The virtual time before which it ignores them.
+    from: u64,
+    matches: u64,
+    /// The number of earlier armings, which keys the draw of the next interval.
+    number: u64,
 }
 
 pub(crate) struct Rule {
@@ -36,6 +53,11 @@ pub(crate) struct Rule {
     pub idle_means: &'static str,
     /// Why the fault was skipped although its trigger fired, and how often.
     pub skipped: BTreeMap<String, u64>,
+    /// The virtual time before which `when` cannot match: that of `at` or `exact`, or the start of the main phase.
+    pub(super) armed_from: u64,
+    /// The state of `when`. With `every`, each type of message has its own.
+    armings: Map<Option<MessageType>, Arming>,
+    pub(super) matcher: Matcher,
 }
 
 impl Rule {
@@ -57,6 +79,9 @@ impl Rule {
                 idle: 0,
                 idle_means: "",
                 skipped: BTreeMap::new(),
+                armed_from: NEVER,
+                armings: Map::new(),
+                matcher: Matcher::default(),
             }
         };
         rules.iter().enumerate().map(one).collect()
@@ -70,13 +95,16 @@ impl Rule {
         match every {
             Every::Fixed(time) => time.nanos(),
             Every::Drawn { draw: (low, high) } => self.draw(slot, i).between(low.nanos(), high.nanos()),
+            Every::Forever => FOREVER_NS,
         }
     }
 
     /// The first due time of a timed rule, from the beginning of the main phase.
     pub(crate) fn first(&self) -> Option<u64> {
         let delay = self.rule.delay.nanos();
-        if let Some(at) = &self.rule.at {
+        if self.rule.when.is_some() {
+            None
+        } else if let Some(at) = &self.rule.at {
             Some(at.get_ref().nanos().saturating_add(delay))
         } else {
             let every = self.rule.every.as_ref()?;
@@ -86,7 +114,58 @@ impl Rule {
 
     /// The interval of an `every` after its i-th occurrence.
     pub(crate) fn again(&self, i: u64) -> Option<u64> {
-        self.rule.every.as_ref().map(|every| self.span(every.get_ref(), slot::EVERY, i).max(1))
+        let every = self.rule.every.as_ref().filter(|_| self.rule.when.is_none())?;
+        Some(self.span(every.get_ref(), slot::EVERY, i).max(1))
+    }
+
+    /// Starts the main phase, for a rule with `when`.
+    pub(super) fn begin_waiting(&mut self, now: u64) {
+        let at = self.rule.at.as_ref().map_or(0, |at| at.get_ref().nanos());
+        self.armed_from = self.rule.exact.map_or(now.saturating_add(at), |exact| exact.ns);
+    }
+
+    /// Arms `when`, because the fault that `after` names has ended.
+    pub(super) fn arm(&mut self, now: u64) {
+        self.armings.insert(None, Arming { from: now, matches: 0, number: 0 });
+    }
+
+    /// Whether `when` now counts its matches with messages of this type, or with anything else.
+    pub(super) fn is_armed(&mut self, message_type: Option<MessageType>, now: u64) -> bool {
+        self.fired < self.times() && now >= self.armed_from && now >= self.arming(message_type).from
+    }
+
+    /// Counts a match of an armed `when`, and returns whether the rule fires at it.
+    pub(super) fn count_match(&mut self, message_type: Option<MessageType>, now: u64) -> bool {
+        let nth = self.rule.when.as_ref().and_then(|when| when.get_ref().nth).unwrap_or(1);
+        let arming = *self.arming(message_type);
+        let (is_due, number) = (arming.matches + 1 >= nth, arming.number + 1);
+        let next_from = match self.interval(message_type, number) {
+            Some(interval) => Some(now.saturating_add(interval)),
+            None => self.rule.after.as_ref().map(|_| NEVER),
+        };
+        self.matched += 1;
+        *self.arming(message_type) = match next_from.filter(|_| is_due) {
+            Some(from) => Arming { from, matches: 0, number },
+            None => Arming { matches: arming.matches + 1, ..arming },
+        };
+        is_due
+    }
+
+    fn arming(&mut self, message_type: Option<MessageType>) -> &mut Arming {
+        let key = message_type.filter(|_| self.rule.every.is_some());
+        if !self.armings.contains_key(&key) {
+            let wait = if self.rule.after.is_some() { NEVER } else { self.interval(key, 0).unwrap_or(0) };
+            self.armings.insert(key, Arming { from: self.armed_from.saturating_add(wait), matches: 0, number: 0 });
+        }
+        self.armings.get_mut(&key).expect("it was just inserted")
+    }
+
+    /// The interval of an `every` before an arming of `when`. The types of message have independent draws, so that a
+    /// rare one is hit as often as a frequent one.
+    fn interval(&self, message_type: Option<MessageType>, number: u64) -> Option<u64> {
+        let every = self.rule.every.as_ref()?.get_ref();
+        let of_type = message_type.map_or(0, |known| XxHash3_64::oneshot(known.name().as_bytes()));
+        Some(self.span(every, slot::EVERY, of_type.wrapping_add(number)))
     }
 
     /// The duration of the i-th fault; `None` lasts to the end of the main phase.

@@ -3,8 +3,8 @@
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Set;
 use seedbed_core::base::seed::Draw;
-use seedbed_core::fault::Fault;
 use seedbed_core::fault::nemesis::shuffled;
+use seedbed_core::fault::{Fault, MessageFault};
 use seedbed_core::world::{self, World, guarded};
 
 use super::rule::slot;
@@ -56,6 +56,13 @@ impl Injector {
                 Err(format!("a ring needs three nodes, and there were {}", nodes.len()))
             }
             Fault::Partition { .. } => Ok(fault),
+            Fault::Message(effect) => match world::with(|world| world.faulted_message(None)) {
+                None => Err("an earlier rule had taken the message".to_owned()),
+                Some(message) if message.is_on_connection && *effect != MessageFault::Delay => {
+                    Err("the message was on a TCP connection, where only `delay` is possible".to_owned())
+                }
+                Some(_) => Ok(fault),
+            },
             Fault::Action { on, .. } if self.operator(on.as_deref()).is_none() => {
                 Err("no eligible operator was up".to_owned())
             }

@@ -4,13 +4,27 @@ use std::cmp::Reverse;
 use std::rc::Rc;
 
 use seedbed_core::api::event::{EVENTS, EventKind, Moment, Scope};
+use seedbed_core::base::message_type::MessageType;
 use seedbed_core::base::seed::Draw;
-use seedbed_core::base::{NodeId, glob_matches};
+use seedbed_core::base::{GroupId, NodeId, glob_matches};
 use seedbed_core::observation::event::AnyEvent;
 use seedbed_core::world;
 
 use super::Injector;
+use super::fire::Point;
+use crate::scenario::Targets;
 use crate::scenario::plan::Exact;
+
+/// Where something has happened that a trigger waits for.
+#[derive(Clone, Copy)]
+pub(super) struct Match {
+    pub node: NodeId,
+    /// The group that an event is about. Anything else belongs to the group of its node.
+    pub group: Option<GroupId>,
+    /// The other end of a message, and its type.
+    pub peer: Option<NodeId>,
+    pub message_type: Option<MessageType>,
+}
 
 impl Injector {
     /// Subscribes the triggers, and the exact faults that fire inside a poll.
@@ -62,59 +76,35 @@ impl Injector {
 
     /// Handles an event or an operation that may trigger a rule.
     fn matched(&self, index: usize, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
-        let when = {
+        {
             let state = self.state.borrow();
             let rule = &state.rules[index];
             if !state.in_main || rule.fired >= rule.times() {
                 return;
             }
-            match &rule.rule.when {
-                Some(when) => when.get_ref().clone(),
-                None => return,
-            }
-        };
-        if let Some((kind, event)) = event
-            && !when.fields.is_empty()
-        {
-            let fields = event.fields();
-            let is_wanted = |(name, wanted): (&String, &toml::Value)| {
-                fields.get(name).is_some_and(|found| same(found, wanted, kind.is_some_and(|kind| kind.has_node(name))))
-            };
-            if !when.fields.iter().all(is_wanted) {
-                return;
+            let wanted = &rule.rule.when.as_ref().expect("the rule has a trigger").get_ref().fields;
+            if let Some((kind, event)) = event.filter(|_| !wanted.is_empty()) {
+                let fields = event.fields();
+                let is_node = |name| kind.is_some_and(|kind| kind.has_node(name));
+                if !wanted
+                    .iter()
+                    .all(|(name, wanted)| fields.get(name).is_some_and(|it| same(it, wanted, is_node(name))))
+                {
+                    return;
+                }
             }
         }
-        if let Some(nodes) = &when.node
-            && !self.resolve(nodes, &[], None, &mut || Draw(0)).contains(&moment.node)
-        {
-            return;
-        }
-        if let Some(group) = &when.group
-            && !glob_matches(group, &moment.group.name())
-        {
-            return;
-        }
-        // `nth` counts only matches while the other fault is active.
-        if !self.is_while_active(index) {
+        let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
+        if !self.is_triggered(index, found, moment.at_ns) {
             return;
         }
         {
             let mut state = self.state.borrow_mut();
-            let rule = &mut state.rules[index];
-            rule.matched += 1;
-            if rule.matched < when.nth.unwrap_or(1) {
-                return;
-            }
-            let delay = rule.rule.delay.nanos();
+            let delay = state.rules[index].rule.delay.nanos();
             // Outside of a poll the fault goes through the agenda, which gives all faults of this nanosecond the same
-            // order as in a frozen run.
-            if delay > 0 || moment.observation == 0 {
-                // Counted now, so that a storm of events before the delay is over fires it no more often than `times`.
-                if rule.fired + rule.scheduled < rule.times() {
-                    rule.scheduled += 1;
-                    state.schedule(moment.at_ns + delay, index, Some(moment.node));
-                }
-                return;
+            // order as in a frozen run. The crash that a fault at an occurrence causes has no place in its poll either.
+            if delay > 0 || moment.observation == 0 || state.is_at_occurrence {
+                return state.schedule_triggered(moment.at_ns + delay, index, moment.node);
             }
             state.waiting.push((index, *moment));
             if state.applying {
@@ -122,6 +112,30 @@ impl Injector {
             }
         }
         self.fire_waiting();
+    }
+
+    /// Narrows a match by the other keys of the rule, counts it, and returns whether the rule fires at it.
+    pub(super) fn is_triggered(&self, index: usize, found: Match, now: u64) -> bool {
+        if !self.state.borrow_mut().rules[index].is_armed(found.message_type, now) {
+            return false;
+        }
+        let is_wanted = {
+            let state = self.state.borrow();
+            let when = state.rules[index].rule.when.as_ref().expect("the rule has a trigger").get_ref();
+            let is_among = |nodes: &Option<Targets>, node: Option<NodeId>| match (nodes, node) {
+                (Some(nodes), Some(node)) => self.resolve(nodes, &[], None, &mut || Draw(0)).contains(&node),
+                _ => true,
+            };
+            let group =
+                || found.group.map_or_else(|| self.roster.nodes[found.node.index()].group.clone(), GroupId::name);
+            is_among(&when.node, Some(found.node))
+                && is_among(&when.peer, found.peer)
+                && when.group.as_ref().is_none_or(|wanted| glob_matches(wanted, &group()))
+        };
+        // `nth` counts only matches while the other fault is active.
+        is_wanted
+            && self.is_while_active(index)
+            && self.state.borrow_mut().rules[index].count_match(found.message_type, now)
     }
 
     /// Whether the rule's `while` fault is active.
@@ -152,7 +166,7 @@ impl Injector {
                 }
             };
             if exact.ns == moment.at_ns {
-                self.fire(rule, Some(moment), None);
+                self.fire(rule, Point::Observation(moment), None);
             }
         }
     }
@@ -179,11 +193,11 @@ impl Injector {
                 if state.applying || state.waiting.is_empty() { None } else { Some(state.waiting.remove(0)) }
             };
             let Some((rule, moment)) = next else { return };
-            self.fire(rule, Some(&moment), Some(moment.node));
+            self.fire(rule, Point::Observation(&moment), Some(moment.node));
         }
     }
 
-    /// Schedules the rules that wait for the end of this one, with `after`.
+    /// Schedules or arms the rules that wait for the end of this one, with `after`.
     pub(super) fn over(&self, index: usize) {
         let now = world::now();
         let mut state = self.state.borrow_mut();
@@ -196,13 +210,16 @@ impl Injector {
             .map(|i| (i, now + state.rules[i].rule.delay.nanos()))
             .collect();
         for (i, at) in waiting {
-            state.schedule(at, i, None);
+            match state.rules[i].rule.when {
+                Some(_) => state.rules[i].arm(now),
+                None => state.schedule(at, i, None),
+            }
         }
     }
 }
 
 /// A field's value and the wanted one; a node may be wanted by name.
-fn same(found: &toml::Value, wanted: &toml::Value, is_node: bool) -> bool {
+pub(super) fn same(found: &toml::Value, wanted: &toml::Value, is_node: bool) -> bool {
     match (found, wanted) {
         (toml::Value::Integer(index), toml::Value::String(name)) if is_node => {
             u16::try_from(*index).is_ok_and(|index| NodeId::new(index).name() == *name)

@@ -9,7 +9,7 @@ use seedbed_core::fault::{Fault, MAX_DRIFT_PPM, MIN_DRIFT_PPM, Nemesis};
 
 use super::Rules;
 use crate::scenario::locate::Item;
-use crate::scenario::plan::{Action, FaultRule, What};
+use crate::scenario::plan::{Action, Every, FaultRule, What};
 use crate::scenario::target::{Target, Targets};
 
 impl Rules<'_> {
@@ -31,7 +31,7 @@ impl Rules<'_> {
                 if rule.when.is_none()
                     && let Some(target) = targets.mentions(&Target::This)
                 {
-                    let help = "`self` is the node that observed the event, or invoked the operation, of `when`";
+                    let help = "`self` is the node on which `when` has matched";
                     self.report(
                         "`self` without `when`",
                         self.span_of(target, &span),
@@ -45,9 +45,21 @@ impl Rules<'_> {
                 }
             }
             match what {
+                What::Fault(Fault::Message(_)) => self.message(rule, &span),
                 What::Fault(fault) => self.fault(fault, &span),
                 What::Nemesis(nemesis) => self.nemesis(nemesis, rule, &span),
             }
+        }
+    }
+
+    fn message(&mut self, rule: &FaultRule, within: &Range<usize>) {
+        let key = self.places.find(within, |item| item == Item::Key("message")).unwrap_or_else(|| within.clone());
+        if rule.when.as_ref().is_none_or(|when| when.get_ref().message().is_none()) {
+            let help = "it acts on the message that triggers the rule, for example: when = { sent = \"Vote\" }";
+            self.report("`message` without a message", key, "expected `sent` or `delivered` in `when`", help);
+        } else if rule.delay > Time::ZERO {
+            let help = "remove `delay`; `for` says how long the message or its copy is held back";
+            self.report("`message` with `delay`", key, "the message is gone by then", help);
         }
     }
 
@@ -58,7 +70,10 @@ impl Rules<'_> {
             let title = format!("`rest` in the fault `{}`", nemesis.name());
             self.report(title, self.span_of(rest, within), "expected nodes", help);
         }
-        if rule.lasts.is_some() && !nemesis.takes_time() {
+        if rule.lasts == Some(Every::Forever) {
+            let help = "only a single fault can last forever, such as `crash`, `isolate` or `partition`";
+            self.report(format!("`{}` forever", nemesis.name()), key(nemesis.name()), "expected a single fault", help);
+        } else if rule.lasts.is_some() && !nemesis.takes_time() {
             let title = format!("`for` with `{}`", nemesis.name());
             self.report(title, key(nemesis.name()), "it ends after its last node", "remove `for`");
         }

@@ -2,6 +2,7 @@
 //! can fire.
 
 mod actions;
+mod triggers;
 
 use std::ops::Range;
 
@@ -14,8 +15,8 @@ use toml::Spanned;
 use super::bounds::Unit;
 use super::counters::{UNAVAILABLE, counted};
 use super::error::{Diagnostic, suggest};
-use super::locate::{Item, Places, key_at, value_at};
-use super::plan::{Every, FaultRule, Plan, When};
+use super::locate::{Places, key_at, value_at};
+use super::plan::{Every, FaultRule, Plan};
 use super::recovery::Suppressed;
 use super::target::{Target, Targets};
 use super::{renamed, swarm};
@@ -334,72 +335,6 @@ impl Rules<'_> {
         rule
     }
 
-    fn trigger(&mut self, index: usize, rule: &FaultRule) {
-        let keys = [
-            ("at", rule.at.is_some()),
-            ("every", rule.every.is_some()),
-            ("when", rule.when.is_some()),
-            ("after", rule.after.is_some()),
-            ("exact", rule.exact.is_some()),
-        ];
-        let given: Vec<&str> = keys.iter().filter(|(_, given)| *given).map(|(key, _)| *key).collect();
-        let place = index.to_string();
-        match given[..] {
-            [] if self.suppressed.trigger(&self.span(&["fault", &place])) => {}
-            [] => self.report(
-                "the fault has no trigger",
-                self.span(&["fault", &place]),
-                "expected one of `at`, `every`, `when`, `after`",
-                "specify when it happens, for example: at = \"5s\"",
-            ),
-            [_] => {}
-            [first, second, ..] => {
-                let span =
-                    key_at(self.tree, &["fault", &place, second]).unwrap_or_else(|| self.span_in_fault(index, second));
-                let title = format!("the fault has two triggers, `{first}` and `{second}`");
-                self.report(title, span, "expected only one", "write a [[fault]] for each");
-            }
-        }
-        if rule.exact.is_some() && self.plan.frozen.is_none() && !self.suppressed.frozen {
-            let help = "use `at` instead; `exact` needs the [frozen] table that `dst replay --freeze` writes";
-            self.report("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
-        }
-        if let Some(when) = &rule.when {
-            self.when(when);
-        }
-    }
-
-    fn when(&mut self, spanned: &Spanned<When>) {
-        let (when, span) = (spanned.get_ref(), spanned.span());
-        let key = |name| self.places.find(&span, |item| item == Item::Key(name)).unwrap_or_else(|| span.clone());
-        match (&when.event, &when.op) {
-            (None, None) => {
-                let help = "name an event or an operation, for example: when = { event = \"pb.became_primary\" }";
-                self.report("`when` waits for nothing", span.clone(), "expected `event` or `op`", help);
-            }
-            (Some(_), Some(_)) => {
-                let help = "write a [[fault]] for each";
-                self.report("`when` waits for two things", key("op"), "expected `event` or `op`, not both", help);
-            }
-            (None, Some(_)) if !when.fields.is_empty() => {
-                self.report(
-                    "only events have fields",
-                    key("where"),
-                    "not allowed with `op`",
-                    "remove it, or wait for an event",
-                );
-            }
-            _ => {}
-        }
-        if when.nth == Some(0) {
-            self.report("`nth` counts from one", key("nth"), "expected at least 1", "");
-        }
-        if let Some(node) = &when.node {
-            self.fixed(node, span.clone());
-            self.not_empty(node, key("node"));
-        }
-    }
-
     fn times(&mut self, index: usize, rule: &FaultRule) {
         // If the length of the main phase is drawn, a late fault may happen in some runs and not in others.
         let drawn = self.plan.draws.iter().any(|(path, _)| path == "run" || path.starts_with("run.main"));
@@ -422,7 +357,7 @@ impl Rules<'_> {
         if let Some(every) = &rule.every {
             self.every(rule, every, main);
         }
-        if let Some(lasts) = &rule.lasts {
+        if let Some(lasts) = rule.lasts.as_ref().filter(|lasts| **lasts != Every::Forever) {
             let span = self.span_in_fault(index, "for");
             let (_, high) = self.ordered("for", lasts, span.clone());
             self.within_a_year("for", high, span);
@@ -433,7 +368,7 @@ impl Rules<'_> {
                 let help = "remove the fault, or set `enabled = false`";
                 self.report("`times` is zero", span, "expected at least 1", help);
             }
-            Some(_) if rule.at.is_some() || rule.exact.is_some() => {
+            Some(_) if rule.exact.is_some() || rule.at.is_some() && rule.when.is_none() => {
                 let help = "use `every` for a fault that repeats";
                 self.report("`times` with a fault that happens once", span, "not allowed with `at`", help);
             }
@@ -444,7 +379,9 @@ impl Rules<'_> {
     fn every(&mut self, rule: &FaultRule, every: &Spanned<Every>, main: Time) {
         let (low, high) = self.ordered("every", every.get_ref(), every.span());
         let is_limited = rule.times.is_some_and(|times| times <= MAX_FIRINGS);
-        if high.nanos() == 0 {
+        if *every.get_ref() == Every::Forever {
+            self.report("`every` is forever", every.span(), "expected a duration", "only `for` can be \"forever\"");
+        } else if high.nanos() == 0 {
             self.report("`every` is zero", every.span(), "expected a duration above zero", "");
         } else if low >= main {
             let label = format!("{low} is not before the end of the main phase, which lasts {main}");

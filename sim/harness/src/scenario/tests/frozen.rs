@@ -63,7 +63,8 @@ fn faults() -> Vec<FrozenFault> {
         name: format!("{}-{}", fault.name(), i + 1),
         fault,
         exact: Exact { ns: 1_000 + i as u64, poll: 77, observation: i as u32 % 2 },
-        lasts: (i % 3 != 0).then(|| Time::from_nanos(123)),
+        when: None,
+        lasts: (i % 3 != 0).then(|| crate::scenario::Every::from_nanos(123)),
     });
     each.collect()
 }
@@ -98,10 +99,7 @@ fn a_frozen_file_is_the_same_plan_with_any_seed() {
             for (rule, fault) in replayed.faults.iter().zip(faults) {
                 assert_eq!(rule.name.as_ref().unwrap().get_ref(), &fault.name);
                 assert_eq!(rule.exact, Some(fault.exact));
-                assert_eq!(
-                    rule.lasts.map(|lasts| format!("{lasts:?}")),
-                    fault.lasts.map(|time| format!("Fixed({time:?})"))
-                );
+                assert_eq!(rule.lasts, fault.lasts);
                 let named = |targets: &crate::scenario::Targets| targets.0.iter().map(ToString::to_string).collect();
                 let Action::Always(What::Fault(read)) = rule.what.get_ref().clone() else { panic!("{rule:?}") };
                 assert_eq!(read.map(|targets| -> Vec<String> { named(&targets) }), fault.fault);

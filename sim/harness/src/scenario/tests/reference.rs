@@ -51,7 +51,8 @@ fn every_fault_has_an_example() {
     for code in inline {
         // A swizzle needs a duration.
         let lasts = if code.contains("swizzle") { "for = \"2s\"\n" } else { "" };
-        scenario(&format!("{HEADER}[[fault]]\nat = \"1s\"\n{lasts}{code}\n"));
+        let trigger = if code.contains("message") { "when.sent = \".*\"" } else { "at = \"1s\"" };
+        scenario(&format!("{HEADER}[[fault]]\n{trigger}\n{lasts}{code}\n"));
     }
 }
 

@@ -61,7 +61,7 @@ pub(in crate::programs) async fn any(cx: Client<Params>, _: NoArgs) {
 
 /// Connects to each server, until that succeeds.
 pub(in crate::programs) async fn all(cx: Client<Params>, _: NoArgs) {
-    for node in cx.params.servers() {
+    for node in cx.params.surviving_servers() {
         while !attempt(&cx, node.id).await {}
     }
 }

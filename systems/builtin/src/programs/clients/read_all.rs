@@ -95,7 +95,7 @@ async fn read_to_the_end(client: &mut Performer<'_>, key: &str) -> bool {
 
 /// Lets the checker compare the replicas. A server that does not answer is left to a later stage.
 async fn read_from_each_server<'a>(client: &mut Performer<'a>, params: &'a Params) {
-    let servers = params.servers();
+    let servers = params.surviving_servers();
     for server in servers.iter().filter(|_| servers.len() > 1) {
         client.session.choose(server);
         for key in (0..params.keys()).take(SAMPLED_KEYS).map(key) {
@@ -188,7 +188,7 @@ async fn ask_each_server<'a>(client: &mut Performer<'a>, params: &'a Params, sin
     let (log, writes) = (client.log.clone(), client.write_kinds());
     let any = [client.repertoire.read, writes[0]];
     let mut waiting: Vec<(&Node, &[Kind])> = Vec::new();
-    for server in params.servers() {
+    for server in params.surviving_servers() {
         let service = log.service.borrow();
         let takes_writes = !log.written.borrow().is_empty() && service.has_served(server.id, &writes, 0);
         let kinds = if takes_writes { &writes[..1] } else { &any[..] };

@@ -11,7 +11,7 @@ use kit::retry::{Attempt, Backoff, Pause, never};
 use schemars::JsonSchema;
 use seedbed::collections::{Map, Set};
 use seedbed::scenario::Diagnostic;
-use seedbed::{GroupId, group, rand};
+use seedbed::{GroupId, NodeId, group, rand};
 use serde::{Deserialize, Serialize};
 
 use crate::Index;
@@ -130,11 +130,14 @@ pub enum Progress {
 
 /// Waits until all members of a group have applied `goal`. Without a goal, it is the last entry that a server had
 /// applied when all were asked for the first time. `ask` asks a server for its progress. Each round asks every server
-/// that is not gone, even one that has reached the goal, because the membership may still be changing.
+/// that is not gone, even one that has reached the goal, because the membership may still be changing. A server
+/// that has failed permanently counts as gone.
 pub async fn converged(group: GroupId, goal: Option<Index>, ask: impl AsyncFn(Attempt<'_>, u64) -> Option<Progress>) {
     // Kept from round to round: on a bad network the servers hardly ever answer all at once, and applied indexes never
     // decrease.
     let mut applied: Map<u64, Index> = Map::new();
+    let has_failed = |server: &u64| seedbed::system::has_failed_permanently(NodeId::new(*server as u16));
+    applied.extend(servers(group).into_iter().filter(has_failed).map(|server| (server, Index::MAX)));
     let mut newest = (0, Vec::new());
     let mut goal = goal.unwrap_or(0);
     let round = async |attempt: Attempt<'_>| {

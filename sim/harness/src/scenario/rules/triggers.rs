@@ -1,0 +1,88 @@
+//! Validation of a rule's trigger: the keys that can be combined, and the keys of `when`.
+
+use toml::Spanned;
+
+use super::Rules;
+use crate::scenario::locate::{Item, key_at};
+use crate::scenario::plan::FaultRule;
+use crate::scenario::when::{Awaited, PATH, When};
+
+impl Rules<'_> {
+    pub(super) fn trigger(&mut self, index: usize, rule: &FaultRule) {
+        // `when` can stand alone, or follow any one of these.
+        let keys = [
+            ("at", rule.at.is_some()),
+            ("every", rule.every.is_some()),
+            ("after", rule.after.is_some()),
+            ("exact", rule.exact.is_some()),
+        ];
+        let given: Vec<&str> = keys.iter().filter(|(_, given)| *given).map(|(key, _)| *key).collect();
+        let place = index.to_string();
+        match given[..] {
+            [] if rule.when.is_some() || self.suppressed.trigger(&self.span(&["fault", &place])) => {}
+            [] => self.report(
+                "the fault has no trigger",
+                self.span(&["fault", &place]),
+                "expected one of `at`, `every`, `when`, `after`",
+                "specify when it happens, for example: at = \"5s\"",
+            ),
+            [_] => {}
+            [first, second, ..] => {
+                let span =
+                    key_at(self.tree, &["fault", &place, second]).unwrap_or_else(|| self.span_in_fault(index, second));
+                let title = format!("the fault has two triggers, `{first}` and `{second}`");
+                self.report(title, span, "expected only one", "write a [[fault]] for each");
+            }
+        }
+        if rule.exact.is_some() && self.plan.frozen.is_none() && !self.suppressed.frozen {
+            let help = "use `at` instead; `exact` needs the [frozen] table that `dst replay --freeze` writes";
+            self.report("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
+        }
+        if let Some(when) = &rule.when {
+            self.when(when);
+        }
+    }
+
+    fn when(&mut self, spanned: &Spanned<When>) {
+        let (when, span) = (spanned.get_ref(), spanned.span());
+        let key = |name| self.places.find(&span, |item| item == Item::Key(name)).unwrap_or_else(|| span.clone());
+        let expected = || format!("expected one of `{}`", Awaited::KEYS.join("`, `"));
+        let mut awaited = when.awaited();
+        match (awaited.next(), awaited.next()) {
+            (None, _) => {
+                let help = "name what it waits for, for example: when = { event = \"pb.became_primary\" }";
+                self.report("`when` waits for nothing", span.clone(), expected(), help);
+            }
+            (Some(first), Some(second)) => {
+                let label = format!("expected `{}` or `{}`, not both", first.key(), second.key());
+                self.report("`when` waits for two things", key(second.key()), label, "write a [[fault]] for each");
+            }
+            (Some(Awaited::SyscallEntry(_) | Awaited::SyscallExit(_)), None) => {
+                for (field, _) in when.fields.iter().filter(|(field, value)| *field != PATH || !value.is_str()) {
+                    let help = "for example: where = { path = \"*/wal/*\" }";
+                    self.report("the only field of a system call is `path`", key(field), "expected a pattern", help);
+                }
+            }
+            (Some(other @ (Awaited::Op(_) | Awaited::Reply(_) | Awaited::Function(_))), None)
+                if !when.fields.is_empty() =>
+            {
+                let title = "only events, messages and system calls have fields";
+                self.report(title, key("where"), format!("not allowed with `{}`", other.key()), "remove it");
+            }
+            (Some(_), None) => {}
+        }
+        if when.peer.is_some() && when.message().is_none() {
+            let help = "remove it, or wait for a message with `sent` or `delivered`";
+            self.report("only messages have a peer", key("peer"), "not allowed here", help);
+        }
+        if when.nth == Some(0) {
+            self.report("`nth` counts from one", key("nth"), "expected at least 1", "");
+        }
+        for (name, nodes) in [("node", &when.node), ("peer", &when.peer)] {
+            if let Some(nodes) = nodes {
+                self.fixed(nodes, span.clone());
+                self.not_empty(nodes, key(name));
+            }
+        }
+    }
+}

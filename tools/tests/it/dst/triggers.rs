@@ -1,0 +1,114 @@
+//! Faults that are aimed at the bytes, the system calls and the functions of an unmodified program.
+//!
+//! For each write, the server writes `/data.new`, renames it to `/data`, and then replies.
+
+use std::fs;
+
+use seedbed_tools::Exit;
+
+use super::programs::{assert_has, on};
+use super::{Ended, dst};
+
+const STORE: &str = concat!(
+    "[system.roles.server]\nbin = 'store'\nworkspace = '",
+    env!("CARGO_MANIFEST_DIR"),
+    "/../sim/tests/programs'\n",
+    r#"[system.roles.client]
+count = 1
+connect = { port = 7000 }
+operations.get = { send = "get {key}\n", ok = '^VALUES ?(?<value>\w*) END\n' }
+operations.put = { send = "put {key} {value}\n", ok = '^OK\n' }
+"#
+);
+
+fn replay(when: &str, fault: &str, options: &str) -> Ended {
+    on(&format!("{STORE}[[fault]]\nwhen = {{ {when} }}\n{fault}\n"), &format!("replay FILE 1 {options}"))
+}
+
+/// The last system call of the server before a fault has killed it.
+fn last_call(when: &str, fault: &str) -> String {
+    let trace = replay(when, fault, "--kind syscall --kind fault --kind node").expect(Exit::Passed).out;
+    let (before, _) = trace.split_once(" killed\n").expect(&trace);
+    before.lines().rfind(|line| line.contains("thread ")).expect(&trace).to_owned()
+}
+
+const KILL: &str = "for = '1ms'\ndo.kill = 'self'";
+
+#[test]
+fn a_fault_comes_before_or_after_a_system_call_on_a_path() {
+    assert_has(&last_call("syscall_entry = 'rename', where.path = '/data'", KILL), &["close("]);
+    assert_has(&last_call("syscall_exit = 'rename', where.path = '*.new'", KILL), &["rename(", "= 0"]);
+    // The path is that of the descriptor, and `open` stands for `openat` too.
+    assert_has(&last_call("syscall_entry = 'write', where.path = '/data.new'", KILL), &["openat(", "data.new"]);
+    assert_has(&last_call("syscall_exit = 'open', where.path = '/data.*'", KILL), &["openat(", "data.new"]);
+    let signal = "do.kill_process = { nodes = 'self' }";
+    let trace = replay("syscall_entry = 'rename'", signal, "--kind syscall --kind fault").out;
+    let (_, after) = trace.split_once("kill_process server-0\n").expect(&trace);
+    assert!(!after.lines().next().unwrap().contains("rename("), "{after}");
+
+    let elsewhere = replay("syscall_entry = 'rename', where.path = '/other'", KILL, "").out;
+    assert_has(&elsewhere, &["never fired"]);
+    assert_has(&replay("syscall_entry = 'fsnyc'", KILL, "").expect(Exit::BadInput).err, &["did you mean `fsync`?"]);
+}
+
+#[test]
+fn a_function_of_the_executable_or_of_a_library_is_a_failpoint() {
+    assert_has(&last_call("function = 'rename'", KILL), &["close("]);
+    assert_has(&last_call("function = 'store::data::Session::execute'", KILL), &["recvfrom("]);
+    let error = replay("function = 'Session::execute'", KILL, "").expect(Exit::BadInput).err;
+    assert_has(&error, &["unknown function `Session::execute`", "`store::data::Session::execute`"]);
+}
+
+#[test]
+fn on_a_connection_a_write_can_only_be_delayed() {
+    // The trace line of an operation begins with its time in seconds.
+    let slowest_ms = |when: &str, fault: &str| {
+        let trace = replay(when, fault, "--kind op").expect(Exit::Passed).out;
+        let lines = trace.lines().filter(|line| line.contains(" op "));
+        let times: Vec<f64> = lines.filter_map(|line| line.trim().split_once('s')?.0.parse().ok()).collect();
+        (times.chunks_exact(2).map(|pair| pair[1] - pair[0]).fold(0.0, f64::max) * 1e3) as u64
+    };
+    for when in ["sent = '^put '", "delivered = '^OK', node = 'client'"] {
+        // The delay is longer than a retransmission timeout, so a retransmission must not pass it either.
+        assert!((250..260).contains(&slowest_ms(when, "for = '250ms'\ndo.message = 'delay'")), "{when}");
+        assert!(slowest_ms(when, "do.message = 'drop'") < 100, "{when}");
+        assert_has(&replay(when, "do.message = 'drop'", "").out, &["only `delay` is possible"]);
+    }
+}
+
+#[test]
+fn a_frozen_run_is_the_same_with_or_without_its_breakpoints() {
+    let directory = tempfile::tempdir().unwrap();
+    let frozen = directory.path().join("frozen.toml");
+    for (when, fault) in [
+        ("function = 'store::data::Session::execute', nth = 3", KILL),
+        ("function = 'store::data::Session::execute', nth = 3", "delay = '1ms'\nfor = '1ms'\ndo.kill = 'self'"),
+        ("function = 'malloc', nth = 20", "times = 3\nfor = '1ms'\ndo.pause = 'self'"),
+        ("syscall_exit = 'write', nth = 2", KILL),
+        ("delivered = '.*', nth = 4", "times = 2\nfor = '5ms'\ndo.message = 'delay'"),
+    ] {
+        let _ = fs::remove_file(&frozen);
+        let original =
+            replay(when, fault, &format!("--json --freeze {}", frozen.display())).expect(Exit::Passed).last();
+        let again = dst(&format!("replay {} --json", frozen.display())).expect(Exit::Passed).last();
+        assert!(fs::read_to_string(&frozen).unwrap().contains("exact = "), "{when}");
+        assert!(original["world"].is_string() && original["world"] == again["world"], "{when}");
+    }
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn go_functions_are_found_in_a_stripped_file_and_entered_once_for_each_call() {
+    let directory = tempfile::tempdir().unwrap();
+    let subject = directory.path().join("subject");
+    let mut build = std::process::Command::new("go");
+    build.args(["build", "-buildvcs=false", "-ldflags", "-s -w", "-o"]).arg(&subject).env("CGO_ENABLED", "0");
+    assert!(
+        build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/tests/programs/go")).status().unwrap().success()
+    );
+    // Three goroutines make 50 requests each. Their stacks begin small, so they grow at the entries of functions.
+    let fault = "[[fault]]\nwhen = { function = 'http.(*Client).do', nth = 1000 }\ndo.crash = 'self'";
+    let scenario =
+        format!("[system.roles.client]\ncount = 1\ncommand = '{}'\nargs = ['web']\n{fault}", subject.display());
+    assert_has(&on(&scenario, "replay FILE 1").out, &["its trigger matched 150 of 1000 times"]);
+}
