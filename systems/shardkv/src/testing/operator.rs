@@ -37,7 +37,7 @@ pub(super) struct Groups {
 pub(super) struct Move {
     /// The shard; drawn by default.
     pub shard: Option<ShardId>,
-    /// The new owner; drawn by default.
+    /// The new owner; by default a group other than the present owner, if there is one.
     pub to: Option<Gid>,
 }
 
@@ -118,7 +118,10 @@ pub(super) async fn leave(cx: Client<Params>, args: Groups) {
 pub(super) async fn move_shard(cx: Client<Params>, args: Move) {
     change(&cx, |config| {
         let shard = args.shard.unwrap_or_else(|| rand::below(u64::from(config.shards())) as ShardId);
-        Change::Move(shard, args.to.unwrap_or_else(|| one(config)))
+        let others: Vec<Gid> = config.groups.keys().copied().filter(|gid| config.owner(shard) != Some(*gid)).collect();
+        let another =
+            || if others.is_empty() { one(config) } else { others[rand::below(others.len() as u64) as usize] };
+        Change::Move(shard, args.to.unwrap_or_else(another))
     })
     .await;
 }
