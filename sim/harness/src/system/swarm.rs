@@ -35,7 +35,8 @@ pub struct Swarm {
     pub pauses: Affected,
     /// The nodes that may be partitioned, in any shape and also in one direction only. `true` includes the clients.
     pub partitions: Affected,
-    /// The nodes whose links may lose, duplicate, reorder and delay messages. `true` includes the clients.
+    /// The nodes whose links may lose, duplicate, reorder and delay messages, by up to three times `timeout`. `true`
+    /// includes the clients.
     pub bad_links: Affected,
     /// The nodes whose disks may be slow or stall.
     pub slow_disks: Affected,
@@ -47,6 +48,9 @@ pub struct Swarm {
     pub corruption: Affected,
     /// The nodes that may lose their whole disk.
     pub wipes: Affected,
+    /// The nodes of which a minority of each group may lose power, be isolated or be paused forever. The others must
+    /// then make progress. Such a run has no actions, corruption or wipes, since these need the missing nodes.
+    pub permanent_failures: Affected,
     /// Whether clients may lose power. They restart their workloads afterwards.
     pub client_restarts: bool,
     /// The maximum drift of a clock, in parts per million, from 0 to 250,000.
@@ -57,8 +61,8 @@ pub struct Swarm {
     pub failpoints: bool,
     /// Whether some runs enumerate the crash states of the nodes that survive `power_losses`.
     pub crash_points: bool,
-    /// The candidate workloads for the main phase. Each run uses one of them. The default is the workload that the
-    /// system suggests.
+    /// The candidate workloads for the main phase. Each run uses one of them. By default, half of the runs use the
+    /// workload that the system suggests, and the others any workload that it does not suggest for another phase.
     pub workloads: Vec<String>,
     /// The actions that operators may perform, without arguments. The default is all actions of the system.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,6 +84,7 @@ impl Default for Swarm {
             full_disks: Affected::None,
             corruption: Affected::None,
             wipes: Affected::None,
+            permanent_failures: Affected::None,
             client_restarts: false,
             drift_ppm: 0,
             clock_offset: Time::ZERO,

@@ -53,6 +53,13 @@ impl System for Caches {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "each");
         operator::declare(m, "cache", &[LOCKS, STORAGE, DATABASE]);
+        m.service::<crate::directory::messages::Directory>()
+            .service::<crate::directory::messages::Cache>()
+            .service::<crate::look_aside::messages::CacheServer>()
+            .service::<crate::write_back::messages::Holder>()
+            .service::<rsm::service::Service<crate::look_aside::database::Database>>()
+            .service::<rsm::service::Service<crate::write_back::locks::Locks>>()
+            .service::<rsm::service::Service<crate::write_back::storage::Storage>>();
         rsm::testing::checks::declare(m);
         m.check::<Linearizable<models::Store>>()
             .check::<ValidReads>()

@@ -44,6 +44,7 @@ impl System for Dfs {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         operator::declare(m, "dfs", &[MASTER]);
+        m.service::<crate::messages::ChunkService>().service::<rsm::service::Service<crate::master::Master>>();
         rsm::testing::checks::declare(m);
         m.check::<RegularReads>()
             .check::<RecordsStay>()
@@ -78,7 +79,6 @@ impl System for Dfs {
             // Masters are few, and need a majority of intact disks.
             corruption: CHUNKSERVER.into(),
             wipes: CHUNKSERVER.into(),
-            workloads: ["mixed", "mixed", "mixed", "mixed", "names"].map(String::from).into(),
             ..rsm::testing::swarm(&params.raft)
         }
     }

@@ -41,6 +41,7 @@ impl System for Journal {
             .invariant::<Availability>();
         m.image_check::<Reopens>("journal");
         m.consistency::<OnDisk>();
+        m.service::<crate::messages::Service>();
         bugs::declare(m);
     }
 

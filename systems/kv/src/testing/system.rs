@@ -41,6 +41,8 @@ impl System for Kv {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        rsm::testing::with_corruption(rsm::testing::swarm(&params.raft), "kv", params.servers, params.spares)
+        // With spares, a minority of the servers may be a majority of the voters.
+        let swarm = Swarm { permanent_failures: (params.spares == 0).into(), ..rsm::testing::swarm(&params.raft) };
+        rsm::testing::with_corruption(swarm, "kv", params.servers, params.spares)
     }
 }

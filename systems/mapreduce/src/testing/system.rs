@@ -60,6 +60,10 @@ impl System for MapReduce {
             .suggest(Phase::Main, "jobs")
             .suggest(Phase::Final, "last");
         operator::declare(m, "mapreduce", &[MASTER, SCHEDULER]);
+        m.service::<crate::messages::WorkerService>()
+            .service::<rsm::service::Service<crate::scheduler::Scheduler>>()
+            .service::<dfs::messages::ChunkService>()
+            .service::<rsm::service::Service<dfs::master::Master>>();
         rsm::testing::checks::declare(m);
         m.check::<SameAsSequential>()
             .invariant::<CommittedOnce>()

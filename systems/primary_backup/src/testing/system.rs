@@ -48,6 +48,7 @@ impl System for PrimaryBackup {
         m.consistency::<OnBoth>();
         // Most datagrams are pings, and go to the view service; what servers are there for is to apply operations.
         m.work::<Applied>();
+        m.service::<crate::messages::Service>().service::<crate::messages::ViewService>();
         bugs::declare(m);
     }
 

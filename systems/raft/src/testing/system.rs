@@ -37,6 +37,7 @@ impl System for RaftLog {
             .precondition("raft.members", |_, args: MembershipArgs| args.check())
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
+        m.service::<crate::server::LogService>();
         raft::testing::declare(m);
         m.event::<Acked>();
         m.check::<Ordered>();
@@ -58,7 +59,9 @@ impl System for RaftLog {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        let swarm = Swarm { client_restarts: true, ..raft::testing::swarm(&params.raft) };
+        // With spares, a minority of the servers may be a majority of the voters.
+        let permanent_failures = (params.spares == 0).into();
+        let swarm = Swarm { client_restarts: true, permanent_failures, ..raft::testing::swarm(&params.raft) };
         raft::testing::with_corruption(swarm, "raft", params.servers, params.spares)
     }
 }

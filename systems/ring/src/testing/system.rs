@@ -57,6 +57,7 @@ impl System for RingStore {
             .invariant::<OnQuorum>()
             .consistency::<OnOwners>()
             .work::<Stored>();
+        m.service::<crate::messages::Ring>();
         bugs::declare(m);
     }
 

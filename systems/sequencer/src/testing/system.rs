@@ -30,6 +30,7 @@ impl System for Sequencer {
         m.precondition("conformance", conformance::is_undisturbed);
         m.workload("single-attempts", workload::single_attempts);
         operator::declare(m, "sequencer", &[rsm::SERVER]);
+        m.service::<rsm::service::Service<crate::state::Numbers>>();
         rsm::testing::checks::declare(m);
         m.per_group().consistency::<ExecutedByAll>();
         m.check::<Linearizable<Counter>>();
@@ -52,7 +53,6 @@ impl System for Sequencer {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        let workloads = ["mixed", "mixed", "mixed", "mixed", "bursts"].map(String::from).into();
-        Swarm { workloads, ..rsm::testing::swarm(&params.raft) }
+        rsm::testing::swarm(&params.raft)
     }
 }

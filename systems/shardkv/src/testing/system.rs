@@ -51,6 +51,8 @@ impl System for ShardKv {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         rsm::testing::operator::declare(m, "shardkv", &[groups::CONTROLLER, groups::SHARD]);
+        m.service::<rsm::service::Service<crate::controller::Controller>>()
+            .service::<rsm::service::Service<crate::group::Group>>();
         rsm::testing::checks::declare(m);
         m.check::<Linearizable<models::Store>>()
             .invariant::<OneOwner>()

@@ -42,6 +42,9 @@ impl System for Txns {
             .suggest(Phase::Main, "lists")
             .suggest(Phase::Final, "settle");
         operator::declare(m, "txn", &[groups::COORDINATOR, groups::PARTICIPANT]);
+        m.service::<crate::messages::Coordination>()
+            .service::<rsm::service::Service<crate::decisions::Decisions>>()
+            .service::<rsm::service::Service<crate::participant::Participant>>();
         rsm::testing::checks::declare(m);
         m.check::<Isolated>()
             .check::<Conserved>()
@@ -69,10 +72,7 @@ impl System for Txns {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        let swarm = Swarm {
-            workloads: ["lists", "lists", "lists", "registers", "bank"].map(String::from).into(),
-            ..rsm::testing::swarm(&params.raft)
-        };
+        let swarm = rsm::testing::swarm(&params.raft);
         match (params.protocol, params.timestamps) {
             // It assumes a synchronous network, and servers that are either up and quick or down.
             (Protocol::ThreePhase, _) => Swarm {

@@ -7,10 +7,11 @@ use toml::{Table, Value};
 use super::{Generator, PREFIX, Subject, TEMPLATE, scale};
 use crate::document;
 use crate::scenario::draw::Draws;
+use crate::scenario::locate::value_at;
 use crate::system::{Affected, OPERATOR, Swarm};
 
 /// The kinds of fault by their keys in `[swarm]`, each with whether it affects clients by default.
-fn kinds(swarm: &Swarm) -> [(&'static str, &Affected, bool); 10] {
+fn kinds(swarm: &Swarm) -> [(&'static str, &Affected, bool); 11] {
     [
         ("power_losses", &swarm.power_losses, false),
         ("kills", &swarm.kills, false),
@@ -22,6 +23,7 @@ fn kinds(swarm: &Swarm) -> [(&'static str, &Affected, bool); 10] {
         ("full_disks", &swarm.full_disks, false),
         ("corruption", &swarm.corruption, false),
         ("wipes", &swarm.wipes, false),
+        ("permanent_failures", &swarm.permanent_failures, false),
     ]
 }
 
@@ -57,6 +59,12 @@ impl Generator<'_> {
                 }
             }
         }
+    }
+
+    /// Lets a minority fail forever in some runs, and returns whether this is one of them.
+    pub(super) fn add_permanent_failure(&mut self, subject: &Subject<'_>) -> bool {
+        let (name, rule) = (format!("{PREFIX}permanent-failure"), &TEMPLATE["permanent_failure"]);
+        self.is_enabled(&name, rule, 1.0) && self.add_rule(subject, &name, rule.clone()).is_some()
     }
 
     /// Appends rules for a subset of the actions that are possible with these parameters.
@@ -111,6 +119,7 @@ impl Generator<'_> {
         }
         let mut rule = Value::Table(rule);
         substitute(&mut rule, &placeholders)?;
+        rule.as_table_mut().expect("a rule is a table").remove("needs");
         let mut rule = document::with_span(rule, &self.span);
         let mut draws = Draws::new(self.choices);
         draws.visit_rule(&path, rule.get_mut());
@@ -149,6 +158,11 @@ impl Generator<'_> {
         }
         let programs = all.get("kills").filter(|_| !description.executables.is_empty()).cloned();
         all.extend(programs.map(|target| ("programs", target)));
+        // Programs mostly talk over TCP. And a scenario that promises FIFO links must not see one message overtaken.
+        let is_fifo =
+            value_at(self.tree, &["network", "order"]).is_some_and(|it| it.get_ref().as_str() == Some("fifo"));
+        all.extend(description.executables.is_empty().then(|| ("datagrams", true.into())));
+        all.extend((!is_fifo).then(|| ("unordered_links", true.into())));
         if swarm.drift_ppm > 0 {
             // Both rules of drift need the same direction, so it is drawn once for the run.
             let drift = i64::from(swarm.drift_ppm) * [-1, 1][self.choices.index("swarm.drift", 2)];

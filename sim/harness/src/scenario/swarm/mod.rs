@@ -31,7 +31,7 @@ use super::error::{Diagnostic, suggest};
 use super::locate::value_at;
 use super::target::Target;
 use crate::document::{self, Table};
-use crate::system::{Description, DynSystem, Instance, NodeSpec, Swarm};
+use crate::system::{Affected, Description, DynSystem, Instance, NodeSpec, Swarm};
 
 static TEMPLATE: LazyLock<toml::Table> =
     LazyLock::new(|| include_str!("template.toml").parse().expect("the template is TOML"));
@@ -87,13 +87,19 @@ impl<'a> Generator<'a> {
         let mut declared = toml::Table::try_from(instance.swarm()).expect("a declaration can be written as TOML");
         declared.extend(self.read::<toml::Table>("swarm")?);
         let swarm = declared.try_into().ok()?;
-        let subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm };
+        let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm };
         self.validate(&subject)?;
 
         self.add_workloads(&subject, &schemas.workloads, phases)?;
         let has_images = self.add_images(&subject)?;
         self.add_run(&subject)?;
-        self.add_actions(&subject);
+        self.add_file_system(&subject)?;
+        if !has_images && self.add_permanent_failure(&subject) {
+            // The nodes that remain are a bare majority, so they must keep their data and their places.
+            (subject.swarm.corruption, subject.swarm.wipes) = (Affected::None, Affected::None);
+        } else {
+            self.add_actions(&subject);
+        }
         // Crash states are best checked in a run without other faults.
         if !has_images {
             self.add_faults(&subject);
@@ -145,6 +151,15 @@ impl<'a> Generator<'a> {
                 let value = self.resolve(&format!("run.{key}"), subject.scaled(value.clone()));
                 self.set("run", key, value);
             }
+        }
+        Some(())
+    }
+
+    /// Draws the file system of a native system. The scenario of a program states the one that its server is made for.
+    fn add_file_system(&mut self, subject: &Subject<'_>) -> Option<()> {
+        if subject.description.executables.is_empty() && !self.read::<toml::Table>("disk")?.contains_key("model") {
+            let model = self.resolve("disk.model", TEMPLATE["disk"]["model"].clone());
+            self.set("disk", "model", model);
         }
         Some(())
     }

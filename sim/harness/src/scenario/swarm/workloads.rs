@@ -8,7 +8,7 @@ use toml::{Table, Value};
 use super::{Generator, Subject, underlay};
 use crate::document;
 use crate::scenario::plan::WorkloadTable;
-use crate::system::Suggested;
+use crate::system::{Description, Suggested};
 
 impl Generator<'_> {
     /// Gives the main and the final phase their workloads, unless they are among the specified `phases`, and completes
@@ -52,7 +52,7 @@ impl Generator<'_> {
     /// One of the swarm's workloads that can run with these parameters, or else those that the system suggests.
     fn choose_workloads(&mut self, subject: &Subject<'_>, phase: Phase) -> Vec<Suggested> {
         let can_run = |name: &&String| subject.instance.admits(name, subject.clients().count(), &Table::new()).is_ok();
-        let candidates: Vec<&String> = subject.swarm.workloads.iter().filter(can_run).collect();
+        let candidates: Vec<&String> = subject.main_workloads().into_iter().filter(can_run).collect();
         match self.choose("swarm.workload", &candidates).filter(|_| phase == Phase::Main) {
             Some(&name) => {
                 self.made.push(("swarm.workload".to_owned(), Value::from(name.as_str()).to_string()));
@@ -69,6 +69,18 @@ impl Generator<'_> {
 }
 
 impl Subject<'_> {
+    /// The candidates for the main phase. None stands for the system's suggestion alone.
+    fn main_workloads(&self) -> Vec<&String> {
+        if !self.swarm.workloads.is_empty() {
+            return self.swarm.workloads.iter().collect();
+        }
+        let Description { workloads, suggested, .. } = self.description;
+        let others: Vec<&String> =
+            workloads.iter().filter(|name| suggested.iter().all(|it| it.workload != **name)).collect();
+        let usual = suggested.iter().filter(|it| it.phase == Phase::Main).map(|it| &it.workload);
+        usual.cycle().take(others.len()).chain(others).collect()
+    }
+
     /// Whether the preconditions of a workload hold with these arguments.
     fn admits(&self, workload: &WorkloadTable, args: &Table) -> bool {
         let clients = self.clients().filter(|node| workload.on.as_ref().is_none_or(|on| on.get_ref().names(node)));

@@ -12,10 +12,10 @@ use super::checks::{
 };
 use crate::events::BecameLeader;
 
-/// Declares the events, selectors, protections and invariants, for each group of nodes that runs Raft: see
+/// Declares the messages, events, selectors, protections and invariants, for each group of nodes that runs Raft: see
 /// [`seedbed::group`].
 pub fn declare<S: System>(m: &mut Manifest<S>) {
-    m.events_in_module_of::<BecameLeader>().event::<storage::BackingOff>();
+    m.events_in_module_of::<BecameLeader>().event::<storage::BackingOff>().messages::<crate::messages::Message>();
     declare_folds(&mut m.per_group());
 }
 

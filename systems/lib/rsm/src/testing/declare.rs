@@ -22,7 +22,7 @@ pub fn declare<Sys: System, S: StateMachine>(
             service::run(options, initial, PORT, |_| ()).await;
         }
     };
-    m.role(SERVER, boot).client_role("client");
+    m.role(SERVER, boot).client_role("client").service::<service::Service<S>>();
     checks::declare(m);
     m.per_group().consistency::<ExecutedByAll>();
 }
