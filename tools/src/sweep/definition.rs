@@ -12,6 +12,7 @@ use twox_hash::XxHash3_64;
 use crate::base::build::Build;
 use crate::catalog::executables::Built;
 use crate::exec::pool::plan::Plan;
+use crate::exec::pool::sample::Sample;
 use crate::exec::pool::shard::Shard;
 use crate::exec::subject::Subject;
 use crate::exec::worker::Run;
@@ -51,7 +52,7 @@ pub(crate) struct Request {
     pub planted: Vec<String>,
     /// The planted bugs that are searched for in runs of their own, sorted.
     pub canaries: Vec<String>,
-    /// Whether each run is made twice.
+    /// Whether each run is made twice, and not only a sample.
     pub verify: bool,
     pub stop_after: StopAfter,
     pub limits: Limits,
@@ -155,6 +156,11 @@ impl Definition {
         let count = self.request.seeds.as_ref().map_or(u64::MAX, |seeds| seeds.end) - first;
         let seeds = self.scenarios.iter().map(|swept| swept.frozen_seed.map_or((first, count), |seed| (seed, 1)));
         Plan::new(seeds, shard, self.request.budget, spent)
+    }
+
+    /// The runs that are repeated without `--verify`.
+    pub(super) fn sample(&self) -> Sample {
+        Sample::new(self.scenarios.iter().map(|swept| swept.hash.as_str()), &self.plan(Shard::WHOLE))
     }
 
     /// The position of a run among the seeds of its scenario, from 0.

@@ -55,7 +55,7 @@ pub(crate) struct SweepArgs {
     /// not stop the sweep
     #[arg(long)]
     pub fail_fast: bool,
-    /// Run every seed twice, in different processes, to detect nondeterminism
+    /// Repeat every run in a second process, to detect nondeterminism [default: about one run in fifty]
     #[arg(long)]
     pub verify: bool,
     /// Enforce every minimum in `[expect.sweep]`, even if the sweep has few runs

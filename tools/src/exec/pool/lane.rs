@@ -1,7 +1,6 @@
-//! The runners of one pool thread: a single runner, or two whose results are compared.
+//! The runner of one pool thread.
 
 use super::schedule::Job;
-use super::verify::Pair;
 use super::{Done, Pipeline};
 use crate::base::stop::Stop;
 use crate::exec::worker::remote::Remote;
@@ -14,8 +13,6 @@ pub(crate) enum Lane<'a> {
     Pipelined(Box<Remote<'a>>, Vec<Job>),
     /// One run at a time.
     Sequential(Box<dyn Runner + 'a>, Option<Job>),
-    /// Each run twice, several at a time.
-    Compared(Pair<'a>),
 }
 
 impl<'a> Lane<'a> {
@@ -26,6 +23,15 @@ impl<'a> Lane<'a> {
             None => Lane::Sequential(runners.runner(stop), None),
         }
     }
+
+    /// The runner itself, for other requests than jobs. The lane must be idle.
+    pub(super) fn runner(&mut self) -> &mut dyn Runner {
+        assert!(self.is_idle(), "the reply to a job in flight would be taken for that of the next request");
+        match self {
+            Lane::Pipelined(remote, _) => &mut **remote,
+            Lane::Sequential(runner, _) => &mut **runner,
+        }
+    }
 }
 
 impl Pipeline<RunResult> for Lane<'_> {
@@ -33,7 +39,6 @@ impl Pipeline<RunResult> for Lane<'_> {
         match self {
             Lane::Pipelined(_, jobs) => jobs.is_empty(),
             Lane::Sequential(_, job) => job.is_none(),
-            Lane::Compared(pair) => pair.is_idle(),
         }
     }
 
@@ -41,7 +46,6 @@ impl Pipeline<RunResult> for Lane<'_> {
         match self {
             Lane::Pipelined(remote, _) => remote.has_capacity(),
             Lane::Sequential(_, job) => job.is_none(),
-            Lane::Compared(pair) => pair.has_capacity(),
         }
     }
 
@@ -52,7 +56,6 @@ impl Pipeline<RunResult> for Lane<'_> {
                 jobs.push(job);
             }
             Lane::Sequential(_, next) => *next = Some(job),
-            Lane::Compared(pair) => pair.begin(job),
         }
     }
 
@@ -66,7 +69,6 @@ impl Pipeline<RunResult> for Lane<'_> {
                 let job = next.take()?;
                 (job, runner.run(job.run)?)
             }
-            Lane::Compared(pair) => return pair.finish(),
         };
         Some(Done { job, result, took })
     }

@@ -5,10 +5,11 @@
 //! the slowest one waits, so that results do not pile up.
 //!
 //! `plan` determines the runs, `shard` the part of them that one machine makes, and `schedule` their order. Each
-//! thread has a `lane` that makes runs; `verify` makes each of them twice.
+//! thread has a `lane` that makes runs; `sample` repeats a few of them in a second process, and `verify` all of them.
 
 pub(crate) mod lane;
 pub(crate) mod plan;
+pub(crate) mod sample;
 pub(crate) mod schedule;
 pub(crate) mod shard;
 pub(crate) mod verify;

@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 
 use seedbed::{Outcome, Report};
 
-use super::Done;
 use super::schedule::Job;
+use super::{Done, Pipeline};
 use crate::exec::divergence::{Context, Divergence, Trace};
 use crate::exec::worker::{Run, RunResult, Runner, death};
 
@@ -40,30 +40,6 @@ impl<'a> Pair<'a> {
         Pair { first, second, jobs: Vec::new(), done: VecDeque::new(), ahead: 0 }
     }
 
-    /// Whether there is nothing to do and nothing to hand over.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.jobs.is_empty() && self.done.is_empty()
-    }
-
-    /// Whether the batch takes one more.
-    pub(crate) fn has_capacity(&self) -> bool {
-        self.done.is_empty() && self.jobs.len() < BATCH
-    }
-
-    /// Adds to the batch.
-    pub(crate) fn begin(&mut self, job: Job) {
-        self.jobs.push(job);
-    }
-
-    /// Runs the batch if necessary, and returns its next result. `None` if the sweep was stopped.
-    pub(crate) fn finish(&mut self) -> Option<Done<RunResult>> {
-        if self.done.is_empty() {
-            let jobs = std::mem::take(&mut self.jobs);
-            self.done = self.run_all(&jobs)?.into();
-        }
-        self.done.pop_front()
-    }
-
     fn run_all(&mut self, jobs: &[Job]) -> Option<Vec<Done<RunResult>>> {
         let mut ones = Vec::new();
         for job in jobs {
@@ -88,7 +64,37 @@ impl<'a> Pair<'a> {
     }
 }
 
-fn compare(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: RunResult, other: RunResult) -> RunResult {
+impl Pipeline<RunResult> for Pair<'_> {
+    fn is_idle(&self) -> bool {
+        self.jobs.is_empty() && self.done.is_empty()
+    }
+
+    fn has_capacity(&self) -> bool {
+        self.done.is_empty() && self.jobs.len() < BATCH
+    }
+
+    fn begin(&mut self, job: Job) {
+        self.jobs.push(job);
+    }
+
+    /// Runs the batch if necessary, and returns its next result.
+    fn finish(&mut self) -> Option<Done<RunResult>> {
+        if self.done.is_empty() {
+            let jobs = std::mem::take(&mut self.jobs);
+            self.done = self.run_all(&jobs)?.into();
+        }
+        self.done.pop_front()
+    }
+}
+
+/// The result of a run that both runners have made. They must be idle, because they repeat a run that differs.
+pub(super) fn compare(
+    first: &mut dyn Runner,
+    second: &mut dyn Runner,
+    run: Run,
+    one: RunResult,
+    other: RunResult,
+) -> RunResult {
     match (one, other) {
         (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
         (RunResult::Ended(one), RunResult::Ended(other))

@@ -33,6 +33,11 @@ impl Shown {
         Arc::new(Shown { observer, left: AtomicUsize::new(SHOWN) })
     }
 
+    /// A destination that passes nothing on.
+    pub(crate) fn muted(&self) -> Arc<Shown> {
+        Arc::new(Shown { observer: self.observer.clone(), left: AtomicUsize::new(0) })
+    }
+
     fn line(&self, line: &str) {
         let take = |left: usize| left.checked_sub(1);
         match self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {

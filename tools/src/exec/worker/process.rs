@@ -275,6 +275,8 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
     let child = command.spawn()?;
     // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
     drop(command);
-    let output = Output::read(pipe, launch.shown.clone());
+    // The second side only repeats runs whose output the first has shown.
+    let shown = if side == Side::Second { launch.shown.muted() } else { launch.shown.clone() };
+    let output = Output::read(pipe, shown);
     Ok(WorkerProcess { child, stream, inbox: Inbox::default(), output, fatal: None })
 }

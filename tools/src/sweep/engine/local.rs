@@ -17,12 +17,14 @@ use crate::catalog::registry::Registry;
 use crate::exec::batch::Batch;
 use crate::exec::pool::lane::Lane;
 use crate::exec::pool::plan::Plan;
+use crate::exec::pool::sample::SamplingLane;
 use crate::exec::pool::schedule::Job;
 use crate::exec::pool::shard::Shard;
 use crate::exec::pool::verify::Pair;
 use crate::exec::pool::{self, Done};
 use crate::exec::subject::Subject;
 use crate::exec::worker::process::Side;
+use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult};
 use crate::sweep::definition::Definition;
@@ -133,11 +135,7 @@ impl Local<'_> {
             missed: None,
             written: Ok(()),
         };
-        let lane = || match definition.request.verify {
-            true => Lane::Compared(Pair::new(runners.runner(stop), runners.runner_on(Side::Second, stop))),
-            false => Lane::new(&runners, stop),
-        };
-        pool::in_order(batch.jobs, lane, collector.tally.schedule(&plan), stop, &mut collector);
+        self.make_runs(&runners, &plan, &mut collector);
         let Collector { mut tally, mut checkpoints, written, progress, missed, .. } = collector;
         drop(progress);
         if let (Some(missed), Some(directory)) = (missed, self.directory) {
@@ -172,6 +170,20 @@ impl Local<'_> {
         };
         let errors = [written, saved, tried].into_iter().filter_map(Result::err).collect();
         Ok(Attempt { totals: checkpoints.current(&tally.totals), is_interrupted, errors })
+    }
+
+    /// Makes the runs of the plan that the collector does not have yet, and repeats all of them or a sample.
+    fn make_runs(&self, runners: &Runners<'_>, plan: &Plan, collector: &mut Collector<'_>) {
+        let Batch { jobs, stop, .. } = self.batch;
+        let schedule = collector.tally.schedule(plan);
+        let second = || runners.runner_on(Side::Second, stop);
+        if self.definition.request.verify {
+            pool::in_order(*jobs, || Pair::new(runners.runner(stop), second()), schedule, stop, collector);
+        } else {
+            let sample = self.definition.sample();
+            let lane = || SamplingLane::new(Lane::new(runners, stop), second(), &sample, plan);
+            pool::in_order(*jobs, lane, schedule, stop, collector);
+        }
     }
 
     /// Asks for a file that the snapshot lacks, and returns the error with which the shard stops.

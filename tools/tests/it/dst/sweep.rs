@@ -260,7 +260,7 @@ fn what_depends_on_more_than_the_seed_is_the_harness_failing() {
     assert_eq!(ended.last()["harness"].as_array().unwrap().len(), 5);
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify --json --fail-fast").expect(Exit::HarnessFailed);
     assert_eq!(ended.last()["nondeterministic"], 1);
-    dst("sweep tests/others/leaky.toml --seeds 2").expect(Exit::Passed);
+    dst("sweep tests/others/leaky.toml --seeds 2").expect(Exit::HarnessFailed);
 }
 
 #[test]

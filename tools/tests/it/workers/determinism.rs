@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{scenarios, sweep};
+use super::{dst, scenarios, sweep};
 
 #[test]
 fn the_result_is_the_same_with_any_number_of_workers() {
@@ -29,8 +29,6 @@ fn the_result_is_the_same_with_any_number_of_workers() {
 #[test]
 fn what_depends_on_the_process_is_found_and_named() {
     let directory = scenarios(&[("s", "seeds = { differ = [3] }")]);
-    let summary = sweep(&directory, "--seeds 5 --json").end().expect(0).summary();
-    assert_eq!(summary["nondeterministic"], 0, "one run shows nothing");
     let ended = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(3);
     let summary = ended.summary();
     assert_eq!((&summary["runs"], &summary["nondeterministic"]), (&5.into(), &1.into()));
@@ -46,6 +44,39 @@ fn what_depends_on_the_process_is_found_and_named() {
     let [.., first, second] = what[..] else { panic!("{what:#?}") };
     assert!(is(first, "  first   ", "value: ") && is(second, "  second  ", "value: "), "{what:#?}");
     assert_ne!(first.split_once("value: ").unwrap().1, second.split_once("value: ").unwrap().1);
+}
+
+#[test]
+fn a_sweep_without_verify_repeats_at_least_one_run() {
+    for (how, flags) in [("differ", "--seeds 1"), ("environment", "--for 0s"), ("count", "--seeds 3 --jobs 1")] {
+        let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2] }}"))]);
+        let summary = sweep(&directory, &format!("{flags} --json")).end().expect(3).summary();
+        let what = summary["harness"][0]["what"].as_str().unwrap();
+        assert!(what.contains("the traces diverge"), "{how}: {what}");
+    }
+}
+
+#[test]
+fn the_same_sample_is_repeated_with_any_jobs_and_shards() {
+    // Two periods of the sample differ. The last seed, which is repeated in any case, does not.
+    let directory = scenarios(&[("s", &format!("seeds = {{ differ = {:?} }}", Vec::from_iter(0..106)))]);
+    let found = |summary: Value| {
+        assert_eq!((&summary["runs"], &summary["nondeterministic"]), (&107.into(), &2.into()));
+        [0, 1].map(|index| summary["harness"][index]["seed"].as_u64().unwrap())
+    };
+    let alone = found(sweep(&directory, "--seeds 107 --jobs 1 --json").end().expect(3).summary());
+    assert_eq!(found(sweep(&directory, "--seeds 107 --jobs 3 --json").end().expect(3).summary()), alone);
+    for shard in 1..=3 {
+        sweep(&directory, &format!("--seeds 107 --shard slice:{shard}/3 --results results")).end();
+    }
+    assert_eq!(found(dst(&directory, "merge results --json").end().expect(3).summary()), alone);
+}
+
+#[test]
+fn a_repeated_run_shows_its_output_once() {
+    let directory = scenarios(&[("s", "seeds = { print = [0] }")]);
+    let err = sweep(&directory, "--seeds 1").end().expect(0).err;
+    assert_eq!(err.iter().filter(|line| line.contains("about to misbehave")).count(), 1, "{err:#?}");
 }
 
 #[test]

@@ -1,0 +1,133 @@
+//! The sample of runs that a sweep without `--verify` repeats in a second process, to notice nondeterminism.
+//!
+//! The scenario and the seed determine whether a run is in the sample. So the same runs are repeated with any number of
+//! jobs or shards, and after a resumption. A repetition is not counted as a run, but its time is charged to its
+//! scenario.
+
+use twox_hash::XxHash3_64;
+
+use super::lane::Lane;
+use super::plan::Plan;
+use super::schedule::Job;
+use super::{Done, Pipeline, verify};
+use crate::exec::worker::{Run, RunResult, Runner, death};
+
+/// One of so many consecutive seeds is repeated, which costs 2 % of the time. The number is prime because a shard has
+/// every N-th seed, and would get the whole sample of a scenario if N were a multiple of it.
+const PERIOD: u64 = 53;
+
+/// The runs of a sweep that are repeated.
+pub(crate) struct Sample {
+    /// For each scenario, the remainder of its sampled seeds modulo [`PERIOD`].
+    remainders: Vec<u64>,
+    /// The run that is repeated however short the sweep is.
+    certain: Option<Run>,
+}
+
+impl Sample {
+    /// The sample of the sweep whose shards together follow the plan `whole`. Each scenario has a text that identifies
+    /// it. The seeds differ between scenarios, so that a sweep of few seeds also repeats its share.
+    pub(crate) fn new<'a>(scenarios: impl Iterator<Item = &'a str>, whole: &Plan) -> Sample {
+        let remainders = scenarios.map(|identity| XxHash3_64::oneshot(identity.as_bytes()) % PERIOD).collect();
+        // The last seed also shows state that earlier runs have left behind, but a time budget may end before it.
+        let nth = if whole.budget().is_some() { 0 } else { whole.runs_of(0).saturating_sub(1) };
+        Sample { remainders, certain: whole.run(0, nth) }
+    }
+
+    /// Whether a run is repeated. After the end of a time budget only the certain one is.
+    fn contains(&self, run: Run, is_late: bool) -> bool {
+        Some(run) == self.certain || !is_late && run.seed % PERIOD == self.remainders[run.scenario]
+    }
+}
+
+/// A lane whose sampled runs are repeated by a second runner.
+pub(crate) struct SamplingLane<'a> {
+    lane: Lane<'a>,
+    second: Box<dyn Runner + 'a>,
+    sample: &'a Sample,
+    plan: &'a Plan,
+    /// The sampled job in flight. The lane takes no job after it, because locating a difference needs both runners.
+    sampled: Option<Job>,
+}
+
+impl<'a> SamplingLane<'a> {
+    /// `plan` has the time budget of this host.
+    pub(crate) fn new(lane: Lane<'a>, second: Box<dyn Runner + 'a>, sample: &'a Sample, plan: &'a Plan) -> Self {
+        SamplingLane { lane, second, sample, plan, sampled: None }
+    }
+
+    /// Repeats a run and compares the results. `None` if the sweep was stopped.
+    fn repeat(&mut self, done: Done<RunResult>) -> Option<Done<RunResult>> {
+        // A run that has ended its process or reached a limit has no digest, and may take the whole of `--timeout`.
+        if !matches!(&done.result, RunResult::Ended(report) if !death::is_death(report) && !death::is_cut_short(report))
+        {
+            return Some(done);
+        }
+        let (again, took) = self.second.run(done.job.run)?;
+        let result = match again {
+            // The user has not asked for the repetition, so a limit that only it reaches does not change the verdict.
+            RunResult::Ended(report) if death::is_cut_short(&report) => done.result,
+            again => verify::compare(self.lane.runner(), &mut *self.second, done.job.run, done.result, again),
+        };
+        Some(Done { job: done.job, result, took: done.took + took })
+    }
+}
+
+impl Pipeline<RunResult> for SamplingLane<'_> {
+    fn is_idle(&self) -> bool {
+        self.lane.is_idle()
+    }
+
+    fn has_capacity(&self) -> bool {
+        self.sampled.is_none() && self.lane.has_capacity()
+    }
+
+    fn begin(&mut self, job: Job) {
+        self.sampled = self.sample.contains(job.run, false).then_some(job);
+        self.lane.begin(job);
+    }
+
+    fn finish(&mut self) -> Option<Done<RunResult>> {
+        let done = self.lane.finish()?;
+        let is_sampled = self.sampled.take_if(|job| *job == done.job).is_some();
+        if is_sampled && self.sample.contains(done.job.run, self.plan.is_late()) {
+            self.repeat(done)
+        } else {
+            Some(done)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::exec::pool::shard::Shard;
+
+    fn sampled(scenarios: usize, seeds: u64, budget: Option<Duration>, is_late: bool) -> Vec<Run> {
+        let plan = Plan::new(vec![(0, seeds); scenarios], Shard::WHOLE, budget, Duration::ZERO);
+        let names: Vec<String> = (0..scenarios).map(|index| index.to_string()).collect();
+        let sample = Sample::new(names.iter().map(String::as_str), &plan);
+        let runs = (0..scenarios).flat_map(|scenario| (0..seeds).map(move |seed| Run { scenario, seed }));
+        runs.filter(|run| sample.contains(*run, is_late)).collect()
+    }
+
+    #[test]
+    fn about_one_run_in_fifty_is_repeated_with_many_seeds_or_many_scenarios() {
+        for (scenarios, seeds) in [(1, 5000), (50, 100), (5000, 1)] {
+            let count = sampled(scenarios, seeds, None, false).len();
+            assert!((70..=130).contains(&count), "{count} with {scenarios} scenarios");
+        }
+    }
+
+    #[test]
+    fn the_shortest_sweep_repeats_a_run() {
+        assert_eq!(sampled(1, 1, None, false), [Run { scenario: 0, seed: 0 }]);
+    }
+
+    #[test]
+    fn after_the_time_budget_only_the_first_run_is_repeated() {
+        assert_eq!(sampled(3, 1000, Some(Duration::ZERO), true), [Run { scenario: 0, seed: 0 }]);
+    }
+}
