@@ -8,33 +8,38 @@ use serde_json::json;
 
 use crate::analysis::crash_states::CrashStates;
 use crate::analysis::metrics::Figures;
-use crate::base::text::indented;
+use crate::base::text::{indented, short};
 use crate::catalog::scenarios::Loaded;
 use crate::report::{metrics, unmatched};
 
-/// The scenario, the seed and the draws.
-pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String], draws: &[(String, String)]) -> String {
-    let mut text = String::new();
-    let mut row = |title: &str, value: &str| text += &format!("{}  {value}\n", format!("{title:<8}").bold());
-    row("scenario", loaded.scenario.path());
+/// The scenario and the seed.
+pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String]) -> String {
+    let mut text = row("scenario", loaded.scenario.path());
     if !loaded.scenario.description().is_empty() {
-        row("", loaded.scenario.description());
+        text += &row("", loaded.scenario.description());
     }
-    row("system", loaded.scenario.system());
-    row("seed", &seed.to_string());
+    text += &row("system", loaded.scenario.system());
+    text += &row("seed", &seed.to_string());
     if let Some(frozen) = &loaded.frozen {
-        row("frozen", &format!("from {}", frozen.scenario));
+        text += &row("frozen", &format!("from {}", frozen.scenario));
     }
     if !planted.is_empty() {
-        row("planted", &planted.join(", "));
+        text += &row("planted", &planted.join(", "));
     }
-    for (i, (path, value)) in draws.iter().enumerate() {
-        row(if i == 0 { "drawn" } else { "" }, &format!("{path} = {value}"));
-    }
-    text + "\n"
+    text
 }
 
-/// The faults, the metrics, the verdict and the digests.
+/// The values that a seed has drawn, one on each line.
+pub(crate) fn draws(draws: &[(String, String)]) -> String {
+    let titles = std::iter::once("drawn").chain(std::iter::repeat(""));
+    titles.zip(draws).map(|(title, (path, value))| row(title, &format!("{path} = {value}"))).collect()
+}
+
+fn row(title: &str, value: &str) -> String {
+    format!("{}  {value}\n", format!("{title:<8}").bold())
+}
+
+/// The faults, the verdict, the metrics and the digest.
 pub(crate) fn ending(report: &Report) -> String {
     let mut text = String::new();
     if report.faults.is_empty() {
@@ -53,10 +58,6 @@ pub(crate) fn ending(report: &Report) -> String {
     }
     for warning in &report.warnings {
         text += &format!("\n{} {warning}\n", "warning:".yellow().bold());
-    }
-    let measured = metrics::table([("", Figures::from(&report.metrics).lines())]);
-    if !measured.is_empty() {
-        text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
     }
     if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
         text += &format!("\n{states}\n");
@@ -83,8 +84,17 @@ pub(crate) fn ending(report: &Report) -> String {
     if report.outcome != Outcome::Pass {
         report.hints.iter().for_each(|hint| text += &format!("\n{} {hint}\n", "hint:".bold()));
     }
-    let Report { events, virtual_ns, digest, world, .. } = report;
-    text + &format!("\n{events} events in {} of virtual time\ndigest {digest}\nworld  {world}\n", Stamp(*virtual_ns))
+    let measured = metrics::table([("", Figures::from(&report.metrics).lines())]);
+    if !measured.is_empty() {
+        text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
+    }
+    let Report { events, virtual_ns, digest, .. } = report;
+    text + &format!("\n{events} events in {} of virtual time\ndigest {digest}\n", short(*virtual_ns))
+}
+
+/// The world digest, as a line that follows the [`ending`].
+pub(crate) fn world(report: &Report) -> String {
+    format!("world  {} (a digest of only what the system could observe)\n", report.world)
 }
 
 /// The verdict of a run that ended its process.

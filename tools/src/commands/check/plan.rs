@@ -108,7 +108,7 @@ fn human(preview: &Preview<'_>) -> String {
         Some(begins @ 1..) => format!("from {} for {}", Stamp(begins), plan.run.main),
         _ => format!("for {}", plan.run.main),
     };
-    let mut text = run::header(loaded, seed, &[], &plan.draws);
+    let mut text = run::header(loaded, seed, &[]) + &run::draws(&plan.draws) + "\n";
     text += &row("setup", format!("at most {}", plan.run.setup), Phase::Setup);
     text += &row("main", main_length, Phase::Main);
     text += &rules(planned);

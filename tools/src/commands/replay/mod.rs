@@ -1,7 +1,7 @@
 //! `dst replay`: repeats and explains the run of one seed.
 //!
-//! The output has the plan, the trace (with `--trace`), the faults, the verdict and the digests. A note tells if a
-//! frozen run or corpus entry no longer has its digest.
+//! The output has a header, the trace (with `--trace`), the faults, the verdict, the digest and the draws (with
+//! `--verbose`). A note tells if a frozen run or corpus entry no longer has its digest.
 
 mod breakpoint;
 mod debugger;
@@ -90,6 +90,9 @@ pub(crate) struct ReplayArgs {
     /// Allow --freeze or --keep to overwrite an existing file
     #[arg(long, requires = "written")]
     pub force: bool,
+    /// Also print the values that the seed has drawn, and the digest of only what the system could observe
+    #[arg(short, long, conflicts_with = "json")]
+    pub verbose: bool,
     /// Print JSON, one object per line; the last object is the result of the run
     #[arg(long)]
     pub json: bool,
@@ -109,6 +112,9 @@ explanation of any failure. A sweep prints the replay command for each bug that 
 Examples:
   # reproduce a run
   cargo dst replay SCENARIO SEED
+
+  # also print the settings that the seed has drawn
+  cargo dst replay SCENARIO SEED --verbose
 
   # print its trace
   cargo dst replay SCENARIO SEED --trace | less
@@ -199,12 +205,12 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     };
     // For a reseeded task, the seed of a run selects the new draws.
     let task_seed = reseed.map_or(seed, |reseed| reseed.number);
-    let header = run::header(&loaded, seed, planted, &plan.draws);
+    let header = run::header(&loaded, seed, planted) + "\n";
     // A debugger must see a hang or an abort in its own process.
     if args.break_at.is_none()
         && let Some(report) = preflight::death(task.clone(), task_seed, workers, args.limits.get())?
     {
-        return report_death(args, &report, &header, planted, console);
+        return report_death(args, &report, &header, &plan.draws, planted, console);
     }
     if !args.json {
         console.print(&header)?;
@@ -264,6 +270,10 @@ fn report_end(
         let after_trace = if args.wants_trace() { "\n" } else { "" };
         console.print(&format!("{after_trace}{}", run::ending(report)))?;
     }
+    if args.verbose {
+        console.print(&run::world(report))?;
+        print_draws(&report.draws, console)?;
+    }
     // A variant of a run, or one in a debugger, is not varied further.
     let is_plain = args.reseed_at.is_none() && args.file_system.is_none() && args.break_at.is_none();
     let batch = Batch::new(workers, args.limits.get(), Arc::new(OnlyProgress(Arc::new(console.clone()))));
@@ -295,6 +305,7 @@ fn report_death(
     args: &ReplayArgs,
     report: &Report,
     header: &str,
+    draws: &[(String, String)],
     planted: &[String],
     console: &Console,
 ) -> Result<Exit> {
@@ -314,7 +325,14 @@ fn report_death(
     } else {
         console.print(&run::death(report))?;
     }
+    if args.verbose {
+        print_draws(draws, console)?;
+    }
     Ok(report.outcome.into())
+}
+
+fn print_draws(draws: &[(String, String)], console: &Console) -> Result<()> {
+    if draws.is_empty() { Ok(()) } else { console.print(&format!("\n{}", run::draws(draws))) }
 }
 
 /// An ordinary scenario needs a seed, a frozen run must have none.

@@ -84,7 +84,7 @@ fn likelihood_counts_failures_and_names_a_passing_run() {
 /// Draws of one kind change nothing before their moment, and nothing of another kind.
 #[test]
 fn other_draws_begin_at_their_moment() {
-    let run = |flags: &str| dst(&format!("replay tests/scenarios/calm.toml 7 --trace {flags}")).out;
+    let run = |flags: &str| dst(&format!("replay tests/scenarios/calm.toml 7 --trace --verbose {flags}")).out;
     let (before, after) = (run(""), run("--reseed-at 400ms:1"));
     let same = before.lines().zip(after.lines()).take_while(|(one, other)| one == other).last().unwrap().0;
     let time: f64 = same.split_whitespace().next().unwrap().trim_end_matches('s').parse().unwrap();

@@ -24,14 +24,22 @@ fn records(line: &str) -> Vec<Value> {
 }
 
 #[test]
-fn it_shows_header_faults_verdict_and_digests() {
+fn it_shows_header_faults_verdict_and_digest() {
     let ended = dst(&format!("replay tests/scenarios/crash.toml {}", failing())).expect(Exit::BugFound);
-    let hidden = |line: &str| match line.split_at_checked(7) {
-        Some((what @ ("digest " | "world  "), _)) => format!("{what}[digest]"),
-        _ => line.to_owned(),
-    };
-    insta::assert_snapshot!(ended.out.lines().map(hidden).collect::<Vec<_>>().join("\n"));
+    let lines = ended.out.lines().map(|line| if line.starts_with("digest ") { "digest [digest]" } else { line });
+    insta::assert_snapshot!(lines.collect::<Vec<_>>().join("\n"));
     assert_eq!(ended.err, "");
+}
+
+#[test]
+fn verbose_appends_the_world_digest_and_the_draws() {
+    let replay = |flags: &str| dst(&format!("replay tests/scenarios/crash.toml {} {flags}", failing()));
+    let world = replay("--json").last()["world"].take();
+    let added = format!(
+        "world  {} (a digest of only what the system could observe)\n\ndrawn     fault[forget].enabled = true\n",
+        world.as_str().unwrap()
+    );
+    assert_eq!(replay("--verbose").out, replay("").out + &added);
 }
 
 #[test]

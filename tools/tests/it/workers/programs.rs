@@ -334,7 +334,7 @@ fn a_run_may_end_with_nothing_but_a_cancelled_timer() {
     let client = "command = 'sh'\nargs = ['-c', 'timeout 0.1 sleep 5; echo $?']\nhistory.model = 'none'";
     let text = format!("[system]\nname = 'programs'\n[system.roles.client]\n{client}\n[run]\nmain = '20s'");
     project.write("idle.toml", &text);
-    project.dst("replay idle.toml 1 --kind log").prints("stdout: 124").prints("in 20.000000000s of virtual time");
+    project.dst("replay idle.toml 1 --kind log").prints("stdout: 124").prints("in 20.0s of virtual time");
 }
 
 #[test]

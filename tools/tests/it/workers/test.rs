@@ -133,7 +133,7 @@ fn a_bundle_has_no_file_that_was_only_listed() {
     let kept = |name: &str| fs::exists(format!("{}/root{SUITE}/{name}", bundle.display())).unwrap();
     assert_eq!((kept("data/greeting"), kept("Cargo.toml")), (true, false));
     let report: serde_json::Value = serde_json::from_slice(&fs::read(bundle.join("report.json")).unwrap()).unwrap();
-    let replayed = dst(&format!("replay {}/frozen.toml", bundle.display()), 1);
+    let replayed = dst(&format!("replay {}/frozen.toml --verbose", bundle.display()), 1);
     assert_has(&replayed, &["bytes, and hello", report["world"].as_str().unwrap()]);
 }
 
