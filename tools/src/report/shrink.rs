@@ -72,10 +72,13 @@ impl Output<'_> {
 
     /// The reason why the search ended early, if it did.
     fn unfinished(&self) -> Option<String> {
-        let runs = count(self.shrunk.runs, "run");
+        let (runs, limit) = (count(self.shrunk.runs, "run"), self.shrunk.limit);
         Some(match self.shrunk.cutoff? {
             Cutoff::Interrupt => format!("the search was interrupted after {runs}"),
-            Cutoff::Runs => format!("the search ended after {runs}, see --shrink-runs"),
+            Cutoff::Runs if self.shrunk.runs < limit => {
+                format!("the search used up the share of --shrink-runs {limit} that is not reserved for its last step")
+            }
+            Cutoff::Runs => format!("the search used up --shrink-runs {limit}"),
             Cutoff::Time => format!("the search ran out of time after {runs}, see --for"),
         })
     }
@@ -132,7 +135,22 @@ impl Output<'_> {
     }
 }
 
-/// A comment for each fault: how often the case fails without it.
+/// A comment for each fault: how often the case fails without it. There are none if no other seed fails even with all
+/// faults, because the rates then say nothing about a fault.
 fn comments(necessity: &Necessity) -> Vec<String> {
+    if necessity.with == 0 {
+        return Vec::new();
+    }
     necessity.without.iter().map(|without| format!("Failure rate without this fault: {without} of {SEEDS}.")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_have_failure_rates_only_if_another_seed_fails_with_all_of_them() {
+        assert_eq!(comments(&Necessity { with: 3, without: vec![0] }), ["Failure rate without this fault: 0 of 20."]);
+        assert_eq!(comments(&Necessity { with: 0, without: vec![0] }), [""; 0]);
+    }
 }

@@ -22,6 +22,8 @@ pub(crate) struct Shrunk {
     pub innocent: Vec<String>,
     /// How many candidates were run.
     pub runs: u64,
+    /// How many were allowed.
+    pub limit: u64,
     /// The failure rates with all faults and without each. `None` if the search ended early.
     pub necessity: Option<Necessity>,
     /// The reason why the search ended early, if it did.
@@ -83,7 +85,7 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
     let necessity = judge.cutoff().is_none().then(|| triggers::necessity(&mut judge, &case)).transpose()?;
     let necessity = necessity.filter(|_| !judge.batch.stop.is_interrupted());
     let cutoff = judge.cutoff().or(exploration_cutoff);
-    Ok(Shrunk { case, report, innocent: Vec::new(), runs: limit - judge.left, necessity, cutoff })
+    Ok(Shrunk { case, report, innocent: Vec::new(), runs: limit - judge.left, limit, necessity, cutoff })
 }
 
 /// The case that the search starts from. Its faults have lost their exact moments, so it may need another seed.
