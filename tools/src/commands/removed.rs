@@ -18,6 +18,7 @@ const COMMANDS: &[(&str, &str)] = &[
 /// Each removed flag: the commands that had it, its name, and what to do instead.
 const FLAGS: &[(&[&str], &str, &str)] = &[
     (&["maelstrom"], "--scenario", "use `--output`"),
+    (&["new"], "--swarm", "omit it, because a swarm is the default"),
     (&["replay"], "--model", "use `--file-system`"),
     (&["sweep", "merge"], "--expect-found", "use `sweep --canary NAME` in place of `--planted NAME`"),
     (

@@ -68,7 +68,7 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         let path = format!("scenarios/{system}/first.toml");
-        let said = ended(directory, &format!("new scenario {system} first"), 0);
+        let said = ended(directory, &format!("new scenario {system} first --no-swarm"), 0);
         for next in ["check", "replay", "sweep"] {
             assert!(said.contains(&format!("cargo dst {next} {path}")), "{said}");
         }
@@ -86,7 +86,8 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
 fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    systems().iter().for_each(|system| drop(ended(directory, &format!("new scenario {system} plain --swarm"), 0)));
+    systems().iter().for_each(|system| drop(ended(directory, &format!("new scenario {system} plain"), 0)));
+    assert!(fs::read_to_string(directory.join("scenarios/kv/plain.toml")).unwrap().contains("\n[swarm]\n"));
     let path = Path::new(env!("CARGO_BIN_EXE_dst")).parent().unwrap();
     let checked =
         Command::new("dst").env("PATH", path).current_dir(directory).args(["check", "--deny-warnings"]).output();
@@ -102,7 +103,7 @@ fn the_ideas_in_its_comments_are_right_too() {
     for system in systems() {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
-        ended(directory, &format!("new scenario {system} first"), 0);
+        ended(directory, &format!("new scenario {system} first --no-swarm"), 0);
         let named = format!("scenarios/{system}/first.toml");
         let path = directory.join(&named);
         let text = fs::read_to_string(&path).unwrap();

@@ -65,10 +65,10 @@ pub(crate) struct NewScenarioArgs {
     /// The name of the scenario file, without `.toml`
     #[arg(value_name = "NAME")]
     pub name: String,
-    /// For a native system, write a swarm instead of a scenario with one fault. A swarm draws random settings, and any
-    /// of the faults that the system tolerates
+    /// For a native system, write a scenario with one fault and commented examples of others. The default is a swarm,
+    /// which draws random settings, and any of the faults that the system tolerates
     #[arg(long, conflicts_with = "command")]
-    pub swarm: bool,
+    pub no_swarm: bool,
     /// The server, if the scenario is to name its programs.
     #[command(flatten)]
     pub server: programs::ServerArgs,
@@ -96,7 +96,7 @@ Examples:
   # create a crate that GitHub Actions can build; use the URL from which you cloned Seedbed
   cargo dst new system my_store --into ../my_store --git https://example.com/seedbed.git
 
-  # write, check and run a scenario for the example system kv, which needs a clone of Seedbed
+  # write, check and run a swarm for the example system kv, which needs a clone of Seedbed
   cargo dst new scenario kv slow-leader
   cargo dst check scenarios/kv/slow-leader.toml
   cargo dst replay scenarios/kv/slow-leader.toml 1";
@@ -124,8 +124,8 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
         let help =
             help_for_omitted(&args.system).unwrap_or_else(|| suggest(&args.system, "systems and presets", known));
         return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
-    } else if preset.is_some() && args.swarm {
-        return Err(BadInput::error("a preset already defines its faults", "remove --swarm"));
+    } else if preset.is_some() && args.no_swarm {
+        return Err(BadInput::error("a preset already defines its faults", "remove --no-swarm"));
     } else if args.system != programs::SYSTEM && !args.server.command.is_empty() {
         return Err(BadInput::error(
             format!("`{}` does not take a command", args.system),
@@ -141,8 +141,8 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     let file = scenarios::of(&args.system, name);
     let path = file.display().to_string();
     let text = match (entry, preset) {
-        (Some(entry), _) if args.swarm => scenario::swarm(entry, name)?,
-        (Some(entry), _) => scenario::crashes(entry, name)?,
+        (Some(entry), _) if args.no_swarm => scenario::crashes(entry, name)?,
+        (Some(entry), _) => scenario::swarm(entry, name)?,
         (None, Some(preset)) => preset,
         (None, None) => programs::text(&args.server)?,
     };
