@@ -48,6 +48,9 @@ Examples:
   # print the parameters of a system, with their types, defaults and bounds
   cargo dst list programs --json | jq '.systems[0].parameters'
 
+  # print the packages that the scenarios need
+  cargo dst list --json | jq -r '[.scenarios[].packages[]] | unique[]'
+
   # print the names of all planted bugs
   cargo dst list --json | jq -r '.systems[].planted[].name'
 
@@ -67,6 +70,8 @@ struct ScenarioLine {
     path: String,
     system: String,
     description: String,
+    /// The packages that provide the programs of its system.
+    packages: Vec<String>,
 }
 
 /// Prints the listing. An invalid scenario is an error, but does not hide the other scenarios.
@@ -84,7 +89,7 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
             None => paths.push(as_path(name, &all)?),
         }
     }
-    let (mut scenarios, errors) = load(&paths)?;
+    let (mut scenarios, errors) = load(&paths, registry)?;
     if paths.is_empty() && !named.is_empty() {
         scenarios.retain(|line| args.names.contains(&line.system));
     }
@@ -124,7 +129,7 @@ fn as_path(name: &str, systems: &[&Entry<'_>]) -> Result<PathBuf> {
 }
 
 /// Loads the scenarios at these paths, or those of the default directory. Returns the invalid ones separately.
-fn load(paths: &[PathBuf]) -> Result<(Vec<ScenarioLine>, Vec<ScenarioError>)> {
+fn load(paths: &[PathBuf], registry: &Registry<'_>) -> Result<(Vec<ScenarioLine>, Vec<ScenarioError>)> {
     let mut lines = Vec::new();
     let mut errors = Vec::new();
     // A project without scenarios still has systems to list.
@@ -137,6 +142,7 @@ fn load(paths: &[PathBuf]) -> Result<(Vec<ScenarioLine>, Vec<ScenarioError>)> {
                 path: scenario.path().to_owned(),
                 system: scenario.system().to_owned(),
                 description: scenario.description().to_owned(),
+                packages: registry.of(scenario.draft()).map_or(Vec::new(), |entry| entry.description.packages.clone()),
             }),
             Err(error) => errors.push(error),
         }
