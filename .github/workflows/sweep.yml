@@ -1,6 +1,5 @@
-# A reusable workflow that runs a sweep with fresh seeds on several machines. It builds once, runs a matrix of shards,
-# and merges their results.
-# See "Sweeping on GitHub Actions" in the Seedbed book. `dst new system` copies this file into each new crate.
+# A reusable workflow that runs a sweep on several machines. It builds dst once, runs a matrix of shards, and merges
+# their results. See "Sweeping on GitHub Actions" in the Seedbed book. `dst new` copies this file into other projects.
 name: sweep
 
 on:
@@ -23,20 +22,38 @@ on:
         type: number
         default: 60
       directory:
-        description: The directory of the repository in which to run `cargo dst-release`
+        description: The directory of the repository in which to run dst
         type: string
         default: .
       name:
         description: The name used for the records and artifacts; must be unique among the sweeps of a repository
         type: string
         default: sweep
+      label:
+        description: The label that selects the seeds; by default each run has new seeds, and a re-run has the same
+        type: string
+        default: run-${{ github.run_id }}
+      check:
+        description: Whether to also run `dst check`, and the regression corpus in the directory `seeds`
+        type: boolean
+        default: false
+      install:
+        description: >-
+          The options for `cargo install` that select the source of dst, such as `--git URL --rev COMMIT`; by default
+          dst is built from the crate in `directory`, with `cargo dst-release`
+        type: string
+        default: ""
+      setup:
+        description: A shell command that builds the programs under test; it runs on each machine
+        type: string
+        default: ""
 
 permissions:
   contents: read
 
 env:
-  # A re-run has the same run ID, and therefore uses the same seeds.
-  LABEL: run-${{ github.run_id }}
+  LABEL: ${{ inputs.label }}
+  INSTALL: ${{ inputs.install }}
 
 jobs:
   build:
@@ -47,6 +64,7 @@ jobs:
         working-directory: ${{ inputs.directory }}
     outputs:
       shards: ${{ steps.shards.outputs.list }}
+      packages: ${{ steps.packages.outputs.list }}
       # An artifact cannot be replaced, so its name includes the attempt. Later attempts of other jobs need this name.
       program: ${{ inputs.name }}-program-${{ github.run_attempt }}
     steps:
@@ -64,23 +82,101 @@ jobs:
             exit 2
           fi
           echo "list=[$(seq --separator , "$SHARDS")]" >> "$GITHUB_OUTPUT"
-      - name: Build
+      - name: Name the build cache
+        id: cache
         env:
+          DIRECTORY: ${{ inputs.directory }}
+        run: |
+          # Another compiler cannot use the old files, so it starts with an empty cache.
+          hash=$(echo "$(rustc -vV) $DIRECTORY $INSTALL" | sha1sum | cut -c -16)
+          echo "prefix=seedbed-build-$hash" >> "$GITHUB_OUTPUT"
+      - uses: actions/cache/restore@v6
+        id: restored
+        with:
+          path: ${{ runner.temp }}/build
+          key: ${{ steps.cache.outputs.prefix }}
+          restore-keys: ${{ steps.cache.outputs.prefix }}-
+      - name: Build dst
+        id: built
+        env:
+          PREFIX: ${{ steps.cache.outputs.prefix }}
           # Cargo passes the program to this command instead of starting it, so the alias alone determines the build.
           CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER: cp
         run: |
-          if ! cargo fetch; then
-            echo "::error::cargo cannot get the dependencies. If Cargo.toml has paths to Seedbed outside of this" \
-              "repository, replace each by git = \"URL\", with the address of a repository that has Seedbed."
+          if [[ $INSTALL ]]; then
+            # Cargo builds nothing if the cache has this version or commit.
+            # shellcheck disable=SC2086
+            RUSTFLAGS='--cfg madsim' cargo install --locked --root "$RUNNER_TEMP/build" $INSTALL seedbed-cli
+            cp "$RUNNER_TEMP/build/bin/dst" "$RUNNER_TEMP/dst"
+            versions=("$RUNNER_TEMP/build/.crates.toml")
+          elif cargo fetch --locked; then
+            CARGO_TARGET_DIR=$RUNNER_TEMP/build cargo dst-release "$RUNNER_TEMP/dst"
+            versions=("$(dirname "$(cargo locate-project --workspace --message-format plain)")"/Cargo.{toml,lock})
+          else
+            echo "::error::cargo cannot get the dependencies. Commit a current Cargo.lock. If Cargo.toml has paths to" \
+              "Seedbed outside of this repository, replace each by git = \"URL\", with the address of a repository" \
+              "that has Seedbed."
             exit 2
           fi
-          cargo dst-release "$RUNNER_TEMP/dst"
+          echo "key=$PREFIX-$(cat "${versions[@]}" | sha1sum | cut -c -16)" >> "$GITHUB_OUTPUT"
+      - uses: actions/cache/save@v6
+        if: steps.built.outputs.key != steps.restored.outputs.cache-matched-key
+        with:
+          path: ${{ runner.temp }}/build
+          key: ${{ steps.built.outputs.key }}
+      - name: List the packages of the scenarios and of the corpus
+        id: packages
+        run: |
+          set -o pipefail
+          chmod +x "$RUNNER_TEMP/dst"
+          {
+            "$RUNNER_TEMP/dst" list --json
+            if [[ -d seeds ]]; then "$RUNNER_TEMP/dst" list --json ./seeds; fi
+          } | jq -rs '"list=" + ([.[].scenarios[].packages[]] | unique | join(" "))' >> "$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@v7
         with:
           name: ${{ inputs.name }}-program-${{ github.run_attempt }}
           path: ${{ runner.temp }}/dst
           if-no-files-found: error
           retention-days: 7
+
+  check:
+    needs: build
+    if: inputs.check
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    defaults:
+      run:
+        working-directory: ${{ inputs.directory }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+          submodules: true
+      - uses: actions/download-artifact@v8
+        with:
+          name: ${{ needs.build.outputs.program }}
+          path: ${{ runner.temp }}
+      - &prepare
+        name: Install dst and the programs under test
+        env:
+          PACKAGES: ${{ needs.build.outputs.packages }}
+          SETUP: ${{ inputs.setup }}
+        run: |
+          chmod +x "$RUNNER_TEMP/dst"
+          # If dst is in PATH, the commands that it prints begin with `dst` instead of `cargo dst`.
+          if [[ $INSTALL ]]; then echo "$RUNNER_TEMP" >> "$GITHUB_PATH"; fi
+          if [[ $PACKAGES ]]; then
+            read -ra names <<< "$PACKAGES"
+            sudo apt-get update
+            sudo DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends -- "${names[@]}"
+          fi
+          bash -e -c "$SETUP"
+      - name: Check the scenarios
+        run: |
+          "$RUNNER_TEMP/dst" check --deny-warnings
+      - name: Run the regression corpus
+        run: if [[ -d seeds ]]; then "$RUNNER_TEMP/dst" sweep seeds; fi
 
   shard:
     needs: build
@@ -103,6 +199,7 @@ jobs:
         with:
           name: ${{ needs.build.outputs.program }}
           path: ${{ runner.temp }}
+      - *prepare
       - name: Download the earlier attempts of this shard
         uses: actions/download-artifact@v8
         with:
@@ -116,7 +213,6 @@ jobs:
           FLAGS: ${{ inputs.sweep }}
         run: |
           shopt -s nullglob
-          chmod +x "$RUNNER_TEMP/dst"
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
           # Exit codes 1 and 4 are verdicts, which the merge job reports. A shard fails only if it cannot do its work.
@@ -156,6 +252,7 @@ jobs:
         with:
           name: ${{ needs.build.outputs.program }}
           path: ${{ runner.temp }}
+      - *prepare
       - uses: actions/download-artifact@v8
         with:
           pattern: ${{ inputs.name }}-shard-*
@@ -172,7 +269,6 @@ jobs:
           FLAGS: ${{ inputs.merge }}
         run: |
           shopt -s nullglob
-          chmod +x "$RUNNER_TEMP/dst"
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
           # shellcheck disable=SC2086

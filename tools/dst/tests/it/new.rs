@@ -150,6 +150,27 @@ fn it_replaces_nothing_and_writes_nowhere_else() {
     assert_eq!(files, 1, "nothing is left lying around");
 }
 
+#[test]
+fn new_workflows_need_programs_and_a_source_of_dst_and_replace_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let new = "new workflows --git https://example.com/seedbed.git";
+    assert!(ended(directory, new, 2).contains("there is no directory `scenarios`"));
+    ended(directory, "new scenario kv first", 0);
+    assert!(ended(directory, new, 2).contains("found only native systems"));
+    ended(directory, "new scenario etcd first", 0);
+    assert!(ended(directory, "new workflows --git example.com:seedbed", 2).contains("expected the URL"));
+    assert!(!directory.join(".github").exists());
+
+    ended(directory, new, 0);
+    let [first, nightly] =
+        ["pull-request", "nightly"].map(|it| directory.join(format!(".github/workflows/seedbed-{it}.yml")));
+    assert!(fs::read_to_string(nightly).unwrap().contains("install: --git https://example.com/seedbed.git\n"));
+    fs::remove_file(&first).unwrap();
+    assert!(ended(directory, new, 2).contains("seedbed-nightly.yml` already exists"));
+    assert!(!first.exists(), "nothing half-written");
+}
+
 /// What it is made from is an example of this crate, which is built with the tests.
 fn first_lock(line: &str) -> (Option<i32>, String) {
     let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/first_lock");

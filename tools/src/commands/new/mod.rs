@@ -3,6 +3,7 @@
 mod programs;
 mod scenario;
 mod system;
+mod workflows;
 
 use std::fs;
 use std::path::PathBuf;
@@ -34,9 +35,12 @@ pub(crate) enum NewWhat {
     /// Create a ready-to-run scenario in scenarios/SYSTEM/NAME.toml
     #[command(after_help = EXAMPLES)]
     Scenario(NewScenarioArgs),
-    /// Create a Rust crate with a small native system, its scenarios, a planted bug and a nightly workflow
+    /// Create a Rust crate with a small native system, its scenarios, a planted bug and workflows for GitHub
     #[command(after_help = EXAMPLES)]
     System(NewSystemArgs),
+    /// Create workflows for GitHub Actions that run the scenarios of programs for each pull request and every night
+    #[command(after_help = EXAMPLES)]
+    Workflows(workflows::NewWorkflowsArgs),
 }
 
 /// `dst new system`
@@ -90,6 +94,9 @@ Examples:
   # write scenarios/programs/cache.toml, which tests any unmodified server under crashes and partitions
   cargo dst new scenario programs cache --port 6379 --client redis -- redis-server --protected-mode no
 
+  # run these scenarios on GitHub Actions; use the URL from which you obtained Seedbed
+  cargo dst new workflows --git https://example.com/seedbed.git
+
   # create the crate my_lock, as a starting point for your own protocol in Rust; see its README
   cargo dst new system my_lock --into ../my_lock
 
@@ -101,7 +108,7 @@ Examples:
   cargo dst check scenarios/kv/slow-leader.toml
   cargo dst replay scenarios/kv/slow-leader.toml 1";
 
-/// Writes a new scenario or system.
+/// Writes a new scenario, system or set of workflows.
 ///
 /// # Errors
 ///
@@ -110,6 +117,7 @@ pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) ->
     match &args.what {
         NewWhat::Scenario(args) => scenario(args, registry, console),
         NewWhat::System(args) => system(args, console),
+        NewWhat::Workflows(args) => workflows::run(args, registry, console),
     }
 }
 
@@ -189,9 +197,9 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     }
     fs::rename(&crate_directory, &place).with_context(cannot)?;
     let directory = text::quoted(&shown);
-    let nightly = match harness {
+    let workflows = match harness {
         Harness::Directory(_) => "cannot use a local copy of Seedbed; README.md explains the alternatives",
-        Harness::Git(_) | Harness::Registry => "runs a sweep every night, once the crate is in a GitHub repository",
+        Harness::Git(_) | Harness::Registry => "run for each pull request and every night, once the crate is on GitHub",
     };
     // Inside the new crate the command is always Cargo's alias, because only that build has the new system.
     console.print_verbatim(&format!(
@@ -201,18 +209,14 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
          cargo dst sweep --seeds 200\n  \
          cargo dst sweep --seeds 20 --planted {name}.token-in-memory\n\n\
          then edit src/main.rs\n\
-         .github/workflows/nightly.yml {nightly}\n"
+         the files in .github/workflows {workflows}\n"
     ))?;
     Ok(Exit::Passed)
 }
 
 fn harness(args: &NewSystemArgs) -> Result<Harness> {
     if let Some(url) = &args.git {
-        // Cargo does not take git's short form, `git@HOST:PATH`.
-        if !url.contains("://") {
-            let help = "write it as https://HOST/PATH or ssh://git@HOST/PATH; for a local directory, use --source";
-            return Err(BadInput::error(format!("expected the URL of a git repository, found {url:?}"), help));
-        }
+        system::check_git_url(url)?;
         return Ok(Harness::Git(url.clone()));
     }
     let Some(directory) = &args.source else {

@@ -5,6 +5,10 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
+use anyhow::Result;
+
+use crate::base::exit::BadInput;
+
 /// The name of the system in the example.
 const NAME: &str = "first_lock";
 /// The start of the path to a crate of the harness, in `Cargo.toml`.
@@ -24,13 +28,18 @@ impl Harness {
     /// The source that belongs to this program: the clone in which it was built or from which Cargo has started it, or
     /// the copy in its release archive. The search happens at run time, so that no path is compiled into the program.
     ///
-    /// Without such a source, this is the registry, or `None` if Seedbed has no public address and thus no packages.
+    /// Without such a source, this is the registry, or `None` if Seedbed is not published.
     pub(crate) fn of_this_program() -> Option<Harness> {
         let starts = [env::current_exe().ok(), env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from)];
         let ancestors = starts.iter().flatten().flat_map(|start| start.ancestors());
         let mut candidates = ancestors.flat_map(|directory| [directory.join("share/seedbed/source"), directory.into()]);
-        let is_published = option_env!("CARGO_PKG_REPOSITORY").is_some_and(|address| !address.is_empty());
-        candidates.find_map(|directory| Harness::in_directory(&directory)).or(is_published.then_some(Harness::Registry))
+        let registry = Harness::is_published().then_some(Harness::Registry);
+        candidates.find_map(|directory| Harness::in_directory(&directory)).or(registry)
+    }
+
+    /// Whether Seedbed has a public address, and thus packages in the registry.
+    pub(super) fn is_published() -> bool {
+        option_env!("CARGO_PKG_REPOSITORY").is_some_and(|address| !address.is_empty())
     }
 
     /// Returns `None` unless the directory is the root of Seedbed's source.
@@ -64,13 +73,23 @@ impl Harness {
     }
 }
 
+/// Refuses a value of `--git` that Cargo would not take, such as git's short form `git@HOST:PATH`.
+pub(super) fn check_git_url(url: &str) -> Result<()> {
+    if url.contains("://") && !url.contains(char::is_whitespace) {
+        return Ok(());
+    }
+    let help = "write it as https://HOST/PATH or ssh://git@HOST/PATH";
+    Err(BadInput::error(format!("expected the URL of a git repository, found {url:?}"), help))
+}
+
 /// The files, by their place in the new directory.
-const FILES: [(&str, &str); 10] = [
+const FILES: [(&str, &str); 11] = [
     ("Cargo.toml", include_str!("../../../template/Cargo.toml.in")),
     (".cargo/config.toml", include_str!("../../../template/config.toml.in")),
     ("clippy.toml", include_str!("../../../template/clippy.toml.in")),
     (".gitignore", "target/\n/results/\n/report.html\n/run.html\n"),
     (".github/workflows/nightly.yml", include_str!("../../../template/nightly.yml")),
+    (".github/workflows/pull-request.yml", include_str!("../../../template/pull-request.yml")),
     (".github/workflows/sweep.yml", include_str!("../../../template/sweep.yml")),
     ("README.md", include_str!("../../../template/README.md")),
     ("src/main.rs", include_str!("../../../template/main.rs")),

@@ -19,16 +19,16 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    /// Runs an action in a workspace.
+    /// Runs an action in a workspace, and returns its outputs.
     pub(super) fn act(
         &mut self,
         action: &str,
         mut inputs: BTreeMap<&str, String>,
         repository: &Path,
         workspace: &Path,
-    ) -> Result<(), String> {
+    ) -> Result<BTreeMap<&'static str, String>, String> {
         let mut input = |name: &str| inputs.remove(name).unwrap_or_default();
-        let mut result = Ok(());
+        let (mut result, mut outputs) = (Ok(()), BTreeMap::new());
         match action {
             "actions/checkout@v7" => {
                 assert_eq!([input("persist-credentials"), input("submodules")], ["false", "true"]);
@@ -63,9 +63,11 @@ impl Storage {
             "actions/cache/restore@v6" => {
                 let (path, starts) = (input("path"), [input("key"), input("restore-keys")]);
                 let latest = |start: &String| self.caches.iter().rfind(|it| it.0.starts_with(start) && it.1 == path);
-                if let Some((_, _, files)) = starts.iter().filter(|start| !start.is_empty()).find_map(latest) {
+                let found = starts.iter().filter(|start| !start.is_empty()).find_map(latest);
+                if let Some((_, _, files)) = found {
                     write(&workspace.join(&path), files);
                 }
+                outputs.insert("cache-matched-key", found.map_or(String::new(), |(key, ..)| key.clone()));
             }
             "actions/cache/save@v6" => {
                 let (key, path) = (input("key"), input("path"));
@@ -78,7 +80,7 @@ impl Storage {
             _ => panic!("unknown action `{action}`"),
         }
         assert!(inputs.is_empty(), "unknown inputs of {action}: {inputs:?}");
-        result
+        result.map(|()| outputs)
     }
 }
 

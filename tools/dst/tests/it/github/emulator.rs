@@ -1,6 +1,7 @@
-//! Runs the nightly workflow of a repository: one job after the other, each in a new temporary directory.
+//! Runs a workflow of a repository: one job after the other, each in an empty directory.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -11,15 +12,41 @@ use tempfile::TempDir;
 use super::actions::Storage;
 use super::workflow::{Context, Job, Step, Workflow};
 
-/// Stands in for a build of ten minutes. It has no directory outside of the repository, and "builds" `$PROGRAM`.
-const CARGO: &str = r#"#!/bin/sh
-case $1 in
-  fetch) ! grep -q 'path = "/' Cargo.toml ;;
-  dst-release) grep -q "^$1 = \"run " .cargo/config.toml && shift &&
-    $CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER "$PROGRAM" "$@" ;;
+/// Stands in for a build of ten minutes, and says whether it would have been one. It has no directory outside of the
+/// repository, and "builds" `$PROGRAM`.
+const CARGO: &str = r#"#!/bin/sh -e
+build() { [ -e "$1" ] || { echo "compiling Seedbed" && mkdir -p "${1%/*}" && echo "$2" > "$1"; }; }
+case $* in
+  'fetch --locked') [ -e Cargo.lock ] && ! grep -q 'path = "/' Cargo.toml ;;
+  'locate-project --workspace --message-format plain') echo "$PWD/Cargo.toml" ;;
+  'dst-release '*)
+    grep -q "^$1 = \"run " .cargo/config.toml
+    build "$CARGO_TARGET_DIR/dependencies"
+    $CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER "$PROGRAM" "$2" ;;
+  'install --locked --root '*' --git https://'*' seedbed-cli')
+    [ "$RUSTFLAGS" = '--cfg madsim' ]
+    build "$4/.crates.toml" "$6"
+    [ -e "$4/bin/dst" ] || install -D "$PROGRAM" "$4/bin/dst" ;;
   *) exit 101 ;;
 esac
 "#;
+
+/// Its only package, `emulated-server`, has a command of that name, which is the Redis of the host.
+const APT_GET: &str = r#"#!/bin/sh -e
+case $* in
+  update) ;;
+  'install --yes '*'-- emulated-server') ln -s "$(command -v redis-server)" "${0%/*}/emulated-server" ;;
+  *) echo "cannot $*" && exit 100 ;;
+esac
+"#;
+
+/// The commands of a machine that are not those of the host.
+const COMMANDS: [(&str, &str); 4] = [
+    ("cargo", CARGO),
+    ("rustc", "#!/bin/sh\necho rustc 1.0.0\n"),
+    ("apt-get", APT_GET),
+    ("sudo", "#!/bin/sh\nexec env \"$@\"\n"),
+];
 
 /// What can happen to a job.
 #[derive(Clone, Copy, PartialEq)]
@@ -36,6 +63,10 @@ pub(super) struct GitHub {
     /// What its build makes.
     program: PathBuf,
     pub storage: Storage,
+    /// The parent of the directory of each job. As on GitHub, all jobs have the same paths.
+    machines: TempDir,
+    /// The file of the workflow of this run.
+    caller: &'static str,
     run: u64,
     attempt: u64,
     /// The inputs, and the results and outputs of the jobs of this run.
@@ -54,6 +85,8 @@ impl GitHub {
             repository,
             program,
             storage: Default::default(),
+            machines: tempfile::tempdir().unwrap(),
+            caller: "",
             run: 0,
             attempt: 0,
             context: Default::default(),
@@ -63,10 +96,11 @@ impl GitHub {
         }
     }
 
-    /// Makes a new run, and asserts that exactly these jobs fail.
+    /// Makes a new run of a workflow, and asserts that exactly these jobs fail.
     #[track_caller]
-    pub(super) fn night(&mut self, faults: &[(&str, Fault)], failing: &[&str]) {
-        (self.run, self.attempt, self.context) = (self.run + 1, 0, Workflow::nightly(self.repository.path()).1);
+    pub(super) fn run(&mut self, caller: &'static str, faults: &[(&str, Fault)], failing: &[&str]) {
+        (self.caller, self.run, self.attempt) = (caller, self.run + 1, 0);
+        self.context = Workflow::called_by(self.repository.path(), caller, self.run).1;
         self.jobs.clear();
         self.storage.artifacts.clear();
         self.attempt(faults, failing);
@@ -76,9 +110,8 @@ impl GitHub {
     #[track_caller]
     pub(super) fn attempt(&mut self, faults: &[(&str, Fault)], failing: &[&str]) {
         (self.attempt, self.summary, self.log) = (self.attempt + 1, String::new(), String::new());
-        self.context.set("github.run_id", self.run);
         self.context.set("github.run_attempt", self.attempt);
-        let (workflow, _) = Workflow::nightly(self.repository.path());
+        let (workflow, _) = Workflow::called_by(self.repository.path(), self.caller, self.run);
         // The result of each job so far, and whether it ran in this attempt.
         let mut ended: BTreeMap<&str, (&str, bool)> = BTreeMap::new();
         while let Some((name, job)) = workflow.jobs.iter().find(|(name, job)| {
@@ -119,11 +152,16 @@ impl GitHub {
 
     /// Runs a job on a new machine. Returns whether it succeeded.
     fn job(&mut self, workflow: &Workflow, name: &str, mut context: Context, fault: Option<Fault>) -> bool {
-        let (job, machine) = (&workflow.jobs[name], tempfile::tempdir().unwrap());
+        let job = &workflow.jobs[name];
+        let machine = tempfile::Builder::new().prefix("machine").rand_bytes(0).tempdir_in(&self.machines).unwrap();
         let machine = machine.path();
         ["workspace", "temp", "bin"].iter().for_each(|directory| fs::create_dir(machine.join(directory)).unwrap());
-        fs::write(machine.join("bin/cargo"), CARGO).unwrap();
-        fs::set_permissions(machine.join("bin/cargo"), fs::Permissions::from_mode(0o755)).unwrap();
+        for (command, script) in COMMANDS {
+            let file = machine.join("bin").join(command);
+            fs::write(&file, script).unwrap();
+            fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        fs::write(machine.join("path"), format!("{}\n", machine.join("bin").display())).unwrap();
         context.set("runner.temp", machine.join("temp").display());
         let workspace = machine.join("workspace");
         let directory = workspace.join(context.expand(&job.defaults["run"]["working-directory"]));
@@ -138,6 +176,9 @@ impl GitHub {
             } else {
                 let inputs = step.with.iter().map(|(name, value)| (name.as_str(), context.expand(value))).collect();
                 let result = self.storage.act(&step.uses, inputs, self.repository.path(), &workspace);
+                for (name, value) in result.iter().flatten() {
+                    context.set(format!("steps.{}.outputs.{name}", step.id), value);
+                }
                 is_ok &= result.map_err(|error| self.log += &format!("{error}\n")).is_ok();
             }
             if fault == Some(Fault::TimedOut) && step.timeout_minutes.is_some() {
@@ -166,11 +207,14 @@ impl GitHub {
         assert!(!script.contains("${{"), "an expression in a script would be run as code: {script}");
         let [outputs, summary] = ["outputs", "summary"].map(|file| machine.join(file));
         [&outputs, &summary].iter().for_each(|file| fs::write(file, "").unwrap());
+        let prepend = |path: String, directory: &str| format!("{directory}:{path}");
+        let path = fs::read_to_string(machine.join("path")).unwrap().lines().fold(env::var("PATH").unwrap(), prepend);
         let output = Command::new("bash")
             .args(["-e", "-c", script])
             .current_dir(directory)
             .env_clear()
-            .env("PATH", format!("{}:{}", machine.join("bin").display(), std::env::var("PATH").unwrap()))
+            .env("PATH", path)
+            .env("GITHUB_PATH", machine.join("path"))
             .env("PROGRAM", &self.program)
             .env("RUNNER_TEMP", context.get("runner.temp"))
             .env("GITHUB_OUTPUT", &outputs)

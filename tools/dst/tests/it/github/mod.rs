@@ -1,10 +1,11 @@
-//! The nightly workflows of a new crate and of this repository. Their shell steps run as they are, with the real
-//! programs. GitHub and the build are emulated.
+//! The workflows of a new crate, of a project with programs, and of this repository. Their shell steps run as they are,
+//! with the real programs. GitHub, the build and the package manager are emulated.
 
 #![cfg(target_os = "linux")]
 
 mod actions;
 mod emulator;
+mod programs;
 mod workflow;
 
 use std::fs;
@@ -16,6 +17,7 @@ use crate::root;
 
 const DST: &str = env!("CARGO_BIN_EXE_dst");
 const NIGHTLY: &str = ".github/workflows/nightly.yml";
+const PULL_REQUEST: &str = ".github/workflows/pull-request.yml";
 
 /// A scenario in which the lock has a bug: it loses its last token with its disk.
 const WIPES: &str = r#"
@@ -54,7 +56,9 @@ fn new_crate(flags: &[&str]) -> GitHub {
 }
 
 fn new_crate_from_git() -> GitHub {
-    new_crate(&["--git", "https://example.com/seedbed.git"])
+    let github = new_crate(&["--git", "https://example.com/seedbed.git"]);
+    github.commit("Cargo.lock", "# The first build writes this file.\n");
+    github
 }
 
 impl GitHub {
@@ -74,9 +78,15 @@ impl GitHub {
         self.commit(file, &text.replace(old, new));
     }
 
-    /// The number of sweeps in the latest cache.
+    /// The number of sweeps in the latest cache of records.
     fn remembered(&self) -> usize {
-        self.storage.caches.last().map_or(0, |(_, _, files)| files.len())
+        let latest = self.storage.caches.iter().rfind(|(key, ..)| key.contains("-records-"));
+        latest.map_or(0, |(_, _, files)| files.len())
+    }
+
+    /// Whether the latest attempt has compiled Seedbed, and whether it has saved a build in the cache.
+    fn built_and_saved(&self) -> (bool, bool) {
+        (self.log.contains("compiling Seedbed"), self.log.contains("== build:  actions/cache/save"))
     }
 }
 
@@ -91,11 +101,11 @@ fn assert_has(text: &str, parts: &[&str]) {
 #[ignore = "emulates GitHub Actions: .ci/run github"]
 fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     let mut github = new_crate_from_git();
-    github.night(&[], &[]);
+    github.run(NIGHTLY, &[], &[]);
     assert_has(&github.summary, &["# Passed", "20 runs", "first_lock.token-in-memory"]);
 
     github.commit("scenarios/first_lock/wipes.toml", WIPES);
-    github.night(&[], &["merge"]);
+    github.run(NIGHTLY, &[], &["merge"]);
     assert_has(&github.summary, &["30 runs", "`tokens-ascend` in `first_lock`: new"]);
     assert_eq!(github.remembered(), 2);
     // As the guide says: unpack the artifact into `target/sweep`, and replay.
@@ -112,7 +122,7 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     assert_has(&fs::read_to_string(directory.join("report.html")).unwrap(), &["<html"]);
 
     github.commit("NOTES.md", "The bug is not fixed yet.\n");
-    github.night(&[], &["merge"]);
+    github.run(NIGHTLY, &[], &["merge"]);
     assert_has(&github.summary, &["`tokens-ascend` in `first_lock`: ongoing"]);
     assert_eq!(github.remembered(), 3);
 }
@@ -121,7 +131,7 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
 #[ignore = "emulates GitHub Actions: .ci/run github"]
 fn a_sweep_without_all_shards_is_red_until_a_rerun_has_finished_them() {
     let mut github = new_crate_from_git();
-    github.night(&[("shard 1", Fault::Lost), ("shard 2", Fault::Lost)], &["merge", "shard 1", "shard 2"]);
+    github.run(NIGHTLY, &[("shard 1", Fault::Lost), ("shard 2", Fault::Lost)], &["merge", "shard 1", "shard 2"]);
     assert_has(&github.summary, &["found none"]);
 
     github.attempt(&[("shard 1", Fault::Lost), ("shard 2", Fault::TimedOut)], &["merge", "shard 1", "shard 2"]);
@@ -138,12 +148,49 @@ fn a_sweep_without_all_shards_is_red_until_a_rerun_has_finished_them() {
 
 #[test]
 #[ignore = "emulates GitHub Actions: .ci/run github"]
+fn a_pull_request_is_red_for_a_warning_for_the_corpus_and_for_a_bug() {
+    let mut github = new_crate_from_git();
+    github.edit(PULL_REQUEST, "--seeds 200", "--seeds 10");
+    let seeds = |github: &GitHub| github.log.lines().find(|line| line.contains("seeds from")).unwrap().to_owned();
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_has(&github.log, &["2 scenarios: all right", "20 runs, 20 passed"]);
+    let first = seeds(&github);
+
+    github.commit("seeds/wipes.toml", &format!("[replay]\nseed = 1\ndigest = \"{:032}\"\n{WIPES}", 0));
+    github.run(PULL_REQUEST, &[], &["check"]);
+    assert_has(&github.log, &["replay seeds/wipes.toml"]);
+    assert_eq!(seeds(&github), first);
+
+    git(github.repository.path(), &["rm", "seeds/wipes.toml"]);
+    let without_effect = "[expect.sweep]\npause = { max = 0 }\n";
+    github.commit("scenarios/first_lock/wipes.toml", &format!("{WIPES}{without_effect}"));
+    github.run(PULL_REQUEST, &[], &["check", "merge"]);
+    assert_has(&github.log, &["warnings are treated as errors"]);
+    assert_has(&github.summary, &["`tokens-ascend` in `first_lock`"]);
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn the_build_is_cached_and_saved_again_when_the_dependencies_change() {
+    let mut github = new_crate_from_git();
+    github.edit(PULL_REQUEST, "--seeds 200", "--seeds 1");
+    github.run(NIGHTLY, &[], &[]);
+    assert_eq!(github.built_and_saved(), (true, true));
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_eq!(github.built_and_saved(), (false, false));
+    github.commit("Cargo.lock", "# One dependency is newer.\n");
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_eq!(github.built_and_saved(), (false, true));
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
 fn the_crate_may_be_in_a_directory_of_the_repository() {
     let mut github = new_crate_from_git();
     fs::create_dir(github.repository.path().join("simulation")).unwrap();
-    git(github.repository.path(), &["mv", "Cargo.toml", ".cargo", "scenarios", "simulation"]);
+    git(github.repository.path(), &["mv", "Cargo.toml", "Cargo.lock", ".cargo", "scenarios", "simulation"]);
     github.edit(NIGHTLY, "shards: 2", "shards: 1\n      directory: simulation\n      name: lock");
-    github.night(&[], &[]);
+    github.run(NIGHTLY, &[], &[]);
     assert!(github.storage.artifacts["lock-report-1"].contains_key(Path::new("report.html")));
     assert_eq!(github.remembered(), 1);
 }
@@ -152,17 +199,21 @@ fn the_crate_may_be_in_a_directory_of_the_repository() {
 #[ignore = "emulates GitHub Actions: .ci/run github"]
 fn bad_input_is_red_and_says_why() {
     let mut github = new_crate(&[]);
-    github.night(&[], &["build"]);
+    github.run(NIGHTLY, &[], &["build"]);
     assert_has(&github.log, &["::error::cargo cannot get the dependencies", "git = \"URL\""]);
+
+    let mut github = new_crate(&["--git", "https://example.com/seedbed.git"]);
+    github.run(NIGHTLY, &[], &["build"]);
+    assert_has(&github.log, &["Commit a current Cargo.lock"]);
 
     let mut github = new_crate_from_git();
     github.edit(NIGHTLY, "shards: 2", "shards: 0");
-    github.night(&[], &["build"]);
+    github.run(NIGHTLY, &[], &["build"]);
     assert_has(&github.log, &["::error::expected from 1 to 256 shards, found 0"]);
 
     github.edit(NIGHTLY, "shards: 0", "shards: 1");
     github.edit(NIGHTLY, "token-in-memory", "no-such-bug");
-    github.night(&[], &["merge", "shard 1"]);
+    github.run(NIGHTLY, &[], &["merge", "shard 1"]);
     assert_has(&github.log, &["first_lock.no-such-bug"]);
 }
 
@@ -170,12 +221,12 @@ fn bad_input_is_red_and_says_why() {
 #[ignore = "emulates GitHub Actions: .ci/run github"]
 fn the_nightly_sweep_of_this_repository_finds_its_canary() {
     let mut github = GitHub::new(tempfile::tempdir().unwrap(), DST.into());
-    let files = [NIGHTLY, ".github/workflows/sweep.yml", ".cargo/config.toml", "Cargo.toml"];
+    let files = [NIGHTLY, ".github/workflows/sweep.yml", ".cargo/config.toml", "Cargo.toml", "Cargo.lock"];
     for file in files.into_iter().chain(["scenarios/primary_backup/swarm.toml"]) {
         github.commit(file, &fs::read_to_string(root().join(file)).unwrap());
     }
     github.edit(NIGHTLY, "shards: 8", "shards: 2");
     github.edit(NIGHTLY, "--for 30m", "--seeds 100");
-    github.night(&[], &[]);
+    github.run(NIGHTLY, &[], &[]);
     assert_has(&github.summary, &["# Passed", "100 runs", "pb.stale-read"]);
 }

@@ -57,13 +57,14 @@ pub(super) struct Step {
 }
 
 impl Workflow {
-    /// The workflow that the nightly workflow of a repository calls, and a context with its inputs.
-    pub(super) fn nightly(repository: &Path) -> (Workflow, Context) {
+    /// The workflow that the file `caller` of a repository calls, and a context with its inputs in a run.
+    pub(super) fn called_by(repository: &Path, caller: &str, run: u64) -> (Workflow, Context) {
         let read = |file: &str| fs::read_to_string(repository.join(file)).unwrap();
-        let caller: Value = serde_norway::from_str(&read(".github/workflows/nightly.yml")).unwrap();
+        let caller: Value = serde_norway::from_str(&read(caller)).unwrap();
         let call = &caller["jobs"]["sweep"];
         let workflow: Workflow = serde_norway::from_str(&read(call["uses"].as_str().unwrap())).unwrap();
         let (given, mut context) = (call["with"].as_object().unwrap(), Context::default());
+        context.set("github.run_id", run);
         let inputs = workflow.on["workflow_call"]["inputs"].as_object().unwrap();
         assert!(given.keys().all(|name| inputs.contains_key(name)), "{given:?}");
         for (name, input) in inputs {
@@ -114,11 +115,13 @@ impl Context {
     /// Whether a job or a step runs. Without `always()`, all before it must have succeeded.
     pub(super) fn allows(&self, condition: Option<&str>, has_succeeded: bool) -> bool {
         let terms: Vec<&str> = condition.iter().flat_map(|condition| condition.split(" && ")).collect();
-        let holds = |term: &&str| match term.split_once(" == ") {
-            Some((name, value)) => format!("'{}'", self.get(name)) == value,
-            None if *term == "always()" => true,
-            None => panic!("unknown condition `{term}`"),
+        let holds = |term: &&str| match term.split(' ').collect::<Vec<_>>()[..] {
+            ["always()"] => true,
+            [name] => self.get(name).parse().unwrap(),
+            [name, "==", literal] => format!("'{}'", self.get(name)) == literal,
+            [name, "!=", other] => self.get(name) != self.get(other),
+            _ => panic!("unknown condition `{term}`"),
         };
-        terms.iter().all(holds) && (has_succeeded || terms.contains(&"always()"))
+        (has_succeeded || terms.contains(&"always()")) && terms.iter().all(holds)
     }
 }

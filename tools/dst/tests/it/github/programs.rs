@@ -1,0 +1,74 @@
+//! The workflows that `dst new workflows` writes.
+
+use std::process::Command;
+
+use super::emulator::GitHub;
+use super::{DST, assert_has};
+
+const NIGHTLY: &str = ".github/workflows/seedbed-nightly.yml";
+const PULL_REQUEST: &str = ".github/workflows/seedbed-pull-request.yml";
+const SCENARIO: &str = "scenarios/programs/store.toml";
+
+/// A Redis that only the emulated package provides. It syncs each write, and so survives the power loss.
+const STORE: &str = r#"
+[system]
+name = "programs"
+packages = ["emulated-server"]
+[system.roles.server]
+command = "emulated-server"
+args = ["--appendonly", "yes", "--appendfsync", "always", "--protected-mode", "no"]
+[system.roles.client]
+connect = { port = 6379, fail = "^-LOADING" }
+operations.get = { send = "GET {key}\r\n", ok = '^\$(-1|\d+\r\n\w*)\r\n' }
+operations.put = { send = "SET {key} {value}\r\n", ok = '^\+OK\r\n' }
+[run]
+main = "1s"
+max_down = "all"
+[disk]
+model = "ext4"
+[[fault]]
+at = "500ms"
+for = "100ms"
+do.crash = "server"
+"#;
+
+/// A repository with that scenario and the workflows, with sweeps of few seeds.
+fn project() -> GitHub {
+    let github = GitHub::new(tempfile::tempdir().unwrap(), DST.into());
+    github.commit(SCENARIO, STORE);
+    let mut new = Command::new(DST);
+    new.args(["new", "workflows", "--git", "https://example.com/seedbed.git"]).current_dir(&github.repository);
+    assert!(new.output().unwrap().status.success());
+    github.edit(NIGHTLY, "shards: 4", "shards: 2");
+    github.edit(NIGHTLY, "--for 10m", "--seeds 2");
+    github.edit(PULL_REQUEST, "--seeds 20", "--seeds 2");
+    github
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn each_machine_installs_the_packages_and_a_pull_request_with_a_bug_is_red() {
+    let mut github = project();
+    github.run(NIGHTLY, &[], &[]);
+    assert_has(&github.summary, &["# Passed", "2 runs"]);
+    assert_eq!(github.built_and_saved(), (true, true));
+
+    github.edit(SCENARIO, "always", "no");
+    github.run(PULL_REQUEST, &[], &["merge"]);
+    assert_has(&github.log, &["1 scenario: all right"]);
+    assert_has(&github.summary, &["\ndst replay target/sweep/bugs/"]);
+    assert_eq!(github.built_and_saved(), (false, false));
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn a_program_without_a_package_is_built_by_the_setup() {
+    let mut github = project();
+    github.edit(SCENARIO, "packages = [\"emulated-server\"]", "");
+    github.edit(SCENARIO, "emulated-server", "./own-server");
+    github.run(PULL_REQUEST, &[], &["check", "merge", "shard 1"]);
+
+    github.edit(PULL_REQUEST, "#setup: make", "setup: cp \"$(command -v redis-server)\" own-server");
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_has(&github.summary, &["# Passed", "2 runs"]);
+}
