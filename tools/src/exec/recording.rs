@@ -82,10 +82,12 @@ impl Recording {
         let failure = self.failure()?;
         let last = |is_it: &dyn Fn(&Record) -> bool| self.records.iter().rposition(is_it);
         let now = |record: &Record| record.at_ns == failure.at_ns;
+        // The client may begin its next operation at the moment at which the blamed one ends.
+        let is_invocation = |record: &Record| matches!(record.payload, Payload::Invocation { .. });
         let violation = Payload::Failure { signature: failure.signature.clone() };
         last(&|record| now(record) && record.payload == violation)
             .or_else(|| last(&|record| now(record) && matches!(record.kind, Kind::Panic | Kind::Failure)))
-            .or_else(|| last(&|record| now(record) && record.kind == Kind::Op))
+            .or_else(|| last(&|record| now(record) && record.kind == Kind::Op && !is_invocation(record)))
             .or_else(|| last(&|record| record.at_ns <= failure.at_ns && is_shown(record.kind)))
     }
 
