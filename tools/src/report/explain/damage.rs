@@ -1,4 +1,4 @@
-//! Where the damage of a run was done: the writes that an operation has missed, and the fault nearest to them.
+//! Where the damage of a run was done: the writes that an operation has missed.
 //!
 //! A check fails at the read that reveals a loss, which may be the last operation of the run. The cause is at the
 //! writes.
@@ -19,8 +19,6 @@ pub(super) struct Damage {
     pub is_lost: bool,
     /// The write that is nearest to the beginning of a fault, or else the last one.
     pub nearest: usize,
-    /// The event of that fault.
-    pub fault: Option<usize>,
 }
 
 impl Damage {
@@ -32,17 +30,17 @@ impl Damage {
         let mut writes: Vec<usize> = missed.writes.iter().filter_map(|write| find(history, *write)).collect();
         writes.sort_unstable();
         writes.dedup();
-        let records = run.records.iter().enumerate().take_while(|(_, record)| record.at_ns <= failure.at_ns);
-        let faults = records.filter(|(_, record)| matches!(record.payload, Payload::Fault(_)));
-        let distances = faults.flat_map(|(event, fault)| {
-            writes.iter().map(move |&write| (history[write].invoked_ns.abs_diff(fault.at_ns), write, event))
+        let records = run.records.iter().take_while(|record| record.at_ns <= failure.at_ns);
+        let faults = records.filter(|record| matches!(record.payload, Payload::Fault(_)));
+        let distances = faults.flat_map(|fault| {
+            writes.iter().map(move |&write| (history[write].invoked_ns.abs_diff(fault.at_ns), write))
         });
         let closest = distances.min();
         Some(Damage {
             by: find(history, missed.by)?,
             is_lost: matches!(failure.details.as_deref(), Some(Details::Lost(_))),
-            nearest: closest.map_or(*writes.last()?, |(_, write, _)| write),
-            fault: closest.map(|(.., event)| event),
+            nearest: closest.map_or(*writes.last()?, |(_, write)| write),
+
             writes,
         })
     }

@@ -106,7 +106,12 @@ fn extend(text: &mut String, next: &str) {
 
 /// The server that has replied last to an operation.
 pub(super) fn server<'a>(run: &'a Recording, line: &'a Line) -> Option<&'a str> {
-    of(run, line).into_iter().rfind(|said| !said.is_request)?.server
+    if let Some(reply) = of(run, line).into_iter().rfind(|said| !said.is_request) {
+        return reply.server;
+    }
+    let arrivals = during(run, line).filter(|(_, record)| record.kind == Kind::Recv);
+    let datagram = arrivals.filter_map(|(_, record)| record.message().filter(|it| it.segment.is_none())).last()?;
+    Some(&run.nodes[datagram.from.node.index()])
 }
 
 /// Whether a message only opens, closes or acknowledges on a connection.

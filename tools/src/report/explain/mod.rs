@@ -5,7 +5,7 @@
 //! | `page` | the page, from the files in `page/`: its text, style and scripts |
 //! | `pack` | the run as data for the page's script |
 //! | `output` | what the programs of each node have printed |
-//! | `damage` | the writes that an operation has missed, and the fault nearest to them |
+//! | `damage` | the writes that an operation has missed |
 //! | `exchange` | the requests and replies of an operation |
 //! | `labels` | the words beside the arrows of the page |
 //! | `losses` | the data that a disk lost in each power loss |

@@ -13,6 +13,8 @@ use serde::Serialize;
 
 use super::damage::Damage;
 use super::spans::{self, Span};
+use super::story::opening::Opening;
+use super::story::times::with_short_durations;
 use super::{exchange, labels, losses};
 use crate::base::text;
 use crate::exec::recording::Recording;
@@ -22,11 +24,12 @@ use crate::exec::recording::Recording;
 struct Packed<'a> {
     nodes: &'a [String],
     kinds: Vec<&'static str>,
+    has_programs: bool,
     /// When the run ended.
     end: u64,
     failure: Option<FailedAt>,
-    /// Where the page opens, if not at the failure.
-    damage: Option<Opening>,
+    /// What the page of a failure shows first.
+    opening: Option<&'a Opening>,
     /// What crashes have lost, for the lanes.
     losses: Vec<Caption>,
     /// Nanoseconds since the event before.
@@ -54,18 +57,6 @@ struct FailedAt {
     at: u64,
     /// How many events led to it.
     causes: usize,
-}
-
-/// The place where programs have done the damage.
-#[derive(Serialize)]
-struct Opening {
-    /// The event that is selected: the end of the missed write.
-    event: usize,
-    /// The times that are in view in any case.
-    from: u64,
-    to: u64,
-    /// The times of the fault and of the operation that misses the write, which are in view if they are near.
-    near: Vec<u64>,
 }
 
 #[derive(Serialize)]
@@ -123,17 +114,18 @@ impl<'a> Strings<'a> {
 }
 
 /// Packs a run, as base64.
-pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
+pub(crate) fn pack(run: &Recording, opening: Option<&Opening>) -> std::io::Result<String> {
     let (labels, damage) = (labels::of(run), Damage::of(run));
     let mut strings = Strings::default();
     let mut packed = Packed {
         nodes: &run.nodes,
         kinds: Kind::ALL.map(Kind::name).to_vec(),
+        has_programs: run.has_programs(),
         end: run.report.virtual_ns,
-        damage: damage.as_ref().filter(|_| run.has_programs()).and_then(|damage| opening(run, damage)),
+        opening,
         losses: losses::of(run).iter().map(|crash| Caption { event: crash.summary, text: crash.caption() }).collect(),
         ops: operations(run, damage.as_ref()),
-        spans: spans::of(run),
+        spans: spans::of(run).into_iter().map(|span| Span { text: with_short_durations(&span.text), ..span }).collect(),
         ..Packed::default()
     };
     if let (Some(event), Some(failure)) = (run.failed_at(), run.failure()) {
@@ -179,15 +171,6 @@ pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
     serde_json::to_writer(&mut gzip, &packed)?;
     gzip.flush()?;
     Ok(STANDARD.encode(gzip.finish()?))
-}
-
-fn opening(run: &Recording, damage: &Damage) -> Option<Opening> {
-    let history = run.report.history.as_deref()?;
-    let (write, by) = (&history[damage.nearest], &history[damage.by]);
-    let (event, end) = exchange::during(run, write).filter(|(_, record)| record.kind == Kind::Op).last()?;
-    let fault = damage.fault.map(|fault| run.records[fault].at_ns);
-    let near = fault.into_iter().chain([by.invoked_ns]).chain(by.ended_ns).collect();
-    Some(Opening { event, from: write.invoked_ns, to: end.at_ns, near })
 }
 
 fn operations(run: &Recording, damage: Option<&Damage>) -> Vec<Op> {

@@ -39,7 +39,8 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
         (Some(failure), Some(_)) => format!("as declared, with {} at {}", failure.signature, Stamp(failure.at_ns)),
         (None, _) => format!("{} of virtual time", Stamp(report.virtual_ns)),
     };
-    let (tabs, panes) = panes(run, likelihood);
+    let story = Story::of(run);
+    let (tabs, panes) = panes(run, &story, likelihood);
     let replay = run.command("replay");
     let title = format!("{verdict} {signature}: {} seed {}", report.scenario, report.seed);
     let values = [
@@ -51,7 +52,7 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
         ("panes", panes),
         ("style", STYLE.to_owned()),
         ("script", SCRIPTS.concat()),
-        ("run", pack(run)?),
+        ("run", pack(run, story.opening.as_ref())?),
     ];
     Ok(filled(PAGE, &values))
 }
@@ -94,11 +95,11 @@ fn filled(template: &str, values: &[(&str, String)]) -> String {
 }
 
 /// The tab buttons and their panes.
-fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
+fn panes(run: &Recording, story: &Story, likelihood: Option<String>) -> (String, String) {
     let report = &run.report;
     let mut parts: Vec<(&str, String)> = Vec::new();
     if run.failure().is_some() {
-        parts.push(("Narrative", Story::of(run).html()));
+        parts.push(("Narrative", story.html()));
     }
     let mut said = String::new();
     for failure in report.violations() {

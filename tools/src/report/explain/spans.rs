@@ -37,6 +37,11 @@ pub(crate) struct Span {
 }
 
 impl Span {
+    /// How long before or after the span a time is.
+    pub(crate) fn distance(&self, at_ns: u64) -> u64 {
+        self.from.saturating_sub(at_ns).max(at_ns.saturating_sub(self.to))
+    }
+
     /// The fault of a span of that kind.
     pub(crate) fn fault<'a>(&self, run: &'a Recording) -> Option<&'a Fault> {
         match &run.records[self.event].payload {

@@ -35,7 +35,7 @@ fn marked(story: &str) -> Vec<&str> {
 }
 
 #[track_caller]
-fn assert_in_order(story: &str, parts: &[&str]) {
+pub(super) fn assert_in_order(story: &str, parts: &[&str]) {
     parts.iter().fold(story, |rest, part| rest.split_once(part).unwrap_or_else(|| panic!("`{part}` in:\n{story}")).1);
 }
 
@@ -68,7 +68,6 @@ fn a_story_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
         "but client-0's get { key: \"k\" }, answered by server-0 at ",
         "monitor-0 becomes watcher",
         "fault: isolate monitor-0 for 10.0ms",
-        "the fault ends: isolate monitor-0",
         r#"client-0 sends "*3\r\n$3\r\nSET"#,
         r#"server-0 answers client-0: "+OK\r\n""#,
         "this is the missed write",
@@ -79,7 +78,7 @@ fn a_story_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
         "10.0.0.2 is server-0",
     ];
     assert_in_order(&story, &parts);
-    for noise in ["SYN", "FIN", "ends: kill", "has failed", "routine l", "other"] {
+    for noise in ["SYN", "FIN", "has failed", "routine f", "other"] {
         assert!(!story.contains(noise), "{noise}: {story}");
     }
 }
@@ -176,9 +175,9 @@ fn without_a_known_loss_the_story_has_the_last_write_before_the_fault() {
 fn of_too_many_faults_those_at_the_damage_are_told() {
     let pause = |n: u32| format!("[[fault]]\nat = '{}ms'\nfor = '1ms'\ndo.pause = 'server'\n", 60 + 10 * n);
     let faults =
-        "[[fault]]\nat = '20ms'\nfor = '1ms'\ndo.kill = 'server'\n".to_owned() + &String::from_iter((0..12).map(pause));
+        "[[fault]]\nat = '20ms'\nfor = '1ms'\ndo.kill = 'server'\n".to_owned() + &String::from_iter((0..22).map(pause));
     let story =
-        story(&(server("server", "") + &client("model = 'register'", "op write 1; sleep 0.2; op read nil") + &faults));
+        story(&(server("server", "") + &client("model = 'register'", "op write 1; sleep 0.3; op read nil") + &faults));
     assert_has(&story, &["fault: kill server-0", "omits 3 more faults"]);
 }
 
@@ -190,21 +189,17 @@ fn a_story_has_the_read_that_proves_a_write_with_an_unknown_outcome() {
 }
 
 #[test]
-fn a_lack_of_progress_begins_with_the_warnings_of_the_servers() {
+fn a_lack_of_progress_has_the_lines_that_the_servers_repeat() {
     let script =
-        "echo WARN early; sleep 2; for n in 1 2 3; do echo WARN no quorum in term $n; echo routine; sleep 1; done";
+        "for n in 1 2 3; do sleep 1; echo no quorum in term $n; for m in $(seq 9); do echo tick $m; done; done";
     let story = story(&(server("server", script) + "[system.roles.client]\nconnect.port = 80\n"));
-    let parts = [
-        "FAIL liveness:",
-        "the servers printed:\n  server-0 (3 times): WARN no quorum in term 3\n\n",
-        " recorded events:",
-    ];
+    let parts = ["FAIL liveness:", "stdout: no quorum in term 3 (2 more from 1.0", "stdout: tick 9 (26 more from "];
     assert_in_order(&story, &parts);
     assert!(!story.contains("the main thread"), "{story}");
 }
 
 #[test]
-fn the_files_without_a_sentence_are_listed_once_for_all_nodes() {
+fn a_file_that_several_nodes_have_lost_has_one_sentence() {
     let script = "[ -e /safe ] && exec sleep 999
         touch /safe /a /b /c /d /e; sync; for file in a b c d e; do seq 20000 >> /$file; done";
     let fault = "count = 2\n[[fault]]\nat = '100ms'\nfor = '5ms'\ndo.crash = 'server'\n";
@@ -212,7 +207,8 @@ fn the_files_without_a_sentence_are_listed_once_for_all_nodes() {
         client("model = 'register'", "op write 1; sleep 0.2; op read nil") + &server("server", script) + fault;
     let story = |seed| on(&scenario, &format!("explain FILE {seed} --text")).expect(Exit::Passed).out;
     let stories: String = (1..=5).map(story).collect();
-    assert_has(&stories, &["also lost in these crashes\n  data of /", " on server-0, server-1\n"]);
+    let is_shared = |line: &&str| line.contains("'s disk: crash lost ") && line.contains(" (likewise server-");
+    assert!(marked(&stories).iter().any(is_shared), "{stories}");
 }
 
 /// A server that loses power. It has synced all of one file, the beginning of another, and nothing of a third.
@@ -246,24 +242,27 @@ fn a_loss_of_power_names_the_files_and_the_missing_sync() {
 
 #[test]
 #[ignore = "needs Chromium: .ci/run browser"]
-fn the_page_opens_at_the_damage_in_a_browser() {
+fn the_page_opens_on_the_damage_and_the_failure_in_a_browser() {
     let mut browser = Browser::start();
     let directory = tempfile::tempdir().unwrap();
     let mut labels = |scenario: &str, name: &str| {
         let file = directory.path().join(name);
         on(scenario, &format!("explain FILE 1 -o {}", file.display())).expect(Exit::Passed);
         browser.open(&format!("file://{}", file.display()), (1600, 1000), "light");
-        let view = "ready.then(() => [page.run.at[page.timeline.selected] === page.run.ops[0].to, \
-                    page.run.failure.at < page.timeline.end])";
+        let view =
+            "ready.then(() => [page.timeline.begin < page.run.ops[0].from, page.run.failure.at < page.timeline.end])";
+        assert_eq!(browser.value(view), json!([true, true]));
+
         let labels = "page.timeline.draw(), page.timeline.labels.map((label) => label.text).join('|')";
-        (browser.value(view), browser.value(labels).as_str().unwrap().to_owned())
+        let drawn = browser.value(labels).as_str().unwrap().to_owned();
+        browser.press("d");
+        assert_eq!(browser.value("page.run.at[page.timeline.selected] === page.run.ops[0].to"), true);
+        drawn
     };
-    let (view, drawn) = labels(&failover(), "failover.html");
-    assert_eq!(view, json!([true, false]));
+    let drawn = labels(&failover(), "failover.html");
     assert_has(&drawn, &["missed: put { key: \"k\"", "SET $1 k $1 a", "+OK"]);
     assert!(!drawn.contains("SYN") && !drawn.contains("Data"), "{drawn}");
-    let (view, drawn) = labels(&power_loss(), "power.html");
-    assert_eq!(view, json!([true, true]));
+    let drawn = labels(&power_loss(), "power.html");
     assert_has(&drawn, &["unsynced bytes of /index"]);
     assert_eq!(browser.errors, [""; 0]);
 }

@@ -62,10 +62,13 @@ fn dst(directory: &tempfile::TempDir, line: &str) -> Ended {
 #[test]
 fn a_story_names_the_segments_that_begin_a_request_and_a_reply() {
     let story = dst(&tempfile::tempdir().unwrap(), "explain @/s.toml 1 --text").out;
-    for told in ["sends SYN to server-0", r#"sends Data("GET /value HTTP/1.1\r\n\r\n")"#, r#"Data("HTTP/1.1 200 OK"#] {
+    for told in [r#"sends "GET /value HTTP/1.1\r\n\r\n" to server-0"#, r#"answers client-0: "HTTP/1.1 200 OK"#] {
         assert!(story.contains(told), "{told}: {story}");
     }
-    assert!(!story.contains(" ACK") && story.matches("answers client-0: Data(").count() == 1, "{story}");
+    assert!(
+        !story.contains("ACK") && !story.contains("SYN") && story.matches("answers client-0: ").count() == 1,
+        "{story}"
+    );
 }
 
 #[test]

@@ -30,11 +30,12 @@ function toggleCone(which) {
   refilter();
 }
 
-const canBeSeen = (i) => timeline.shown[i] && (!timeline.inCone || timeline.inCone[i]);
+const canBeSeen = (i) => timeline.shown[i] && !timeline.isFolded(run.node[i]) && (!timeline.inCone || timeline.inCone[i]);
 
 // ---- what is selected ------------------------------------------------------------------------------------------
 function select(event, { follow = true } = {}) {
   timeline.selected = event;
+  if (timeline.isFolded(run.node[event])) fold(false);
   const place = event >= 0 ? timeline.scale.of(run.at[event]) : 0, width = timeline.to - timeline.from;
   if (follow && event >= 0 && (place < timeline.from + width * 0.04 || place > timeline.to - width * 0.04)) timeline.view(place - width / 2, place + width / 2);
   describe();
@@ -59,17 +60,22 @@ function goTo(event) {
 
 const toFailure = () => { if (run.failure) goTo(run.failure.event); };
 
-/** Selects the missed write. The view has the fault and the operation that misses it too, unless that would crowd it. */
-function toDamage() {
-  const { arrows, at, damage } = run, arrived = (ns) => lowerBound(arrows.to.length, (k) => at[arrows.to[k]], ns);
-  let { from, to } = damage;
-  for (const ns of damage.near) {
-    const [begin, end] = [Math.min(from, ns), Math.max(to, ns)];
-    if (arrived(end) - arrived(begin) <= MOST_NAMED) [from, to] = [begin, end];
-  }
-  const [begin, end] = [from, to].map((ns) => timeline.scale.of(ns)), margin = Math.max(end - begin, timeline.scale.gap, 1000);
-  timeline.view(begin - margin * 0.15, end + margin * 0.35);
-  select(damage.event, { follow: false });
+/** Shows the window that holds both the damage and the failure, and selects an event in it. */
+function toOpening(event) {
+  const [begin, end] = [run.opening.from, run.failure.at].map((ns) => timeline.scale.of(ns));
+  if (begin === end) return goTo(event);
+  const margin = Math.max(end - begin, timeline.scale.gap, 1000);
+  timeline.view(begin - margin * 0.05, end + margin * 0.03);
+  select(event, { follow: false });
+}
+
+const hasDamage = () => Number.isInteger(run.opening?.damage);
+const toDamage = () => { if (hasDamage()) goTo(run.opening.damage); };
+
+function fold(isFolded) {
+  $("fold").checked = isFolded;
+  timeline.fold(isFolded);
+  redraw();
 }
 
 const zoom = (factor, x = GUTTER + timeline.width / 2) => { timeline.zoom(factor, x); redraw(); };
@@ -174,6 +180,7 @@ function recall() {
   $("search").value = parts.get("q") ?? "";
   direction = ["causes", "effects"].find((known) => known === parts.get("cone")) ?? null;
   if (event >= 0 && event < run.count) timeline.selected = event;
+  fold($("fold").checked && !timeline.bystanders.has(run.node[event]));
   refilter();
   if (times) timeline.show(Number(times[1]), Number(times[2]));
   describe();
@@ -200,7 +207,9 @@ function wireControls() {
   $("failure").onclick = toFailure;
   $("failure").disabled = !run.failure;
   $("damage").onclick = toDamage;
-  $("damage").hidden = !run.damage;
+  $("damage").hidden = !hasDamage();
+  $("fold").onchange = () => fold($("fold").checked);
+  $("fold").parentElement.hidden = !timeline.bystanders.size;
   $("in").onclick = () => zoom(0.5);
   $("out").onclick = () => zoom(2);
   $("all").onclick = () => { timeline.view(0, timeline.scale.end * 1.02); redraw(); };
@@ -227,7 +236,7 @@ function wireControls() {
 function wireKeys() {
   const keys = {
     ArrowLeft: (key) => step(-1, key.shiftKey), ArrowRight: (key) => step(1, key.shiftKey), f: toFailure,
-    d: () => run.damage && toDamage(),
+    d: toDamage,
     c: () => toggleCone("causes"), e: () => toggleCone("effects"), "/": () => $("search").focus(), "+": () => zoom(0.5), "=": () => zoom(0.5),
     "-": () => zoom(2), 0: () => $("all").click(), "?": () => $("legend").showModal(),
     Escape: () => { direction = null; $("search").value = ""; refilter(); },
@@ -287,7 +296,7 @@ async function start() {
   wireKeys();
   wireCanvas();
   if (!recall()) {
-    if (run.damage) toDamage(); else if (run.failure) toFailure(); else $("all").click();
+    if (run.opening) toOpening(run.failure.event); else $("all").click();
   }
   window.onhashchange = recall;
   window.page = { run, timeline, select, toFailure };

@@ -8,7 +8,7 @@ function unpack(packed) {
   for (let i = 0, now = 0; i < count; i++) at[i] = now += packed.at[i];
   const run = {
     count, at, nodes: packed.nodes, kinds: packed.kinds, strings: packed.strings, failure: packed.failure,
-    end: packed.end, damage: packed.damage, losses: packed.losses, ops: packed.ops, spans: packed.spans,
+    end: packed.end, hasPrograms: packed.has_programs, opening: packed.opening, losses: packed.losses, ops: packed.ops, spans: packed.spans,
     node: Int16Array.from(packed.node), kind: Uint8Array.from(packed.kind), text: Int32Array.from(packed.text),
     name: Int32Array.from(packed.name), message: Uint32Array.from(packed.message), messages: packed.messages,
   };

@@ -4,7 +4,7 @@
 const GUTTER = 104, AXIS = 22, FAULT_ROW = 15, FAULT_ROWS = 5;
 /** With more arrows in view than this, lanes show counts. */
 const MOST_ARROWS = 700;
-/** With more arrows in view than this, only those of blamed operations and of missed writes have labels. */
+/** With more arrows in view than this, only those of the story, of blamed operations and of missed writes have labels. */
 const MOST_NAMED = 120;
 /** A count stands for as many pixels. */
 const COLUMN = 3;
@@ -56,6 +56,12 @@ class Timeline {
     this.faults = stacked(run.spans.filter((span) => span.kind === "fault"));
     this.mostFaults = this.faults.reduce((most, fault) => Math.max(most, fault.row + 1), 0);
     this.faultRows = 0;
+    const told = new Set(run.opening?.events), { from, to } = run.arrows;
+    this.toldArrows = [...to.keys()].filter((k) => told.has(from[k]) || told.has(to[k]));
+    // One lane for one node would save nothing, and without a node of its own a story has no bystanders.
+    const others = [...run.nodes.keys()].filter((node) => run.opening?.nodes.length && !run.opening.nodes.includes(node));
+    this.bystanders = new Set(others.length > 1 ? others : []);
+    this.fold(true);
     this.recolour();
     this.squeeze(true);
     this.show(0, run.end);
@@ -67,6 +73,16 @@ class Timeline {
     this.squeezed = squeezed;
     if (this.begin !== undefined) this.show(this.begin, this.end);
   }
+
+  /** Whether the nodes that take no part in the story share the last row, which shows only the ends of messages. */
+  fold(folded) {
+    this.folded = folded ? this.bystanders : new Set();
+    this.open = [...this.run.nodes.keys()].filter((node) => !this.isFolded(node));
+    this.row = this.run.nodes.map((_, node) => this.isFolded(node) ? this.open.length : this.open.indexOf(node));
+  }
+
+  isFolded(node) { return this.folded.has(node); }
+  get rows() { return this.open.length + Math.min(this.folded.size, 1); }
 
   /** Takes the colours of the page, which depend on the scheme. */
   recolour() {
@@ -113,7 +129,7 @@ class Timeline {
   x(ns) { return GUTTER + (this.scale.of(ns) - this.from) / (this.to - this.from) * this.width; }
   time(x) { return this.scale.time(this.from + (x - GUTTER) / this.width * (this.to - this.from)); }
   get top() { return AXIS + this.faultRows * FAULT_ROW + 6; }
-  laneY(node) { return this.top + (node + 0.5) * this.laneHeight; }
+  laneY(node) { return this.top + (this.row[node] + 0.5) * this.laneHeight; }
 
   fit(canvas, height) {
     const ratio = window.devicePixelRatio || 1, width = canvas.clientWidth;
@@ -131,7 +147,7 @@ class Timeline {
   }
 
   draw() {
-    const room = this.canvas.parentElement.clientHeight, lanes = this.run.nodes.length;
+    const room = this.canvas.parentElement.clientHeight, lanes = this.rows;
     this.faultRows = Math.min(this.mostFaults, room < 420 ? 2 : FAULT_ROWS);
     this.laneHeight = Math.min(96, Math.max(34, (room - this.top - 2) / lanes));
     this.height = Math.max(room, this.top + lanes * this.laneHeight);
@@ -140,7 +156,7 @@ class Timeline {
     this.hits = [];
     this.labels = [];
     this.arrowsInView = [];
-    this.markedInView = this.marked.filter((op) => op.to >= this.begin && op.from <= this.end);
+    this.markedInView = this.marked.filter((op) => !this.isFolded(op.node) && op.to >= this.begin && op.from <= this.end);
     this.ground(g);
     g.save();
     g.beginPath();
@@ -148,10 +164,10 @@ class Timeline {
     g.clip();
     this.axis(g);
     this.faultBars(g);
-    this.run.nodes.forEach((_, node) => { this.state(g, node); this.operations(g, node); });
+    this.open.forEach((node) => { this.state(g, node); this.operations(g, node); });
     const captions = this.damage(g);
     const dense = !this.messages(g);
-    this.run.nodes.forEach((_, node) => this.marks(g, node, dense));
+    this.open.forEach((node) => this.marks(g, node, dense));
     this.cursor(g);
     captions.forEach((draw) => draw());
     g.restore();
@@ -161,20 +177,17 @@ class Timeline {
 
   ground(g) {
     g.fillStyle = this.colour.rule;
-    this.run.nodes.forEach((_, node) => g.fillRect(0, Math.round(this.top + node * this.laneHeight), this.canvas.clientWidth, 1));
+    for (let row = 0; row < this.rows; row++) g.fillRect(0, Math.round(this.top + row * this.laneHeight), this.canvas.clientWidth, 1);
   }
 
   names(g) {
     g.font = "600 12px system-ui, sans-serif";
-    this.run.nodes.forEach((name, node) => {
-      g.fillStyle = this.colour.ink;
-      g.fillText(name, 14, this.laneY(node), GUTTER - 20);
-    });
+    g.fillStyle = this.colour.ink;
+    for (const node of this.open) g.fillText(this.run.nodes[node], 14, this.laneY(node), GUTTER - 20);
     g.font = "11px system-ui, sans-serif";
-    if (this.faultRows) {
-      g.fillStyle = this.colour.soft;
-      g.fillText("faults", 14, AXIS + FAULT_ROW / 2);
-    }
+    g.fillStyle = this.colour.soft;
+    if (this.folded.size) g.fillText(`${this.folded.size} other nodes`, 14, this.laneY([...this.folded][0]), GUTTER - 20);
+    if (this.faultRows) g.fillText("faults", 14, AXIS + FAULT_ROW / 2);
   }
 
   /** Times, where there is room for one, at round values; and the gaps that are drawn shorter than they are. */
@@ -247,7 +260,7 @@ class Timeline {
 
   /** The pauses, roles and crashes of a node. */
   state(g, node) {
-    const y = this.top + node * this.laneHeight, middle = Math.round(this.laneY(node));
+    const y = this.top + this.row[node] * this.laneHeight, middle = Math.round(this.laneY(node));
     g.fillStyle = this.colour.faint;
     g.fillRect(GUTTER, middle, this.width, 1);
     for (const span of this.visible(this.paused[node])) this.bar(g, span, y + 1, this.laneHeight - 1, this.colour.paused, null, span.text);
@@ -303,10 +316,10 @@ class Timeline {
    * for a text. Takes their room before the labels of messages can, and returns functions that draw them on top.
    */
   damage(g) {
-    const { run } = this, chosen = run.damage ? run.at[run.damage.event] : -1;
+    const { run } = this, chosen = run.at[run.opening?.damage];
     const rank = (op) => op.fate && op.to === chosen ? 0 : op.blamed ? 1 : 2;
     const ops = [...this.markedInView].sort((a, b) => rank(a) - rank(b)).slice(0, 50);
-    const losses = (run.losses ?? []).filter(({ event }) => run.at[event] >= this.begin && run.at[event] <= this.end).slice(0, 50);
+    const losses = (run.losses ?? []).filter(({ event }) => !this.isFolded(run.node[event]) && run.at[event] >= this.begin && run.at[event] <= this.end).slice(0, 50);
     const wanted = [
       ...losses.map(({ event, text }) => ({ text, at: run.at[event], rows: [13, -9].map((by) => this.laneY(run.node[event]) + by) })),
       ...ops.map((op) => ({ text: op.fate ? `${op.fate}: ${op.text}` : op.text, at: op.from, rows: [-9, 28].map((by) => this.laneY(op.node) + by) })),
@@ -326,25 +339,33 @@ class Timeline {
     });
   }
 
-  /** Draws the messages in view, unless there are too many. */
-  messages(g) {
+  /** The arrows in view, or `null` if there are too many. Those between folded nodes do not count. */
+  visibleArrows() {
     const { run } = this, { from, to, earliest } = run.arrows, visible = [];
+    const isFolded = (i) => this.isFolded(run.node[i]) && this.isFolded(run.messages.to[run.message[i] - 1]);
     let steps = 0;
     for (let k = lowerBound(to.length, (i) => run.at[to[i]], this.begin); k < to.length && earliest[k] <= this.end; k++) {
-      if (run.at[from[k]] > this.end || !(this.shown[from[k]] || this.shown[to[k]])) {
+      if (run.at[from[k]] > this.end || !(this.shown[from[k]] || this.shown[to[k]]) || isFolded(from[k])) {
         if (++steps > 20 * MOST_ARROWS) break;
         continue;
       }
       visible.push(k);
-      if (visible.length > MOST_ARROWS) return false;
+      if (visible.length > MOST_ARROWS) return null;
     }
-    const drop = run.kinds.indexOf("drop"), labels = [];
+    return visible;
+  }
+
+  /** Draws the messages in view, or only those of the story if there are too many. Returns whether it has drawn all. */
+  messages(g) {
+    const { run } = this, { from, to } = run.arrows, all = this.visibleArrows();
+    const told = this.toldArrows.filter((k) => run.at[to[k]] >= this.begin && run.at[from[k]] <= this.end && (this.shown[from[k]] || this.shown[to[k]]));
+    const visible = all ?? told, drop = run.kinds.indexOf("drop"), labels = [];
     // The data of programs takes more room than the name of a message.
-    const named = visible.length <= (run.damage ? MOST_NAMED / 2 : MOST_NAMED), label = (i) => run.strings[run.messages.label[run.message[i] - 1]];
-    // The requests and replies of the operations that the failure is about get the first choice of room.
+    const named = visible.length <= (run.hasPrograms ? MOST_NAMED / 2 : MOST_NAMED), label = (i) => run.strings[run.messages.label[run.message[i] - 1]];
+    // The messages of the story and of the operations that the failure is about get the first choice of room.
     const marked = this.markedInView.slice(0, 50);
     const isWithin = (i) => marked.some((op) => op.node === run.node[i] && op.from <= run.at[i] && run.at[i] <= op.to);
-    const first = new Set(visible.filter((k) => isWithin(from[k]) || isWithin(to[k])));
+    const first = new Set([...visible.filter((k) => isWithin(from[k]) || isWithin(to[k])), ...told]);
     for (const k of new Set([...first, ...visible])) {
       const i = from[k], j = to[k], lost = run.kind[j] === drop;
       const target = run.messages.to[run.message[i] - 1];
@@ -377,7 +398,7 @@ class Timeline {
     for (const of of labels) this.label(g, ...of);
     g.globalAlpha = g.lineWidth = 1;
     this.arrowsInView = visible;
-    return true;
+    return all !== null;
   }
 
   /** The name or the data of a message beside its arrow: a third of the way, or else where there is room. */
@@ -484,7 +505,7 @@ class Timeline {
 
   /** The event nearest to a point, if one is near. */
   at(x, y) {
-    const { run } = this, node = Math.floor((y - this.top) / this.laneHeight);
+    const { run } = this, node = this.open[Math.floor((y - this.top) / this.laneHeight)];
     let best = -1, least = 12;
     const consider = (i, distance) => { if (distance < least) { least = distance; best = i; } };
     const lane = this.lanes[node];

@@ -1,0 +1,109 @@
+//! The rule for messages that were lost, that arrived twice, or that arrived out of their epoch.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedbed::trace::{Kind, Message};
+
+use super::facts::Facts;
+use super::groups::{Group, by_turns, lists, singly};
+use crate::report::explain::exchange;
+use crate::report::explain::spans::SpanKind;
+
+/// A message is late if it takes this many times as long as the median one. The jitter of a link stays below that.
+/// For a message that a fault was aimed at, twice as long is enough.
+const LATE: u64 = 20;
+
+/// What has happened to a message, other than one prompt arrival. If it is neither late nor a duplicate, it was lost.
+#[derive(Default)]
+pub(super) struct Fate {
+    /// The event of the sending.
+    pub sent: usize,
+    /// Whether it took far longer than others, or one of its ends went down while it was under way.
+    pub is_late: bool,
+    pub is_duplicate: bool,
+    /// The span of the crash or the role with which one of its ends entered a new epoch.
+    pub across: Option<usize>,
+    /// How many later messages on its link arrived before it.
+    pub overtaken_by: usize,
+}
+
+/// The fates of the messages up to the failure, by the events of their arrivals and losses.
+pub(super) fn fates(facts: &Facts<'_>) -> BTreeMap<usize, Fate> {
+    let records = &facts.run.records;
+    let messages = facts.past().rev().filter_map(|(event, record)| Some((event, record.kind, record.message()?)));
+    let messages = messages.filter(|(.., message)| !exchange::is_control(message));
+    let of_kind = |wanted: Kind| messages.clone().filter(move |(_, kind, _)| *kind == wanted);
+    let sent = BTreeMap::from_iter(of_kind(Kind::Send).map(|(event, _, message)| (message.number, event)));
+    let lost = |sent| Fate { sent, ..Fate::default() };
+    let losses = of_kind(Kind::Drop).filter_map(|(event, _, it)| Some((event, lost(*sent.get(&it.number)?))));
+    let mut fates = BTreeMap::from_iter(losses);
+
+    // A message for a closed port arrives, and is lost in the next record.
+    let is_refused = |sent: usize, event: usize| fates.get(&(event + 1)).is_some_and(|next| next.sent == sent);
+    let arrivals = of_kind(Kind::Recv).filter_map(|(event, _, it)| Some((*sent.get(&it.number)?, event, it)));
+    let arrivals = Vec::from_iter(arrivals.filter(|(sent, event, _)| !is_refused(*sent, *event)));
+    let latency = |sent: usize, arrived: usize| records[arrived].at_ns - records[sent].at_ns;
+    let mut latencies = Vec::from_iter(arrivals.iter().map(|(sent, arrived, _)| latency(*sent, *arrived)));
+    latencies.sort_unstable();
+    let usual = latencies.get(latencies.len() / 2).copied().unwrap_or_default();
+
+    let mut links: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
+    for (sent, arrived, message) in arrivals {
+        let delivered = links.entry((message.from.node, message.to.node)).or_default();
+        let is_duplicate = !delivered.insert(sent);
+        let is_slow = latency(sent, arrived) > usual * if is_aimed_at(facts, sent, arrived) { 2 } else { LATE };
+        let across = new_epoch(facts, message, sent, arrived, is_slow);
+        let is_late = is_slow || across.is_some();
+        if is_late || is_duplicate {
+            let overtaken_by = delivered.range(sent + 1..).count();
+            fates.insert(arrived, Fate { sent, is_late, is_duplicate, across, overtaken_by });
+        }
+    }
+    fates
+}
+
+/// The span in which an end of a message went down while the message was under way. For a slow message, a new role
+/// counts too. Prompt messages cross every election, so they say nothing.
+fn new_epoch(facts: &Facts<'_>, message: &Message, sent: usize, arrived: usize, is_slow: bool) -> Option<usize> {
+    let [first, end] = [sent, arrived].map(|event| facts.spans.partition_point(|span| span.event < event));
+    let ends = [message.from, message.to].map(|end| Some(end.node.index()));
+    let last = |kind| (first..end).rfind(|&it| facts.spans[it].kind == kind && ends.contains(&facts.spans[it].node));
+    last(SpanKind::Down).or_else(|| last(SpanKind::Role).filter(|_| is_slow))
+}
+
+/// The disturbed messages among the causes. A lost message is a cause by its absence, also for a sender that gets no
+/// reply. Those of one type with one fate share a sentence, which describes the one that is closest to the failure. The
+/// fates take turns, so that a partition does not hide a single late message. A message that a fault was aimed at comes
+/// first in any case.
+pub(super) fn disturbed(facts: &Facts<'_>) -> Vec<Group> {
+    let records = &facts.run.records;
+    let (aimed_at, mut events): (Vec<usize>, _) =
+        facts.fates.keys().partition(|event| is_aimed_at(facts, facts.fates[event].sent, **event));
+    let message = |event: usize| records[event].message().expect("a fate is that of a message");
+    let is_during = |op: usize, event: usize| {
+        let (line, at_ns) = (&facts.history[op], records[event].at_ns);
+        line.invoked_ns <= at_ns && line.ended_ns.is_none_or(|ended_ns| at_ns <= ended_ns)
+    };
+    events.retain(|&event| facts.nodes(event).iter().any(|node| facts.may_matter(node, event)));
+    // TCP repairs a loss or a delay, so it shows only in the operations of its time.
+    events.retain(|&event| message(event).segment.is_none() || facts.cited.iter().any(|&op| is_during(op, event)));
+    events.sort_by_cached_key(|&event| {
+        let is_of_write = facts.damage.as_ref().is_some_and(|damage| is_during(damage.nearest, event));
+        let is_at_failure = facts.node.is_some_and(|node| facts.nodes(event).contains(&node));
+        let record = &records[event];
+        Reverse((facts.subjects.are_in(record), is_of_write && record.kind == Kind::Drop, is_at_failure, event))
+    });
+    let fate = |event: usize| (records[event].kind, facts.fates[&event].is_late);
+    // All segments have one type, so their senders tell them apart.
+    let groups = lists(events, |&it| (fate(it), &message(it).name, message(it).segment.map(|_| message(it).from.node)));
+    [singly(aimed_at), by_turns(&lists(groups, |group| fate(group[0])), 4)].concat()
+}
+
+/// Whether a fault on the link of a message, and on no other, began while the message was under way.
+fn is_aimed_at(facts: &Facts<'_>, sent: usize, ended: usize) -> bool {
+    let [sent_ns, ended_ns] = [sent, ended].map(|event| facts.run.records[event].at_ns);
+    let later = &facts.spans[facts.spans.partition_point(|span| span.from < sent_ns)..];
+    let mut faults = later.iter().take_while(|span| span.from <= ended_ns).filter_map(|span| span.fault(facts.run));
+    faults.any(|fault| fault.targets.len() == 2 && fault.nodes().eq(facts.nodes(sent)))
+}

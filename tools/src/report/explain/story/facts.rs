@@ -1,0 +1,119 @@
+//! What the rules of a story know about a failure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedbed::history::Line;
+use seedbed::trace::Record;
+use seedbed::{Addr, Failure};
+
+use super::deliveries::{self, Fate};
+use super::operations;
+use super::subjects::Subjects;
+use crate::exec::recording::Recording;
+use crate::report::explain::damage::Damage;
+use crate::report::explain::spans::{self, Span, SpanKind};
+
+/// A failure in its run.
+pub(super) struct Facts<'a> {
+    pub run: &'a Recording,
+    pub failure: &'a Failure,
+    pub history: &'a [Line],
+    /// The index of the failure's event.
+    pub at: usize,
+    /// The node on which the failure showed. A lack of progress shows on none.
+    pub node: Option<&'a str>,
+    /// The nodes that have operations.
+    pub clients: BTreeSet<&'a str>,
+    /// For each node, its last event among the causes of the failure. Whatever it did before may have mattered too.
+    last_causes: BTreeMap<&'a str, usize>,
+    /// The faults, crashes and roles that began before the failure.
+    pub spans: Vec<Span>,
+    /// The writes that an operation has missed.
+    pub damage: Option<Damage>,
+    /// The arrivals and losses of messages that were not ordinary, by their events.
+    pub fates: BTreeMap<usize, Fate>,
+    /// The operations that the failure is about, the most important first.
+    pub cited: Vec<usize>,
+    /// The keys, files and numbers that the failure is about.
+    pub subjects: Subjects<'a>,
+}
+
+impl<'a> Facts<'a> {
+    /// `None` if the run has passed.
+    pub(super) fn of(run: &'a Recording) -> Option<Facts<'a>> {
+        let (failure, at) = (run.failure()?, run.failed_at()?);
+        let history = run.report.history.as_deref().unwrap_or_default();
+        // A violation has no node, so the node comes from its cause.
+        let mut origin =
+            std::iter::successors(Some(at), |event| run.records[*event].causes.last().map(|it| *it as usize));
+        let node = origin.find_map(|event| run.records[event].node.as_deref());
+        let node = node.filter(|_| !failure.kind.is_liveness());
+        let is_cause = run.causes_of(at);
+        let causes = run.records[..=at].iter().enumerate().filter(|(event, _)| is_cause[*event] || node.is_none());
+        let mut facts = Facts {
+            run,
+            failure,
+            history,
+            at,
+            node,
+            clients: history.iter().map(|line| &*line.node).collect(),
+            last_causes: causes.filter_map(|(event, record)| Some((record.node.as_deref()?, event))).collect(),
+            spans: spans::of(run).into_iter().filter(|span| span.event <= at).collect(),
+            damage: Damage::of(run),
+            fates: BTreeMap::new(),
+            cited: Vec::new(),
+            subjects: Subjects::default(),
+        };
+        facts.fates = deliveries::fates(&facts);
+        facts.cited = operations::cited(&facts);
+        facts.subjects = Subjects::of(&facts);
+        Some(facts)
+    }
+
+    /// The events before the failure with their records, the latest first.
+    pub(super) fn past(&self) -> impl DoubleEndedIterator<Item = (usize, &'a Record)> + Clone + use<'a> {
+        self.run.records[..self.at].iter().enumerate().rev()
+    }
+
+    /// The events before the failure whose records pass a test, the latest first.
+    pub(super) fn events(&self, test: impl Fn(&'a Record) -> bool) -> impl Iterator<Item = usize> {
+        self.past().filter(move |(_, record)| test(record)).map(|(event, _)| event)
+    }
+
+    /// Whether what a node has seen or missed at an event can have led to the failure.
+    pub(super) fn may_matter(&self, node: &str, event: usize) -> bool {
+        self.last_causes.get(node).is_some_and(|last| *last >= event)
+    }
+
+    /// The faults before the failure, in order.
+    pub(super) fn faults(&self) -> impl DoubleEndedIterator<Item = &Span> {
+        self.spans.iter().filter(|span| span.kind == SpanKind::Fault)
+    }
+
+    /// The name of the node at one end of a message.
+    pub(super) fn name(&self, end: Addr) -> &'a str {
+        &self.run.nodes[end.node.index()]
+    }
+
+    /// The nodes of an event: both ends of a message, or else its own.
+    pub(super) fn nodes(&self, event: usize) -> Vec<&'a str> {
+        let record = &self.run.records[event];
+        record.message().map_or(Vec::from_iter(record.node.as_deref()), |it| vec![self.name(it.from), self.name(it.to)])
+    }
+
+    /// Whether a record is of a node that has operations.
+    pub(super) fn is_of_client(&self, record: &Record) -> bool {
+        record.node.as_deref().is_some_and(|node| self.clients.contains(node))
+    }
+
+    /// When the trouble began: at the missed write, or else at the earliest operation that the failure is about.
+    pub(super) fn damaged_ns(&self) -> u64 {
+        let ops = self.damage.as_ref().map_or(&self.cited[..], |damage| std::slice::from_ref(&damage.nearest));
+        ops.iter().map(|&op| self.history[op].invoked_ns).min().unwrap_or(self.failure.at_ns)
+    }
+
+    /// Whether the run is one of `dst test`, whose only node is the test.
+    pub(super) fn is_of_test(&self) -> bool {
+        self.run.report.system == builtin::TEST
+    }
+}

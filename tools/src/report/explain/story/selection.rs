@@ -1,0 +1,78 @@
+//! The rules of a story, in the order in which they get room.
+//!
+//! Each rule offers groups of events, the most telling first. It has a limit of its own, so that it leaves room for the
+//! later rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedbed::trace::Kind;
+
+use super::facts::Facts;
+use super::groups::Group;
+use super::{deliveries, faults, logs, operations, steps, subjects, threads};
+
+/// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
+const MAX_SENTENCES: usize = 38;
+
+/// The events of the story, in order.
+pub(super) fn of(facts: &Facts<'_>) -> Vec<Group> {
+    let mut story = Selection { facts, groups: BTreeMap::new(), told: BTreeSet::new() };
+    story.add(1, [vec![facts.at]]);
+    story.add(faults::MAX_FAULTS, faults::injected(facts));
+    story.add(10, faults::actions(facts));
+    story.add(threads::FEW, threads::preemptions(facts));
+    story.add(8, faults::consequences(facts));
+    story.add(6, deliveries::disturbed(facts));
+    story.add(16, operations::outlines(facts));
+    if facts.is_of_test() {
+        story.add(MAX_SENTENCES, logs::of_test(facts));
+    } else if facts.run.has_programs() {
+        story.add(8, steps::roles(facts, |_| 1));
+        story.add(6, steps::observed(facts));
+        story.add(10, logs::last(facts));
+        story.add(10, logs::unusual(facts));
+        story.add(12, operations::exchanges(facts));
+    } else {
+        story.add(4, steps::observed(facts));
+        story.add(4, subjects::files(facts));
+        story.add(12, subjects::touching(facts));
+        story.add(6, steps::chain(facts));
+        let nodes = Vec::from_iter(story.groups.keys().flat_map(|event| facts.nodes(*event)));
+        story.add(3, steps::roles(facts, |node| nodes.iter().filter(|it| **it == node).count()));
+        story.add(6, operations::exchanges(facts));
+        story.add(4, steps::reactions(facts));
+        story.add(14, steps::of_suspects(facts));
+    }
+
+    story.groups.into_values().collect()
+}
+
+struct Selection<'f, 'a> {
+    facts: &'f Facts<'a>,
+    groups: BTreeMap<usize, Group>,
+    /// The events that a sentence describes or counts.
+    told: BTreeSet<usize>,
+}
+
+impl Selection<'_, '_> {
+    /// Adds the first `most` groups that the story does not have yet.
+    fn add(&mut self, most: usize, groups: impl IntoIterator<Item = Group>) {
+        let (facts, limit) = (self.facts, MAX_SENTENCES.min(self.groups.len() + most));
+        // One sentence tells both the sending of a message and its arrival or loss. A duplicate is another event.
+        let origin = |event: usize| {
+            let record = &facts.run.records[event];
+            let is_duplicate = facts.fates.get(&event).is_some_and(|fate| fate.is_duplicate);
+            let is_end = matches!(record.kind, Kind::Recv | Kind::Drop) && !is_duplicate;
+            let mut causes = record.causes.iter().map(|cause| *cause as usize);
+            causes.find(|cause| is_end && facts.run.records[*cause].kind == Kind::Send).unwrap_or(event)
+        };
+        for group in groups.into_iter().filter(|group| group[0] <= facts.at) {
+            let is_disturbed = facts.fates.contains_key(&group[0]);
+            if self.groups.len() < limit && (self.told.insert(origin(group[0])) || is_disturbed) {
+                // Disturbed messages differ in their contents, so another rule may want one of them.
+                self.told.extend(group.iter().filter(|_| !is_disturbed).map(|event| origin(*event)));
+                self.groups.entry(group[0]).or_insert(group);
+            }
+        }
+    }
+}

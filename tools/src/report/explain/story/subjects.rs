@@ -1,0 +1,108 @@
+//! The rules for the events that touched the key, the file or the term that a failure is about.
+
+use std::collections::BTreeSet;
+
+use seedbed::trace::{Data, Kind, Payload, Record};
+
+use super::facts::Facts;
+use super::groups::{Group, by_turns, singly, varied};
+use super::steps::{is_observed, is_step};
+use super::values::walk;
+
+/// The values that a failure is about.
+#[derive(Default)]
+pub(super) struct Subjects<'a> {
+    /// Keys, paths and other strings, in whichever field.
+    strings: BTreeSet<&'a str>,
+    /// Identifiers with several parts, in whichever field.
+    identifiers: Vec<&'a Data>,
+    /// Numbers with the names of their fields, since a number alone could be anything.
+    numbers: BTreeSet<(&'a str, u64)>,
+}
+
+impl<'a> Subjects<'a> {
+    /// The keys of the cited operations, the files that the explanation names, and what it quotes from the last
+    /// observed event that it quotes at all, or else from the failing node's last message. All strings of that event
+    /// count.
+    pub(super) fn of(facts: &Facts<'a>) -> Subjects<'a> {
+        let (records, explanation) = (&facts.run.records, &facts.failure.explanation);
+        let keys = facts.cited.iter().filter_map(|&op| facts.history[op].key.as_ref()?.as_str());
+        let mut subjects = Subjects { strings: keys.collect(), ..Subjects::default() };
+        let words = BTreeSet::from_iter(explanation.split(|c: char| !c.is_alphanumeric() && !"-_/".contains(c)));
+        // The explanation may also name a source file, which no disk has.
+        let is_file = |name: &str| facts.events(|it| it.kind == Kind::Disk && it.text.contains(name)).next().is_some();
+        subjects.strings.extend(words.iter().filter(|word| word.contains('/') && is_file(word)));
+
+        let observed = facts.events(|record| is_observed(facts, record));
+        let message = facts.events(|record| record.kind == Kind::Recv && record.node.as_deref() == facts.node).take(1);
+        // A checker of histories quotes results, whose numbers are not those of the servers.
+        if facts.failure.details.is_none() {
+            let mut sources = observed.chain(message).filter_map(|event| data(&records[event]));
+            sources.find(|data| subjects.add_quoted(data, explanation, &words));
+        }
+        subjects.strings.remove("");
+        subjects
+    }
+
+    /// Adds the parts of a value that the explanation quotes, and returns whether there are any.
+    fn add_quoted(&mut self, data: &'a Data, explanation: &str, words: &BTreeSet<&str>) -> bool {
+        let mut strings = Vec::new();
+        for (field, value) in walk(data) {
+            match (field, value) {
+                (_, Data::Str(text)) => strings.push(&**text),
+                (Some(field), Data::Unsigned(number @ 1..)) if words.contains(&*number.to_string()) => {
+                    self.numbers.insert((field, *number));
+                }
+                _ if value.fields().len() > 1 && explanation.contains(&value.to_string()) => {
+                    self.identifiers.push(value)
+                }
+                _ => {}
+            }
+        }
+        // Beside an identifier, the quoted numbers are only its parts.
+        self.numbers.retain(|_| self.identifiers.is_empty());
+        let is_quoted =
+            strings.iter().any(|text| words.contains(text)) || self.identifiers.len() + self.numbers.len() > 0;
+        self.strings.extend(strings.into_iter().filter(|_| is_quoted));
+        is_quoted
+    }
+
+    /// Whether a value has a subject in it.
+    pub(super) fn are_within(&self, data: &Data) -> bool {
+        walk(data).into_iter().any(|part| match part {
+            (_, Data::Str(text)) => self.strings.contains(&**text),
+            (Some(field), Data::Unsigned(number)) => self.numbers.contains(&(field, *number)),
+            (_, value) => self.identifiers.contains(&value),
+        })
+    }
+
+    /// Whether a message or an event has a subject in it.
+    pub(super) fn are_in(&self, record: &Record) -> bool {
+        data(record).is_some_and(|data| self.are_within(data))
+    }
+}
+
+fn data(record: &Record) -> Option<&Data> {
+    record.event().map(|event| &event.data).or_else(|| record.message()?.data.as_deref())
+}
+
+/// The events and the arrivals of messages that have a subject in them, by turns.
+pub(super) fn touching(facts: &Facts<'_>) -> Vec<Group> {
+    let of_kind = |kind: Kind| {
+        let events = facts.events(|it| it.kind == kind && is_step(facts, it) && facts.subjects.are_in(it));
+        varied(facts, events, 3)
+    };
+    by_turns(&[of_kind(Kind::Event), of_kind(Kind::Recv)], 12)
+}
+
+/// The operations of disks on the files among the subjects, and what the same disk has done last. A sync may be missing
+/// among them.
+pub(super) fn files(facts: &Facts<'_>) -> Vec<Group> {
+    let is_operation = |record: &Record| record.kind == Kind::Disk && record.payload == Payload::None;
+    let paths = Vec::from_iter(facts.subjects.strings.iter().filter(|text| text.contains('/')));
+    let on_files = facts.events(|it| is_operation(it) && paths.iter().any(|path| it.text.contains(**path)));
+    let on_files = varied(facts, on_files, 1);
+    let Some(node) = on_files.first().map(|group| &facts.run.records[group[0]].node) else { return Vec::new() };
+    let last = facts.events(|record| is_operation(record) && record.node == *node).take(3);
+    [on_files, singly(last)].concat()
+}
