@@ -14,6 +14,7 @@ mod kept_runs;
 mod list;
 mod maelstrom;
 mod merge;
+mod narratives;
 mod pages;
 mod programs;
 mod replay;

@@ -1,0 +1,244 @@
+//! The rules that select the events of a story, on a small native system.
+
+use std::fs;
+use std::rc::Rc;
+use std::time::Duration;
+
+use seedbed::check::{Invariant, Violation};
+use seedbed::event::On;
+use seedbed::models::{RegisterOp as Op, RegisterRet as Ret};
+use seedbed::{Client, Cluster, Manifest, NoArgs, System, ensure, node, observe, rand, rpc, time};
+use seedbed_tools::Exit;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::dst_of;
+use super::stories::assert_in_order;
+use crate::browser::Browser;
+
+/// A server that stores each value in a file. Its client stores `a` at 100 ms and then other keys, and seals `a` at
+/// 900 ms, which violates the invariant. Two bystanders talk only to each other.
+struct Shelf;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Request {
+    Store { key: String },
+    Seal { key: String },
+    Move { shard: u64 },
+    Ping,
+}
+
+impl rpc::Service for Shelf {
+    type Request = Request;
+    type Reply = ();
+}
+
+seedbed::event! {
+    /// The server has stored a key.
+    "shelf.stored" => struct Stored {
+        key: String,
+    }
+}
+
+seedbed::event! {
+    /// The server has sealed a key.
+    "shelf.sealed" => struct Sealed {
+        key: String,
+        path: String,
+    }
+}
+
+seedbed::event! {
+    /// A library of the server has done its part.
+    "library.called" => struct Called {
+        key: String,
+    }
+}
+
+seedbed::event! {
+    /// A bystander has started.
+    "shelf.started" => struct Started {}
+}
+
+#[derive(Default)]
+struct NeverSealed;
+
+impl Invariant for NeverSealed {
+    const NAME: &'static str = "never-sealed";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Sealed>(|_, _, sealed| -> Result<(), Violation> {
+            ensure!(sealed.key.is_empty(), "seals {}", sealed.key);
+            Ok(())
+        });
+    }
+}
+
+impl System for Shelf {
+    type Params = NoArgs;
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("shelf", "Stores keys.").role("server", server).role("bystander", bystander).client_role("client");
+        m.ops::<Op>()
+            .event::<Stored>()
+            .event::<Sealed>()
+            .event::<Called>()
+            .event::<Started>()
+            .invariant::<NeverSealed>();
+        m.workload("fill", fill).action("shelf.move", move_shard);
+    }
+    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+        cluster.nodes("server", 1).nodes("bystander", 2).nodes("client", 1);
+    }
+}
+
+async fn server(_: Rc<NoArgs>) {
+    let mut calls = rpc::Server::<Shelf>::bind(1).unwrap();
+    loop {
+        let call = calls.recv().await;
+        match call.request {
+            Request::Store { key } => {
+                seedbed::fs::write(format!("/file-{key}"), "value").await.unwrap();
+                observe!(Called { key: key.clone() });
+                observe!(Stored { key });
+            }
+            Request::Seal { key } => observe!(Sealed { path: format!("/file-{key}"), key }),
+            Request::Move { .. } | Request::Ping => {}
+        }
+        call.responder.send(&());
+    }
+}
+
+async fn bystander(_: Rc<NoArgs>) {
+    observe!(Started {});
+    loop {
+        send("bystander-0", Request::Ping).await;
+    }
+}
+
+/// Sends a request, and returns 20 ms later, whatever becomes of it.
+async fn send(to: &str, request: Request) {
+    let (to, wait) = (node::lookup(to).unwrap().port(1), Duration::from_millis(20));
+    seedbed::task::spawn(async move { rpc::call::<Shelf>(to, &request, wait).await.is_ok() });
+    time::sleep(wait).await;
+}
+
+async fn fill(cx: Client<NoArgs>, _: NoArgs) {
+    cx.invoke(Op::Read).ok(Ret::Value(None));
+    for step in 0..50 {
+        let request = match step {
+            5 => Request::Store { key: "a".to_owned() },
+            6..20 => Request::Store { key: format!("b{step}") },
+            45 => Request::Seal { key: "a".to_owned() },
+            _ => Request::Ping,
+        };
+        send("server-0", request).await;
+    }
+}
+
+async fn move_shard(_: Client<NoArgs>, _: NoArgs) {
+    let server = node::lookup("server-0").unwrap().port(1);
+    for request in [Request::Ping, Request::Move { shard: 7 + rand::below(1) }, Request::Ping] {
+        rpc::call::<Shelf>(server, &request, Duration::from_millis(20)).await.unwrap();
+    }
+}
+
+/// Explains the run with these faults.
+fn explain(directory: &TempDir, faults: &str, flags: &str) -> String {
+    let file = directory.path().join("shelf.toml");
+    let head = "system.name = 'shelf'\nrun = { main = '2s', max_down = 'all' }\nworkload = [{ name = 'fill' }]";
+    fs::write(&file, format!("{head}\nfault = [{faults}]\n")).unwrap();
+    dst_of(&[Box::new(Shelf)], &format!("explain {} 1 {flags}", file.display())).expect(Exit::Passed).out
+}
+
+fn story(faults: &str) -> String {
+    explain(&tempfile::tempdir().unwrap(), faults, "--text")
+}
+
+/// The fault that holds up the request for `a` until 600 ms, while later requests pass it.
+const DELAY: &str =
+    "{ at = '95ms', for = '10ms', do.link = { from = 'client', to = 'server', set.latency.constant = '500ms' } }";
+
+#[test]
+fn every_fault_is_told_with_readable_arguments() {
+    let story = story(
+        "{ at = '1ms', do.clock = { nodes = 'bystander-1', offset = '-2177682923ns' } },
+         { at = '2ms', for = '1234567ns', do.isolate = 'bystander-0' },
+         { at = '3ms', do.power_cycle = 'bystander-1' }",
+    );
+    let faults = ["clock bystander-1 -2.18s\n", "isolate bystander-0 for 1.23ms\n", "power_cycle bystander-1\n"];
+    assert_in_order(&story, &faults);
+}
+
+#[test]
+fn an_action_is_told_with_the_request_that_has_its_arguments() {
+    let story = story("{ at = '50ms', do.action.name = 'shelf.move' }");
+    assert_in_order(&story, &["fault: action shelf.move\n", "operator-0 sends Move { shard: 7 } to server-0\n"]);
+}
+
+#[test]
+fn a_late_message_is_told_with_what_happened_on_its_way() {
+    let story = story(&format!("{DELAY}, {{ at = '200ms', do.power_cycle = 'server' }}"));
+    let late =
+        r#"server-0 receives Store { key: "a" } from client-0, 500ms after it was sent, behind 24 later messages"#;
+    assert_in_order(&story, &[late, "; in between, server-0 went down\n"]);
+}
+
+#[test]
+fn a_duplicate_is_told_beside_its_original() {
+    let story =
+        story("{ at = '95ms', for = '10ms', do.link = { from = 'client', to = 'server', set.duplicate = 1.0 } }");
+    let arrival = r#"server-0 receives Store { key: "a" } from client-0"#;
+    assert_in_order(&story, &[arrival, &format!("{arrival} again")]);
+}
+
+#[test]
+fn similar_losses_share_the_sentence_of_the_one_with_the_same_key() {
+    let story = story("{ at = '90ms', for = '100ms', do.partition.groups = ['client-0', 'server-0'] }");
+    assert_in_order(&story, &[r#"client-0's Store { key: "a" } to server-0 is lost: partitioned (4 more from 0.12"#]);
+    assert_eq!(story.matches(" is lost").count(), 1, "{story}");
+}
+
+#[test]
+fn a_message_that_a_fault_on_its_link_has_hit_is_told_although_it_is_no_cause() {
+    let link = "from = 'bystander-1', to = 'bystander-0'";
+    let story = story(&format!(
+        "{{ at = '15ms', for = '10ms', do.link = {{ {link}, set.latency.constant = '10ms' }} }},
+         {{ at = '25ms', for = '100ms', do.one_way = {{ {link} }} }}"
+    ));
+    assert_in_order(&story, &["bystander-1's Ping to bystander-0 is lost: partitioned\n"]);
+    // The later ones on that link are neither causes nor under way when the fault begins.
+    assert_eq!(story.matches(" is lost").count(), 1, "{story}");
+}
+
+#[test]
+fn a_rare_event_after_a_fault_is_told_wherever_it_happens() {
+    let story = story("{ at = '30ms', do.power_cycle = 'bystander-1' }");
+    assert_in_order(&story, &["fault: power_cycle", "bystander-1 reports shelf.started\n"]);
+}
+
+#[test]
+fn early_events_of_the_same_key_and_file_are_told() {
+    let story = story("");
+    let parts = [r#"receives Store { key: "a" }"#, "disk: ", "file-a", r#"reports shelf.stored { key: "a" }"#, "fails"];
+    assert_in_order(&story, &parts);
+    for noise in ["b10", "library", "bystander"] {
+        assert!(!story.contains(noise), "{noise}: {story}");
+    }
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_page_opens_on_the_late_message_and_folds_the_bystanders_in_a_browser() {
+    let (mut browser, directory) = (Browser::start(), tempfile::tempdir().unwrap());
+    let page = directory.path().join("run.html");
+    explain(&directory, DELAY, &format!("-o {}", page.display()));
+    browser.open(&format!("file://{}", page.display()), (1600, 1000), "light");
+    let window = "ready.then(() => [0 < page.timeline.begin, page.timeline.begin < 1.01e8, page.timeline.end > 9e8])";
+    assert_eq!(browser.value(window), json!([true, true, true]));
+    let lanes = "page.timeline.open.map((node) => page.run.nodes[node])";
+    assert_eq!(browser.value(lanes), json!(["server-0", "client-0"]));
+    browser.value("page.select(page.run.node.indexOf(page.run.nodes.indexOf('bystander-0')))");
+    assert_eq!(browser.value("page.timeline.open.length"), 5);
+    assert_eq!(browser.errors, [""; 0]);
+}
