@@ -22,7 +22,7 @@ cd "$directory"
 "$dst" shrink "$root/scenarios/primary_backup/swarm.toml" 17 --planted pb.stale-read -o small.toml
 "$dst" explain small.toml
 
-# The page opens at the failure. Zoom in on the write and the read that misses it; the times are nanoseconds.
+# Zoom in on the write and the read that misses it; the times are nanoseconds.
 echo '<script>ready.then(() => page.timeline.show(1_943_500_000, 1_963_000_000))</script>' >>run.html
 
 flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking
