@@ -24,7 +24,8 @@ fn check_limits(thread: &Thread, len: usize, is_data: bool) -> Result<()> {
         limit => {
             let memory = thread.process.memory();
             let space = memory.space().expect("a process ends after its threads");
-            let used: usize = space.areas().filter(|(_, area)| counts(area)).map(|(range, _)| range.len()).sum();
+            let used: usize =
+                space.visible_areas().filter(|(_, area)| counts(area)).map(|(range, _)| range.len()).sum();
             used.saturating_add(len) as u64 <= limit
         }
     };

@@ -54,7 +54,7 @@ fn a_fault_comes_before_or_after_a_system_call_on_a_path() {
 #[test]
 fn a_function_of_the_executable_or_of_a_library_is_a_failpoint() {
     assert_has(&last_call("function = 'rename'", KILL), &["close("]);
-    assert_has(&last_call("function = 'store::data::Session::execute'", KILL), &["recvfrom("]);
+    assert_has(&last_call("function = 'store::data::Session::execute'", KILL), &["/leader"]);
     let error = replay("function = 'Session::execute'", KILL, "").expect(Exit::BadInput).err;
     assert_has(&error, &["unknown function `Session::execute`", "`store::data::Session::execute`"]);
 }

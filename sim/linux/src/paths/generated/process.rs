@@ -148,14 +148,14 @@ fn file_systems() -> [(&'static str, &'static str); 5] {
 
 /// The bytes of all mappings.
 fn size(thread: &Thread) -> usize {
-    thread.process.memory().space().map_or(0, |space| space.areas().map(|(range, _)| range.len()).sum())
+    thread.process.memory().space().map_or(0, |space| space.visible_areas().map(|(range, _)| range.len()).sum())
 }
 
 fn maps(thread: &Thread) -> String {
     let (program, mut text) = (thread.process.program(), String::new());
     let (exe, memory) = (thread.process.exe(), thread.process.memory());
     let Some(space) = memory.space() else { return text };
-    for (range, Area { protection, is_shared, backing, .. }) in space.areas() {
+    for (range, Area { protection, is_shared, backing, .. }) in space.visible_areas() {
         // The clean pages of a shared mapping are write-protected only on the host.
         let protection = memory.mappings.at(range.start).map_or(*protection, |it| it.protection);
         let rights = [(PROT_READ, 'r'), (PROT_WRITE, 'w'), (PROT_EXEC, 'x')];

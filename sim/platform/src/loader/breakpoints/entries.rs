@@ -1,17 +1,18 @@
 //! Breakpoints at the entries of functions, for faults that are aimed at them.
 //!
 //! Such a breakpoint must leave no mark on the program, so that a run can be repeated without it. Its copy therefore
-//! lies at the far end of the address space, where no other mapping moves because of it.
+//! lies at the far end of the address space, where no other mapping moves because of it, and `/proc` omits it.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, PoisonError};
 
 use iced_x86::Mnemonic;
 
 use super::{Breakpoint, Original, SLOT};
-use crate::loader::{AddressSpace, MappedFile, Memory};
+use crate::loader::{AddressSpace, Area, MappedFile, Memory};
 
 /// Go's check for room on the stack has at most this many instructions, including its one or two branches.
 const STACK_CHECK: usize = 6;
@@ -100,7 +101,14 @@ impl AddressSpace {
             return Ok(());
         }
         let copies = self.find_last(wanted.len() * SLOT)?;
+        Rc::make_mut(&mut self.texts[index].breakpoints).of_entries = Some(copies.start);
         self.set_breakpoints(index, wanted, copies)
+    }
+
+    /// The [areas](AddressSpace::areas) that the program may learn of, for example from `/proc/self/maps`.
+    pub fn visible_areas(&self) -> impl Iterator<Item = (&Range<usize>, &Area)> {
+        let is_hidden = |start: usize| self.texts.iter().any(|text| text.breakpoints.of_entries == Some(start));
+        self.areas().filter(move |(range, _)| !is_hidden(range.start))
     }
 }
 

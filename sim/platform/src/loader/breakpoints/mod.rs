@@ -65,6 +65,8 @@ pub(crate) struct Breakpoints {
     by_copy: BTreeMap<usize, usize>,
     /// The mappings that have the copies.
     pub mappings: Vec<Range<usize>>,
+    /// The start of the one among them that is for the entries of functions.
+    of_entries: Option<usize>,
 }
 
 impl AddressSpace {
