@@ -202,6 +202,7 @@ impl<'a> Prepared<'a> {
                 world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
             counters.append(&mut world.probes.named_events);
             let mut warnings = warnings::all(&self.run.description, &returned, &counters, &history);
+            warnings.extend(self.undeclared_messages());
             if world.failures.found.is_empty() {
                 warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
                 warnings.extend(warnings::missed_preemption(&world.preemptions));

@@ -2,6 +2,7 @@
 
 use seedbed_core::api::history::{Entry, History, OpClass};
 use seedbed_core::base::collections::Set;
+use seedbed_core::base::message_type::{MessageType, SEPARATOR};
 use seedbed_core::base::{Counters, Phase, glob_matches};
 use seedbed_core::kernel::{ListedPreemption, Preemptions};
 use seedbed_core::observation::assertion::{Assertions, PREFIX};
@@ -39,6 +40,17 @@ pub(super) fn missed_preemption(preemptions: &Preemptions) -> Option<String> {
 }
 
 impl Prepared<'_> {
+    /// Warns of the messages that a system sends, but has left out of its declarations.
+    pub(super) fn undeclared_messages(&self) -> Vec<String> {
+        let declared = &self.run.description.messages;
+        let types = self.injector.message_types().into_iter().filter(|_| !declared.is_empty()).map(MessageType::name);
+        let undeclared = types.filter(|name| name.split(SEPARATOR).any(|part| !declared.contains(part)));
+        let help = "add its Rust type with `messages` or `service` to `describe`";
+        undeclared
+            .map(|name| format!("the message `{name}` is sent but not declared, so no scenario can name it: {help}"))
+            .collect()
+    }
+
     /// Warns of final workloads that only read, although the clients have written under faults.
     pub(super) fn untested_writes(&self, history: &History, healed: u64) -> Option<String> {
         let writes = || history.after_setup().map(|(_, entry)| entry).filter(|entry| entry.class() == OpClass::Write);

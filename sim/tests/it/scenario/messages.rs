@@ -3,10 +3,10 @@
 //! Each server of the toy sends `Gossip` to the next one every 100 ms, and reports an event when it receives one.
 
 use seedbed::trace::{Kind, Record};
-use seedbed::{Outcome, Report, RunOptions};
+use seedbed::{Cluster, DynSystem, Manifest, Outcome, Report, RunOptions, System};
 
 use super::rules::{faults, moments, recorded};
-use super::toy::{Toy, run, scenario};
+use super::toy::{Answer, Toy, load, probe, run, scenario, server};
 
 /// The fifth heartbeat of server-0, which it sends at 400 ms.
 const FIFTH: &str = "sent = 'Gossip', node = 'server-0', where = { round = 5 }";
@@ -129,6 +129,25 @@ fn a_system_that_needs_a_permanently_failed_node_fails() {
         |lasts: &str| run(&scenario("", "", &format!("{needs_all}\nfor = '{lasts}'")), 1, RunOptions::default());
     assert_eq!(outcome("1h").outcome, Outcome::Pass);
     assert_eq!(outcome("forever").failure.unwrap().signature, "liveness:final");
+}
+
+#[test]
+fn a_message_that_the_declarations_lack_is_a_warning() {
+    struct Forgetful;
+    impl System for Forgetful {
+        type Params = <Toy as System>::Params;
+        fn describe(m: &mut Manifest<Self>) {
+            m.name("toy", "It declares the replies, but not the requests.").messages::<Answer>();
+            m.role("server", server).client_role("client").workload("load", load).workload("probe", probe);
+        }
+        fn build(&self, params: &Self::Params, cluster: &mut Cluster) {
+            Toy.build(params, cluster);
+        }
+    }
+    let scenario = scenario("", "", "[[fault]]\nwhen = { sent = '.*', nth = 100 }\ndo.message = 'drop'");
+    let warnings = |system: &dyn DynSystem| seedbed::run(system, &scenario, 1, RunOptions::default()).unwrap().warnings;
+    let warns = |system| warnings(system).iter().any(|it| it.contains("`Gossip` is sent but not declared"));
+    assert!(warns(&Forgetful) && !warns(&Toy));
 }
 
 #[test]

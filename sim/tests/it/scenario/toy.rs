@@ -120,7 +120,7 @@ impl Drop for Guard {
     }
 }
 
-async fn server(params: Rc<Params>) {
+pub(crate) async fn server(params: Rc<Params>) {
     let me = node::this();
     let servers = node::of_role("server");
     let next = servers[(me.index() + 1) % servers.len()].port(1);
@@ -172,7 +172,7 @@ async fn server(params: Rc<Params>) {
     }
 }
 
-async fn load(cx: Client<Params>, _: seedbed::NoArgs) {
+pub(crate) async fn load(cx: Client<Params>, _: seedbed::NoArgs) {
     let servers = node::of_role("server");
     let mut value = cx.index as u64 * 1_000_000;
     while cx.running() {
@@ -189,7 +189,7 @@ async fn load(cx: Client<Params>, _: seedbed::NoArgs) {
 }
 
 /// Every server answers, with its own parameters, and its wall clock is right.
-async fn probe(cx: Client<Params>, _: seedbed::NoArgs) {
+pub(crate) async fn probe(cx: Client<Params>, _: seedbed::NoArgs) {
     for server in node::of_role("server").into_iter().filter(|server| !has_failed_permanently(*server)) {
         let call = cx.invoke(Ask::Ping);
         let options = rpc::CallOptions::timeout(Duration::from_secs(5)).retry(Duration::from_millis(50));

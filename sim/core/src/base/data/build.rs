@@ -162,8 +162,7 @@ impl Builder {
     }
 
     fn note_variant(&mut self, name: &'static str) {
-        // `Err` stays in a type, because refusals are rare and worth aiming at.
-        if let Some(variants) = self.variants.as_mut().filter(|_| name != "Ok") {
+        if let Some(variants) = &mut self.variants {
             variants.extend((!variants.is_empty()).then_some(message_type::SEPARATOR));
             variants.push_str(name);
         }
@@ -358,11 +357,14 @@ impl ser::Serializer for &mut Builder {
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        _: &'static str,
+        of_enum: &'static str,
         _: u32,
         name: &'static str,
         value: &T,
     ) -> Result<(), Failed> {
+        if self.is_outline() && message_type::is_omitted(of_enum, name) {
+            return value.serialize(self);
+        }
         self.open_wrapper(Shape::TupleVariant(name));
         value.serialize(&mut *self)?;
         self.close();

@@ -11,10 +11,15 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use super::UNNAMED;
+use super::{UNNAMED, is_omitted};
+
+const OPTION: &[&str] = &["None", "Some"];
 
 /// Options and enums that are nested more deeply than this belong to a recursive type, and have nothing new to show.
 const MAX_DEPTH: usize = 12;
+
+/// The variants of sibling enums multiply, so a type with many of them is explored only this far.
+const MAX_VALUES: usize = 10_000;
 
 /// The names of which the [types](super) of the values of `T` are made.
 pub fn names_in<T: DeserializeOwned>() -> BTreeSet<&'static str> {
@@ -23,15 +28,16 @@ pub fn names_in<T: DeserializeOwned>() -> BTreeSet<&'static str> {
 
 fn explore(make_value: fn(&mut Explorer)) -> BTreeSet<&'static str> {
     let mut explorer = Explorer::default();
-    loop {
+    for _ in 0..MAX_VALUES {
         // A value that its type rejects has still shown the variants up to there.
         make_value(&mut explorer);
+        let first_struct = explorer.first_struct.take();
+        if !std::mem::take(&mut explorer.has_variant) {
+            explorer.names.insert(first_struct.unwrap_or(UNNAMED));
+        }
         if !explorer.advance() {
             break;
         }
-    }
-    if explorer.names.is_empty() {
-        explorer.names.insert(explorer.first_struct.unwrap_or(UNNAMED));
     }
     explorer.names
 }
@@ -39,12 +45,14 @@ fn explore(make_value: fn(&mut Explorer)) -> BTreeSet<&'static str> {
 #[derive(Default)]
 struct Explorer {
     names: BTreeSet<&'static str>,
+    /// What names the current value.
+    has_variant: bool,
     first_struct: Option<&'static str>,
-    /// For each enum in the current value: the index of the chosen variant, and the number of variants.
+    /// For each enum and option in the current value: the index of the chosen variant, and the number of variants.
     choices: Vec<(usize, usize)>,
     /// The number of those choices that the current value has used.
     used: usize,
-    /// The variants of the enums around the current position; none for an option.
+    /// The variants of the enums and the options around the current position.
     enclosing: Vec<&'static [&'static str]>,
 }
 
@@ -67,13 +75,12 @@ impl Explorer {
             return Err(Error::custom("the type has no finite value here"));
         }
         // An enum inside of itself has the same names as the outer one.
-        let worth_trying = if self.enclosing.contains(&variants) { 1 } else { variants.len() };
+        let worth_trying = if variants != OPTION && self.enclosing.contains(&variants) { 1 } else { variants.len() };
         if self.used == self.choices.len() {
             self.choices.push((0, worth_trying));
         }
         let (chosen, _) = self.choices[self.used];
         self.used += 1;
-        self.names.extend(Some(variants[chosen]).filter(|name| *name != "Ok"));
         Ok(chosen)
     }
 }
@@ -121,10 +128,10 @@ impl<'de> Deserializer<'de> for &mut Explorer {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.enclosing.len() >= MAX_DEPTH {
+        if self.enclosing.len() >= MAX_DEPTH || self.choose(OPTION)? == 0 {
             return visitor.visit_none();
         }
-        self.enclosing.push(&[]);
+        self.enclosing.push(OPTION);
         let value = visitor.visit_some(&mut *self);
         self.enclosing.pop();
         value
@@ -170,11 +177,15 @@ impl<'de> Deserializer<'de> for &mut Explorer {
 
     fn deserialize_enum<V: Visitor<'de>>(
         self,
-        _: &'static str,
+        name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
         let index = self.choose(variants)?;
+        if !is_omitted(name, variants[index]) {
+            self.names.insert(variants[index]);
+            self.has_variant = true;
+        }
         self.enclosing.push(variants);
         let value = visitor.visit_enum(Variant { index, explorer: self });
         self.enclosing.pop();

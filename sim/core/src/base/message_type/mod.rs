@@ -79,6 +79,11 @@ impl MessageType {
     }
 }
 
+/// Whether a variant is left out of types. `Err` stays, because refusals are rare and worth aiming at.
+pub(super) fn is_omitted(of_enum: &str, variant: &str) -> bool {
+    (of_enum, variant) == ("Result", "Ok")
+}
+
 /// Forgets all types.
 pub(super) fn clear() {
     drop(TYPES.take());
@@ -137,6 +142,7 @@ mod tests {
     fn the_declared_names_are_those_that_types_can_have() {
         assert_eq!(Vec::from_iter(names_in::<Envelope>()), ["Append", "Err", "Forward", "High", "Noop", "Ping"]);
         assert_eq!(Vec::from_iter(names_in::<Fetch>()), ["Fetch"]);
-        assert_eq!(Vec::from_iter(names_in::<Option<Vec<Entry>>>()), [UNNAMED]);
+        assert_eq!(Vec::from_iter(names_in::<Option<Urgency>>()), ["High", UNNAMED]);
+        assert_eq!(Vec::from_iter(names_in::<Result<Fetch, Entry>>()), ["Err", "Fetch", "Noop"]);
     }
 }

@@ -152,6 +152,10 @@ impl Rule {
 }
 
 impl Matcher {
+    pub(super) fn types_met(&self) -> impl Iterator<Item = MessageType> {
+        self.types.keys().copied()
+    }
+
     fn has_message(&mut self, pattern: &MessagePattern, when: &When, message: &SeenMessage<'_>) -> bool {
         let is_match = match message.message_type {
             Some(known) => *self.types.entry(known).or_insert_with(|| pattern.matches_type(&known.name())),
