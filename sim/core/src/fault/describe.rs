@@ -45,6 +45,7 @@ pub(super) fn traced(world: &World, id: u32, fault: &Fault<Vec<NodeId>>) -> Box<
         class,
         targets,
         is_instant: fault.is_momentary() || matches!(fault, Fault::Reconfigure { .. }),
+        message: message.as_ref().and_then(|message| message.number),
         description: describe_with(world, fault, message.as_ref()),
     })
 }

@@ -105,6 +105,8 @@ pub struct Fault {
     pub targets: Vec<Vec<String>>,
     /// Whether the fault acts at a single instant, like a restart. Such a fault has no duration unless it is undone.
     pub is_instant: bool,
+    /// The [number](Message::number) of the datagram, if the fault acts on a single one.
+    pub message: Option<u64>,
     /// The fault with its arguments, such as `crash server-0`.
     pub description: String,
 }

@@ -73,8 +73,8 @@ pub struct FaultedMessage {
     pub to: NodeId,
     /// Its type, or the beginning of its bytes.
     pub name: String,
-    /// Whether it is data on a TCP connection.
-    pub is_on_connection: bool,
+    /// The number of a datagram in the trace. Data on a TCP connection has none.
+    pub number: Option<u64>,
 }
 
 impl World {
@@ -98,12 +98,14 @@ impl World {
         if let Some(known) = fault.and_then(|fault| interception.faulted.get(&fault)) {
             return Some(known.clone());
         }
-        let (from, to, message_type, bytes, is_on_connection) = match interception.matched.as_ref()? {
-            Matched::Datagram(message) => (message.from, message.to, message.message_type, &message.payload, false),
-            Matched::Write(position, write) => (position.from, position.to, write.message_type, &write.bytes, true),
+        let (from, to, message_type, bytes, number) = match interception.matched.as_ref()? {
+            Matched::Datagram(message) => {
+                (message.from, message.to, message.message_type, &message.payload, Some(message.number.into()))
+            }
+            Matched::Write(position, write) => (position.from, position.to, write.message_type, &write.bytes, None),
         };
         let name = message_type.map_or_else(|| excerpt(bytes), |known| known.name().to_string());
-        Some(FaultedMessage { from: from.node, to: to.node, name, is_on_connection })
+        Some(FaultedMessage { from: from.node, to: to.node, name, number })
     }
 
     /// Applies a fault to the message that is being announced. Without one, it has no effect.

@@ -207,6 +207,7 @@ impl Points {
                     class: FaultClass::PowerLoss,
                     targets: vec![vec![name.clone()]],
                     is_instant: false,
+                    message: None,
                     description,
                 };
                 (fault.description.clone(), Payload::Fault(Box::new(fault)))

@@ -100,10 +100,13 @@ pub(super) fn disturbed(facts: &Facts<'_>) -> Vec<Group> {
     [singly(aimed_at), by_turns(&lists(groups, |group| fate(group[0])), 4)].concat()
 }
 
-/// Whether a fault on the link of a message, and on no other, began while the message was under way.
+/// Whether a fault on this very message, or on its link and no other, began while the message was under way.
 fn is_aimed_at(facts: &Facts<'_>, sent: usize, ended: usize) -> bool {
     let [sent_ns, ended_ns] = [sent, ended].map(|event| facts.run.records[event].at_ns);
     let later = &facts.spans[facts.spans.partition_point(|span| span.from < sent_ns)..];
     let mut faults = later.iter().take_while(|span| span.from <= ended_ns).filter_map(|span| span.fault(facts.run));
-    faults.any(|fault| fault.targets.len() == 2 && fault.nodes().eq(facts.nodes(sent)))
+    faults.any(|fault| match fault.message {
+        Some(number) => facts.run.records[sent].message().is_some_and(|message| message.number == number),
+        None => fault.targets.len() == 2 && fault.nodes().eq(facts.nodes(sent)),
+    })
 }
