@@ -11,17 +11,7 @@ pub(crate) const EXCERPT_BYTES: usize = 4 << 10;
 
 /// A duration of that many nanoseconds, to three digits: `1.23ms`, `45.6s`.
 pub(crate) fn short(ns: u64) -> String {
-    const UNITS: [(u64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
-    let value = |per: u64| ns as f64 / per as f64;
-    // A value that would round up to 1000 uses the next unit.
-    let (per, unit) = UNITS.into_iter().find(|(per, _)| value(*per) >= 0.9995).unwrap_or(UNITS[3]);
-    let decimals = match value(per) {
-        _ if per == 1 => 0,
-        value if value < 9.995 => 2,
-        value if value < 99.95 => 1,
-        _ => 0,
-    };
-    format!("{:.decimals$}{unit}", value(per))
+    seedbed::Time::from_nanos(ns).rounded()
 }
 
 /// The path by which the user has started this program, if Cargo has no alias for it.

@@ -11,12 +11,14 @@ use super::{Cli, GROUPS};
 const WORDED_PER_COMMAND: &[(&str, &str)] = &[
     ("for", "the real time after which no further run starts"),
     ("force", "replace an existing output file"),
+    ("git", "the repository that Seedbed comes from"),
     ("json", "print JSON instead of text"),
     ("junit", "write a JUnit report"),
     ("label", "the label that identifies a sweep"),
     ("only", "the one random stream that is reseeded"),
     ("output", "the file that the command writes"),
     ("seeds", "the seeds to run"),
+    ("verbose", "print the details that the default output leaves out"),
 ];
 
 /// The one exception. `test` accepts Cargo's flags and `maelstrom` those of Maelstrom, and both tools define `--bin`.

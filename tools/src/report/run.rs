@@ -39,16 +39,24 @@ fn row(title: &str, value: &str) -> String {
     format!("{}  {value}\n", format!("{title:<8}").bold())
 }
 
-/// The faults, the verdict, the metrics and the digest.
-pub(crate) fn ending(report: &Report) -> String {
+/// A swarm can inject hundreds of faults, which would push the verdict off the screen.
+const MAX_FAULTS: usize = 25;
+
+/// The faults, the verdict, the metrics and the digest. Unless it is `verbose`, it lists only the first faults.
+pub(crate) fn ending(report: &Report, verbose: bool) -> String {
     let mut text = String::new();
     if report.faults.is_empty() {
         text += &format!("{}\n", "no faults injected".bold());
     } else {
         text += &format!("{}\n", "faults".bold());
     }
-    for fault in &report.faults {
+    let (listed, omitted) =
+        report.faults.split_at(report.faults.len().min(if verbose { usize::MAX } else { MAX_FAULTS }));
+    for fault in listed {
         text += &format!("  {fault}\n");
+    }
+    if !omitted.is_empty() {
+        text += &format!("  and {} more, which --verbose lists\n", omitted.len());
     }
     if !report.skipped_faults.is_empty() {
         text += &format!("\n{}\n", "skipped faults".bold());

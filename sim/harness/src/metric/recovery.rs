@@ -3,10 +3,12 @@
 //!
 //! The metric needs no declaration: it uses the history and the list of faults. A fault without effect has a short
 //! recovery time: the time until the next operation is invoked and completed. Operators' operations do not count.
+//! Nor do the faults of single messages: a swarm injects so many that they would hide all others.
 
 use std::collections::BTreeMap;
 
 use seedbed_core::api::history::{Ended, Entry};
+use seedbed_core::fault::{Fault, MessageFault};
 
 use super::Recovery;
 
@@ -25,7 +27,8 @@ pub(super) fn of<'a>(
         }
     }
     let mut recovery: BTreeMap<String, Recovery> = BTreeMap::new();
-    for &(kind, injected) in faults {
+    for &(kind, injected) in faults.iter().filter(|(kind, _)| *kind != Fault::<()>::Message(MessageFault::Drop).name())
+    {
         let after = ends.partition_point(|(invoked, _)| *invoked > injected);
         let of_kind = recovery.entry(kind.to_owned()).or_default();
         match after.checked_sub(1) {
@@ -81,6 +84,6 @@ mod tests {
         let faults = [("pause", 5), ("crash", 25), ("pause", 40), ("pause", 90)];
         let found = times(&faults, &operations);
         assert_eq!(found, [("crash".to_owned(), Some(45), 0), ("pause".to_owned(), Some(15), 2)]);
-        assert!(times(&[], &operations).is_empty());
+        assert!(times(&[], &operations).is_empty() && times(&[("message", 5)], &operations).is_empty());
     }
 }

@@ -1,7 +1,7 @@
 //! The planned faults are those that happen.
 
 use super::toy::{Toy, run, scenario};
-use seedbed::{Planned, RunOptions, Scenario, main_begins, timeline};
+use seedbed::{Planned, RunOptions, Scenario, Time, main_begins, timeline};
 
 /// Faults that hit the same nodes whenever they come up, and disturb nobody.
 const RULES: &str = r#"
@@ -50,8 +50,14 @@ fn happened(scenario: &Scenario, seed: u64) -> Vec<String> {
 
 fn as_line(planned: &Planned) -> Option<String> {
     let at = planned.at_ns?;
-    let lasts = planned.lasts_ns.map_or(String::new(), |ns| format!(" for {:#}", seedbed::Time::from_nanos(ns)));
-    Some(format!("{}.{:09}s {}: {}{lasts}", at / 1_000_000_000, at % 1_000_000_000, planned.rule, planned.what))
+    // The report rounds what was drawn to the nanosecond.
+    let readable = |time: Time| if time.nanos().is_multiple_of(1_000) { time.to_string() } else { time.rounded() };
+    let lasts = planned.lasts_ns.map_or(String::new(), |ns| format!(" for {}", readable(Time::from_nanos(ns))));
+    let what = match planned.what.split_once(" +") {
+        Some((clock, offset)) => format!("{clock} +{}", readable(offset.parse().unwrap())),
+        None => planned.what.clone(),
+    };
+    Some(format!("{}.{:09}s {}: {what}{lasts}", at / 1_000_000_000, at % 1_000_000_000, planned.rule))
 }
 
 #[test]

@@ -90,7 +90,7 @@ pub(crate) struct ReplayArgs {
     /// Allow --freeze or --keep to overwrite an existing file
     #[arg(long, requires = "written")]
     pub force: bool,
-    /// Also print the values that the seed has drawn, and the digest of only what the system could observe
+    /// Print all faults, the values that the seed has drawn, and the digest of only what the system could observe
     #[arg(short, long, conflicts_with = "json")]
     pub verbose: bool,
     /// Print JSON, one object per line; the last object is the result of the run
@@ -268,7 +268,7 @@ fn report_end(
 ) -> Result<Exit> {
     if !args.json {
         let after_trace = if args.wants_trace() { "\n" } else { "" };
-        console.print(&format!("{after_trace}{}", run::ending(report)))?;
+        console.print(&format!("{after_trace}{}", run::ending(report, args.verbose)))?;
     }
     if args.verbose {
         console.print(&run::world(report))?;

@@ -271,3 +271,13 @@ fn a_frozen_failure_passes_once_its_cause_is_gone() {
     fs::write(&file, text.split_once("\n[[fault]]").unwrap().0).unwrap();
     dst(&format!("replay {file}")).expect(Exit::Passed);
 }
+
+#[test]
+fn a_long_list_of_faults_is_cut_short_unless_it_is_verbose() {
+    let faults = "[[fault]]\nevery = '5ms'\ntimes = 40\nfor = '1ms'\ndo.isolate = 'client-0'";
+    let replay =
+        |line| super::programs::on(&format!("{}{}{faults}", super::programs::CACHE, super::programs::REDIS), line).out;
+    let (short, long) = (replay("replay FILE 1"), replay("replay FILE 1 --verbose"));
+    assert_eq!([&short, &long].map(|out| out.matches(": isolate client-0").count()), [25, 40]);
+    assert!(short.contains("and 15 more, which --verbose lists"), "{short}");
+}

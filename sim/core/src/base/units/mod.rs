@@ -63,6 +63,27 @@ impl Time {
     }
 }
 
+impl Time {
+    /// Returns the duration rounded to three digits, for people to read.
+    ///
+    /// ```
+    /// assert_eq!(seedbed::Time::from_nanos(2_177_682_923).rounded(), "2.18s");
+    /// ```
+    pub fn rounded(self) -> String {
+        const UNITS: [(u64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
+        let value = |per: u64| self.0 as f64 / per as f64;
+        // A value that would round up to 1000 uses the next unit.
+        let (per, unit) = UNITS.into_iter().find(|(per, _)| value(*per) >= 0.9995).unwrap_or(UNITS[3]);
+        let decimals = match value(per) {
+            _ if per == 1 => 0,
+            value if value < 9.995 => 2,
+            value if value < 99.95 => 1,
+            _ => 0,
+        };
+        format!("{:.decimals$}{unit}", value(per))
+    }
+}
+
 impl fmt::Display for Time {
     /// Uses the largest exact unit, so that the text parses back. With `#`, a time with a fraction of a microsecond is
     /// shown in seconds: `1.891249949s`.

@@ -149,7 +149,9 @@ impl Injector {
     /// Injects a fault, unless the budget refuses it.
     fn inject(&self, cause: Cause<'_>, fault: Fault<Vec<NodeId>>, lasts: Option<u64>) {
         let Cause { rule: index, point, ends_rule, bridge } = cause;
-        let is_permanent = lasts == Some(FOREVER_NS) && !fault.is_momentary();
+        // The `for` of a rule may be meant for its other alternatives.
+        let lasts = lasts.filter(|_| !fault.is_momentary());
+        let is_permanent = lasts == Some(FOREVER_NS);
         if !self.frozen
             && let Some(why) = self.over_budget(&fault, is_permanent)
         {
@@ -190,7 +192,7 @@ impl Injector {
             }
             if is_permanent {
                 faults::note_permanent_failures(&budget::disabled_by(&fault));
-            } else if let Some(ends) = ends.filter(|ends| *ends != FOREVER_NS) {
+            } else if let Some(ends) = ends {
                 state.push(ends, Due::Undo { id });
             }
             state.applying = true;
@@ -198,7 +200,7 @@ impl Injector {
         }
         fault::apply(id, &fault, &text, self);
         self.state.borrow_mut().applying = false;
-        if ends_rule && (lasts.is_none() || fault.is_momentary()) {
+        if ends_rule && lasts.is_none() {
             self.over(index);
         }
     }

@@ -3,6 +3,8 @@
 
 use std::ops::Range;
 
+use seedbed_core::base::collections::Set;
+use seedbed_core::base::message_type::MessageType;
 use seedbed_core::base::{Counters, NodeId, Stamp, Time};
 use seedbed_core::fault::Fault;
 
@@ -48,6 +50,11 @@ impl Injector {
         state.rules.iter().filter(is_short).map(summarize).collect()
     }
 
+    /// The types of the messages that triggers have looked at.
+    pub(crate) fn message_types(&self) -> Set<MessageType> {
+        self.state.borrow().rules.iter().flat_map(|rule| rule.matcher.types_met()).collect()
+    }
+
     /// The kind and the time of each injected fault.
     pub(crate) fn injections(&self) -> Vec<(&'static str, u64)> {
         self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.exact.ns)).collect()
@@ -90,13 +97,30 @@ impl Injector {
     /// One line for each fault that happened.
     pub(crate) fn lines(&self) -> Vec<String> {
         let state = self.state.borrow();
-        let line = |InjectedFault { name, text, exact, lasts, .. }: &InjectedFault| match lasts {
-            Some(FOREVER_NS) => format!("{} {name}: {text} forever", Stamp(exact.ns)),
-            Some(lasts) => format!("{} {name}: {text} for {:#}", Stamp(exact.ns), Time::from_nanos(*lasts)),
-            None => format!("{} {name}: {text}", Stamp(exact.ns)),
+        let line = |InjectedFault { name, fault, text, exact, lasts, .. }: &InjectedFault| {
+            let lasts = match *lasts {
+                Some(FOREVER_NS) => " forever".to_owned(),
+                Some(lasts) => format!(" for {}", readable(lasts)),
+                None => String::new(),
+            };
+            // The description has the exact offset of a clock, because it enters the digest.
+            let text = match fault {
+                Fault::Clock { offset, .. } if !offset.is_zero() => {
+                    let size = offset.nanos().unsigned_abs();
+                    text.replace(&Time::from_nanos(size).to_string(), &readable(size))
+                }
+                _ => text.clone(),
+            };
+            format!("{} {name}: {text}{lasts}", Stamp(exact.ns))
         };
         state.injected.iter().map(line).collect()
     }
+}
+
+/// A duration as the scenario has it, or rounded if it was drawn to the nanosecond.
+fn readable(ns: u64) -> String {
+    let time = Time::from_nanos(ns);
+    if ns.is_multiple_of(1_000) { time.to_string() } else { time.rounded() }
 }
 
 fn summarize(rule: &Rule) -> String {
