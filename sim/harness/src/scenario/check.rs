@@ -11,7 +11,7 @@ use seedbed_core::fault::Fault;
 use seedbed_linux::program::{system_calls, system_calls_named};
 use toml::{Table, Value};
 
-use super::error::{Diagnostic, ScenarioError, suggest};
+use super::error::{Diagnostic, ScenarioError, nearest, suggest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
@@ -116,11 +116,13 @@ pub(super) fn unmet_preconditions(plan: &Plan, instance: &dyn Instance, nodes: &
 /// The error for a trigger whose function is not among the `known` ones of a run.
 pub(crate) fn unknown_function(name: &str, known: &[String]) -> Diagnostic {
     // A name often lacks its module or its type, which an edit distance would count as many errors.
-    let last_word = name.rsplit(['.', ':']).next().unwrap_or(name).to_lowercase();
-    let mut similar: Vec<&str> = known.iter().map(String::as_str).collect();
-    if similar.iter().any(|known| known.to_lowercase().contains(&last_word)) {
-        similar.retain(|known| known.to_lowercase().contains(&last_word));
-    }
+    let last_word = |name: &str| name.rsplit(['.', ':']).next().unwrap_or(name).to_lowercase();
+    let wanted = last_word(name);
+    let is_similar = |known: &&str| {
+        let word = last_word(known);
+        word.contains(&wanted) || nearest(&wanted, &[&word]).is_some()
+    };
+    let similar = known.iter().map(String::as_str).filter(is_similar);
     let causes = "a function has no name if its executable is stripped, or if the compiler has inlined it";
     Diagnostic::error(format!("unknown function `{name}`"))
         .label("no program or library of the run has it")
