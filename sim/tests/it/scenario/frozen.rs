@@ -117,6 +117,10 @@ do = { crash_loop = { nodes = "self", up = "10ms", down = "10ms" } }
 name = "after-loop"
 after = "loop"
 do = { action = { name = "poke", args = { round = 8 } } }
+"#;
+
+/// Rules whose frozen faults wait for a message or a reply, and not only for a time.
+const AIMED_RULES: &str = r#"
 [[fault]]
 name = "at-send"
 every = { draw = ["100ms", "900ms"] }
@@ -167,7 +171,7 @@ fn same_run(original: &Report, replay: &Report) {
 }
 
 fn replay_all(run_table: &str, planted: &[&str], seeds: std::ops::Range<u64>) -> Vec<Report> {
-    let scenario = scenario("", run_table, RULES);
+    let scenario = scenario("", run_table, &format!("{RULES}{AIMED_RULES}"));
     let planted: Vec<String> = planted.iter().map(|&name| name.to_owned()).collect();
     let each = seeds.map(|seed| {
         let report =

@@ -159,6 +159,13 @@ fn triggers() {
         ("a bare event", "when = \"pb.became_primary\"\ndo = { crash = \"primary\" }"),
         ("an unknown key of when", "when = { evnt = \"a\" }\ndo = { crash = \"primary\" }"),
         ("fields of an operation", "when = { op = \"get\", where = { key = 1 } }\ndo = { crash = \"primary\" }"),
+        ("fields of a system call", "when = { syscall_exit = \"fsync\", where.fd = 3 }\ndo.crash = \"self\""),
+        ("the peer of an event", "when = { event = \"a\", peer = \"server\" }\ndo.crash = \"self\""),
+        ("a glob for a message", "when.sent = \"*\"\ndo.crash = \"self\""),
+        ("a fault of no message", "at = \"1s\"\ndo.message = \"drop\""),
+        ("a fault of a message that is gone", "when.sent = \"A\"\ndelay = \"1ms\"\ndo.message = \"drop\""),
+        ("every forever", "every = \"forever\"\ndo.crash = \"primary\""),
+        ("a nemesis forever", "at = \"1s\"\nfor = \"forever\"\ndo.halves = \"server\""),
         ("counting from zero", "when = { op = \"get\", nth = 0 }\ndo = { crash = \"primary\" }"),
         ("a drawn node to watch", "when = { op = \"get\", node = \"random(client)\" }\ndo = { crash = \"primary\" }"),
         (
