@@ -7,7 +7,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use seedbed::event::On;
 use seedbed::models::{RegisterOp, RegisterRet};
-use seedbed::scenario::{Diagnostic, Draft, Plan, Source, examine};
+use seedbed::scenario::{Diagnostic, Draft, FaultRule, Plan, Source, examine};
 use seedbed::system::{Protect, Swarm};
 use seedbed::{Client, Cluster, DynSystem, Manifest, NoArgs, NodeId, Outcome, Phase, Report, RunOptions};
 use seedbed::{Scenario, System, Time, node, observe, time};
@@ -164,7 +164,7 @@ fn faults(reports: &[Report]) -> impl Iterator<Item = &str> {
 fn parameters_have_their_limits_their_defaults_and_all_magnitudes_between() {
     let segments: Vec<u64> = plans("", "").iter().map(|plan| params(plan).log.segment).collect();
     let count = |wanted: u64| segments.iter().filter(|segment| **segment == wanted).count();
-    assert!(count(0) > 80 && count(16) > 20 && count(1 << 20) > 20, "{segments:?}");
+    assert!(count(0) > 70 && count(16) > 20 && count(1 << 20) > 20, "{segments:?}");
     let digits: BTreeSet<u32> = segments.iter().filter_map(|segment| segment.checked_ilog10()).collect();
     assert_eq!(digits, (1..=6).collect());
 }
@@ -188,8 +188,33 @@ fn the_file_decides_what_it_states() {
 }
 
 #[test]
-fn a_value_that_the_system_refuses_is_not_used() {
+fn all_workloads_run_by_default_except_those_of_other_phases() {
     let plans = plans("", "");
+    let runs_of = |name: &str| plans.iter().filter(|plan| plan.workloads[0].name.get_ref() == name).count();
+    assert!(runs_of("read") > 70 && runs_of("other") > 70 && runs_of("last") == 0);
+}
+
+#[test]
+fn only_a_system_that_declares_it_loses_nodes_forever_and_then_has_no_actions() {
+    let has = |plan: &Plan, name: &str| plan.faults.iter().any(|rule| rule.name.as_ref().unwrap().get_ref() == name);
+    let permanent = |swarm| plans("", swarm).into_iter().filter(|plan| has(plan, "swarm-permanent-failure")).collect();
+    let [by_default, declared]: [Vec<Plan>; 2] = ["", "permanent_failures = true"].map(permanent);
+    assert!(by_default.is_empty() && declared.len() > 5);
+    assert!(declared.iter().all(|plan| !has(plan, "swarm-grow") && !has(plan, "swarm-shrink")));
+}
+
+#[test]
+fn single_messages_are_left_alone_on_fifo_links_and_without_bad_links() {
+    let has_message_faults = |swarm| {
+        let is_of_messages = |rule: &FaultRule| format!("{:?}", rule.what).contains("Message(");
+        plans("", swarm).iter().any(|plan| plan.faults.iter().any(is_of_messages))
+    };
+    assert_eq!(["", "bad_links = false", "[network]\norder = 'fifo'"].map(has_message_faults), [true, false, false]);
+}
+
+#[test]
+fn a_value_that_the_system_refuses_is_not_used() {
+    let plans = plans("", "workloads = ['read']");
     let sizes: BTreeSet<(usize, usize)> = plans.iter().map(params).map(|it| (it.servers, it.quorum)).collect();
     assert!(sizes.iter().all(|(servers, quorum)| quorum <= servers), "{sizes:?}");
     assert!(sizes.contains(&(7, 7)), "a refused value is tried again after the others: {sizes:?}");

@@ -79,6 +79,8 @@ impl System for Dfs {
             // Masters are few, and need a majority of intact disks.
             corruption: CHUNKSERVER.into(),
             wipes: CHUNKSERVER.into(),
+            // `restored` only watches the chunks that another workload has written.
+            workloads: ["mixed", "mixed", "mixed", "names"].map(String::from).into(),
             ..rsm::testing::swarm(&params.raft)
         }
     }

@@ -53,6 +53,8 @@ impl System for Sequencer {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        rsm::testing::swarm(&params.raft)
+        // `conformance` expects a cluster without faults.
+        let workloads = ["mixed", "mixed", "bursts", "single-attempts"].map(String::from).into();
+        Swarm { workloads, ..rsm::testing::swarm(&params.raft) }
     }
 }

@@ -101,9 +101,10 @@ impl Generator<'_> {
         rule.retain(|key, _| key != "enabled" && key != "copies");
         rule.insert("name".to_owned(), name.into());
         let pace = self.resolve(&format!("{path}#pace"), TEMPLATE["mix"]["pace"].clone()).as_float().expect("a factor");
+        let is_paced = rule.remove("paced").is_none();
         for (key, value) in &mut rule {
             match (key.as_str(), value) {
-                ("every" | "for", value) => scale(value, pace),
+                ("every" | "for", value) if is_paced => scale(value, pace),
                 ("after", Value::String(other)) => other.insert_str(0, PREFIX),
                 _ => {}
             }

@@ -93,7 +93,6 @@ impl<'a> Generator<'a> {
         self.add_workloads(&subject, &schemas.workloads, phases)?;
         let has_images = self.add_images(&subject)?;
         self.add_run(&subject)?;
-        self.add_file_system(&subject)?;
         if !has_images && self.add_permanent_failure(&subject) {
             // The nodes that remain are a bare majority, so they must keep their data and their places.
             (subject.swarm.corruption, subject.swarm.wipes) = (Affected::None, Affected::None);
@@ -151,15 +150,6 @@ impl<'a> Generator<'a> {
                 let value = self.resolve(&format!("run.{key}"), subject.scaled(value.clone()));
                 self.set("run", key, value);
             }
-        }
-        Some(())
-    }
-
-    /// Draws the file system of a native system. The scenario of a program states the one that its server is made for.
-    fn add_file_system(&mut self, subject: &Subject<'_>) -> Option<()> {
-        if subject.description.executables.is_empty() && !self.read::<toml::Table>("disk")?.contains_key("model") {
-            let model = self.resolve("disk.model", TEMPLATE["disk"]["model"].clone());
-            self.set("disk", "model", model);
         }
         Some(())
     }

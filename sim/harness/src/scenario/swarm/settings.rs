@@ -79,11 +79,13 @@ impl Generator<'_> {
         }
     }
 
-    /// A key with `limits` keeps its default in half of the runs, because a system with all its settings at their
-    /// limits does little. The first and the last alternative draw it, so the corners do.
+    /// A key with `limits` keeps its default in about half of the runs, because a system with all its settings at their
+    /// limits does little. That share varies between runs, since some bugs need several limits at once. The first and
+    /// the last alternative draw the key, so the corners do.
     fn keeps_default(&self, path: &str, schema: &Json) -> bool {
         let may_keep = schema.get("limits").is_some() && schema.get("default").is_some();
-        may_keep && [false, true, true, false][self.choices.index(&format!("{path}#default"), 4)]
+        let eighths = [1, 4, 6][self.choices.index("swarm.defaults", 3)];
+        may_keep && (1..=eighths).contains(&self.choices.index(&format!("{path}#default"), 8))
     }
 
     /// Lists the keys that `table` has and `given` has not among the draws of the run.

@@ -119,7 +119,8 @@ pub(in crate::testing) fn fits_the_model(cx: &seedbed::Client<Params>, _: Bounda
 pub async fn boundaries(cx: seedbed::Client<Params>, args: Boundaries) {
     let (mut client, pace) = (Client::new(&cx.params), args.pace());
     let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
-    let mut is_exact = true;
+    // After a restart of the client, the store has keys that the model does not know.
+    let mut is_exact = seedbed::node::incarnation() == 1;
     let one = async |_| {
         let (op, began) = (model.draw(), time::now());
         let found = cx.record(op.clone(), client.perform(op.clone(), rand::chance(0.2), pace.deadline())).await;
