@@ -53,8 +53,8 @@ impl System for Sequencer {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        // `conformance` expects a cluster without faults.
-        let workloads = ["mixed", "mixed", "bursts", "single-attempts"].map(String::from).into();
+        // `conformance` expects a cluster without faults, and `single-attempts` a network without duplicates.
+        let workloads = ["mixed", "mixed", "mixed", "mixed", "bursts"].map(String::from).into();
         Swarm { workloads, ..rsm::testing::swarm(&params.raft) }
     }
 }
