@@ -282,14 +282,28 @@ fn only_posix_loses_a_synced_new_file_or_shows_garbage() {
 }
 
 #[test]
-fn fsync_saves_the_rename_of_its_file_on_a_named_file_system_and_fdatasync_does_not() {
+fn fsync_saves_the_rename_of_its_file_on_a_named_file_system_and_fdatasync_only_on_btrfs() {
     async fn renamed() -> File {
         let file = durable("f", &[b'A'; SECTOR]).await;
         fs::rename("f", "g").await.unwrap();
         file
     }
     assert_eq!(leave("f=A", async || renamed().await.sync_all().await.unwrap()), [Posix]);
-    assert_eq!(leave("f=A", async || renamed().await.sync_data().await.unwrap()), [Posix, Ext4, Xfs, Btrfs]);
+    assert_eq!(leave("f=A", async || renamed().await.sync_data().await.unwrap()), [Posix, Ext4, Xfs]);
+}
+
+#[test]
+fn a_commit_of_the_journal_saves_the_earlier_renames_of_other_files() {
+    async fn rename_and_write(offset: usize) {
+        let other = durable("g", &[b'B'; SECTOR]).await;
+        durable("f", &[b'A'; SECTOR]).await;
+        fs::rename("f", "h").await.unwrap();
+        other.write_all_at(&[b'C'; SECTOR], offset as u64).await.unwrap();
+        other.sync_data().await.unwrap();
+    }
+    assert_eq!(leave("f=A g=BC", async || rename_and_write(SECTOR).await), [Posix, Btrfs]);
+    // An overwrite needs no commit.
+    assert_eq!(leave("f=A g=C", async || rename_and_write(0).await), [Posix, Ext4, Xfs, Btrfs]);
 }
 
 #[test]

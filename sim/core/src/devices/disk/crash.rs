@@ -8,7 +8,7 @@
 //! the page of the cut: there its zeros, or appended bytes, may stand in front of the old tail.
 //!
 //! The journal of ext4 and XFS is one sequence for all files. A sync that commits a change of a name or of a length
-//! thus commits each earlier `set_len` too, but not the data of those files.
+//! thus commits each earlier `set_len` and directory operation too, but not the data of those files.
 //!
 //! Only appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or
 //! stale bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).

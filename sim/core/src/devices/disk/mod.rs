@@ -242,12 +242,14 @@ impl Disk {
         self.commit_journal(inode.content.borrow().journaled);
     }
 
-    /// Commits the journal up to a sequence number, and at least up to the last durable change of a name.
+    /// Commits the journal up to a sequence number, and at least up to the last durable change of a name. That saves
+    /// the earlier directory operations and changes of lengths, whatever their files.
     ///
     /// A change between that point and the sync stays uncommitted: the kernel may have committed the earlier ones in
     /// the background, and the sync then has nothing to wait for.
     fn commit_journal(&mut self, until: u64) {
         if !self.space.model.allows(Behaviour::SetLenOutOfOrder) {
+            self.namespace.commit_all(|change| change.first <= until);
             self.committed = self.committed.max(until).max(self.namespace.last_committed);
         }
     }

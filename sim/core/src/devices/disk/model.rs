@@ -77,10 +77,12 @@ pub(super) enum Behaviour {
     SyncOrphansEntries,
     /// A sync of a range does not extend the file within its last durable block, if a write has skipped the rest of it.
     RangeSyncMissesGap,
-    /// A `set_len` is lost, although a sync has saved a later change of a name or of a length.
+    /// A `set_len` or a directory operation is lost, although a sync has saved a later change of a name or of a length.
     SetLenOutOfOrder,
     /// The sync of a directory does not commit the whole journal.
     DirectorySyncSkipsJournal,
+    /// fdatasync(2) does not save a rename of its file, as fsync(2) does.
+    DataSyncSkipsRename,
 }
 
 impl FileSystem {
@@ -108,6 +110,7 @@ impl FileSystem {
             TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir | FullFailsStoreNearHole => {
                 &[Ext4, Xfs]
             }
+            DataSyncSkipsRename => &[Ext4, Xfs],
             AbortToReadOnly | ReadOnlySyncSucceeds => &[Ext4, Btrfs],
             DroppedBlockUnreadable | RangeSyncMissesGap => &[Ext4],
             SyncSkipsFormerNames | SetLenOutOfOrder => &[Btrfs],

@@ -166,7 +166,7 @@ impl Namespace {
     }
 
     /// Makes the name of a synced file or directory durable, where the file system does that, and returns the number of
-    /// changes. fdatasync(2) saves only its creation, and that of the directories above it.
+    /// changes. Except on Btrfs, fdatasync(2) saves only its creation, and that of the directories above it.
     pub(crate) fn sync_name(&mut self, number: u64, since: u64, kind: SyncKind) -> u64 {
         if self.model.allows(Behaviour::SyncedFileLosesName) {
             return 0;
@@ -181,9 +181,10 @@ impl Namespace {
         if skips {
             self.forget_former_names(number);
         }
+        let saves_renames = kind == SyncKind::All || skips || !self.model.allows(Behaviour::DataSyncSkipsRename);
         let is_own = |change: &Change| {
             let is_named = change.links(number) || change.unlinks == Some(number);
-            change.first <= since && is_named && (change.is_creation || kind == SyncKind::All || skips)
+            change.first <= since && is_named && (change.is_creation || saves_renames)
         };
         let sets = self.changes.iter().filter(|(_, change)| is_own(change)).flat_map(|(_, change)| &change.sets);
         let above: BTreeSet<DirNo> = sets.flat_map(|set| self.ancestors(set.dir)).collect();
