@@ -6,12 +6,14 @@
 //! | module | contents |
 //! |---|---|
 //! | [`loader`] | loads executables into this process, and runs their threads up to the next system call |
+//! | [`code`] | the code coverage of these executables |
 //! | [`processor`] | describes the processor, on which the runs of programs can depend |
 //! | [`waker`] | wakers that consist of a number, and so need no allocation |
 //! | [`fatal`] | reports an error and ends the process, also from a signal handler |
 
 #![allow(unsafe_code)]
 
+pub mod code;
 pub mod fatal;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub mod loader;

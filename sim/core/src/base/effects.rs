@@ -114,6 +114,8 @@ effects! {
     clients_restarted => "client.restarted",
     /// Wakes that were stalled because their node was paused.
     stalled => "cpu.stalled",
+    /// Threads that the fault `preempt` has suspended.
+    preempted => "cpu.preempted",
     /// Failpoints that fired.
     buggified => "buggify.fired",
     /// Faults that the budget did not allow.

@@ -209,6 +209,8 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, to: Switch) -> Vec<Waker
     match fault {
         Fault::Pause(nodes) if on => nodes.iter().for_each(|&node| world.kernel.pause(node)),
         Fault::Pause(nodes) => nodes.iter().for_each(|&node| world.kernel.resume(node)),
+        Fault::Preempt(nodes) if on => nodes.iter().for_each(|&node| world.preemptions.forced.begin(node, id)),
+        Fault::Preempt(nodes) => wakers.extend(nodes.iter().filter_map(|&node| world.preemptions.forced.end(node, id))),
         Fault::SlowCpu { nodes, poll } => {
             nodes.iter().for_each(|&node| world.kernel.slow_down(node, id, on.then(|| poll.nanos())))
         }

@@ -63,6 +63,7 @@ impl<N> Fault<N> {
             | Fault::PowerCycle(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
+            | Fault::Preempt(nodes)
             | Fault::Ring(nodes)
             | Fault::DiskStall(nodes)
             | Fault::AbortJournal(nodes)

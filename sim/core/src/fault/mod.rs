@@ -57,6 +57,10 @@ pub enum Fault<N> {
     /// Suspends all tasks on the nodes, like a long garbage collection pause. Clocks and the network keep running. The
     /// tasks resume when the fault is undone.
     Pause(N),
+    /// Preempts one thread of a program on each node, while its other threads keep running. That is the thread whose
+    /// system call or function has triggered the rule, or else the next one that completes a system call. It resumes
+    /// when the fault is undone.
+    Preempt(N),
     /// Partitions the network, so that nodes in different groups cannot reach each other. Nodes that are not in any
     /// group can still reach all nodes.
     Partition {
@@ -250,6 +254,7 @@ impl<N> Fault<N> {
             Fault::PowerCycle(_) => "power_cycle",
             Fault::Wipe(_) => "wipe",
             Fault::Pause(_) => "pause",
+            Fault::Preempt(_) => "preempt",
             Fault::Partition { .. } => "partition",
             Fault::Ring(_) => "ring",
             Fault::OneWay { .. } => "one_way",
@@ -273,7 +278,7 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 26] = [
+    pub const NAMES: [&'static str; 27] = [
         "crash",
         "kill",
         "terminate",
@@ -281,6 +286,7 @@ impl<N> Fault<N> {
         "power_cycle",
         "wipe",
         "pause",
+        "preempt",
         "partition",
         "ring",
         "one_way",
@@ -312,6 +318,7 @@ impl<N> Fault<N> {
             | Fault::PowerCycle(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
+            | Fault::Preempt(nodes)
             | Fault::Ring(nodes)
             | Fault::Isolate(nodes)
             | Fault::Clock { nodes, .. }
@@ -343,6 +350,7 @@ impl<N> Fault<N> {
             Fault::PowerCycle(nodes) => Fault::PowerCycle(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
             Fault::Pause(nodes) => Fault::Pause(rename(nodes)),
+            Fault::Preempt(nodes) => Fault::Preempt(rename(nodes)),
             Fault::Partition { groups, in_flight } => {
                 Fault::Partition { groups: groups.into_iter().map(rename).collect(), in_flight }
             }
@@ -403,6 +411,7 @@ impl<N> Fault<N> {
             }
             Fault::Clog { .. } => Some((|effects| effects.held, "no message was held")),
             Fault::Pause(_) => Some((|effects| effects.stalled, "no task was ready on the nodes")),
+            Fault::Preempt(_) => Some((|effects| effects.preempted, "no thread of a program ran on the nodes")),
             // No counter shows a change of latency or bandwidth.
             Fault::Link { set, .. } if set.latency.is_none() && set.bandwidth.is_none() => Some((
                 |effects| {

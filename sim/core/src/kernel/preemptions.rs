@@ -9,6 +9,7 @@
 //! of a preemption falls with the number of hits, as in LiteRace (Marino et al., PLDI 2009, section 3.4).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::task::{Poll, Waker};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -56,10 +57,40 @@ pub struct PreemptionPlan {
     pub spin_loops: Vec<String>,
 }
 
+/// The active faults of the kind `preempt`, by their nodes and ids. Each has the waker of its thread, once it has one.
+#[derive(Default)]
+pub struct Forced(BTreeMap<(NodeId, u32), Option<Waker>>);
+
+impl Forced {
+    pub(crate) fn begin(&mut self, node: NodeId, fault: u32) {
+        self.0.insert((node, fault), None);
+    }
+
+    /// Returns the waker of the thread that was preempted, if any was.
+    pub(crate) fn end(&mut self, node: NodeId, fault: u32) -> Option<Waker> {
+        self.0.remove(&(node, fault)).flatten()
+    }
+
+    /// A fault that still waits for a thread of this node.
+    #[inline]
+    pub fn pending(&self, node: NodeId) -> Option<u32> {
+        self.0.iter().find(|((on, _), thread)| *on == node && thread.is_none()).map(|((_, fault), _)| *fault)
+    }
+
+    /// Holds the thread that has this waker until the fault has ended.
+    pub fn poll_end(&mut self, node: NodeId, fault: u32, waker: &Waker) -> Poll<()> {
+        let Some(thread) = self.0.get_mut(&(node, fault)) else { return Poll::Ready(()) };
+        *thread = Some(waker.clone());
+        Poll::Pending
+    }
+}
+
 /// The plan of a run, and the preemptions that it has had.
 pub struct Preemptions {
     /// The plan.
     pub plan: PreemptionPlan,
+    /// The preemptions that faults ask for. They are not listed, since the faults are.
+    pub forced: Forced,
     policy: Policy,
     /// The keys that choose the breakpoints and the preemptions. Only the second can be reseeded.
     breakpoints: Key,
@@ -80,8 +111,8 @@ impl Preemptions {
             due.entry((hash_bytes(listed.at.as_bytes()), listed.hit)).or_default().push(listed.clone());
         }
         let [breakpoints, key] = ["breakpoints", "preemptions"].map(|name| seed.key(Purpose::Schedule, name));
-        let (hits, spent) = Default::default();
-        Preemptions { plan, policy, breakpoints, key, hits, due, spent, happened: Vec::new() }
+        let (forced, hits, spent) = Default::default();
+        Preemptions { plan, forced, policy, breakpoints, key, hits, due, spent, happened: Vec::new() }
     }
 
     /// Draws all further preemptions from another seed.

@@ -27,6 +27,8 @@ pub enum Occurrence<'a> {
     SyscallExit(&'a SeenCall),
     /// A program enters the function with this name.
     Function(&'a str),
+    /// A program enters the function with this full name, and no program of the run has done so before.
+    FirstCall(&'a str),
 }
 
 /// A datagram, or the bytes of one write to a TCP connection.
@@ -75,4 +77,6 @@ pub struct Watch {
     pub paths: bool,
     /// The functions to announce.
     pub functions: Vec<String>,
+    /// The prefixes of the functions whose first calls to announce.
+    pub first_calls: Vec<String>,
 }

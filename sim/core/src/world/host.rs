@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use platform::code::CodeMeter;
 
 use super::{World, try_with};
 use crate::base::{Failure, FailureKind, NodeId};
@@ -18,6 +21,8 @@ pub struct HostUse {
     pub hints: BTreeSet<String>,
     /// See `Report::breakpoint_hits`.
     pub breakpoint_hits: u64,
+    /// See `RunOptions::code_meter`.
+    pub code_meter: Option<Arc<CodeMeter>>,
     /// The first trouble on the host. It voids the run: see [`fail_host`].
     pub error: Option<HostError>,
 }

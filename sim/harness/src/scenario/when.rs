@@ -32,7 +32,8 @@ pub struct When {
     pub syscall_entry: Option<String>,
     /// Fires when the system call with this name has succeeded, before the program sees its result.
     pub syscall_exit: Option<String>,
-    /// Fires when a program enters the function with this name.
+    /// Fires when a program enters the function with this name. A prefix that is followed by `*` matches only the first
+    /// call in the run of each function that begins with it.
     pub function: Option<String>,
     /// The trigger ignores matches before the n-th. The default is 1.
     pub nth: Option<u64>,

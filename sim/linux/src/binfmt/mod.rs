@@ -16,6 +16,7 @@ use platform::loader::{AddressSpace, Exec, Functions, LoadError, MappedFile, SLO
 pub(crate) use script::MAX_SCRIPTS;
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
+use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough, fatal};
 use twox_hash::XxHash3_128;
@@ -79,6 +80,7 @@ impl Invocation {
         let (linker, nodes) = (self.linker(root)?, SLOTS / SLOTS_PER_NODE);
         let mut space = AddressSpace::new((node::this().index()..SLOTS).step_by(nodes), fatal::hang_signal())?;
         let mut random = random_words(stream, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
+        let meter = world::with(|world| world.host.code_meter.clone());
         let context = space.exec(&Exec {
             executable: &self.exe.file.contents,
             linker: linker.as_ref(),
@@ -88,6 +90,7 @@ impl Invocation {
             user: USER,
             random: std::array::from_fn(|_| random.next().expect("the stream has three more words")),
             breakpoints: Rc::new(breakpoints()),
+            meter: meter.as_deref(),
         })?;
         Ok(Loaded { exe: self.exe, space, context })
     }
@@ -112,8 +115,8 @@ pub(crate) fn watched_functions() -> Option<Rc<Functions>> {
     // Each run has a thread of its own.
     thread_local!(static WATCHED: OnceCell<Option<Rc<Functions>>> = const { OnceCell::new() });
     let select = || {
-        let names = world::with(|world| world.listeners.watch.functions.clone());
-        (!names.is_empty()).then(|| Rc::new(Functions::named(names)))
+        let Watch { functions, first_calls, .. } = world::with(|world| world.listeners.watch.clone());
+        (!functions.is_empty() || !first_calls.is_empty()).then(|| Rc::new(Functions::new(functions, first_calls)))
     };
     WATCHED.with(|watched| watched.get_or_init(select).clone())
 }

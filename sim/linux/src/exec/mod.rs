@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `run` | the loop that resumes a thread and handles its traps |
 //! | `occurrences` | announces system calls and functions to the triggers of faults |
+//! | `preempt` | holds a thread for the fault of that name |
 //! | `polling` | tells a thread that polls from one that computes |
 //! | `slices` | the time slices of a thread, and the virtual time that they take |
 
 mod occurrences;
 mod polling;
+mod preempt;
 mod run;
 mod slices;
 

@@ -6,6 +6,7 @@ use seedbed_core::api::task;
 use seedbed_core::observation::occurrence::{Occurrence, SeenCall};
 use seedbed_core::world;
 
+use super::preempt;
 use super::slices::Slices;
 use crate::abi::Sysno;
 use crate::process::Thread;
@@ -25,7 +26,7 @@ pub(super) fn watched_call(thread: &Thread, call: Sysno, args: [usize; 6]) -> Op
 
 /// Announces an occurrence, and lets a fault that it triggers take effect before the thread goes on. After a crash of
 /// the node, it never returns.
-pub(super) async fn announce(occurrence: Occurrence<'_>, slices: &mut Slices) {
+pub(super) async fn announce(thread: &Thread, occurrence: Occurrence<'_>, slices: &mut Slices) {
     let (node, faults_before) = world::with(|world| (world.kernel.here(), world.faults.injected));
     world::announce_occurrence(node, occurrence);
     let (is_alive, faults) = world::with(|world| (world.kernel.current.alive, world.faults.injected));
@@ -34,6 +35,7 @@ pub(super) async fn announce(occurrence: Occurrence<'_>, slices: &mut Slices) {
     }
     // A pause holds a task only between its polls.
     if faults != faults_before {
+        preempt::await_end(thread).await;
         task::yield_now().await;
         slices.resume();
     }

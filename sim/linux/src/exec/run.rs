@@ -15,9 +15,9 @@ use seedbed_core::world::profile::Consumer;
 use seedbed_core::world::progress::{self, Work};
 use seedbed_core::world::{self, fatal};
 
-use super::occurrences;
 use super::polling::CallEffect;
 use super::slices::Slices;
+use super::{occurrences, preempt};
 use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
 use crate::host::declined::decline;
@@ -84,6 +84,11 @@ async fn run(thread: &Thread) {
             Trap::Call => answer(thread, &memory, &mut slices, watches_calls).await,
             Trap::Preempt => {}
             Trap::Breakpoint => hit_breakpoint(thread, &memory, &mut slices).await,
+            Trap::FirstCall => {
+                let name = memory.space().and_then(|space| space.function_at(thread.context().instruction()));
+                let name = name.expect("the thread has stopped at the entry of a function");
+                occurrences::announce(thread, Occurrence::FirstCall(&name), &mut slices).await;
+            }
             Trap::Spin => {
                 let instruction = thread.context().instruction();
                 if memory.change("mprotect", |space| space.break_spin_loop(instruction)) != Ok(true) {
@@ -146,7 +151,7 @@ async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
         // It costs no steps, so that the run is the same without it.
         Breakpoint::Function(names) => {
             for name in names {
-                occurrences::announce(Occurrence::Function(&name), slices).await;
+                occurrences::announce(thread, Occurrence::Function(&name), slices).await;
             }
         }
     }
@@ -178,7 +183,7 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     }
     let watched = if watches_calls { occurrences::watched_call(thread, call, args) } else { None };
     if let Some(seen) = &watched {
-        occurrences::announce(Occurrence::SyscallEntry(seen), slices).await;
+        occurrences::announce(thread, Occurrence::SyscallEntry(seen), slices).await;
         // A fault that has killed the process here must also prevent the call.
         if thread.task.has_exited() || thread.process.is_being_killed() {
             return;
@@ -220,7 +225,10 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
         return pending().await;
     }
     if let Some(seen) = watched.as_ref().filter(|_| result.is_ok()) {
-        occurrences::announce(Occurrence::SyscallExit(seen), slices).await;
+        occurrences::announce(thread, Occurrence::SyscallExit(seen), slices).await;
+    }
+    if next == AfterCall::Preempted {
+        preempt::await_end(thread).await;
     }
     if slices.are_at_sites && is_site(call) {
         slices.hit(thread, call.name());
@@ -251,6 +259,8 @@ enum AfterCall {
     Continue,
     /// A task with a higher priority is ready, or something that the call has sent on loopback must arrive first.
     Yield,
+    /// The fault `preempt` is waiting for a thread of the node.
+    Preempted,
     /// A fault has crashed the node during the call.
     Crashed,
 }
@@ -269,6 +279,8 @@ fn record(thread: &Thread, call: Sysno, args: [usize; 6], result: Result, slices
         let has_sent = std::mem::take(&mut world.net.has_looped_back);
         if !world.kernel.current.alive {
             AfterCall::Crashed
+        } else if world.preemptions.forced.pending(world.kernel.here()).is_some() && is_site(call) {
+            AfterCall::Preempted
         } else if has_sent || world.kernel.is_outranked() {
             AfterCall::Yield
         } else {

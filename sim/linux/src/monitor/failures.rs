@@ -60,10 +60,12 @@ pub(super) fn fail_node_without_output(process: &Process, how: ProgramFailure, p
 /// Reports the end of a server that nothing has asked to stop.
 pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
     match status {
-        ExitStatus::Exited(code) if process.program().restarts_on_exit => restart_after_exit(process, code),
         ExitStatus::Exited(code) => {
             let output = last_output(process);
             let declared = process.program().causes.iter().find(|(text, _)| output.contains(text));
+            if process.program().restarts_on_exit && declared.is_none() {
+                return restart_after_exit(process, code);
+            }
             let how = ProgramFailure::Exited { code, cause: declared.map(|(_, cause)| cause.clone()) };
             let is_daemon = code == 0 && process.tree.process_count() > 0;
             let help =

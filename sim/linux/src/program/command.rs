@@ -172,7 +172,8 @@ impl Program {
     }
 
     /// Restarts the server 100 ms after it exits with any exit code, like systemd's `Restart=always`. The node keeps
-    /// its page cache, as it does after a kill. A panic, an abort or a fatal signal still fails the run.
+    /// its page cache, as it does after a kill. A panic, an abort, a fatal signal or an exit with a named
+    /// [cause](Program::exit_cause) still fails the run.
     ///
     /// Use this method for a server that is designed to exit after an error, such as a failed sync. The counter
     /// `exit.restarted` counts these restarts.

@@ -249,7 +249,8 @@ pub use debugger::{RunningThread, running_thread, stop_debugger};
 pub use executable::{Executable, ExecutableError, Executables};
 pub use go::{GoCommand, GoPackage, scratch_directory};
 pub use image::DiskImage;
+pub use platform::code::{BlockLine, CodeMap, CodeMeter, MappedFunction, ReachedBlocks, ReachedCode, SourceFile};
 pub use platform::processor::describe as processor;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use test_target::TestTarget;
-pub use triggers::{functions_unless_found, system_calls, system_calls_named};
+pub use triggers::{function_has_prefix, functions_unless_found, prefix_in, system_calls, system_calls_named};

@@ -35,12 +35,32 @@ pub fn system_calls() -> Vec<&'static str> {
     Vec::new()
 }
 
+/// The prefix, if the name in a trigger stands for all functions that begin with one.
+#[doc(hidden)]
+pub fn prefix_in(name: &str) -> Option<&str> {
+    name.strip_suffix('*')
+}
+
+/// Whether a function, given by its full name, begins with a prefix.
+#[doc(hidden)]
+pub fn function_has_prefix(name: &str, prefix: &str) -> bool {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    return platform::loader::has_prefix(name, prefix);
+    #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+    name.starts_with(prefix)
+}
+
 /// If the programs of this run have no function with a name that it watches, returns the names that they do have.
 #[doc(hidden)]
 pub fn functions_unless_found(name: &str) -> Option<Vec<String>> {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     return crate::binfmt::watched_functions()
-        .filter(|functions| !functions.is_found(name))
+        .filter(|functions| match prefix_in(name) {
+            // A swarm asks this of any program, including one that has no symbols.
+            Some("") => false,
+            Some(prefix) => !functions.is_prefix_found(prefix),
+            None => !functions.is_found(name),
+        })
         .map(|functions| functions.known_names().into_iter().collect());
     #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
     {

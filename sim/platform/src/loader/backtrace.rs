@@ -51,7 +51,12 @@ struct Object<'a> {
     go: Option<FunctionTable<'a>>,
 }
 
-type Debug<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
+pub(crate) type Debug<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
+
+/// The DWARF of a file. Compressed sections count as empty.
+pub(crate) fn debug_information(file: &MappedFile) -> Option<Debug<'_>> {
+    Object::read(file)?.read_debug()
+}
 
 impl AddressSpace {
     /// The executable and its libraries, each with the address at which it is loaded. A debugger can open the paths.
@@ -130,11 +135,15 @@ impl<'a> Object<'a> {
     }
 
     fn debug(&self) -> Option<&Debug<'a>> {
+        self.debug.get_or_init(|| self.read_debug()).as_ref()
+    }
+
+    fn read_debug(&self) -> Option<Debug<'a>> {
         let load = |id: gimli::SectionId| {
             let bytes = self.section(id.name()).map_or(&[][..], |(_, bytes)| bytes);
             Ok::<_, ()>(EndianSlice::new(bytes, gimli::LittleEndian))
         };
-        self.debug.get_or_init(|| Debug::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()).as_ref()
+        Debug::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()
     }
 
     /// The address and the bytes of a section, unless it is compressed.

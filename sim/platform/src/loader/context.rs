@@ -2,6 +2,7 @@
 
 use zerocopy::IntoBytes;
 
+use crate::loader::breakpoints::first_calls::Call;
 use crate::loader::spin::{Finding, Samples};
 use crate::loader::{AddressSpace, BadAddress, Memory, SYS_ATTACH, SYS_PREEMPT, arch};
 
@@ -81,6 +82,8 @@ pub enum Trap {
     Counter,
     /// It has reached a [breakpoint](AddressSpace::breakpoint_at), and executes that instruction when it is resumed.
     Breakpoint,
+    /// It enters a selected [function](AddressSpace::function_at) that no thread of the run has entered before.
+    FirstCall,
     /// It is in a loop that changes nothing, and that only another thread can end: see
     /// [`AddressSpace::break_spin_loop`].
     Spin,
@@ -185,7 +188,13 @@ impl Context {
     /// What a signal means. `None` if the instruction only has to be repeated.
     fn trap_of(&mut self, fault: Fault, space: &AddressSpace) -> Option<Trap> {
         let (instruction, memory) = (self.instruction(), space.memory());
+        if let Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } = fault
+            && let Some(call) = space.pass_first_call(instruction)
+        {
+            return matches!(call, Call::First).then_some(Trap::FirstCall);
+        }
         match fault {
+            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if space.pass_one_shot(instruction) => None,
             Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if space.copy_of(instruction).is_some() => {
                 self.breakpoint = Some(instruction);
                 Some(Trap::Breakpoint)

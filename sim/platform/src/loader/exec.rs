@@ -8,10 +8,11 @@ use object::LittleEndian as Le;
 use object::elf::{PF_R, PF_W, PF_X, PT_GNU_RELRO};
 use object::read::elf::{FileHeader, ProgramHeader};
 
+use crate::code::CodeMeter;
 use crate::loader::file::Elf;
 use crate::loader::{
-    AddressSpace, Backing, BadAddress, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, Memory, PAGE,
-    Selection, Source, VDSO, go,
+    AddressSpace, Backing, BadAddress, Context, LoadError, MIN_SIGNAL_STACK, MapRequest, MappedFile, Memory, OneShots,
+    PAGE, Selection, Source, VDSO, go,
 };
 
 /// The size of the main thread's stack in bytes.
@@ -44,6 +45,8 @@ pub struct Exec<'a> {
     pub random: [u8; 16],
     /// The breakpoints. Executables with fixed addresses keep those of their first start in a run.
     pub breakpoints: Rc<Selection>,
+    /// Measures the code coverage of the executable.
+    pub meter: Option<&'a CodeMeter>,
 }
 
 impl AddressSpace {
@@ -66,7 +69,7 @@ impl AddressSpace {
         if let Some(linker) = exec.linker {
             let elf = linker.elf()?;
             self.layout.linker = self.reserve(elf.end()).map_err(failed)?;
-            self.load(linker, &elf, self.layout.linker.start).map_err(|errno| linker.cannot_map(errno))?;
+            self.load(linker, &elf, self.layout.linker.start, None).map_err(|errno| linker.cannot_map(errno))?;
             first_instruction = self.layout.linker.start.wrapping_add(elf.header.e_entry(Le) as usize);
         }
         self.selection = Some(exec.breakpoints.clone());
@@ -99,10 +102,12 @@ impl AddressSpace {
     fn load_executable(&mut self, exec: &Exec, elf: &Elf) -> Result<usize, LoadError> {
         let file = exec.executable;
         let cannot_map = |errno| file.cannot_map(errno);
+        // A report could not read the symbols of a file that the host does not have.
+        let one_shots = exec.meter.filter(|_| !file.is_in_memory).map(|meter| meter.one_shots(file)).transpose()?;
         let load = |space: &mut AddressSpace, base| {
-            space.load(file, elf, base)?;
+            space.load(file, elf, base, one_shots.as_ref())?;
             file.go_sites().map_or(Ok(()), |sites| space.patch_go(base, base + elf.end(), sites))?;
-            space.set_selected_breakpoints(&exec.breakpoints)
+            space.set_breakpoints_in_executable(&exec.breakpoints)
         };
         if elf.has_fixed_addresses() {
             self.load_fixed(file, |space| load(space, 0).and_then(|()| space.unite_data(elf)).map_err(cannot_map))?;
@@ -142,7 +147,13 @@ impl AddressSpace {
     }
 
     /// Maps the segments of a file, this far from the addresses that it states.
-    fn load(&mut self, file: &Arc<MappedFile>, elf: &Elf, base: usize) -> Result<(), i32> {
+    fn load(
+        &mut self,
+        file: &Arc<MappedFile>,
+        elf: &Elf,
+        base: usize,
+        one_shots: Option<&Arc<OneShots>>,
+    ) -> Result<(), i32> {
         for load in elf.loads() {
             let start = base + load.p_vaddr(Le) as usize;
             let (filled, end) = (start + load.p_filesz(Le) as usize, start + load.p_memsz(Le) as usize);
@@ -151,7 +162,8 @@ impl AddressSpace {
             let (page, next) = (start - start % PAGE, filled.next_multiple_of(PAGE));
             if filled > page {
                 let offset = load.p_offset(Le) - (start - page) as u64;
-                self.mmap(MapRequest::fixed(page..filled, protection), Source::Host(file, offset))?;
+                let one_shots = one_shots.filter(|_| protection & PROT_EXEC != 0);
+                self.map(MapRequest::fixed(page..filled, protection), Source::Host(file, offset), one_shots)?;
             }
             if end > filled {
                 self.memory().write_bytes(filled, &[0; PAGE][..next - filled]).map_err(|_| libc::ENOEXEC)?;

@@ -102,6 +102,16 @@ impl Function<'_> {
         Decoder::with_ip(64, bytes, start, DecoderOptions::NONE).into_iter().take_while(|it| !it.is_invalid())
     }
 
+    /// Its instructions, unless it refers to its own bytes or does not decode up to its end. It may then hold data,
+    /// which a breakpoint would corrupt.
+    pub(crate) fn pure_code(&self) -> Option<Vec<Instruction>> {
+        let (code, body) =
+            (Vec::from_iter(self.instructions()), self.addresses.start.saturating_add(1)..self.addresses.end);
+        let has_table =
+            code.iter().any(|it| it.is_ip_rel_memory_operand() && body.contains(&it.ip_rel_memory_address()));
+        (code.last()?.next_ip() == body.end && !has_table).then_some(code)
+    }
+
     /// The name of one of its instructions, as gdb and perf write it: `main.vote+0x4a`. Without a symbol it is the name
     /// of the file and the address in it.
     pub(crate) fn name_of(&self, address: u64) -> String {

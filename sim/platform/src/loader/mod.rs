@@ -14,6 +14,7 @@
 //! | `arch` | the switch between simulator and program, the handlers of signals, and the vDSO |
 //! | `functions` | the functions of a file, and their instructions |
 //! | `breakpoints` | the instructions at which a thread stops, so that it can be preempted there |
+//! | `code_coverage` | the blocks of an executable, and the breakpoints that show which of them are reached |
 //! | `spin` | stops a thread that spins on plain loads |
 //! | `go` | the changes to the code of a Go executable, its frames and its goroutines |
 //! | `backtrace` | the stack of a suspended thread |
@@ -38,6 +39,7 @@ mod arch;
 mod backtrace;
 mod banks;
 mod breakpoints;
+mod code_coverage;
 mod context;
 mod exec;
 mod file;
@@ -52,7 +54,8 @@ use std::ops::Range;
 pub use address_space::{AddressSpace, Area, Backing, MapRequest, OnFork, SLOTS, Source, SpaceId};
 pub use arch::{check_platform, trap_system_calls};
 pub use backtrace::Frame;
-pub use breakpoints::{Breakpoint, Functions, Selection, SiteFilter};
+pub use breakpoints::{Breakpoint, Functions, Selection, SiteFilter, has_prefix};
+pub(crate) use code_coverage::OneShots;
 pub use context::{Context, Counters, Fault, Trap};
 pub use exec::{Exec, MAX_ARGUMENTS, STACK};
 pub use file::{MappedFile, memory_file};

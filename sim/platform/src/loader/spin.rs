@@ -143,7 +143,7 @@ impl Stepper<'_> {
 
     /// The instruction at an address of the program. The gate is not one.
     fn instruction(&self, address: usize) -> Option<Original> {
-        Original::at(self.space.memory(), address)
+        Original::at(self.space, address)
     }
 
     fn step(&mut self) -> Result<(), Finding> {

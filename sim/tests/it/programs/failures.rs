@@ -51,7 +51,9 @@ fn each_failure_has_its_signature_and_its_place() {
 fn an_exit_has_the_cause_that_its_output_shows() {
     let other = subject("exit").exit_cause("other", "never printed");
     assert_eq!(failure_of(other.clone()).signature, "program:subject:exit-3");
-    assert_eq!(failure_of(other.exit_cause("told", "to exit")).signature, "program:subject:exit-3:told");
+    let told = other.exit_cause("told", "to exit");
+    assert_eq!(failure_of(told.clone()).signature, "program:subject:exit-3:told");
+    assert_eq!(failure_of(told.restart_on_exit()).signature, "program:subject:exit-3:told");
 }
 
 #[test]

@@ -19,7 +19,7 @@ mod triggers;
 mod vacuous;
 mod writes;
 
-/// The names of the faults that act on native nodes. `programs/processes.rs` tests the one that needs a program.
+/// The names of the faults that act on native nodes. The tests of programs have the two that need one.
 fn native_faults() -> std::collections::BTreeSet<&'static str> {
-    seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| *name != "kill_process").collect()
+    seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| !["kill_process", "preempt"].contains(name)).collect()
 }

@@ -2,8 +2,8 @@
 //! functions.
 //!
 //! Occurrences are not counted unless a rule waits for them, so a frozen file cannot locate one by its number within a
-//! poll, as it does with an event. Instead the frozen rule keeps its trigger, narrowed to the very occurrence: from this
-//! nanosecond on, the n-th message of this type from this node to that one.
+//! poll, as it does with an event. Instead the frozen rule keeps its trigger, narrowed to the very occurrence: from
+//! this nanosecond on, the n-th message of this type from this node to that one.
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use seedbed_core::base::message_type::{MessageType, SEPARATOR};
 use seedbed_core::base::{NodeId, glob_matches};
 use seedbed_core::observation::occurrence::{Occurrence, SeenCall, SeenMessage, Watch};
 use seedbed_core::world;
-use seedbed_linux::program::system_calls_named;
+use seedbed_linux::program::{function_has_prefix, prefix_in, system_calls_named};
 use toml::{Table, Value};
 
 use super::fire::Point;
@@ -48,8 +48,11 @@ impl Injector {
                     watch.syscalls.extend(&rule.matcher.calls);
                     watch.paths |= !when.fields.is_empty();
                 }
-                Awaited::Function(name) if watch.functions.iter().any(|known| known == name) => {}
-                Awaited::Function(name) => watch.functions.push(name.to_owned()),
+                Awaited::Function(name) => match prefix_in(name) {
+                    Some(prefix) => watch.first_calls.push(prefix.to_owned()),
+                    None if watch.functions.iter().any(|known| known == name) => {}
+                    None => watch.functions.push(name.to_owned()),
+                },
             }
             watch.message_fields |= when.message().is_some() && !when.fields.is_empty();
             watching.push(index);
@@ -90,7 +93,7 @@ impl Injector {
             if delay > 0 {
                 self.state.borrow_mut().schedule_triggered(now + delay, index, node);
             } else {
-                let narrowed = self.state.borrow().rules[index].narrowed_to(found);
+                let narrowed = self.state.borrow().rules[index].narrowed_to(occurrence, found);
                 self.fire(index, Point::Occurrence(&narrowed), Some(node));
             }
             self.state.borrow_mut().is_at_occurrence = false;
@@ -115,6 +118,9 @@ impl Rule {
             Occurrence::SyscallEntry(call) => when.syscall_entry.is_some() && matcher.has_call(when, call),
             Occurrence::SyscallExit(call) => when.syscall_exit.is_some() && matcher.has_call(when, call),
             Occurrence::Function(name) => is_named(&when.function, name),
+            Occurrence::FirstCall(name) => {
+                when.function.as_deref().and_then(prefix_in).is_some_and(|prefix| function_has_prefix(name, prefix))
+            }
         };
         if is_match {
             let (at, matches) = &mut matcher.recent;
@@ -127,7 +133,7 @@ impl Rule {
     }
 
     /// The trigger that finds the latest match again, if it is armed at the beginning of this nanosecond.
-    fn narrowed_to(&self, found: Match) -> Table {
+    fn narrowed_to(&self, occurrence: Occurrence<'_>, found: Match) -> Table {
         let when = self.rule.when.as_ref().expect("the rule has a trigger").get_ref();
         let mut narrowed = Table::try_from(When { nth: None, node: None, peer: None, group: None, ..when.clone() })
             .expect("what was read from TOML can be written as TOML");
@@ -137,6 +143,11 @@ impl Rule {
         }
         narrowed.insert("node".to_owned(), found.node.name().into());
         narrowed.extend(found.peer.map(|peer| ("peer".to_owned(), peer.name().into())));
+        if let Occurrence::FirstCall(function) = occurrence {
+            // The other matches of this nanosecond were calls of other functions.
+            narrowed.insert("function".to_owned(), function.into());
+            return narrowed;
+        }
 
         // A type of one name also matches the longer types that have this name in them.
         let has_type = |other: &Match| match (&name, other.message_type.map(MessageType::name)) {

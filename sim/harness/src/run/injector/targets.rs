@@ -168,6 +168,7 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
         Fault::AbortJournal(nodes) => Fault::AbortJournal(up(nodes)),
         Fault::PowerCycle(nodes) => Fault::PowerCycle(powered(nodes)),
         Fault::Pause(nodes) => Fault::Pause(up(nodes)),
+        Fault::Preempt(nodes) => Fault::Preempt(up(nodes)),
         other => other,
     };
     if fault.targets().iter().all(|nodes| !nodes.is_empty()) {

@@ -35,7 +35,7 @@ pub use turn::SpaceId;
 pub(crate) use turn::Turn;
 
 use crate::loader::breakpoints::Breakpoints;
-use crate::loader::{FIXED, LoadError, MappedFile, Memory, PAGE, Selection, banks};
+use crate::loader::{FIXED, LoadError, MappedFile, Memory, OneShots, PAGE, Selection, banks};
 
 /// Code that was mapped from a file.
 #[derive(Clone)]
@@ -44,6 +44,8 @@ pub(crate) struct Text {
     pub file: Arc<MappedFile>,
     pub offset: u64,
     pub breakpoints: Rc<Breakpoints>,
+    /// Present if its coverage is measured.
+    pub one_shots: Option<Arc<OneShots>>,
 }
 
 /// What a mapping shows. A file comes with an offset.
@@ -310,6 +312,16 @@ impl AddressSpace {
 
     /// mmap(2). Returns the address of the mapping.
     pub fn mmap(&mut self, request: MapRequest, source: Source<'_>) -> Result<usize, i32> {
+        self.map(request, source, None)
+    }
+
+    /// As [`AddressSpace::mmap`]. With `one_shots`, which are those of the source, the pages come from their copy.
+    pub(crate) fn map(
+        &mut self,
+        request: MapRequest,
+        source: Source<'_>,
+        one_shots: Option<&Arc<OneShots>>,
+    ) -> Result<usize, i32> {
         let (range, protection) = (self.place(request)?, request.protection);
         let sharing = if request.is_shared() { MAP_SHARED } else { MAP_PRIVATE };
         let of_file = |name: &str, offset: u64| Backing::File {
@@ -321,7 +333,7 @@ impl AddressSpace {
         let (kind, descriptor, offset, backing) = match source {
             Source::Zeros => (sharing | MAP_ANONYMOUS, -1, 0, Backing::Anonymous),
             Source::Host(file, offset) => {
-                let open = if let Some(open) = &file.file {
+                let open = if let Some(open) = one_shots.map(|it| &it.copy).or(file.file.as_ref()) {
                     open
                 } else {
                     reopened = file.reopen().map_err(|error| error.raw_os_error().unwrap_or(libc::ESTALE))?;
@@ -341,7 +353,8 @@ impl AddressSpace {
         if let Source::Host(file, offset) = source
             && protection & libc::PROT_EXEC != 0
         {
-            self.texts.push(Text { range: range.clone(), file: file.clone(), offset, breakpoints: Rc::default() });
+            let (breakpoints, one_shots) = (Rc::default(), one_shots.cloned());
+            self.texts.push(Text { range: range.clone(), file: file.clone(), offset, breakpoints, one_shots });
             // The preloaded library, which has no path, is a part of the simulator.
             if let Some(selection) = self.selection.clone().filter(|_| !file.path().as_os_str().is_empty()) {
                 self.set_selected_breakpoints(&selection)?;

@@ -30,7 +30,7 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::{Rc, Weak};
 
-pub(crate) use pages::{Parking, remap_in_parts};
+pub(crate) use pages::{Parking, protect, remap_in_parts};
 use rangemap::{RangeMap, RangeSet};
 use segment::Segment;
 

@@ -133,7 +133,7 @@ pub(crate) fn remap_in_parts(old: &Range<usize>, new: &Range<usize>) -> Result<(
     allocated(unsafe { libc::mremap(of_program(last.start, last.len()), PAGE, last.len(), 0) }, last.len())
 }
 
-pub(super) fn protect(range: &Range<usize>, protection: i32) {
+pub(crate) fn protect(range: &Range<usize>, protection: i32) {
     // SAFETY: the range holds no Rust value.
     let result = unsafe { libc::mprotect(of_program(range.start, range.len()), range.len(), protection) };
     allocated(result as isize as _, range.len()).expect("the pages of a segment are mapped");

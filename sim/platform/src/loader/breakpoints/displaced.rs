@@ -2,7 +2,8 @@
 
 use iced_x86::{ConstantOffsets, Decoder, DecoderOptions, Instruction, Mnemonic, OpKind};
 
-use crate::loader::Memory;
+use super::HLT;
+use crate::loader::AddressSpace;
 
 /// The room for one copy, in bytes.
 pub(super) const SLOT: usize = 32;
@@ -23,16 +24,24 @@ fn jump(to: u64) -> Vec<u8> {
 }
 
 impl Original {
-    /// Decodes the instruction at an address.
-    pub(crate) fn at(memory: Memory, address: usize) -> Option<Original> {
-        let mut bytes = Vec::new();
+    /// Decodes the instruction at an address, as it would be if no code coverage were measured.
+    pub(crate) fn at(space: &AddressSpace, address: usize) -> Option<Original> {
+        let (memory, mut bytes) = (space.memory(), Vec::new());
         // The last instruction of a mapping has fewer bytes after it.
         (1..=MAX_LEN).rev().find(|len| memory.read_bytes(address, *len, &mut bytes).is_ok())?;
+        if bytes[0] == HLT && space.breakpoint_at(address).is_none() {
+            bytes[0] = space.one_shot_at(address).map_or(HLT, |one_shot| one_shot.original());
+        }
         let mut decoder = Decoder::with_ip(64, &bytes, address as u64, DecoderOptions::NONE);
         let instruction = Some(decoder.decode()).filter(|instruction| !instruction.is_invalid())?;
         let offsets = decoder.get_constant_offsets(&instruction);
         bytes.truncate(instruction.len());
         Some(Original { instruction, bytes, offsets })
+    }
+
+    /// The byte that a breakpoint replaces.
+    pub(super) fn first_byte(&self) -> u8 {
+        self.bytes[0]
     }
 
     /// Whether it has a copy at any address, however distant.

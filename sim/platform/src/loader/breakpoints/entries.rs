@@ -11,8 +11,9 @@ use std::sync::{Arc, PoisonError};
 
 use iced_x86::Mnemonic;
 
+use super::first_calls::FirstCalls;
 use super::{Breakpoint, Original, SLOT};
-use crate::loader::{AddressSpace, Area, MappedFile, Memory};
+use crate::loader::{AddressSpace, Area, MappedFile};
 
 /// Go's check for room on the stack has at most this many instructions, including its one or two branches.
 const STACK_CHECK: usize = 6;
@@ -21,6 +22,7 @@ const STACK_CHECK: usize = 6;
 #[derive(Default)]
 pub struct Functions {
     names: Vec<String>,
+    pub(super) first_calls: Rc<FirstCalls>,
     searched: RefCell<Vec<Arc<MappedFile>>>,
 }
 
@@ -33,10 +35,10 @@ pub(crate) struct Entry {
 }
 
 impl Functions {
-    /// Selects the functions with these names. A name is a symbol, in Rust without its hash. In Go, the directories of
-    /// the package may be omitted.
-    pub fn named(names: Vec<String>) -> Functions {
-        Functions { names, searched: RefCell::default() }
+    /// Selects all calls of the functions with these names, and the first calls of those that begin with these
+    /// prefixes. A name is a symbol, in Rust without its hash. In Go, the directories of the package may be omitted.
+    pub fn new(names: Vec<String>, prefixes: Vec<String>) -> Functions {
+        Functions { names, first_calls: Rc::new(FirstCalls::new(prefixes)), searched: RefCell::default() }
     }
 
     /// Returns whether a file that was loaded so far has a function with this name.
@@ -44,16 +46,21 @@ impl Functions {
         self.searched.borrow().iter().any(|file| !file.entries_named(name).is_empty())
     }
 
+    /// Returns whether a function with this prefix has had a breakpoint.
+    pub fn is_prefix_found(&self, prefix: &str) -> bool {
+        self.first_calls.found.borrow().contains(prefix)
+    }
+
     /// The names of all functions in the files that were loaded so far, in their shortest form.
     pub fn known_names(&self) -> BTreeSet<String> {
         let searched = self.searched.borrow();
         let all = searched.iter().flat_map(|file| file.named_entries());
-        all.map(|(name, entry)| short_name(&name, entry).to_owned()).collect()
+        all.map(|(name, _)| short_name(&name).to_owned()).collect()
     }
 
     fn search(&self, file: &Arc<MappedFile>) -> Vec<(Entry, Rc<str>)> {
         let mut searched = self.searched.borrow_mut();
-        if !self.names.is_empty() && !searched.iter().any(|known| Arc::ptr_eq(known, file)) {
+        if !searched.iter().any(|known| Arc::ptr_eq(known, file)) {
             searched.push(file.clone());
         }
         let entries_of = |name: &String| {
@@ -64,11 +71,11 @@ impl Functions {
     }
 }
 
-/// `raft.(*raft).send` for `go.etcd.io/etcd/raft.(*raft).send`.
-fn short_name(name: &str, entry: Entry) -> &str {
+/// `raft.(*raft).send` for `go.etcd.io/etcd/raft.(*raft).send`. Only the names of Go have slashes.
+pub(super) fn short_name(name: &str) -> &str {
     // The type arguments of a generic function may have slashes too.
     let package_and_name = name.split('[').next().unwrap_or(name);
-    package_and_name.rfind('/').filter(|_| entry.is_go).map_or(name, |slash| &name[slash + 1..])
+    package_and_name.rfind('/').map_or(name, |slash| &name[slash + 1..])
 }
 
 impl MappedFile {
@@ -76,7 +83,7 @@ impl MappedFile {
     fn entries_named(&self, wanted: &str) -> Vec<Entry> {
         let search = || {
             let all = self.named_entries().into_iter();
-            let found = all.filter(|(name, entry)| name == wanted || short_name(name, *entry) == wanted);
+            let found = all.filter(|(name, _)| name == wanted || short_name(name) == wanted);
             Vec::from_iter(found.map(|(_, entry)| entry).collect::<BTreeSet<Entry>>())
         };
         let mut known = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
@@ -90,7 +97,7 @@ impl AddressSpace {
         let (text, mut wanted) = (&self.texts[index], Vec::<(usize, Breakpoint)>::new());
         for (entry, name) in functions.search(&text.file) {
             let start = text.loaded_address(entry.address);
-            let Some(address) = start.and_then(|start| first_stop(self.memory(), start, entry.is_go)) else { continue };
+            let Some(address) = start.and_then(|start| first_stop(self, start, entry.is_go)) else { continue };
             // Two names may be those of one function.
             match wanted.iter_mut().find(|(known, _)| *known == address) {
                 Some((_, Breakpoint::Function(names))) => names.push(name),
@@ -113,10 +120,10 @@ impl AddressSpace {
 }
 
 /// The first instruction that each call of a function executes exactly once, and whose copy can be far away.
-fn first_stop(memory: Memory, start: usize, is_go: bool) -> Option<usize> {
+pub(super) fn first_stop(space: &AddressSpace, start: usize, is_go: bool) -> Option<usize> {
     let from = |address| {
-        let next = move |previous: &Original| Original::at(memory, previous.instruction.next_ip() as usize);
-        std::iter::successors(Original::at(memory, address), next)
+        let next = move |previous: &Original| Original::at(space, previous.instruction.next_ip() as usize);
+        std::iter::successors(Original::at(space, address), next)
     };
     // A Go function starts again after its stack has grown, or after the runtime has preempted it at that check.
     let stack_check = from(start).take(STACK_CHECK).find(|it| is_go && it.instruction.mnemonic() == Mnemonic::Jbe);

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `sites` | the instructions of a file that can have one |
 //! | `entries` | those at the entries of named functions |
+//! | `first_calls` | those that announce only the first call of a function |
 //! | `displaced` | the copies of those instructions |
 //!
 //! A breakpoint replaces the first byte of an instruction with `hlt`, which faults in user mode. Unlike `int3`, it
@@ -13,6 +14,7 @@
 
 mod displaced;
 pub(crate) mod entries;
+pub(crate) mod first_calls;
 pub(crate) mod sites;
 
 use std::collections::BTreeMap;
@@ -22,12 +24,13 @@ use std::rc::Rc;
 pub(crate) use displaced::Original;
 use displaced::SLOT;
 pub use entries::Functions;
+pub use first_calls::has_prefix;
 use libc::{PROT_EXEC, PROT_READ};
 
 use crate::loader::address_space::Text;
 use crate::loader::{AddressSpace, MapRequest, Source, go};
 
-const HLT: u8 = 0xF4;
+pub(crate) const HLT: u8 = 0xF4;
 
 /// Why an instruction has a breakpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +70,8 @@ pub(crate) struct Breakpoints {
     pub mappings: Vec<Range<usize>>,
     /// The start of the one among them that is for the entries of functions.
     of_entries: Option<usize>,
+    /// Those that last only until their first hit.
+    of_first_calls: Option<Rc<first_calls::Stops>>,
 }
 
 impl AddressSpace {
@@ -87,6 +92,16 @@ impl AddressSpace {
         let (index, wanted) = (self.texts.len() - 1, wanted.into_iter().filter_map(loaded).collect());
         self.set_breakpoints_nearby(index, wanted)?;
         selection.functions.as_ref().map_or(Ok(()), |functions| self.set_entry_breakpoints(index, functions))
+    }
+
+    /// Like [`AddressSpace::set_selected_breakpoints`], for an executable. Only there are first calls announced: the
+    /// libraries have few functions of interest, and every short-lived process would pay for all the others.
+    pub(crate) fn set_breakpoints_in_executable(&mut self, selection: &Selection) -> Result<(), i32> {
+        self.set_selected_breakpoints(selection)?;
+        match (self.texts.len().checked_sub(1), &selection.functions) {
+            (Some(index), Some(functions)) => self.set_first_call_breakpoints(index, &functions.first_calls),
+            _ => Ok(()),
+        }
     }
 
     /// Sets a breakpoint at the instruction of a [`Trap::Spin`](crate::loader::Trap::Spin). Returns false if that is
@@ -117,7 +132,7 @@ impl AddressSpace {
         let (mut code, mut breakpoints) = (Vec::new(), Breakpoints::clone(&self.texts[text].breakpoints));
         for (address, breakpoint) in wanted {
             let copy = copies.start + code.len();
-            let Some(displaced) = Original::at(self.memory(), address).and_then(|it| it.displaced(copy)) else {
+            let Some(displaced) = Original::at(self, address).and_then(|it| it.displaced(copy)) else {
                 continue;
             };
             code.extend(displaced);

@@ -4,10 +4,11 @@ use iced_x86::{Instruction, Mnemonic, OpKind};
 
 use crate::loader::MappedFile;
 use crate::loader::functions::Function;
+use crate::loader::go::CHECKSUMMED;
 
 /// The packages of Go whose own atomic operations are left out. Those of the runtime are far more frequent than a
-/// program's, and the cryptographic module verifies a checksum of its code.
-const OMITTED_PACKAGES: [&str; 4] = ["runtime.", "runtime/internal/", "internal/runtime/", "crypto/internal/fips140"];
+/// program's.
+const OMITTED_PACKAGES: [&str; 4] = ["runtime.", "runtime/internal/", "internal/runtime/", CHECKSUMMED];
 
 /// The functions of Go's runtime that the compiler calls for `go`, `select` and the operations on channels.
 const GO_OPERATIONS: [&str; 8] = [
@@ -48,18 +49,9 @@ pub(crate) fn synchronizing(file: &MappedFile) -> Vec<Site> {
 
     let mut sites = Vec::new();
     for function in functions.iter().filter(|function| !(function.is_go && is_named(function, &is_omitted))) {
-        let (mut addresses, mut end, mut has_table) = (Vec::new(), 0, false);
-        let body = function.addresses.start.saturating_add(1)..function.addresses.end;
-        for instruction in function.instructions() {
-            addresses.extend((is_atomic(&instruction) || calls_operation(&instruction)).then(|| instruction.ip()));
-            end = instruction.next_ip();
-            has_table |= instruction.is_ip_rel_memory_operand() && body.contains(&instruction.ip_rel_memory_address());
-        }
-        // A function that refers to its own bytes, or does not decode up to its end, may hold data. A breakpoint would
-        // corrupt that.
-        if end == function.addresses.end && !has_table {
-            sites.extend(addresses.into_iter().map(|address| Site { address, name: function.name_of(address).into() }));
-        }
+        let code = function.pure_code().unwrap_or_default();
+        let addresses = code.iter().filter(|it| is_atomic(it) || calls_operation(it)).map(Instruction::ip);
+        sites.extend(addresses.map(|address| Site { address, name: function.name_of(address).into() }));
     }
     sites
 }

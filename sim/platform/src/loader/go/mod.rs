@@ -24,7 +24,8 @@ mod pclntab;
 pub use frames::GOROOT;
 pub use goroutines::{Goroutine, GoroutineStatus};
 use libc::{PROT_EXEC, PROT_READ};
-pub(crate) use pclntab::FunctionTable;
+pub(crate) use pclntab::{FunctionTable, Line};
+use rangemap::RangeSet;
 
 use crate::loader::{AddressSpace, BUDGET, GATE, MapRequest, MappedFile, PAGE, SYS_PREEMPT, Source};
 
@@ -41,6 +42,10 @@ const ALLOCATING: (&str, u32) = ("runtime.(*mcache).refill", 8192);
 
 /// The function behind `t.Error`, `t.Fatal` and their relatives.
 const TEST_FAILURE: &str = "testing.(*common).Fail";
+
+/// The beginning of the names in the cryptographic module, which verifies a checksum of its code. It must therefore
+/// have no breakpoints.
+pub(crate) const CHECKSUMMED: &str = "crypto/internal/fips140";
 
 /// The beginnings of the names of the functions that are searched for `syscall` instructions.
 const WITH_CALLS: [&str; 4] = ["runtime.", "syscall.", "runtime/internal/syscall", "internal/runtime/syscall"];
@@ -105,6 +110,13 @@ impl Sites {
         let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
         let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
         Some(Sites { calls, counted, test_failure, status_offset: goroutines::status_offset(&table, file) })
+    }
+
+    /// The addresses of the instructions that [`AddressSpace::patch_go`] overwrites or bypasses.
+    pub(crate) fn replaced(&self) -> RangeSet<u64> {
+        let calls = self.calls.iter().map(|(site, moves)| (*site, moves.len() + SYSCALL.len()));
+        let counted = self.counted.iter().map(|(site, _)| (*site, BRANCH_LEN));
+        calls.chain(counted).map(|(site, len)| site as u64..(site + len) as u64).collect()
     }
 
     /// The address of the function that marks a test as failed, if the executable has tests.

@@ -80,6 +80,9 @@ const ENDS_STACK: u8 = 0b11;
 /// The most calls that are followed within one function. It ends a cycle in a damaged table.
 const MAX_INLINED: usize = 64;
 
+/// Returns what the table in a field of `_func` has for an address.
+type Lookup<'a> = &'a dyn Fn(usize, u64) -> Option<usize>;
+
 type Sections<'a> = SectionTable<'a, FileHeader64<Le>>;
 
 /// The table of one executable. All addresses are those that the file states.
@@ -204,18 +207,25 @@ impl<'a> FunctionTable<'a> {
         self.function(after.checked_sub(1)?).filter(|function| function.addresses.contains(&address))
     }
 
-    /// What a table of a function has for an address. The field of `_func` with this index has the offset of the table,
-    /// which consists of pairs of varints: the change of the value in zigzag encoding, and that of the address.
-    fn signed_value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<i64> {
-        let offset = number::<4>(function.description, field).filter(|offset| *offset != 0)?;
-        let mut pairs = EndianSlice::new(self.part(VALUES, offset)?, gimli::LittleEndian);
-        let (mut value, mut end) = (-1i64, function.addresses.start);
-        while end <= address {
-            let change = pairs.read_uleb128().ok().filter(|change| *change != 0 || end == function.addresses.start)?;
+    /// The values of a table of a function, each with the address at which it ends. The field of `_func` with this
+    /// index has the offset of the table, which consists of pairs of varints: the change of the value in zigzag
+    /// encoding, and that of the address.
+    fn table(&self, function: &GoFunction<'_>, field: usize) -> impl Iterator<Item = (u64, i64)> {
+        let offset = number::<4>(function.description, field).filter(|offset| *offset != 0);
+        let bytes = offset.and_then(|offset| self.part(VALUES, offset)).unwrap_or_default();
+        let (mut pairs, start) = (EndianSlice::new(bytes, gimli::LittleEndian), function.addresses.start);
+        let (mut value, mut end) = (-1i64, start);
+        std::iter::from_fn(move || {
+            let change = pairs.read_uleb128().ok().filter(|change| *change != 0 || end == start)?;
             value = value.checked_add((change >> 1) as i64 ^ -((change & 1) as i64))?;
             end = end.checked_add(pairs.read_uleb128().ok()?)?;
-        }
-        Some(value)
+            Some((end, value))
+        })
+    }
+
+    /// What a table of a function has for an address.
+    fn signed_value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<i64> {
+        self.table(function, field).find(|(end, _)| address < *end).map(|(_, value)| value)
     }
 
     fn value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<usize> {
@@ -241,28 +251,48 @@ impl<'a> FunctionTable<'a> {
     }
 
     /// The source line of an instruction, followed by those of the calls by which it was inlined into its function.
-    pub(crate) fn lines(&self, function: &GoFunction<'a>, mut address: u64) -> Vec<Line<'a>> {
+    pub(crate) fn lines(&self, function: &GoFunction<'a>, address: u64) -> Vec<Line<'a>> {
+        self.lines_by(function, address, &|field, address| self.value(function, field, address))
+    }
+
+    /// The instructions of a function in ranges that have the same [lines](FunctionTable::lines), with these lines.
+    pub(crate) fn rows(&self, function: &GoFunction<'a>) -> Vec<(Range<u64>, Vec<Line<'a>>)> {
+        // Each table is decoded once, because a search from its start for each row would take quadratic time.
+        let fields = [FILE_TABLE, LINE_TABLE].into_iter().chain(self.optional_table(function, INLINED_INDEX));
+        let tables = Vec::from_iter(fields.map(|field| (field, Vec::from_iter(self.table(function, field)))));
+        let value = |field, address| {
+            let (_, table) = tables.iter().find(|(known, _)| *known == field)?;
+            table.get(table.partition_point(|(end, _)| *end <= address))?.1.try_into().ok()
+        };
+        let ends = tables.iter().flat_map(|(_, table)| table).map(|(end, _)| *end);
+        let mut bounds = Vec::from_iter(ends.chain([function.addresses.start]));
+        bounds.sort_unstable();
+        bounds.dedup();
+        bounds.windows(2).map(|pair| (pair[0]..pair[1], self.lines_by(function, pair[0], &value))).collect()
+    }
+
+    fn lines_by(&self, function: &GoFunction<'a>, mut address: u64, value: Lookup<'_>) -> Vec<Line<'a>> {
         let mut lines = Vec::new();
         for _ in 0..MAX_INLINED {
-            let inlined = self.inlined_call(function, address);
-            lines.extend(self.line(function, inlined.map_or(function.name, |(name, _)| name), address));
+            let inlined = self.inlined_call(function, address, value);
+            lines.extend(self.line(function, inlined.map_or(function.name, |(name, _)| name), address, value));
             let Some((_, call)) = inlined else { break };
             address = call;
         }
         lines
     }
 
-    fn line(&self, function: &GoFunction<'_>, name: &'a [u8], address: u64) -> Option<Line<'a>> {
-        let index = number::<4>(function.description, UNIT)? + self.value(function, FILE_TABLE, address)?;
+    fn line(&self, function: &GoFunction<'_>, name: &'a [u8], address: u64, value: Lookup<'_>) -> Option<Line<'a>> {
+        let index = number::<4>(function.description, UNIT)? + value(FILE_TABLE, address)?;
         let file = self.string(FILES, number::<4>(self.part(UNITS, 0)?, index)?)?;
-        Some(Line { function: name, file, number: self.value(function, LINE_TABLE, address)? as u32 })
+        Some(Line { function: name, file, number: value(LINE_TABLE, address)? as u32 })
     }
 
     /// If an instruction belongs to an inlined function: its name, and an address that has the line of its call.
-    fn inlined_call(&self, function: &GoFunction<'_>, address: u64) -> Option<(&'a [u8], u64)> {
+    fn inlined_call(&self, function: &GoFunction<'_>, address: u64, value: Lookup<'_>) -> Option<(&'a [u8], u64)> {
         let Format { function_size, inlined_size, inlined_name, module_gofunc, .. } = *self.format;
         let tables = number::<4>(function.description, TABLE_COUNT)?;
-        let index = self.value(function, self.optional_table(function, INLINED_INDEX)?, address)?;
+        let index = value(self.optional_table(function, INLINED_INDEX)?, address)?;
         let tree = number::<4>(function.description, function_size / 4 + tables + INLINED_TREE)?;
         let data = (*self.function_data.get_or_init(|| {
             let start = pointer_at(self.file, &self.sections, self.module.checked_add(module_gofunc)?)?;

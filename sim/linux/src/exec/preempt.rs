@@ -1,0 +1,21 @@
+//! The fault `preempt`, which takes one thread off its processor for much longer than the scheduler would.
+
+use std::future::poll_fn;
+use std::task::{Poll, Waker};
+
+use seedbed_core::base::Time;
+use seedbed_core::world;
+
+use crate::monitor::backtraces;
+use crate::process::Thread;
+
+/// Holds the thread until the fault is undone, if one is waiting for a thread of this node.
+pub(super) async fn await_end(thread: &Thread) {
+    let (node, began) = world::with(|world| (world.kernel.here(), world.kernel.now));
+    let Some(fault) = world::with(|world| world.preemptions.forced.pending(node)) else { return };
+    world::with(|world| world.effects.preempted += 1);
+    let poll_end = |waker: &Waker| world::with(|world| world.preemptions.forced.poll_end(node, fault, waker));
+    // Another thread may end the process meanwhile.
+    poll_fn(|cx| if thread.task.has_exited() { Poll::Ready(()) } else { poll_end(cx.waker()) }).await;
+    backtraces::record_preemption(thread, Time::from_nanos(world::now() - began), None);
+}
