@@ -28,6 +28,8 @@ pub(crate) mod timeline;
 pub(crate) mod vacuous;
 mod warnings;
 
+use std::sync::Arc;
+
 use images::restart::{Noted, Restart};
 use prepare::Run;
 use report::Report;
@@ -38,10 +40,10 @@ use seedbed_core::boundary::{self, HarnessError};
 use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::trace::Recorder;
 use seedbed_core::world::{self, Config};
-use seedbed_linux::program::ExecutableError;
+use seedbed_linux::program::{CodeMeter, ExecutableError};
 
 use crate::scenario::{self, Scenario, ScenarioError};
-use crate::system::DynSystem;
+use crate::system::{self, DynSystem};
 
 /// The options of a run, other than the scenario and the seed. Construct the value with `..RunOptions::default()`,
 /// because later versions may add options.
@@ -63,6 +65,8 @@ pub struct RunOptions {
     pub on_history: Option<HistorySink>,
     /// Whether to measure [`Report::coverage`].
     pub coverage: bool,
+    /// Measures the code coverage of the executables, for [`Report::reached_code`]. It does not change the digest.
+    pub code_meter: Option<Arc<CodeMeter>>,
     /// Switches to another seed at a given moment of the run.
     pub reseed: Option<Reseed>,
     /// The file system model for all disks. It overrides `model` in `[disk]`.
@@ -114,11 +118,20 @@ impl From<ScenarioError> for RunError {
 pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Report, RunError> {
     let mut run = Run::new(system, scenario, seed, options.planted.clone())?;
     run.plan.disk.model = options.model.unwrap_or(run.plan.disk.model);
+    run.code_meter.clone_from(&options.code_meter);
     let on_execution = options.on_image;
     let mut report = match run.plan.images.as_ref().is_some_and(|images| images.of.is_none()) {
         true => run.restart_on_images(options)?,
         false => run.execute(None, None, options)?.0,
     };
+    report.reached_code = run.code_meter.as_deref().map(CodeMeter::reached).unwrap_or_default();
+    // A frozen scenario records a bug, so its trial has succeeded before.
+    let is_suspect = report.violations().next().is_some() || report.vacuous.is_some();
+    if report.has_skipped_trial && is_suspect && run.plan.frozen.is_none() {
+        on_execution.inspect(|on_execution| on_execution());
+        run.requires_trial = true;
+        run.execute(Some(Phase::Main), None, RunOptions::default())?;
+    }
     match report.start_error.take() {
         Some(error) if run.never_starts(on_execution)? => Err(scenario.system_error(&run.plan, &error.into()).into()),
         _ => Ok(report),
@@ -139,6 +152,10 @@ impl Run<'_> {
         let subscriber = recorder.is_some().then(world::log::subscriber);
         boundary::enter(Config { lossless: options.lossless, ..self.world(checks, recorder) }, || {
             let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
+            world::with(|world| world.host.code_meter.clone_from(&self.code_meter));
+            if self.requires_trial {
+                system::setup::require_trial();
+            }
             let mut ended = self.prepare(reseed, coverage, restart.map(|restart| restart.loss))?.execute(end)?;
             ended.open_images(on_image);
             let noted = ended.note_images();

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use seedbed_core::base::Diagnostic;
 use seedbed_core::base::seed::Seed;
@@ -10,6 +11,7 @@ use seedbed_core::kernel::{CpuModel, PreemptionPlan};
 use seedbed_core::observation::coverage::Coverage;
 use seedbed_core::trace::Recorder;
 use seedbed_core::world::{self, Config, World};
+use seedbed_linux::program::CodeMeter;
 
 use super::images::{Points, PowerLoss};
 use super::injector::Injector;
@@ -29,6 +31,10 @@ pub(super) struct Run<'a> {
     pub seed: u64,
     /// The planted bugs that are on, sorted.
     pub planted: Vec<String>,
+    /// Whether the setup must not [skip its trial](crate::system::skip_trial).
+    pub requires_trial: bool,
+    /// Measures all executions of the run, including those on crash images.
+    pub code_meter: Option<Arc<CodeMeter>>,
 }
 
 /// A run whose nodes and oracles are in the world. No node has booted yet.
@@ -65,7 +71,7 @@ impl<'a> Run<'a> {
         planted.extend(plan.frozen.iter().flat_map(|frozen| frozen.planted.clone()));
         planted.sort_unstable();
         planted.dedup();
-        Ok(Run { system, description, scenario, plan, seed, planted })
+        Ok(Run { system, description, scenario, plan, seed, planted, requires_trial: false, code_meter: None })
     }
 
     /// The error for a problem in `[system]` that only this run has revealed.

@@ -7,6 +7,7 @@ use seedbed_core::api::history;
 use seedbed_core::api::probe::MissedProbe;
 use seedbed_core::base::{Counters, Diagnostic, Failure};
 use seedbed_core::kernel::ListedPreemption;
+use seedbed_linux::program::ReachedCode;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
@@ -91,6 +92,10 @@ pub struct Report {
     /// The coverage as sorted hashes, if it was requested. Its features are probes that held, consecutive events of a
     /// node, neighbouring events of two nodes, and each fault with the last event of its node.
     pub coverage: Option<Vec<u16>>,
+    /// The code that the run's [meter](crate::RunOptions::code_meter) has seen, in this run and in its earlier ones. It
+    /// is not serialized, because it does not depend on this run alone.
+    #[serde(skip)]
+    pub reached_code: ReachedCode,
     /// Likely errors in the system that do not fail the run. The texts are the same for all seeds.
     pub warnings: Vec<String>,
     /// Values that the scenario drew, by key path.
@@ -142,6 +147,9 @@ pub struct Report {
     /// The error that takes the place of this report if the server does not start with other seeds either.
     #[serde(skip)]
     pub(super) start_error: Option<Diagnostic>,
+    /// Whether the setup has [skipped its trial](crate::system::skip_trial).
+    #[serde(skip)]
+    pub(super) has_skipped_trial: bool,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
     /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
@@ -176,6 +184,7 @@ impl Report {
             held_probes: Vec::new(),
             missed_probes: Vec::new(),
             coverage: None,
+            reached_code: ReachedCode::default(),
             warnings: Vec::new(),
             draws: Vec::new(),
             settings: BTreeSet::new(),
@@ -192,6 +201,7 @@ impl Report {
             hints: BTreeSet::new(),
             unmatched_replies: BTreeMap::new(),
             start_error: None,
+            has_skipped_trial: false,
             frozen: None,
             history: None,
         }
@@ -253,6 +263,7 @@ impl Judged<'_> {
             held_probes,
             missed_probes,
             coverage,
+            reached_code: ReachedCode::default(),
             warnings,
             draws: run.plan.draws.clone(),
             settings: run.plan.names_of_settings(),
@@ -269,6 +280,7 @@ impl Judged<'_> {
             declined: seedbed_core::world::with(|world| world.host.declined.drain(..).collect()),
             unmatched_replies: finished.history.unmatched_replies(),
             start_error: None,
+            has_skipped_trial: crate::system::setup::has_skipped_trial(),
             frozen: None,
             history: None,
         }

@@ -17,6 +17,9 @@ const SEEDS: u64 = 5;
 impl Judged<'_> {
     /// The error that this run would be if all seeds ended like it. `None` unless a program has failed in its start.
     pub(super) fn start_error(&self) -> Option<Diagnostic> {
+        if let Some(problem) = setup::take_timeout() {
+            return Some(problem);
+        }
         let (prepared, history) = (&self.ended.prepared, &self.ended.finished.history);
         let Failure { kind, signature, explanation, .. } = self.failures.first()?;
         let is_of_program =

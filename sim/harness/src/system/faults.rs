@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use seedbed_core::base::NodeId;
+use seedbed_core::fault::Fault;
 use seedbed_core::world;
 
 #[derive(Clone, Copy)]
@@ -23,6 +24,7 @@ thread_local! {
     static FAULTS: Cell<Faults> =
         const { Cell::new(Faults { has_active: false, has_background: false, changed_ns: 0, quiet_ends_ns: None }) };
     static FAILED_PERMANENTLY: RefCell<Vec<NodeId>> = const { RefCell::new(Vec::new()) };
+    static WITH_DISK_FAULTS: RefCell<Vec<NodeId>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Returns the virtual time since which the run has had no fault, in nanoseconds. It is 0 before the first fault, and
@@ -40,14 +42,35 @@ pub fn quiet_time_left() -> Option<Duration> {
     FAULTS.get().quiet_ends_ns.map(|ends| Duration::from_nanos(ends.saturating_sub(world::now())))
 }
 
-/// Returns whether a fault with `for = "forever"` has affected the node. The heal does not undo such a fault, so a final
-/// workload must not wait for the node, and a check must not expect it to catch up.
+/// Returns whether a fault with `for = "forever"` has affected the node. The heal does not undo such a fault, so a
+/// final workload must not wait for the node, and a check must not expect it to catch up.
 pub fn has_failed_permanently(node: NodeId) -> bool {
     FAILED_PERMANENTLY.with_borrow(|nodes| nodes.contains(&node))
 }
 
 pub(crate) fn note_permanent_failures(nodes: &[NodeId]) {
     FAILED_PERMANENTLY.with_borrow_mut(|known| known.extend(nodes));
+}
+
+/// Returns whether a fault has made the node's disk fail, run out of space or corrupt data. A server may then refuse to
+/// start. A disk that was only slow does not count, and neither does a power loss.
+pub fn has_had_disk_fault(node: NodeId) -> bool {
+    WITH_DISK_FAULTS.with_borrow(|nodes| nodes.contains(&node))
+}
+
+/// Notes the nodes of a fault that has just been injected, if it is one for [`has_had_disk_fault`].
+pub(crate) fn note_disk_fault(fault: &Fault<Vec<NodeId>>) {
+    let nodes = match fault {
+        Fault::AbortJournal(nodes) | Fault::DiskFull { nodes, .. } => nodes,
+        Fault::Disk { nodes, set } => {
+            let errors = [set.read_error, set.write_error, set.sync_error, set.corrupt_read];
+            if errors.into_iter().flatten().any(|chance| chance > 0.0) { nodes } else { fault.damages() }
+        }
+        // An empty disk is no excuse.
+        Fault::Wipe(_) => return,
+        _ => fault.damages(),
+    };
+    WITH_DISK_FAULTS.with_borrow_mut(|known| known.extend(nodes));
 }
 
 /// Notes that a fault has begun or ended now.

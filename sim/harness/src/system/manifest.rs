@@ -200,11 +200,18 @@ impl<S: System> Manifest<S> {
         self
     }
 
+    /// Like [`ops`](Manifest::ops), if the clients use only some kinds of the type `O`. A swarm then does not aim
+    /// faults at the others.
+    pub fn some_ops<O: Op>(&mut self, is_used: impl Fn(&str) -> bool) -> &mut Self {
+        self.shared.description.ops.extend(O::KINDS.iter().filter(|kind| is_used(kind)).map(|&kind| kind.to_owned()));
+        self
+    }
+
     /// Declares a type whose values nodes send to each other, encoded by [`codec`](seedbed_core::base::codec).
     ///
-    /// Faults can be aimed at messages without this declaration. With it, `dst list` shows their names, and a misspelled
-    /// name is an error in the scenario. The names are those of the enum variants in `T`, outside of lists and maps, or
-    /// else the name of the struct. A system that declares some of its messages must declare all of them.
+    /// Faults can be aimed at messages without this declaration. With it, `dst list` shows their names, and a
+    /// misspelled name is an error in the scenario. The names are those of the enum variants in `T`, outside of lists
+    /// and maps, or else the name of the struct. A system that declares some of its messages must declare all of them.
     ///
     /// ```
     /// # use seedbed::{Manifest, System};

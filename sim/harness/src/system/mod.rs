@@ -28,7 +28,7 @@ pub(crate) mod traits;
 use client::Client;
 use cluster::{Cluster, MAX_NODES};
 pub use description::{Description, EventInfo, Suggested};
-pub use faults::{fault_free_since, has_failed_permanently, quiet_time_left};
+pub use faults::{fault_free_since, has_failed_permanently, has_had_disk_fault, quiet_time_left};
 pub(crate) use images::{Opener, Snapshot};
 pub use instance::Schemas;
 #[doc(hidden)]
@@ -40,7 +40,7 @@ pub use planted::{Planted, PlantedInfo, Search};
 pub use seedbed_core::base::NodeSpec;
 pub(crate) use seedbed_core::base::{OPERATOR, of_role};
 pub(crate) use seedbed_core::world::RoleMain;
-pub use setup::{fail_as_not_ready, note_hint, refuse, run_on, setup_time_left};
+pub use setup::{fail_as_not_ready, note_hint, refuse, run_on, setup_time_left, skip_trial, time_out_setup};
 pub(crate) use shared::NamedSelector;
 pub use shared::PerGroup;
 pub use swarm::{Affected, Swarm};

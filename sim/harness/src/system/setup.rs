@@ -13,6 +13,38 @@ thread_local! {
     // Each run has a thread of its own.
     static SETUP_ENDS_NS: Cell<Option<u64>> = const { Cell::new(None) };
     static REFUSAL: RefCell<Option<Diagnostic>> = const { RefCell::new(None) };
+    static TIMED_OUT: RefCell<Option<Diagnostic>> = const { RefCell::new(None) };
+    static TRIAL: Cell<Trial> = const { Cell::new(Trial::Optional) };
+}
+
+/// The state of the trial in one execution of a run. See [`skip_trial`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trial {
+    Optional,
+    Skipped,
+    Required,
+}
+
+/// Asks whether the setup may skip its *trial*, and returns `true` if so. A trial is a part of the setup that shows
+/// whether the scenario is right, and calls [`refuse`] if it is not. Skipping it leaves the servers in their initial
+/// state, which has bugs of its own.
+///
+/// If a run that has skipped its trial does not pass, [`run`](crate::run()) repeats its setup. This function then
+/// returns `false`, so that an error in the scenario is reported as such, and not as a bug.
+pub fn skip_trial() -> bool {
+    let is_skipped = TRIAL.get() != Trial::Required;
+    if is_skipped {
+        TRIAL.set(Trial::Skipped);
+    }
+    is_skipped
+}
+
+pub(crate) fn require_trial() {
+    TRIAL.set(Trial::Required);
+}
+
+pub(crate) fn has_skipped_trial() -> bool {
+    TRIAL.get() == Trial::Skipped
 }
 
 /// Returns the virtual time that remains of the scenario's `setup` limit, or `None` once the main phase has begun.
@@ -44,6 +76,16 @@ pub fn fail_as_not_ready(explanation: String) {
     world::with(|world| world.fail(Failure::new(FailureKind::NotReady, world.kernel.now, explanation)));
 }
 
+/// Like [`fail_as_not_ready`], for a step of the setup that has not succeeded in time. If that happens with each of the
+/// first five seeds, `problem` is the scenario error.
+pub fn time_out_setup(problem: Diagnostic) {
+    if !world::has_failed() {
+        let help = problem.help.as_deref().unwrap_or_default().replace('\n', "\n  ");
+        fail_as_not_ready(format!("the setup did not complete: {}\n  {help}", problem.title));
+        TIMED_OUT.set(Some(problem));
+    }
+}
+
 /// Adds a remark on something that may explain a later failure to [`Report::hints`](crate::Report::hints). It is also
 /// shown with the error of [`refuse`], and with that of a server that does not start.
 pub fn note_hint(hint: String) {
@@ -59,10 +101,18 @@ pub(crate) fn hints(explanation: &str) -> Vec<String> {
 
 /// The diagnostic of [`refuse`], with its [`hints`].
 pub(crate) fn take_refusal() -> Option<Diagnostic> {
-    let problem = REFUSAL.take()?;
+    REFUSAL.take().map(with_hints)
+}
+
+/// The problem that [`time_out_setup`] was given, if it was called.
+pub(crate) fn take_timeout() -> Option<Diagnostic> {
+    TIMED_OUT.take().map(with_hints)
+}
+
+fn with_hints(problem: Diagnostic) -> Diagnostic {
     let hints = hints(problem.help.as_deref().unwrap_or_default());
     let help = problem.help.iter().cloned().chain(hints).reduce(|all, next| format!("{all}\n{next}"));
-    Some(Diagnostic { help, ..problem })
+    Diagnostic { help, ..problem }
 }
 
 /// Runs a future on another node and waits for its result, like an administrator who is logged in to that node. Network

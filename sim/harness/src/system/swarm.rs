@@ -67,6 +67,10 @@ pub struct Swarm {
     /// The actions that operators may perform, without arguments. The default is all actions of the system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actions: Option<Vec<String>>,
+    /// An action that writes so much that a server which has missed it cannot catch up from the log of the others. Some
+    /// runs perform it while one server is partitioned, and no run performs it otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub load: Option<String>,
 }
 
 impl Default for Swarm {
@@ -92,6 +96,7 @@ impl Default for Swarm {
             crash_points: true,
             workloads: Vec::new(),
             actions: None,
+            load: None,
         }
     }
 }
