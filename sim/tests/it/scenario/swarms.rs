@@ -204,6 +204,19 @@ fn only_a_system_that_declares_it_loses_nodes_forever_and_then_has_no_actions() 
 }
 
 #[test]
+fn the_load_runs_only_while_a_server_lags_and_mostly_without_other_faults() {
+    let names = |plan: &Plan| Vec::from_iter(plan.faults.iter().map(|it| it.name.as_ref().unwrap().get_ref().clone()));
+    let all = |system, swarm| Vec::from_iter(plans(system, swarm).iter().map(names));
+    let has = |names: &[String], name: &str| names.iter().any(|known| known == name);
+    let runs = all("servers = 3", "load = 'grow'");
+    assert!(runs.iter().all(|names| !has(names, "swarm-grow") && has(names, "swarm-lag") == has(names, "swarm-load")));
+    assert!(runs.iter().filter(|names| **names == ["swarm-lag", "swarm-load"]).count() > 3);
+    for (system, swarm) in [("servers = 3", ""), ("servers = 3", "load = 'grow'\npartitions = false")] {
+        assert!(all(system, swarm).iter().all(|names| !has(names, "swarm-load")));
+    }
+}
+
+#[test]
 fn single_messages_are_left_alone_on_fifo_links_and_without_bad_links() {
     let has_message_faults = |swarm| {
         let is_of_messages = |rule: &FaultRule| format!("{:?}", rule.what).contains("Message(");

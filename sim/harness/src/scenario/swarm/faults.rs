@@ -4,7 +4,7 @@ use seedbed_core::base::Offset;
 use seedbed_core::base::collections::{Map, Set};
 use toml::{Table, Value};
 
-use super::{Generator, PREFIX, Subject, TEMPLATE, scale};
+use super::{Generator, PREFIX, Subject, scale};
 use crate::document;
 use crate::scenario::draw::Draws;
 use crate::scenario::locate::value_at;
@@ -41,9 +41,17 @@ type Placeholders = Map<&'static str, Value>;
 impl Generator<'_> {
     /// Appends a subset of the template's faults.
     pub(super) fn add_faults(&mut self, subject: &Subject<'_>) {
-        let share = self.resolve("swarm.share", TEMPLATE["mix"]["share"].clone()).as_float().expect("a share");
+        let share = self.resolve("swarm.share", subject.template()["mix"]["share"].clone());
+        // A run of programs is too expensive to go without faults, and a first sweep has only a few seeds.
+        if self.add_share(subject, share.as_float().expect("a share")).is_empty() && subject.runs_programs() {
+            self.add_share(subject, 1.0);
+        }
+    }
+
+    /// Appends each rule with its chance times `share`, and returns the names of those that it has added.
+    fn add_share(&mut self, subject: &Subject<'_>, share: f64) -> Set<&'static str> {
         let mut added = Set::new();
-        for rule in TEMPLATE["fault"].as_array().expect("the template has faults") {
+        for rule in subject.template()["fault"].as_array().expect("the template has faults") {
             let name = rule["name"].as_str().expect("each rule has a name");
             let names = match rule.get("copies").and_then(Value::as_integer) {
                 Some(copies) => (1..=copies).map(|copy| format!("{PREFIX}{name}-{copy}")).collect(),
@@ -59,18 +67,20 @@ impl Generator<'_> {
                 }
             }
         }
+        added
     }
 
     /// Lets a minority fail forever in some runs, and returns whether this is one of them.
     pub(super) fn add_permanent_failure(&mut self, subject: &Subject<'_>) -> bool {
-        let (name, rule) = (format!("{PREFIX}permanent-failure"), &TEMPLATE["permanent_failure"]);
+        let (name, rule) = (format!("{PREFIX}permanent-failure"), &subject.template()["permanent_failure"]);
         self.is_enabled(&name, rule, 1.0) && self.add_rule(subject, &name, rule.clone()).is_some()
     }
 
     /// Appends rules for a subset of the actions that are possible with these parameters.
     pub(super) fn add_actions(&mut self, subject: &Subject<'_>) {
         let Subject { description, instance, nodes, swarm } = subject;
-        for action in swarm.actions.as_ref().unwrap_or(&description.actions) {
+        let actions = swarm.actions.as_ref().unwrap_or(&description.actions);
+        for action in actions.iter().filter(|action| swarm.load.as_ref() != Some(action)) {
             let has_group = |roles: &Vec<String>| nodes.iter().any(|node| roles.contains(&node.role));
             let name = format!("{PREFIX}{}", action.replace('.', "-"));
             let is_possible = || {
@@ -78,29 +88,47 @@ impl Generator<'_> {
                     && instance.action_args(action, Table::new()).is_ok()
                     && instance.admits(action, 1, &Table::new()).is_ok()
             };
-            if self.is_enabled(&name, &TEMPLATE["action"], 1.0) && is_possible() {
-                let mut rule = TEMPLATE["action"].clone();
+            if self.is_enabled(&name, &subject.template()["action"], 1.0) && is_possible() {
+                let mut rule = subject.template()["action"].clone();
                 let (action, on) = (action.as_str(), format!("random({OPERATOR})"));
                 let action = toml::toml! { action = { name = action, on = on } };
                 rule.as_table_mut().expect("a rule is a table").insert("do".to_owned(), action.into());
+                self.add_rule(subject, &name, rule);
+                self.strike_during(subject, &name);
+            }
+        }
+    }
+
+    /// Appends a subset of the faults that are aimed at the action rule of this name.
+    fn strike_during(&mut self, subject: &Subject<'_>, action: &str) {
+        for rule in subject.template()["during_action"].as_array().expect("the template has these faults") {
+            let name = format!("{action}-{}", rule["name"].as_str().expect("each rule has a name"));
+            if self.is_enabled(&name, rule, 1.0) {
+                let mut rule = rule.clone();
+                let action = action.strip_prefix(PREFIX).expect("the rule is a generated one");
+                rule.as_table_mut().expect("a rule is a table").insert("after".to_owned(), action.into());
                 self.add_rule(subject, &name, rule);
             }
         }
     }
 
     /// Draws whether the run has a rule. `share` multiplies its chance.
-    fn is_enabled(&mut self, name: &str, rule: &Value, share: f64) -> bool {
-        let chance = share * rule["enabled"]["chance"].as_float().expect("the rule has a chance");
+    pub(super) fn is_enabled(&mut self, name: &str, rule: &Value, share: f64) -> bool {
+        let Some(enabled) = rule.get("enabled") else { return false };
+        let chance = share * enabled["chance"].as_float().expect("the rule has a chance");
         self.resolve(&format!("fault[{name}].enabled"), toml::toml! { chance = chance }.into()) == Value::Boolean(true)
     }
 
     /// Appends a rule of the template under a name. `None` if the system survives none of its alternatives.
-    fn add_rule(&mut self, subject: &Subject<'_>, name: &str, rule: Value) -> Option<()> {
+    pub(super) fn add_rule(&mut self, subject: &Subject<'_>, name: &str, rule: Value) -> Option<()> {
         let path = format!("fault[{name}]");
         let Value::Table(mut rule) = subject.scaled(rule) else { unreachable!("a rule is a table") };
         rule.retain(|key, _| key != "enabled" && key != "copies");
         rule.insert("name".to_owned(), name.into());
-        let pace = self.resolve(&format!("{path}#pace"), TEMPLATE["mix"]["pace"].clone()).as_float().expect("a factor");
+        let pace = self
+            .resolve(&format!("{path}#pace"), subject.template()["mix"]["pace"].clone())
+            .as_float()
+            .expect("a factor");
         let is_paced = rule.remove("paced").is_none();
         for (key, value) in &mut rule {
             match (key.as_str(), value) {
@@ -113,7 +141,8 @@ impl Generator<'_> {
         if let Some(Value::Array(alternatives)) = rule["do"].get_mut("one_of") {
             alternatives.retain_mut(|alternative| substitute(alternative, &placeholders).is_some());
             let one = self.choose(&format!("{path}#alternative"), alternatives)?.clone();
-            if self.resolve(&format!("{path}#one"), TEMPLATE["mix"]["one_alternative"].clone()) == Value::Boolean(true)
+            if self.resolve(&format!("{path}#one"), subject.template()["mix"]["one_alternative"].clone())
+                == Value::Boolean(true)
             {
                 *alternatives = vec![one];
             }
@@ -127,6 +156,11 @@ impl Generator<'_> {
         assert!(draws.problems.is_empty(), "the draws of the template are valid: {:?}", draws.problems);
         self.push("fault", rule);
         Some(())
+    }
+
+    /// Whether all placeholders in a part of the rule with this name have values.
+    pub(super) fn has_values(&self, subject: &Subject<'_>, name: &str, part: &Value) -> bool {
+        substitute(&mut part.clone(), &self.draw_placeholders(subject, &format!("fault[{name}]"))).is_some()
     }
 
     fn draw_placeholders(&self, subject: &Subject<'_>, path: &str) -> Placeholders {
@@ -157,12 +191,17 @@ impl Generator<'_> {
         for (name, affected, with_clients) in kinds(swarm) {
             all.extend(subject.nodes_of(affected, with_clients).map(|target| (name, target.into())));
         }
-        let programs = all.get("kills").filter(|_| !description.executables.is_empty()).cloned();
+        all.extend(swarm.load.as_deref().map(|action| ("load", action.into())));
+        let server_count = subject.nodes.iter().filter(|node| subject.server_roles().contains(&&*node.role)).count();
+        all.extend((server_count > 1).then(|| ("several_servers", true.into())));
+        let read_errors = all.get(if subject.runs_programs() { "corruption" } else { "disk_errors" }).cloned();
+        all.extend(read_errors.map(|target| ("read_errors", target)));
+        let programs = all.get("kills").filter(|_| subject.runs_programs()).cloned();
         all.extend(programs.map(|target| ("programs", target)));
         // Programs mostly talk over TCP. And a scenario that promises FIFO links must not see one message overtaken.
         let is_fifo =
             value_at(self.tree, &["network", "order"]).is_some_and(|it| it.get_ref().as_str() == Some("fifo"));
-        all.extend(description.executables.is_empty().then(|| ("datagrams", true.into())));
+        all.extend((!subject.runs_programs()).then(|| ("datagrams", true.into())));
         all.extend((!is_fifo).then(|| ("unordered_links", true.into())));
         if swarm.drift_ppm > 0 {
             // Both rules of drift need the same direction, so it is drawn once for the run.

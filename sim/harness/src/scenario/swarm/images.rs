@@ -3,7 +3,7 @@
 use seedbed_core::base::Phase;
 use toml::Value;
 
-use super::{Generator, Subject, TEMPLATE};
+use super::{Generator, Subject};
 use crate::scenario::plan::WorkloadTable;
 use crate::scenario::target::Targets;
 
@@ -20,8 +20,8 @@ impl Generator<'_> {
         // Only a final workload can tell what a restart on an image has lost.
         let is_read = self.read::<Vec<WorkloadTable>>("workload")?.iter().any(|it| it.phase == Phase::Final);
         let (template, key, names) = match (checks.is_empty(), is_read) {
-            (false, _) => (&TEMPLATE["checked_images"], "of", checks),
-            (true, true) => (&TEMPLATE["restarts_on_images"], "role", roles),
+            (false, _) => (&subject.template()["checked_images"], "of", checks),
+            (true, true) => (&subject.template()["restarts_on_images"], "role", roles),
             (true, false) => return Some(false),
         };
         let is_enabled = self.resolve("images.enabled", template["enabled"].clone()) == Value::Boolean(true);

@@ -9,15 +9,18 @@
 //! | `settings` | draws parameters and arguments from the ranges that their schemas declare |
 //! | `workloads` | chooses the workloads and their arguments |
 //! | `faults` | chooses the faults and the actions, from the rules in `template.toml` |
+//! | `episodes` | lets some runs have one long sequence of faults |
+//! | `template` | reads the template |
 //! | `images` | lets some runs enumerate crash states |
 
+mod episodes;
 mod faults;
 mod images;
 mod settings;
+mod template;
 mod workloads;
 
 use std::ops::Range;
-use std::sync::LazyLock;
 
 use schemars::generate::SchemaSettings;
 use seedbed_core::base::collections::Set;
@@ -32,9 +35,6 @@ use super::locate::value_at;
 use super::target::Target;
 use crate::document::{self, Table};
 use crate::system::{Affected, Description, DynSystem, Instance, NodeSpec, Swarm};
-
-static TEMPLATE: LazyLock<toml::Table> =
-    LazyLock::new(|| include_str!("template.toml").parse().expect("the template is TOML"));
 
 /// The names of generated faults begin with this.
 pub(super) const PREFIX: &str = "swarm-";
@@ -90,9 +90,15 @@ impl<'a> Generator<'a> {
         let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm };
         self.validate(&subject)?;
 
-        self.add_workloads(&subject, &schemas.workloads, phases)?;
-        let has_images = self.add_images(&subject)?;
+        let episode = self.choose_episode(&subject);
+        let args = episode.map(|episode| episode.args(&subject)).unwrap_or_default();
+        self.add_workloads(&subject, &schemas.workloads, &args, phases)?;
+        let has_images = episode.is_none() && self.add_images(&subject)?;
         self.add_run(&subject)?;
+        if let Some(episode) = episode {
+            self.add_episode(&subject, episode);
+            return Some(());
+        }
         if !has_images && self.add_permanent_failure(&subject) {
             // The nodes that remain are a bare majority, so they must keep their data and their places.
             (subject.swarm.corruption, subject.swarm.wipes) = (Affected::None, Affected::None);
@@ -129,6 +135,7 @@ impl<'a> Generator<'a> {
         let lists = [
             ("workloads", "workload", &swarm.workloads[..], &description.workloads),
             ("actions", "action", actions, &description.actions),
+            ("load", "action", swarm.load.as_slice(), &description.actions),
         ];
         for (key, noun, names, known) in lists {
             for name in names.iter().filter(|name| !known.contains(name)) {
@@ -145,7 +152,7 @@ impl<'a> Generator<'a> {
     fn add_run(&mut self, subject: &Subject<'_>) -> Option<()> {
         let given: toml::Table = self.read("run")?;
         let has_failpoints = subject.swarm.failpoints && !subject.description.buggify.is_empty();
-        for (key, value) in TEMPLATE["run"].as_table().expect("the template has [run]") {
+        for (key, value) in subject.template()["run"].as_table().expect("the template has [run]") {
             if !given.contains_key(key) && (key != "buggify" || has_failpoints) {
                 let value = self.resolve(&format!("run.{key}"), subject.scaled(value.clone()));
                 self.set("run", key, value);
@@ -194,6 +201,14 @@ impl<'a> Generator<'a> {
 }
 
 impl Subject<'_> {
+    fn runs_programs(&self) -> bool {
+        !self.description.executables.is_empty()
+    }
+
+    fn template(&self) -> &'static toml::Table {
+        template::template(self.runs_programs())
+    }
+
     /// The nodes on which workloads run.
     fn clients(&self) -> impl Iterator<Item = &NodeSpec> {
         let role = self.instance.client_role();

@@ -12,11 +12,13 @@ use crate::system::{Description, Suggested};
 
 impl Generator<'_> {
     /// Gives the main and the final phase their workloads, unless they are among the specified `phases`, and completes
-    /// the arguments of all. `schemas` has those of each workload's arguments.
+    /// the arguments of all. `schemas` has those of each workload's arguments. A main workload takes the `preferred`
+    /// arguments that it has, instead of drawing them.
     pub(super) fn add_workloads(
         &mut self,
         subject: &Subject<'_>,
         schemas: &[(String, Schema)],
+        preferred: &Table,
         phases: &mut Set<Phase>,
     ) -> Option<()> {
         for phase in [Phase::Main, Phase::Final].into_iter().filter(|phase| phases.insert(*phase)) {
@@ -35,11 +37,13 @@ impl Generator<'_> {
                 let mut keys = Table::new();
                 let args = if phase == Phase::Main {
                     keys.extend(subject.swarm.client_restarts.then(|| ("restart".to_owned(), true.into())));
-                    let args = self.draw_args(subject, index, workload, schema);
+                    let args = self.draw_args(subject, index, workload, schema, preferred);
                     sizes.extend(args.clone().into_iter().filter(|(_, value)| value.is_integer()));
                     args
                 } else {
-                    final_args(subject, workload, schema, &sizes)
+                    // A final workload reads what the main ones have written, so it needs sizes such as their number of
+                    // keys.
+                    args_with(subject, workload, schema, &sizes)
                 };
                 keys.extend((!args.is_empty()).then(|| ("args".to_owned(), args.into())));
                 let document::Value::Array(entries) = self.tree.get_mut("workload")?.get_mut() else { return None };
@@ -62,9 +66,18 @@ impl Generator<'_> {
         }
     }
 
-    fn draw_args(&mut self, subject: &Subject<'_>, index: usize, workload: &WorkloadTable, schema: &Schema) -> Table {
+    fn draw_args(
+        &mut self,
+        subject: &Subject<'_>,
+        index: usize,
+        workload: &WorkloadTable,
+        schema: &Schema,
+        preferred: &Table,
+    ) -> Table {
         let path = format!("workload[{}].args", index + 1);
-        self.draw_settings(&path, schema, given_args(workload), &|args| !subject.admits(workload, args))
+        self.draw_settings(&path, schema, args_with(subject, workload, schema, preferred), &|args| {
+            !subject.admits(workload, args)
+        })
     }
 }
 
@@ -92,13 +105,12 @@ fn given_args(workload: &WorkloadTable) -> Table {
     workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default()
 }
 
-/// A final workload reads what the main ones have written. So it takes those of their integer arguments, the `sizes`,
-/// that it has under the same name, such as the number of keys.
-fn final_args(subject: &Subject<'_>, workload: &WorkloadTable, schema: &Schema, sizes: &Table) -> Table {
+/// The given arguments of a workload, and those of the `offered` ones that it has under the same name and admits.
+fn args_with(subject: &Subject<'_>, workload: &WorkloadTable, schema: &Schema, offered: &Table) -> Table {
     let mut args = given_args(workload);
-    for (key, size) in sizes.iter().filter(|(key, _)| schema.as_value()["properties"].get(key).is_some()) {
+    for (key, value) in offered.iter().filter(|(key, _)| schema.as_value()["properties"].get(key).is_some()) {
         let mut changed = args.clone();
-        changed.entry(key).or_insert_with(|| size.clone());
+        changed.entry(key).or_insert_with(|| value.clone());
         if subject.admits(workload, &changed) {
             args = changed;
         }
