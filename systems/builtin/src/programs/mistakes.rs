@@ -13,6 +13,7 @@ impl Params {
     pub(super) fn mistake(&self) -> Option<Diagnostic> {
         (self.bad_name().or_else(|| self.bad_role()).or_else(|| self.bad_version()))
             .or_else(|| self.bad_setting())
+            .or_else(|| self.bad_history())
             .or_else(|| self.bad_event())
             .or_else(|| self.bad_fold())
             .or_else(|| self.nodes().iter().filter(|node| node.index == 0).find_map(|it| self.check_texts(it).err()))
@@ -23,8 +24,13 @@ impl Params {
     /// Without `operations`, some keys of the role `client` serve only the steps.
     fn unused_key_of_client(&self) -> Option<Diagnostic> {
         let client = self.roles.get(CLIENT).filter(|client| client.operations.is_empty())?;
-        let steps = || self.actions.values().chain([&self.setup]).flat_map(|steps| steps.iter());
+        let after_starts = || self.roles.values().map(|role| &role.after_start);
+        let steps = || self.actions.values().chain([&self.setup]).chain(after_starts()).flat_map(|steps| steps.iter());
         let of_requests = self.connect().key_of_requests().filter(|_| steps().all(|step| step.run.is_some()));
+        if !self.trial {
+            let error = Diagnostic::error("`trial` has no effect here").key("trial");
+            return Some(error.help("it needs `operations` in the role `client`"));
+        }
         let of_operations = self.connect().leader_only.then_some(("connect.leader_only", "it needs `operations`"));
         let runs_nothing = client.executable().is_none() && steps().next().is_none();
         let of_programs = [
@@ -56,6 +62,7 @@ impl Params {
         // A path may have dots, so it cannot be a part of a key.
         role.files.values().try_for_each(|text| check("files", text))?;
         role.disk.values().try_for_each(|entry| entry.validate(scope)).map_err(|it| it.key(format!("{table}.disk")))?;
+        role.after_start.validate(&format!("{table}.after_start"), Place::AfterStart, self.connect(), scope)?;
         role.init.validate(&format!("{table}.init"), Place::Init, self.connect(), scope).map(drop)
     }
 
@@ -111,6 +118,11 @@ impl Params {
             let mistake = template::check_name(name).and_then(|()| text.try_fill(scope, str::to_owned)).err()?;
             Some(mistake.key(format!("settings.{name}")))
         })
+    }
+
+    fn bad_history(&self) -> Option<Diagnostic> {
+        let mistake = self.history().map_or_else(Some, |settings| settings.mistake())?;
+        Some(mistake.key("roles.client.history"))
     }
 
     fn bad_version(&self) -> Option<Diagnostic> {

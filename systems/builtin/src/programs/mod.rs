@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::program::Executable;
 use seedbed::scenario::Diagnostic;
-use seedbed::system::Swarm;
+use seedbed::system::{Swarm, skip_trial};
 use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,9 @@ use toml::{Table, Value};
 
 use clients::history::{Judged, Printed};
 use clients::service::{RepliesMatch, ServersServe};
-use clients::{connect, mixed, program, read_all, trial};
+use clients::versions::VersionsHold;
+use clients::watch::WatchesHold;
+use clients::{connect, mixed, operations, program, read_all, trial};
 use folds::{Candidates, Invariant, Metrics, Selector};
 use output::{Event, READY, event_name};
 use params::Params;
@@ -80,6 +82,7 @@ impl Programs {
         let connects = self.roles().filter_map(|(_, role)| role.get("connect"));
         (self.actions().chain(operations).map(|(_, requests)| requests).chain(self.0.get("setup")))
             .chain(self.roles().filter_map(|(_, role)| role.get("init")))
+            .chain(self.roles().filter_map(|(_, role)| role.get("after_start")))
             .chain(connects.flat_map(|connect| connect.get("handshake").into_iter().chain([connect])))
             .for_each(|requests| add_commands(requests, &mut commands));
         let mut all = Vec::new();
@@ -107,22 +110,24 @@ impl Programs {
             m.workload("program", program::run);
         }
         if has("operations") {
-            m.workload("mixed", mixed::run).workload("read-all", read_all::run);
+            m.workload("mixed", mixed::run).precondition("mixed", mixed::check).workload("read-all", read_all::run);
             m.suggest_on(Phase::Final, "read-all", "client-0");
         }
         if has_program || has("operations") {
-            m.ops::<Printed>().check::<Judged<0>>().check::<Judged<1>>().check::<Judged<2>>();
+            m.some_ops::<Printed>(|kind| client.is_none_or(|client| records(client, kind)));
+            m.check::<Judged<0>>().check::<Judged<1>>().check::<Judged<2>>();
         }
         if has("operations") {
-            m.check::<ServersServe>().check::<RepliesMatch>();
+            m.check::<VersionsHold>().check::<WatchesHold>().check::<ServersServe>().check::<RepliesMatch>();
         }
         if client.is_none() || !has_program && !has("operations") {
             m.workload("connect", connect::any).workload("connect-all", connect::all).ops::<connect::Connection>();
             m.suggest_on(Phase::Final, "connect-all", "client-0");
         }
         m.client_role(CLIENT).workload("ready", get_ready);
-        let needs_setup =
-            |role: &Value| ["ready", "disk", "init", "operations"].iter().any(|key| role.get(key).is_some());
+        let needs_setup = |role: &Value| {
+            ["ready", "disk", "init", "after_start", "operations"].iter().any(|key| role.get(key).is_some())
+        };
         if self.0.contains_key("setup") || self.roles().any(|(_, role)| needs_setup(role)) {
             m.suggest_on(Phase::Setup, "ready", "client-0");
         }
@@ -173,8 +178,11 @@ impl Programs {
             let versions = role.versions.values().filter_map(role::Version::executable);
             let coprocess =
                 role.connect.iter().filter_map(|connect| Some(installed(connect.run.as_ref()?.executable())));
-            let mut lists =
-                role.operations.all().chain([&role.init]).chain(role.connect.iter().map(|it| &it.handshake));
+            let mut lists = role
+                .operations
+                .all()
+                .chain([&role.init, &role.after_start])
+                .chain(role.connect.iter().map(|it| &it.handshake));
             let written = self.roles().find(|(known, _)| *known == name).map(|(_, written)| written);
             let has = |key| written.is_some_and(|written| written.get(key).is_some());
             let is_same = written.is_some()
@@ -196,6 +204,19 @@ impl Programs {
     }
 }
 
+/// Whether the history of the role `client` can have operations of this kind. The table has not been validated.
+fn records(client: &Value, kind: &str) -> bool {
+    let Some(table) = client.get("operations").and_then(Value::as_table) else { return true };
+    // A table that is drawn has no operations of its own.
+    if table.contains_key("one_of") || client.get("history").is_some_and(|history| history.get("one_of").is_some()) {
+        return true;
+    }
+    let model = client.get("history").and_then(|history| history.get("model"));
+    model
+        .map_or(Some("kv"), Value::as_str)
+        .is_none_or(|model| operations::is_recorded(kind, model, |it| table.contains_key(it)))
+}
+
 /// An executable is named as it is written, so that two files of one name differ.
 fn installed(command: &str) -> Executable {
     Executable::installed(command).named(command)
@@ -213,7 +234,8 @@ fn add_commands<'a>(requests: &'a Value, commands: &mut Vec<&'a str>) {
 
 /// The workload `ready`: it waits for the servers, runs the steps of `setup`, and tries the operations.
 async fn get_ready(cx: Client<Params>, _: NoArgs) {
-    if cx.index == 0 && setup::run(&cx.params).await && !cx.params.roles[CLIENT].operations.is_empty() {
+    let has_operations = !cx.params.roles[CLIENT].operations.is_empty();
+    if cx.index == 0 && setup::run(&cx.params).await && has_operations && (cx.params.trial || !skip_trial()) {
         trial::run(&cx.params).await;
     }
 }

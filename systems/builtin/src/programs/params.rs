@@ -11,12 +11,15 @@ use seedbed::system::{refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
 use serde::{Deserialize, Serialize};
 
+use super::clients::history::CheckSettings;
+use super::clients::keys::Keys;
 use super::clients::log::Log;
 use super::clients::values::{DEFAULT_BYTES, NAME_BYTES, ValueFormat};
 use super::folds::{Invariant, Metrics, Selector};
 use super::output::Event;
 use super::requests::{Connect, Request, Requests};
 use super::role::{Role, Version};
+use super::server;
 use super::template::{self, CLIENT, Node, Scope, Settings, Values};
 
 /// The version that a role's own keys describe.
@@ -28,8 +31,10 @@ pub(super) const BASE: &str = "base";
 pub(crate) struct Params {
     /// The roles of the nodes, by name. Workloads run on the role `client`, and all other roles are servers.
     pub(super) roles: BTreeMap<String, Role>,
-    /// User-defined placeholders, by name. Use a setting to draw a value that is part of a longer string.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// User-defined placeholders, by name. Use a setting to draw a value that is part of a longer string, and a table
+    /// of settings to draw several values together.
+    #[serde(default, deserialize_with = "template::read_settings", skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, template::Setting>")]
     pub(super) settings: Settings,
     /// The packages that provide the executables and mounts. They are listed in the error if one of those is missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -37,6 +42,11 @@ pub(crate) struct Params {
     /// Steps that run once, in order, after all servers are ready.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub(super) setup: Requests,
+    /// Whether the setup ends with a trial of the client's `operations`. Without it, the faults meet servers that have
+    /// served no operation yet, and the trial takes place only if the run does not pass.
+    #[serde(default = "yes")]
+    #[schemars(extend("chance" = 0.25))]
+    pub(super) trial: bool,
     /// Named lists of steps, which the fault `action` can run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) actions: BTreeMap<String, Requests>,
@@ -65,6 +75,9 @@ pub(crate) struct Params {
     /// Whether the workload `ready` has begun.
     #[serde(skip)]
     pub(super) has_set_up: Cell<bool>,
+    /// Whether the trial has begun.
+    #[serde(skip)]
+    pub(super) has_tried: Cell<bool>,
     /// Whether the trial has found that the servers close a connection after one operation.
     #[serde(skip)]
     pub(super) has_single_use_connections: Cell<bool>,
@@ -79,7 +92,13 @@ pub(crate) struct Params {
 pub(super) struct Start {
     /// Whether a line has matched `ready.line`.
     pub is_ready: bool,
+    /// Whether the steps of `after_start` have succeeded.
+    pub has_run_steps: bool,
     pub last_lines: VecDeque<String>,
+}
+
+fn yes() -> bool {
+    true
 }
 
 fn base() -> String {
@@ -129,7 +148,7 @@ impl Params {
 
     /// The servers that must serve after the heal.
     pub(super) fn surviving_servers(&self) -> Vec<&Node> {
-        self.servers().into_iter().filter(|server| !seedbed::system::has_failed_permanently(server.id)).collect()
+        self.servers().into_iter().filter(|server| !server::is_lost(server.id)).collect()
     }
 
     pub(super) fn draw_server(&self) -> &Node {
@@ -137,7 +156,7 @@ impl Params {
         servers[rand::below(servers.len() as u64) as usize]
     }
 
-    /// The number of objects on which the built-in client operates.
+    /// The number of objects with which the built-in client begins.
     pub(super) fn keys(&self) -> u64 {
         let client = &self.roles[CLIENT];
         client.keys.unwrap_or(if client.operations.has_keys() { 3 } else { 1 })
@@ -155,9 +174,15 @@ impl Params {
         ValueFormat::new(bytes, requests().flat_map(Request::sources))
     }
 
+    /// The table `history` of the clients, in which the level may have placeholders.
+    pub(super) fn history(&self) -> Result<CheckSettings, Diagnostic> {
+        let (settings, values) = (self.roles[CLIENT].history.clone().unwrap_or_default(), Values::new());
+        settings.filled(self.scope(self.named(CLIENT)[0], &values))
+    }
+
     pub(super) fn log(&self) -> &Rc<Log> {
-        let settings = || self.roles[CLIENT].history.clone().unwrap_or_default();
-        self.log.get_or_init(|| Rc::new(Log::new(settings(), self.value_format())))
+        let settings = || self.history().expect("it has been validated");
+        self.log.get_or_init(|| Rc::new(Log::new(settings(), self.value_format(), Keys::new(self.keys()))))
     }
 
     /// Describes what a server has printed last during the setup.
@@ -170,13 +195,18 @@ impl Params {
         }
     }
 
-    /// Ends the run with an error of its setup. The servers often know better than their client why a request has
-    /// failed, so the error includes the last output of the first one of each role.
+    /// Ends the run with an error of its setup.
     pub(super) fn refuse_setup(&self, error: Diagnostic) {
+        refuse(self.with_last_output(error));
+    }
+
+    /// The servers often know better than their client why a request has failed, so this adds to an error the last
+    /// output of the first one of each role.
+    pub(super) fn with_last_output(&self, error: Diagnostic) -> Diagnostic {
         let has_printed = |node: &&Node| node.index == 0 && self.starts.borrow().contains_key(&node.id);
         let outputs = self.nodes().iter().filter(has_printed).map(|server| self.last_output(server));
         let help = error.help.iter().cloned().chain(outputs).reduce(|all, next| format!("{all}\n{next}"));
-        refuse(Diagnostic { help, ..error });
+        Diagnostic { help, ..error }
     }
 
     /// Whether a workload may begin. If the scenario omits its setup, the run ends with an error.

@@ -45,6 +45,9 @@ pub(super) struct Role {
     /// Commands that run on a server before its first start, and again after its disk is wiped.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub init: Requests,
+    /// Steps that run on a server after each of its starts, as soon as it is ready. Each is repeated until it succeeds.
+    #[serde(default, skip_serializing_if = "Requests::is_empty")]
+    pub after_start: Requests,
     /// Directories or files on the host that the program can read. Write `"PATH"`, or `"PATH:AT"` to make `PATH` appear
     /// at the absolute path `AT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -62,8 +65,8 @@ pub(super) struct Role {
     /// thread or task fails the node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_panics: bool,
-    /// Whether to restart the server 100 ms after it exits, as a supervisor would. A panic or a fatal signal still
-    /// fails the run.
+    /// Whether to restart the server 100 ms after it exits, as a supervisor would. A panic, a fatal signal or an
+    /// exit with one of the `exit_causes` still fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_on_exit: bool,
     /// Whether standard output is a terminal, which makes most programs flush each line. The default is true.
@@ -80,7 +83,8 @@ pub(super) struct Role {
     /// instead of a client program.
     #[serde(default, skip_serializing_if = "Operations::is_empty")]
     pub operations: Operations,
-    /// The number of distinct keys that `operations` use. The default is 3.
+    /// The number of keys that `operations` use. Set it if the keys must exist beforehand. By default, the workload
+    /// chooses its keys, and may retire them.
     #[schemars(range(min = 1, max = 1000))]
     pub keys: Option<u64>,
     /// The greatest length of `{value}` in `operations`, in bytes, rounded down to a multiple of 4. The default is 24.
@@ -232,7 +236,6 @@ impl Role {
             .or(nothing_runs.then(|| (String::new(), Diagnostic::error(format!("expected {expected}, found none")))))
             .or_else(|| paths.find_map(relative))
             .or_else(|| self.versions.iter().find_map(in_version))
-            .or_else(|| Some(("history".to_owned(), self.history.as_ref()?.mistake()?)))
     }
 
     /// The first key that would have no effect, and why.
@@ -249,6 +252,7 @@ impl Role {
             ("versions", !self.versions.is_empty()),
             ("disk", !self.disk.is_empty()),
             ("init", !self.init.is_empty()),
+            ("after_start", !self.after_start.is_empty()),
         ];
         let [history, operations, connect, keys, value_bytes] = [
             ("history", self.history.is_some()),
@@ -262,7 +266,7 @@ impl Role {
         let is_hidden = self.disk.keys().any(|path| self.files.contains_key(path));
         let is_counter = self.history.as_ref().and_then(CheckSettings::model) == Some(Model::Counter);
         let has_locks = operations.1 && self.history.as_ref().and_then(CheckSettings::model) == Some(Model::Lock);
-        let rules: [(_, &[_], _); 12] = [
+        let rules: [(_, &[_], _); 11] = [
             (
                 operations.1,
                 &[(of_output.unwrap_or_default(), of_output.is_some())],
@@ -278,7 +282,6 @@ impl Role {
             (!operations.1, &[value_bytes], "it needs `operations`"),
             (is_counter, &[value_bytes], "the `{value}` of a counter is an amount"),
             (!has_locks, &[("leases", self.leases)], "it needs the `operations` of the model `mutex`"),
-            (self.restart_on_exit, &of_server[..1], "with `restart_on_exit`, an exit is not a failure"),
         ];
         let mut applying = rules.into_iter().filter(|(applies, ..)| *applies);
         applying.find_map(|(_, keys, why)| Some((keys.iter().find(|(_, is_set)| *is_set)?.0, why)))

@@ -1,32 +1,104 @@
 //! What runs on a server.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::future::pending;
 use std::rc::Rc;
+use std::time::Duration;
 
-use seedbed::system::setup_time_left;
-use seedbed::{event, node};
+use seedbed::sync::mpsc;
+use seedbed::system::{has_failed_permanently, has_had_disk_fault, note_hint, quiet_time_left, setup_time_left};
+use seedbed::{NodeId, event, history, node, task, time};
 
 use super::output::{self, READY};
 use super::params::Params;
 use super::role::Ready;
 use super::setup;
+use super::template::CLIENT;
 
 /// How many lines of a server an error of the setup shows.
 const LAST_LINES: usize = 5;
 
+/// After this many starts since the heal, a server whose disk has failed counts as refusing to start. Like systemd
+/// (`StartLimitBurst`), its supervisor then gives up.
+const START_LIMIT: u32 = 5;
+
+thread_local! {
+    // Each run has a thread of its own, and a fault can give a node other parameters.
+    static STARTS: RefCell<BTreeMap<NodeId, Starts>> = RefCell::default();
+}
+
+#[derive(Clone, Copy, Default)]
+struct Starts {
+    /// The time of the last one, in virtual nanoseconds.
+    last_ns: u64,
+    since_heal: u32,
+}
+
+fn starts_of(server: NodeId) -> Starts {
+    STARTS.with_borrow(|starts| starts.get(&server).copied().unwrap_or_default())
+}
+
+/// When a server has booted last, in virtual nanoseconds.
+pub(super) fn booted_ns(server: NodeId) -> u64 {
+    starts_of(server).last_ns
+}
+
+/// Whether a server keeps exiting although all faults are over. That is its right if its disk has failed, because the
+/// alternative may be to serve wrong data.
+fn refuses_to_start(server: NodeId) -> bool {
+    starts_of(server).since_heal > START_LIMIT && has_had_disk_fault(server)
+}
+
+/// Whether a server need not serve after the heal.
+pub(super) fn is_lost(server: NodeId) -> bool {
+    has_failed_permanently(server) || refuses_to_start(server)
+}
+
+/// Completes when half of the servers of a role are lost because some of them refuse to start.
+pub(super) async fn too_many_refuse(params: &Params) {
+    let servers = || params.nodes().iter().filter(|node| node.role != CLIENT);
+    if !servers().any(|server| has_had_disk_fault(server.id)) {
+        return pending().await;
+    }
+    let lacks_majority = |role: &String| {
+        let lost = servers().filter(|server| server.role == *role && is_lost(server.id)).count();
+        2 * lost >= params.roles[role].count
+    };
+    while !servers().any(|server| refuses_to_start(server.id) && lacks_majority(&server.role)) {
+        time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
 /// The code of a server.
 pub(super) async fn serve(params: Rc<Params>) {
+    let this = node::this();
+    STARTS.with_borrow_mut(|starts| {
+        let starts = starts.entry(this).or_default();
+        starts.last_ns = history::now_ns();
+        starts.since_heal += u32::from(quiet_time_left().is_some());
+    });
+    if refuses_to_start(this) {
+        note_hint(format!("{} refuses to start after a fault of its disk, and is left down", this.name()));
+        return pending().await;
+    }
     setup::prepare(&params).await;
     let (server, role) = (params.program(), params.this().role.clone());
+    let (ready_sender, ready_lines) = mpsc::unbounded_channel();
+    if !params.roles[&role].after_start.is_empty() {
+        task::spawn(setup::after_starts(params.clone(), ready_lines));
+    }
     let watcher = move |line: &str, _| {
         let is_ready = matches!(&params.roles[&role].ready, Some(Ready::Line(pattern)) if pattern.0.is_match(line));
         if is_ready || setup_time_left().is_some() {
             let mut starts = params.starts.borrow_mut();
-            let start = starts.entry(node::this()).or_default();
+            let start = starts.entry(this).or_default();
             start.is_ready |= is_ready;
             start.last_lines.push_back(line.to_owned());
             start.last_lines.drain(..start.last_lines.len().saturating_sub(LAST_LINES));
         }
         if is_ready {
+            _ = ready_sender.send(());
             event::observe_named(&output::event_name(READY), toml::Table::new());
         }
         output::observe(&params.events, line);

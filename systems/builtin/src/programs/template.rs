@@ -15,7 +15,7 @@ pub(super) const CLIENT: &str = "client";
 const OF_NODE: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
 
 /// The placeholders that requests can have.
-const OF_REQUEST: [&str; 8] = ["key", "value", "old", "id", "host", "port", "body", "length"];
+const OF_REQUEST: [&str; 9] = ["key", "value", "old", "from", "id", "host", "port", "body", "length"];
 
 /// A node as placeholders see it. It is known before the run begins.
 #[derive(Clone)]
@@ -30,8 +30,33 @@ pub(super) struct Node {
 /// The values of further placeholders, such as `{key}`, by their names.
 pub(super) type Values = BTreeMap<String, String>;
 
-/// The placeholders that the scenario defines, by their names.
+/// The placeholders that the scenario defines, by their names. An entry of a table is named `table.entry`.
 pub(super) type Settings = BTreeMap<String, Template>;
+
+/// A text, or a table of texts that are drawn together.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+#[expect(dead_code, reason = "it only describes what `read_settings` accepts")]
+pub(super) enum Setting {
+    Text(Template),
+    Table(BTreeMap<String, Template>),
+}
+
+/// Reads the table `settings`.
+pub(super) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Settings, D::Error> {
+    let mut settings = Settings::new();
+    for (name, value) in BTreeMap::<String, Value>::deserialize(deserializer)? {
+        let entries = match value {
+            Value::Table(table) => table.into_iter().map(|(key, value)| (format!("{name}.{key}"), value)).collect(),
+            value => vec![(name, value)],
+        };
+        for (name, value) in entries {
+            let text = Template::of(value).map_err(|error| error.label(format!("in `{name}`")).into_serde())?;
+            settings.insert(name, text);
+        }
+    }
+    Ok(settings)
+}
 
 /// What the placeholders of a text stand for.
 #[derive(Clone, Copy)]
@@ -70,13 +95,7 @@ struct Placeholder {
 
 impl<'de> Deserialize<'de> for Template {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Template, D::Error> {
-        match Value::deserialize(deserializer)? {
-            Value::String(text) => Ok(Template::new(&text)),
-            value @ (Value::Integer(_) | Value::Float(_) | Value::Boolean(_)) => Ok(Template::new(&value.to_string())),
-            value => {
-                Err(Diagnostic::error(format!("expected a string, a number or a boolean, found {value}")).into_serde())
-            }
-        }
+        Template::of(Value::deserialize(deserializer)?).map_err(Diagnostic::into_serde)
     }
 }
 
@@ -100,6 +119,14 @@ impl Template {
         }
         parts.push(Part::Text(rest.to_owned()));
         Template { text: text.to_owned(), parts }
+    }
+
+    fn of(value: Value) -> Result<Template, Diagnostic> {
+        match value {
+            Value::String(text) => Ok(Template::new(&text)),
+            Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => Ok(Template::new(&value.to_string())),
+            _ => Err(Diagnostic::error(format!("expected a string, a number or a boolean, found {value}"))),
+        }
     }
 
     /// The text as the scenario has it.
@@ -169,9 +196,15 @@ impl Placeholder {
         if let (None, Some(value)) = (&self.owner, scope.values.get(&self.word)) {
             return Ok(with_port(value.clone()));
         }
-        if let (None, Some(setting)) = (&self.owner, scope.settings.get(&self.word)) {
+        let whole_name = self.owner.as_ref().map_or(self.word.clone(), |table| format!("{table}.{}", self.word));
+        if let Some(setting) = scope.settings.get(&whole_name) {
             // A setting sees no others, so that there can be no cycle.
             return setting.try_fill(Scope { settings: &Settings::new(), ..scope }, str::to_owned).map(with_port);
+        }
+        let is_of_table = |name: &&String| name.split_once('.').map(|(table, _)| table) == self.owner.as_deref();
+        if self.owner.is_some() && scope.settings.keys().any(|name| is_of_table(&name)) {
+            let help = suggest(&whole_name, "settings", scope.settings.keys().filter(is_of_table).map(String::as_str));
+            return Err(Diagnostic::error(format!("unknown placeholder `{whole_name}`")).help(help));
         }
         let owner = self.owner(scope)?;
         let is_listed: &dyn Fn(&&Node) -> bool = match self.word.as_str() {
@@ -213,7 +246,7 @@ fn is_word(text: &str) -> bool {
 
 /// Checks that a setting can have this name.
 pub(super) fn check_name(name: &str) -> Result<(), Diagnostic> {
-    if !is_word(name) {
+    if !name.splitn(2, '.').all(is_word) {
         Err(Diagnostic::error(format!("expected a name of lower-case letters, digits and `_`, found {name:?}")))
     } else if OF_NODE.contains(&name) || OF_REQUEST.contains(&name) {
         Err(Diagnostic::error(format!("the placeholder `{name}` is built in")).help("give the setting another name"))

@@ -1,5 +1,6 @@
 //! The set-up of a cluster of programs: disks, `init`, `setup` and actions.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use seedbed_tools::Exit;
@@ -107,6 +108,14 @@ fn a_step_that_fails_is_an_error_in_the_scenario_with_its_output() {
 }
 
 #[test]
+fn a_step_that_times_out_with_only_some_seeds_is_a_failure_of_those_runs() {
+    let setup = "settings.works = { chance = 0.5 }\nsetup = { run = '{works}', retry = true }";
+    let summary = on(&servers(setup, "true", ""), "sweep FILE --seeds 8 --json").expect(Exit::BugFound).last();
+    assert_eq!(summary["failures"][0]["signature"], "program:not-ready");
+    assert_has(summary["failures"][0]["explanation"].as_str().unwrap(), &["this step failed", "code 1"]);
+}
+
+#[test]
 fn a_scenario_cannot_leave_out_its_setup() {
     let other = "[[workload]]\nname = 'program'\nphase = 'setup'\n";
     assert_has(&refusal(&(servers("setup = 'true'", "true", "") + other)), &["the workload `ready`"]);
@@ -125,6 +134,47 @@ fn an_action_runs_its_steps_and_only_a_wrong_answer_is_an_error() {
     log(&scenario("run = 'true', retry = true", down, 1), 1);
     log(&scenario("run = 'echo busy; false', fail = 'busy'", "", 0), 1);
     assert_has(&refusal(&scenario("run = 'echo busy; false'", "", 0)), &["failed on server-1", "busy"]);
+    // A fault can cause any answer.
+    log(&scenario("run = 'echo busy; false'", &down.replace("server-1", "server-0"), 0), 1);
+}
+
+#[test]
+fn what_the_steps_of_the_setup_have_written_survives_a_power_loss() {
+    let setup = "setup = { on = 'server', run = 'echo schema >/created' }";
+    let scenario =
+        servers(setup, "echo found $(cat /created)", "") + "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.crash = 'server-1'\n";
+    (0..5).for_each(|seed| assert_has(&log(&scenario, seed), &["found schema"]));
+}
+
+#[test]
+fn steps_run_after_each_start_and_the_setup_waits_for_them() {
+    let role = "ready.line = 'up'\nafter_start = ['sleep 0.05', 'test -e /running && echo {name} is unsealed >&2']";
+    let kill = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.kill = 'server-1'\n";
+    let log = log(&(servers("", "touch /running; echo up", role) + kill), 1);
+    let count = |node: &str| log.matches(&format!("stderr: {node} is unsealed")).count();
+    assert_eq!([count("server-0"), count("server-1")], [1, 2], "{log}");
+    let wrong =
+        servers("", "true", "after_start = 'echo sealed; false'") + "[[workload]]\nname = 'ready'\nphase = 'setup'\n";
+    assert_has(&refusal(&wrong), &["after_start", "sealed"]);
+}
+
+#[test]
+fn a_step_with_repeat_succeeds_that_many_times_although_its_node_restarts() {
+    let action = "actions.load = { on = 'server-1', run = 'echo written >&2', repeat = 40, retry = true }";
+    let faults =
+        "[[fault]]\nat = '0s'\nfor = '150ms'\ndo.kill = 'server-1'\n[[fault]]\nat = '1ms'\ndo.action.name = 'load'\n";
+    let log = log(&(servers(action, "true", "") + faults + "[expect.run]\n'action.load' = 1\n"), 1);
+    assert_eq!(log.matches("stderr: written").count(), 40, "{log}");
+}
+
+#[test]
+fn the_settings_of_a_table_are_drawn_together() {
+    let table = "settings.pair.one_of = [{ number = 1, word = 'one' }, { number = 2, word = 'two' }]";
+    let scenario = servers(table, "echo pair {pair.number}={pair.word}.", "");
+    let drawn = |seed| log(&scenario, seed).split_once("stdout: pair ").unwrap().1[..5].to_owned();
+    assert_eq!(BTreeSet::from_iter((0..8).map(drawn)), ["1=one", "2=two"].map(str::to_owned).into());
+    let misspelled = on(&scenario.replace("pair.word", "pair.wrod"), "check FILE").expect(Exit::BadInput).out;
+    assert_has(&misspelled, &["unknown placeholder `pair.wrod`", "`pair.word`"]);
 }
 
 #[test]

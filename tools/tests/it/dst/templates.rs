@@ -192,6 +192,51 @@ fn a_share_of_zero_leaves_an_operation_out_of_the_main_phase() {
 }
 
 #[test]
+fn a_key_is_retired_after_its_writes_and_read_in_the_end() {
+    let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}")) + "args.reads = 0.0\nargs.writes_per_key = 2\n";
+    let keys = |word| {
+        Vec::from_iter(
+            requests(&scenario, word)
+                .iter()
+                .map(|it| it.split(' ').find(|word| word.starts_with('k')).unwrap().to_owned()),
+        )
+    };
+    let (written, read) = (keys("put"), keys("get"));
+    assert!(BTreeSet::from_iter(&written).len() > 10 && written.iter().all(|key| read.contains(key)));
+    // The trial and the final workload write the first ten keys too.
+    assert_eq!(written.iter().filter(|key| *key == "k010").count(), 2);
+}
+
+#[test]
+fn the_clients_are_idle_together_between_their_bursts() {
+    let longest_pause = |args: &str| {
+        let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}")) + args;
+        let log = on(&scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out;
+        let requests = log.lines().filter(|line| line.contains("request to"));
+        let times = Vec::from_iter(requests.map(|line| line.split('s').next().unwrap().trim().parse::<f64>().unwrap()));
+        times.windows(2).map(|pair| pair[1] - pair[0]).fold(0.0, f64::max)
+    };
+    assert!(longest_pause("") < 0.03 && longest_pause("args.burst = 10\nargs.idle = '200ms'\n") > 0.06);
+}
+
+#[test]
+fn a_run_without_its_trial_sends_nothing_during_the_setup() {
+    let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}")) + "args.reads = 1.0\n";
+    assert!(!requests(&scenario, "put").is_empty());
+    assert!(requests(&format!("trial = false\n{scenario}"), "put").is_empty());
+}
+
+#[test]
+fn the_level_of_the_history_can_be_drawn_with_a_setting() {
+    let operations = format!("read = {GET}\nappend = {PUSH}\n{TRANSACTION}");
+    let history = "history = { model = 'list-append', level = '{isolation.level}' }";
+    let scenario = lists("", history, &operations).replace("'forgets'", "'unisolated'");
+    let at = |level: &str| format!("settings.isolation = {{ level = '{level}' }}\n{scenario}");
+    assert_has(&on(&at("serializable"), "sweep FILE --seeds 5").expect(Exit::BugFound).out, &["not serializable"]);
+    assert_has(&on(&at("serialisable"), "check FILE").expect(Exit::BadInput).out, &["`serialisable`"]);
+}
+
+#[test]
 fn a_client_that_restarts_writes_no_value_again() {
     let crashes = "restart = true\n[[fault]]\nevery = '50ms'\nfor = '5ms'\ndo.crash = 'client'\n";
     let scenario = lists("", "keys = 1", &format!("get = {GET}\nappend = {PUSH}")) + crashes;
@@ -328,6 +373,11 @@ fn a_mistake_in_a_template_is_found_without_a_run() {
         (with("value_bytes = 4", PUT), "value_bytes"),
         (with("connect.redirect = 'MOVED'", PUT), "expected a group `host`"),
         (with("", PUT).replace("connect.port = 7000", ""), "`send` needs a connection"),
+        (with("", &PUT.replace(" }", ", each = '.' }")), "`each` has no effect here"),
+        (with("", &format!("{PUT}\nwatch = {{ send = 'watch', ok = '.' }}")), "with `ok` and `each`"),
+        (with("", &format!("{PUT}\nwatch = {{ send = '{{from}}', ok = '.', each = '.' }}")), "a group `revision`"),
+        (with("keys = 2", PUT) + "args.writes_per_key = 4\n", "`writes_per_key` has no effect here"),
+        (with("history.level = '{levle}'", PUT), "unknown placeholder `levle`"),
         (lists("", "", &format!("put = {PUT}")), "expected the operation `get`"),
         (lists("", "history.model = 'counter'", &format!("read = {GET}\nadd = {PUSH}")), "expected a group `value`"),
     ] {

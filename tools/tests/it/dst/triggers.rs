@@ -60,6 +60,44 @@ fn a_function_of_the_executable_or_of_a_library_is_a_failpoint() {
 }
 
 #[test]
+fn a_prefix_matches_the_first_call_of_each_function_in_the_run() {
+    let matches = |when: &str, faults: &str| {
+        let out = replay(&format!("{when}, nth = 9999"), &format!("{KILL}\n{faults}"), "").expect(Exit::Passed).out;
+        let count = out.split_once("its trigger matched ").map(|(_, rest)| rest.split(' ').next().unwrap().parse());
+        count.map_or(0, Result::<u32, _>::unwrap)
+    };
+    let prefix = "function = 'store::data::Session::exe*'";
+    let restart = "[[fault]]\nat = '50ms'\nfor = '1ms'\ndo.kill = 'server'";
+    // The trial has entered it during the setup, and a restart does not make it new again.
+    assert!(matches("function = 'store::data::Session::execute'", "") > 1);
+    assert_eq!([matches(prefix, ""), matches(prefix, restart)], [0, 0]);
+    let without_trial = |fault: &str| format!("trial = false\n{STORE}[[fault]]\nwhen = {{ {prefix} }}\n{fault}\n");
+    let out = on(&without_trial(&format!("times = 9\n{KILL}")), "replay FILE 1 --json").expect(Exit::Passed).last();
+    assert_eq!(out["counters"]["kill"], 1);
+    let error = replay("function = 'store::dtaa::*'", KILL, "").expect(Exit::BadInput).err;
+    assert_has(&error, &["unknown function `store::dtaa::*`"]);
+}
+
+#[test]
+fn a_preemption_holds_one_thread_while_the_others_go_on() {
+    let operations_during = |fault: &str| {
+        let scenario = STORE.replace("count = 1", "count = 4");
+        let scenario = format!("{scenario}[[fault]]\n{fault}\nfor = '150ms'\n");
+        let trace = on(&scenario, "replay FILE 1 --kind op --kind fault --kind preempt").expect(Exit::Passed).out;
+        let during = trace.split(" fault ").nth(1).expect(&trace);
+        (during.matches(" op ").count(), trace.contains("was preempted for 150ms"))
+    };
+    // The server has a thread for each connection, which holds no lock when it replies.
+    let at_reply = "when = { syscall_entry = 'sendto', node = 'server' }";
+    let (paused, _) = operations_during(&format!("{at_reply}\ndo.pause = 'self'"));
+    let (preempted, is_traced) = operations_during(&format!("{at_reply}\ndo.preempt = 'self'"));
+    assert!(paused <= 4 && preempted > 20 && is_traced, "{paused} {preempted}");
+    // Without a trigger, it takes the next thread that completes a system call.
+    let out = on(&format!("{STORE}[[fault]]\nat = '0s'\nfor = '90ms'\ndo.preempt = 'server'"), "replay FILE 1 --json");
+    assert_eq!(out.expect(Exit::Passed).last()["counters"]["cpu.preempted"], 1);
+}
+
+#[test]
 fn on_a_connection_a_write_can_only_be_delayed() {
     // The trace line of an operation begins with its time in seconds.
     let slowest_ms = |when: &str, fault: &str| {
@@ -84,7 +122,12 @@ fn a_frozen_run_is_the_same_with_or_without_its_breakpoints() {
         ("function = 'store::data::Session::execute', nth = 3", KILL),
         ("function = 'store::data::Session::execute', nth = 3", "delay = '1ms'\nfor = '1ms'\ndo.kill = 'self'"),
         ("function = 'malloc', nth = 20", "times = 3\nfor = '1ms'\ndo.pause = 'self'"),
+        (
+            "function = '*', nth = 1",
+            "times = 3\nfor = '20ms'\ndo.preempt = 'self'\n[[fault]]\nat = '9ms'\nfor = '1ms'\ndo.kill = 'server'",
+        ),
         ("syscall_exit = 'write', nth = 2", KILL),
+        ("syscall_exit = 'write', nth = 2", "delay = '1ms'\nfor = '20ms'\ndo.preempt = 'self'"),
         ("delivered = '.*', nth = 4", "times = 2\nfor = '5ms'\ndo.message = 'delay'"),
     ] {
         let _ = fs::remove_file(&frozen);

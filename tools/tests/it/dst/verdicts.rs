@@ -42,6 +42,13 @@ const MODELS: [(&str, &[(&str, &str)]); 11] = [
     ("list-append", &[("read", "get"), ("append", "push"), ("begin", "begin"), ("commit", "commit")]),
 ];
 
+/// The same for the registers with revisions, which the protocol `redis` lacks. `"all"` does not include them.
+const WITH_REVISIONS: [(&str, &[(&str, &str)]); 3] = [
+    ("register-revisions", &[("read", "look"), ("write", "assign"), ("delete", "erase")]),
+    ("register-watch", &[("read", "look"), ("write", "assign"), ("delete", "erase"), ("watch", "watch")]),
+    ("kv-subscription", &[("get", "look"), ("put", "assign"), ("delete", "erase"), ("watch", "subscribe")]),
+];
+
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Row {
@@ -78,11 +85,12 @@ fn table(json: serde_json::Value) -> Table {
 
 fn client(protocol: &str, model: &str) -> serde_json::Value {
     let templates: Table = read::<BTreeMap<String, Table>>("templates.toml").remove(protocol).expect(protocol);
-    let (_, operations) = MODELS.iter().find(|(name, _)| *name == model).expect(model);
+    let (_, operations) = MODELS.iter().chain(&WITH_REVISIONS).find(|(name, _)| *name == model).expect(model);
     let operations: Table = operations.iter().map(|(name, it)| ((*name).to_owned(), templates[*it].clone())).collect();
     let history = match model.strip_prefix("eventual-") {
         Some(model) => json!({ "model": model, "level": "eventual" }),
-        None => json!({ "model": model.trim_end_matches("-put") }),
+        None if model == "list-append" => json!({ "model": model }),
+        None => json!({ "model": model.split('-').next() }),
     };
     json!({ "connect": templates["connect"], "operations": operations, "history": history })
 }

@@ -14,6 +14,7 @@ use seedbed::trace::Data;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::log::Log;
+use crate::programs::template::{Scope, Template};
 
 /// The model for a client whose output is not a history.
 const NONE: &str = "none";
@@ -26,7 +27,7 @@ pub(in crate::programs) struct CheckSettings {
     /// operation and is not checked.
     model: String,
     /// The consistency level to check: an isolation level as Elle names it or, for some models, `"eventual"` or
-    /// `"bounds"`. The default is the strongest level.
+    /// `"bounds"`. The default is the strongest level. It can be a placeholder for a setting.
     level: Option<String>,
     /// Whether each value has the form `[key value]`, with an independent object for each key. By default, this is
     /// assumed if the history is unambiguous.
@@ -52,6 +53,17 @@ impl Default for CheckSettings {
 impl CheckSettings {
     pub(in crate::programs) fn model(&self) -> Option<Model> {
         Model::named(&self.model)
+    }
+
+    /// These settings with the placeholders in `level` replaced.
+    pub(in crate::programs) fn filled(self, scope: Scope<'_>) -> Result<CheckSettings, Diagnostic> {
+        let level = self.level.as_ref().map(|level| Template::new(level).try_fill(scope, str::to_owned));
+        Ok(CheckSettings { level: level.transpose()?, ..self })
+    }
+
+    /// Whether the operations must take effect in the order of real time.
+    pub(super) fn is_linearizable(&self) -> bool {
+        self.check() == Some(0)
     }
 
     /// A key that describes only the output of a program.

@@ -9,9 +9,13 @@ use seedbed::history::{self, Call};
 use seedbed::{OpError, node};
 
 use super::history::{Answer, CheckSettings, Printed};
+use super::keys::Keys;
 use super::locks::Leftover;
+use super::mixed::Burst;
 use super::service::Service;
 use super::values::ValueFormat;
+use super::versions::Versions;
+use super::watch::Watches;
 
 /// What the clients of a run share: above all their events, in order.
 pub(in crate::programs) struct Log {
@@ -24,6 +28,10 @@ pub(in crate::programs) struct Log {
     /// The acquires whose locks may still be held.
     pub(super) leftovers: RefCell<Vec<Leftover>>,
     pub(super) values: RefCell<ValueFormat>,
+    pub(super) keys: RefCell<Keys>,
+    pub(super) burst: Cell<Burst>,
+    pub(super) versions: RefCell<Versions>,
+    pub(super) watches: RefCell<Watches>,
     pub(super) service: RefCell<Service>,
     /// The keys that clients have tried to write after the trial, each with whether its last write has succeeded.
     pub(super) written: RefCell<BTreeMap<String, bool>>,
@@ -32,7 +40,7 @@ pub(in crate::programs) struct Log {
 }
 
 impl Log {
-    pub(in crate::programs) fn new(settings: CheckSettings, values: ValueFormat) -> Log {
+    pub(in crate::programs) fn new(settings: CheckSettings, values: ValueFormat, keys: Keys) -> Log {
         Log {
             settings,
             recorder: RefCell::default(),
@@ -41,6 +49,10 @@ impl Log {
             abandoned: RefCell::default(),
             leftovers: RefCell::default(),
             values: RefCell::new(values),
+            keys: RefCell::new(keys),
+            burst: Cell::default(),
+            versions: RefCell::default(),
+            watches: RefCell::default(),
             service: RefCell::default(),
             written: RefCell::default(),
             final_readers: Cell::new(0),

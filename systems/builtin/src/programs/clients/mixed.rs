@@ -5,12 +5,21 @@ use std::time::Duration;
 
 use check::jepsen::{Model, Value};
 use schemars::JsonSchema;
-use seedbed::{Client, Time, rand, time};
+use seedbed::scenario::Diagnostic;
+use seedbed::{Client, Time, history, rand, time};
 use serde::{Deserialize, Serialize};
 
 use super::operations::Kind;
-use super::performer::{Performer, key};
+use super::performer::Performer;
+use super::watch;
 use crate::programs::params::Params;
+use crate::programs::template::CLIENT;
+
+/// After this many operations in a row have ended their connection, a client waits before it tries again. The limit of
+/// that wait begins at `BACKOFF`, and doubles up to `MAX_BACKOFF`.
+const ATTEMPTS_WITHOUT_BACKOFF: u32 = 2;
+const BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_millis(600);
 
 /// The arguments of the workload `mixed`.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -25,27 +34,111 @@ pub(in crate::programs) struct Mixed {
     /// The fraction of writes that are appends, from 0 to 1. It applies to a store that has both `put` and `append`.
     #[schemars(range(min = 0, max = 1), extend("limits" = [0.0, 1.0]))]
     appends: f64,
+    /// The fraction of writes that are deletions, from 0 to 1. It applies if `operations` has `delete`.
+    #[schemars(range(min = 0, max = 1), extend("limits" = [0.0, 0.6]))]
+    deletes: f64,
     /// The maximum number of steps in a transaction.
     #[schemars(range(min = 1, max = 100), extend("limits" = [1, 8]))]
     steps: u64,
-    /// The maximum pause between two operations, and the maximum time for which a lock is held.
+    /// The number of keys that are in use at a time. The default is 3. The role must not set `keys`.
+    #[schemars(range(min = 1, max = 1000), extend("one_of" = [1, 2, 3, 5, 8]))]
+    active_keys: Option<u64>,
+    /// The number of writes after which a key is retired and replaced by a new one, or 0 for no limit. The role must
+    /// not set `keys`.
+    #[schemars(extend("one_of" = [0, 1, 2, 4, 8, 32]))]
+    writes_per_key: u64,
+    /// The maximum pause between two operations of a client, and the maximum time for which a lock is held.
     #[schemars(extend("limits" = ["10ms", "300ms"]))]
     think: Time,
+    /// If this is not 0, the clients work in bursts of up to this many operations together. They do not pause within a
+    /// burst, and are all idle between two bursts.
+    #[schemars(extend("one_of" = [0, 0, 5, 20, 100]))]
+    burst: u64,
+    /// The maximum time between two bursts.
+    #[schemars(extend("limits" = ["100ms", "1s"]))]
+    idle: Time,
+    /// The factor by which the timeouts for replies are extended. A patient client sees the replies that a fault has
+    /// delayed, and an impatient one leaves more operations open.
+    #[schemars(range(min = 1, max = 100), extend("one_of" = [1, 4]))]
+    timeout_factor: u32,
     /// The maximum number of operations per client, or 0 for no limit.
     ops: u64,
 }
 
 impl Default for Mixed {
     fn default() -> Mixed {
-        // Most writes are appends, so that a read shows many earlier ones.
-        Mixed { reads: 0.4, cas: 0.5, appends: 0.8, steps: 4, think: Time::new(Duration::from_millis(100)), ops: 0 }
+        Mixed {
+            reads: 0.4,
+            cas: 0.5,
+            // Most writes are appends, so that a read shows many earlier ones.
+            appends: 0.8,
+            deletes: 0.25,
+            steps: 4,
+            active_keys: None,
+            writes_per_key: 0,
+            think: Time::from_millis(100),
+            burst: 0,
+            idle: Time::from_millis(500),
+            timeout_factor: 1,
+            ops: 0,
+        }
     }
+}
+
+/// The current burst of all clients.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Burst {
+    begins_ns: u64,
+    /// The number of its operations that no client has begun yet.
+    left: u64,
 }
 
 impl Mixed {
     async fn think(&self) {
         time::sleep(rand::duration(Duration::ZERO, self.think.duration())).await;
     }
+
+    /// Waits until the client may begin its next operation.
+    async fn pause(&self, client: &Performer<'_>) {
+        if self.burst == 0 {
+            return self.think().await;
+        }
+        // An operation may fail in no time, and the clock must advance nevertheless.
+        time::sleep(rand::duration(Duration::from_micros(10), Duration::from_millis(1))).await;
+        loop {
+            let (burst, now) = (client.log.burst.get(), history::now_ns());
+            if burst.left == 0 {
+                let idle = rand::duration(Duration::ZERO, self.idle.duration());
+                client.log.burst.set(Burst { begins_ns: now + time::nanos(idle), left: 1 + rand::below(self.burst) });
+            } else if burst.begins_ns > now {
+                time::sleep(Duration::from_nanos(burst.begins_ns - now)).await;
+            } else {
+                return client.log.burst.set(Burst { left: burst.left - 1, ..burst });
+            }
+        }
+    }
+
+    /// Draws one of the keys that are in use.
+    fn draw_key(&self, client: &Performer<'_>, params: &Params) -> String {
+        client.log.keys.borrow_mut().draw(self.active_keys.unwrap_or(params.keys()))
+    }
+
+    fn note_write(&self, client: &Performer<'_>, key: &str) {
+        client.log.keys.borrow_mut().note_write(key, self.writes_per_key);
+    }
+}
+
+/// Rejects the arguments about keys if the scenario has fixed the keys. A swarm then does not draw them.
+pub(in crate::programs) fn check(cx: &Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
+    let client = &cx.params.roles[CLIENT];
+    let given = [("active_keys", args.active_keys.is_some()), ("writes_per_key", args.writes_per_key > 0)];
+    let Some((argument, _)) = given.into_iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
+    let help = match client.keys {
+        Some(_) => "remove `keys` from the role `client`, so that the workload can choose its keys",
+        None if !client.operations.has_keys() => "it needs operations with `{key}`",
+        None => return Ok(()),
+    };
+    Err(Diagnostic::error(format!("`{argument}` has no effect here")).help(help))
 }
 
 /// Draws operations, keys and pauses. No two values are the same.
@@ -53,31 +146,47 @@ pub(in crate::programs) async fn run(cx: Client<Params>, args: Mixed) {
     if !cx.params.is_set_up() {
         return;
     }
+    watch::start(&cx, args.active_keys.unwrap_or(cx.params.keys()));
     let mut client = Performer { draws_lengths: true, ..Performer::new(&cx.params) };
-    let draw_key = || key(rand::below(cx.params.keys()));
+    client.session.timeout_factor = args.timeout_factor;
     // The value that it has last seen in each register, for a compare-and-set that can succeed.
     let mut seen = BTreeMap::new();
+    let mut broken_connections = 0;
     for _ in (0..).take_while(|number| cx.running() && (args.ops == 0 || *number < args.ops)) {
         match client.repertoire.model {
             Model::Lock => {
-                if let (Some(hold), _) = client.acquire(&draw_key()).await {
+                let key = args.draw_key(&client, &cx.params);
+                args.note_write(&client, &key);
+                if let (Some(hold), _) = client.acquire(&key).await {
                     args.think().await;
                     _ = client.release(hold).await;
                 }
             }
             Model::ListAppend if client.operations.has(Kind::Begin) => {
-                let step = |_| (draw_key(), (!rand::chance(args.reads)).then(|| client.new_value()));
+                let step = |_| {
+                    let key = args.draw_key(&client, &cx.params);
+                    let value = (!rand::chance(args.reads)).then(|| client.new_value());
+                    value.iter().for_each(|_| args.note_write(&client, &key));
+                    (key, value)
+                };
                 let steps: Vec<_> = (0..=rand::below(args.steps)).map(step).collect();
                 _ = client.transaction(&steps).await;
             }
             _ => {
-                let key = draw_key();
+                let key = args.draw_key(&client, &cx.params);
                 if let Some(Value::String(value)) = access(&mut client, &key, seen.get(&key), &args).await {
                     seen.insert(key, value.into());
                 }
             }
         }
-        args.think().await;
+        // Without a pause, a burst would be used up on a server that is down. And each attempt of a client program
+        // starts a process, which costs as much as a hundred requests.
+        broken_connections = if client.session.is_open() { 0 } else { broken_connections + 1 };
+        if broken_connections >= ATTEMPTS_WITHOUT_BACKOFF && (args.burst > 0 || cx.params.connect().run.is_some()) {
+            let limit = BACKOFF.saturating_mul(2_u32.saturating_pow(broken_connections - ATTEMPTS_WITHOUT_BACKOFF));
+            time::sleep(rand::duration(Duration::ZERO, limit.min(MAX_BACKOFF))).await;
+        }
+        args.pause(&client).await;
     }
 }
 
@@ -85,7 +194,13 @@ pub(in crate::programs) async fn run(cx: Client<Params>, args: Mixed) {
 async fn access(client: &mut Performer<'_>, key: &str, seen: Option<&String>, args: &Mixed) -> Option<Value> {
     if rand::chance(args.reads) {
         return client.read(key).await.ok().map(|found| found.value);
-    } else if let Some(old) = seen.filter(|_| client.operations.has(Kind::Cas) && rand::chance(args.cas)) {
+    } else if client.operations.has(Kind::Delete) && rand::chance(args.deletes) {
+        // It does not count towards the retirement, since a key that is retired soon would never be deleted.
+        _ = client.delete(key).await;
+        return None;
+    }
+    args.note_write(client, key);
+    if let Some(old) = seen.filter(|_| client.operations.has(Kind::Cas) && rand::chance(args.cas)) {
         return client.cas(key, old).await.ok().map(|found| found.value);
     }
     let writes: Vec<_> = client.repertoire.writes.iter().filter(|kind| client.operations.has(**kind)).collect();

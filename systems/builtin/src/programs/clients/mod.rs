@@ -5,13 +5,15 @@
 //! | `log`, `history` | the history of all clients, and its check |
 //! | `program` | a program that prints its operations |
 //! | `connect` | the built-in client that only connects |
-//! | `operations`, `performer`, `locks` | the built-in client with templates: its keys, and single operations |
-//! | `values` | the values that it writes, and finds in replies |
+//! | `operations`, `performer`, `locks` | the built-in client with templates: its table, and single operations |
+//! | `keys`, `values` | the keys that it uses; the values that it writes, and finds in replies |
+//! | `versions`, `watch` | the numbers that servers give to writes; subscriptions to changes |
 //! | `service` | which servers have served it, and which replies have matched no pattern |
 //! | `trial`, `mixed`, `read_all` | its workloads for the setup, the main phase and the final phase |
 
 pub(super) mod connect;
 pub(super) mod history;
+pub(super) mod keys;
 mod locks;
 pub(super) mod log;
 pub(super) mod mixed;
@@ -22,3 +24,5 @@ pub(super) mod read_all;
 pub(super) mod service;
 pub(super) mod trial;
 pub(super) mod values;
+pub(super) mod versions;
+pub(super) mod watch;

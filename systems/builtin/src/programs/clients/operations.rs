@@ -7,7 +7,9 @@ use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use crate::programs::requests::{Connect, Place, Requests};
+use super::versions::Scale;
+use super::watch::scale_of;
+use crate::programs::requests::{Connect, Place, Request, Requests};
 use crate::programs::template::{Scope, Values};
 
 const TABLE: &str = "roles.client.operations";
@@ -19,6 +21,7 @@ pub(in crate::programs) enum Kind {
     Read,
     Write,
     Cas,
+    Delete,
     Get,
     Put,
     Append,
@@ -30,6 +33,7 @@ pub(in crate::programs) enum Kind {
     Begin,
     Commit,
     Rollback,
+    Watch,
 }
 
 /// The operations of a model.
@@ -45,9 +49,9 @@ pub(super) struct Repertoire {
 const REPERTOIRES: [Repertoire; 7] = {
     use Kind::*;
     [
-        Repertoire { model: Model::Kv, read: Get, writes: &[Put, Append], others: &[] },
-        Repertoire { model: Model::Register, read: Read, writes: &[Write], others: &[Cas] },
-        Repertoire { model: Model::Set, read: Read, writes: &[Add], others: &[] },
+        Repertoire { model: Model::Kv, read: Get, writes: &[Put, Append], others: &[Delete, Watch] },
+        Repertoire { model: Model::Register, read: Read, writes: &[Write], others: &[Cas, Delete, Watch] },
+        Repertoire { model: Model::Set, read: Read, writes: &[Add], others: &[Watch] },
         Repertoire { model: Model::Counter, read: Read, writes: &[Add], others: &[] },
         Repertoire { model: Model::Queue, read: Dequeue, writes: &[Enqueue], others: &[] },
         Repertoire { model: Model::Lock, read: Release, writes: &[Acquire], others: &[] },
@@ -62,6 +66,7 @@ impl Kind {
             Kind::Read => "read",
             Kind::Write => "write",
             Kind::Cas => "cas",
+            Kind::Delete => "delete",
             Kind::Get => "get",
             Kind::Put => "put",
             Kind::Append => "append",
@@ -73,6 +78,7 @@ impl Kind {
             Kind::Begin => "begin",
             Kind::Commit => "commit",
             Kind::Rollback => "rollback",
+            Kind::Watch => "watch",
         }
     }
 
@@ -80,15 +86,20 @@ impl Kind {
         format!("{TABLE}.{}", self.name())
     }
 
-    fn returns_a_value(self) -> bool {
-        matches!(self, Kind::Read | Kind::Get | Kind::Dequeue)
+    fn place(self) -> Place {
+        match self {
+            Kind::Read | Kind::Get | Kind::Dequeue => Place::Read,
+            Kind::Watch => Place::Watch,
+            _ => Place::Write,
+        }
     }
 
     /// The placeholders of its arguments.
     fn arguments(self) -> &'static [&'static str] {
         match self {
             Kind::Begin | Kind::Commit | Kind::Rollback => &[],
-            Kind::Read | Kind::Get | Kind::Dequeue => &["key"],
+            Kind::Read | Kind::Get | Kind::Dequeue | Kind::Delete => &["key"],
+            Kind::Watch => &["key", "from"],
             Kind::Cas => &["key", "value", "old"],
             _ => &["key", "value"],
         }
@@ -98,6 +109,11 @@ impl Kind {
 impl Repertoire {
     pub(super) fn of(model: Option<Model>) -> Option<&'static Repertoire> {
         REPERTOIRES.iter().find(|known| Some(known.model) == model)
+    }
+
+    /// Whether the groups `version` and `revision` have their meaning in its operations.
+    pub(super) fn has_numbers(&self) -> bool {
+        matches!(self.model, Model::Kv | Model::Register | Model::Set)
     }
 
     fn kinds(&self) -> impl Iterator<Item = Kind> {
@@ -151,7 +167,7 @@ impl Operations {
         {
             let arguments = kind.arguments().iter().chain(&["id"]).map(|word| ((*word).to_owned(), "1".to_owned()));
             let values: Values = inherited.clone().into_iter().chain(arguments).collect();
-            let place = if kind.returns_a_value() { Place::Read } else { Place::Write };
+            let place = kind.place();
             let after = self.0[&kind].validate(&kind.key(), place, connect, Scope { values: &values, ..scope })?;
             self.check_effect(kind, repertoire.model, &after).map_err(|mistake| mistake.key(kind.key()))?;
             if matches!(kind, Kind::Acquire | Kind::Begin) {
@@ -192,6 +208,9 @@ impl Operations {
     /// Rejects an operation that cannot do what the history will claim. `after` has the groups of its replies.
     fn check_effect(&self, kind: Kind, model: Model, after: &Values) -> Result<(), Diagnostic> {
         let requests = &self.0[&kind];
+        if kind == Kind::Watch {
+            return check_watch(requests);
+        }
         let is_needed = |word: &&&str| match **word {
             // A release may name its lock by a group of the acquire.
             "key" => self.has_keys() && kind != Kind::Release,
@@ -214,5 +233,37 @@ impl Operations {
             None => return Ok(()),
         };
         Err(Diagnostic::error(title).help(help))
+    }
+}
+
+fn check_watch(requests: &Requests) -> Result<(), Diagnostic> {
+    let (title, help) = match (requests.iter().last(), scale_of(requests)) {
+        (Some(Request { ok: Some(_), each: Some(_), .. }), scale) => match scale {
+            None if requests.uses("from") => (
+                "expected a group `revision` or `version` in `each`, found none",
+                "`{from}` is the number of the first change that is to be delivered",
+            ),
+            Some(Scale::Version) if requests.uses("from") && !requests.uses("key") => (
+                "expected `{key}` in this operation, found none",
+                "a version belongs to one key; name the group `revision` if it orders the changes of all keys",
+            ),
+            _ => return Ok(()),
+        },
+        _ => (
+            "expected a last request with `ok` and `each`, found none",
+            "`ok` matches the confirmation of the subscription, and `each` matches one notification up to its end",
+        ),
+    };
+    Err(Diagnostic::error(title).help(help))
+}
+
+/// Whether the history of the built-in client can have operations of this kind. `model` is the name of its model.
+pub(in crate::programs) fn is_recorded(kind: &str, model: &str, has: impl Fn(&str) -> bool) -> bool {
+    match Model::named(model) {
+        Some(Model::ListAppend) => kind == "txn",
+        // A deletion is recorded as the write of no value.
+        Some(Model::Kv) if kind == "put" => has("put") || has("delete"),
+        Some(Model::Queue) if kind == "drain" => true,
+        _ => kind != "delete" && has(kind),
     }
 }

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use check::jepsen::{Model, Value};
-use seedbed::{OpError, history, rand};
+use seedbed::check::Violation;
+use seedbed::{OpError, history, node, rand};
 
 use super::log::{Log, Open, Process};
 use super::operations::{Kind, Operations, Repertoire};
 use super::service::Attempt;
 use super::values::{DIGITS, has_repeats, names_in};
+use super::versions::{Floor, Scale, Witness, numbers_in};
 use crate::programs::complaints::complain;
 use crate::programs::params::Params;
 use crate::programs::requests::{Problem, Reply, Session, quoted};
@@ -29,6 +31,15 @@ pub(super) struct Found {
     pub reply: String,
 }
 
+/// A completed operation whose reply may have a version or a revision.
+struct Numbered<'k> {
+    kind: Kind,
+    key: &'k str,
+    /// The name of the value that it has written, or of the latest one that it has read.
+    value: Option<&'k str>,
+    floor: Floor,
+}
+
 /// The operations of one client, one after another.
 pub(super) struct Performer<'a> {
     pub operations: &'a Operations,
@@ -44,10 +55,6 @@ pub(super) struct Performer<'a> {
     pub process: Process,
     /// Whether the servers free a lock whose owner has gone.
     pub has_leases: bool,
-}
-
-pub(super) fn key(index: u64) -> String {
-    format!("k{index:03}")
 }
 
 pub(super) fn text(value: &str) -> Value {
@@ -67,6 +74,11 @@ impl<'a> Performer<'a> {
             log,
             has_leases: params.roles[CLIENT].leases,
         }
+    }
+
+    /// Whether the scenario has an operation.
+    pub(super) fn has(params: &Params, kind: Kind) -> bool {
+        params.roles[CLIENT].operations.has(kind)
     }
 
     pub(super) fn is_eventual(&self) -> bool {
@@ -99,7 +111,8 @@ impl<'a> Performer<'a> {
         self.log.invoke(self.process, f, key, value, self.is_final)
     }
 
-    /// Sends the requests of an operation, or of a part of a transaction. Returns the last reply that has a result.
+    /// Sends the requests of an operation, or of a part of a transaction. Returns the last reply that has a result,
+    /// with the groups of the very last one.
     pub(super) async fn send(
         &mut self,
         kind: Kind,
@@ -131,7 +144,7 @@ impl<'a> Performer<'a> {
             match self.session.request(request, values, is_first).await {
                 Ok(reply) if reply.is_empty => return Ok(reply),
                 Ok(reply) if self.has_result(&reply) || !self.has_result(&result) => result = reply,
-                Ok(_) => {}
+                Ok(reply) => result.groups = reply.groups,
                 Err(problem) => {
                     if !self.keeps_connection(kind, &problem, index + 1 == requests.iter().len()) {
                         self.session.close();
@@ -191,21 +204,66 @@ impl<'a> Performer<'a> {
     /// Sends the requests of a read, and interprets the reply.
     async fn fetch(&mut self, values: &mut Values, is_first: bool) -> Result<Found, Unsuccessful> {
         let kind = self.repertoire.read;
+        let floor = self.log.versions.borrow().floor(&values["key"]);
         let found = match self.send(kind, values, is_first).await {
-            Ok(reply) => self.interpret(reply),
+            Ok(mut reply) => {
+                let groups = std::mem::take(&mut reply.groups);
+                let latest = names_in(&reply.result).last().map(str::to_owned);
+                let numbered = Numbered { kind, key: &values["key"], value: latest.as_deref(), floor };
+                self.interpret(reply).and_then(|found| self.check_numbers(numbered, &groups).map(|()| found))
+            }
             Err(Unsuccessful { problem: Problem::Unmatched(reply), .. }) if reply.is_corrupt => {
                 Err(Problem::Wrong(reply.why))
             }
             Err(unsuccessful) => return Err(unsuccessful),
         };
-        found.map_err(|problem| {
-            // The trial has shown that the template is right, so the server is wrong.
-            if let (Problem::Wrong(why), false) = (&problem, self.session.is_trial) {
-                complain("bad-reply", why.clone());
-            }
-            self.session.close();
-            Unsuccessful { kind, problem, outcome: OpError::Unknown }
-        })
+        found.map_err(|problem| self.distrust(kind, problem))
+    }
+
+    /// Gives up on an operation whose reply cannot be used.
+    fn distrust(&mut self, kind: Kind, problem: Problem) -> Unsuccessful {
+        // The trial has shown that the template is right, so the server is wrong.
+        if let (Problem::Wrong(why), false) = (&problem, self.session.is_trial) {
+            complain("bad-reply", why.clone());
+        }
+        self.session.close();
+        Unsuccessful { kind, problem, outcome: OpError::Unknown }
+    }
+
+    /// Checks the version and the revision that the last reply of an operation has, if it has any.
+    fn check_numbers(&self, operation: Numbered<'_>, groups: &Values) -> Result<(), Problem> {
+        let Numbered { kind, key, value, floor } = operation;
+        let mut numbers = numbers_in(groups).map_err(Problem::Wrong)?;
+        if numbers.is_empty() || !self.repertoire.has_numbers() {
+            return Ok(());
+        }
+        let witness = Witness {
+            what: format!("{} of {key} by {}", kind.name(), node::this().name()),
+            server: self.session.entry().name().to_string(),
+            at_ns: history::now_ns(),
+        };
+        let is_change = kind != self.repertoire.read;
+        if self.log.settings.is_linearizable() {
+            self.report_version(floor.check(&numbers, is_change, &witness))?;
+        }
+        self.log.versions.borrow_mut().complete(key, &numbers, &witness);
+        if !is_change {
+            // The revision of a read is that of the store, and a set has no latest value.
+            numbers.retain(|scale, _| *scale == Scale::Version && value.is_some());
+            numbers.retain(|_, _| self.repertoire.model != Model::Set);
+        }
+        let assigned = self.log.versions.borrow_mut().assign(key, value, &numbers, &witness);
+        self.report_version(assigned)
+    }
+
+    /// Keeps a violation for the check of the run. In the trial it is a problem of the template instead.
+    pub(super) fn report_version(&self, checked: Result<(), Violation>) -> Result<(), Problem> {
+        match checked {
+            Err(violation) if self.session.is_trial => return Err(Problem::Wrong(violation.explanation)),
+            Err(violation) => _ = self.log.versions.borrow_mut().violation.get_or_insert(violation),
+            Ok(()) => {}
+        }
+        Ok(())
     }
 
     /// The state that the reply to a read shows.
@@ -283,6 +341,11 @@ impl<'a> Performer<'a> {
         Ok(Found { value: text(&new), reply: reply.text })
     }
 
+    /// Deletes a key. The history has that as the write of no value.
+    pub(super) async fn delete(&mut self, key: &str) -> Result<(), Unsuccessful> {
+        self.change(Kind::Delete, key, Value::Nil, &mut self.arguments(&[("key", key)])).await.map(drop)
+    }
+
     async fn change(
         &mut self,
         kind: Kind,
@@ -290,8 +353,18 @@ impl<'a> Performer<'a> {
         argument: Value,
         values: &mut Values,
     ) -> Result<Reply, Unsuccessful> {
-        let open = self.invoke(kind.name(), Some(key), argument);
-        let reply = self.send(kind, values, true).await;
+        let recorded = if kind == Kind::Delete { self.repertoire.writes[0] } else { kind };
+        let open = self.invoke(recorded.name(), Some(key), argument);
+        let value = values.get("value").and_then(|value| names_in(value).next()).map(str::to_owned);
+        let floor = self.log.versions.borrow().floor(key);
+        value.iter().for_each(|value| self.log.versions.borrow_mut().begin_write(key, value, history::now_ns()));
+        let reply = self.send(kind, values, true).await.and_then(|reply| {
+            let numbered = Numbered { kind, key, value: value.as_deref(), floor };
+            self.check_numbers(numbered, &reply.groups).map_err(|problem| self.distrust(kind, problem))?;
+            Ok(reply)
+        });
+        let outcome = reply.as_ref().map(|_| history::now_ns()).map_err(|unsuccessful| unsuccessful.outcome);
+        value.iter().for_each(|value| self.log.versions.borrow_mut().end_write(value, outcome));
         open.end(reply.as_ref().map(|_| None).map_err(Unsuccessful::cause));
         reply
     }

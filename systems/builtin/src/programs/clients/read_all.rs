@@ -1,33 +1,44 @@
 //! The final workload of the built-in client. Its stages are, in order:
 //!
-//! 1. It reads every key. This comes first, because a write could repair what a read would show. At the level
-//!    `eventual`, it reads from each server, since all must have converged.
+//! 1. It reads every key, and then some keys from each server, since all must agree. This comes first, because a write
+//!    could repair what a read would show.
 //! 2. It writes, since a server that has stayed read-only answers all reads correctly.
 //! 3. It asks each server, since the clients simply leave one that rejects them. One that has taken writes must still
 //!    do so.
-//! 4. It repeats the operations that have had unmatched replies, to see whether these outlast the faults.
+//! 4. It requires that a new subscription at each server delivers a write, and that the open ones catch up.
+//! 5. It repeats the operations that have had unmatched replies, to see whether these outlast the faults.
 //!
-//! The first two stages go on until they succeed, so the run fails with `liveness:final` if they do not.
+//! The first two stages go on until they succeed, so the run fails with `liveness:final` if they do not. The
+//! workload gives up only if so many servers refuse to start after disk faults that the others need not serve.
 
 use std::time::Duration;
 
 use check::jepsen::{Model, Value};
 use schemars::JsonSchema;
 use seedbed::system::quiet_time_left;
-use seedbed::{Client, OpError, Time, history, time};
+use seedbed::{Client, OpError, Time, history, select, time};
 use serde::{Deserialize, Serialize};
 
+use super::keys::key;
 use super::locks::Leftovers;
+use super::log::Log;
 use super::operations::Kind;
-use super::performer::{Performer, Unsuccessful, key};
+use super::performer::{Performer, Unsuccessful};
+use super::watch;
 use crate::programs::params::Params;
 use crate::programs::requests::Problem;
+use crate::programs::server;
 use crate::programs::setup::PAUSE;
 use crate::programs::template::Node;
 
-/// The most keys that are written, or read from each server. These stages must fit into the quiet phase with any number
-/// of keys.
-const SAMPLED_KEYS: usize = 10;
+/// The most keys that are written. The stages must fit into the quiet phase with any number of keys.
+const WRITTEN_KEYS: usize = 10;
+
+/// The most keys that are read from each server.
+const COMPARED_KEYS: usize = 50;
+
+/// How often a server may fail to answer one of these reads before the others are left out.
+const ATTEMPTS_PER_SERVER: usize = 5;
 
 /// How often an operation with unmatched replies is repeated. A defect in a third of the replies then shows its three
 /// relapses in most runs.
@@ -43,21 +54,30 @@ pub(in crate::programs) struct ReadAll {
 }
 
 /// Reads each key until that succeeds, and then requires that writes succeed and that each server serves.
-pub(in crate::programs) async fn run(cx: Client<Params>, ReadAll { settle }: ReadAll) {
-    let (params, began) = (&*cx.params, history::now_ns());
+pub(in crate::programs) async fn run(cx: Client<Params>, args: ReadAll) {
+    select! {
+        () = stages(&cx.params, args) => {}
+        () = server::too_many_refuse(&cx.params) => {}
+    }
+}
+
+async fn stages(params: &Params, ReadAll { settle }: ReadAll) {
+    let began = history::now_ns();
     let mut client = Performer::new(params);
     let log = client.log.clone();
     log.final_readers.update(|readers| readers + 1);
     let default = Duration::from_secs(if client.is_eventual() { 5 } else { 0 });
     time::sleep(settle.map_or(default, Time::duration)).await;
     client.is_final = client.is_eventual() && client.repertoire.model != Model::Queue;
-    for key in (0..params.keys()).map(key) {
-        while !read_to_the_end(&mut client, &key).await {
-            time::sleep(PAUSE).await;
+    let keys = log.keys.borrow().all();
+    for key in &keys {
+        while !read_to_the_end(&mut client, key).await {
+            back_off(&log, began).await;
         }
     }
-    if client.is_final && !params.connect().leader_only {
-        read_from_each_server(&mut client, params).await;
+    // A read of a lock or of a queue changes it.
+    if !matches!(client.repertoire.model, Model::Lock | Model::Queue) {
+        read_from_each_server(&mut client, params, &keys).await;
     }
     client.is_final = false;
     log.final_readers.update(|readers| readers - 1);
@@ -66,10 +86,10 @@ pub(in crate::programs) async fn run(cx: Client<Params>, ReadAll { settle }: Rea
         return;
     }
 
-    for key in keys_to_write(&client, params) {
+    for key in keys_to_write(&client) {
         for kind in client.write_kinds() {
             while write(&mut client, kind, &key).await.is_err() {
-                time::sleep(PAUSE).await;
+                back_off(&log, began).await;
             }
         }
     }
@@ -79,9 +99,19 @@ pub(in crate::programs) async fn run(cx: Client<Params>, ReadAll { settle }: Rea
         if !params.connect().leader_only {
             ask_each_server(&mut client, params, began).await;
         }
+        if client.operations.has(Kind::Watch) {
+            watch_each_server(&mut client, params).await;
+        }
         repeat_unmatched(&mut client).await;
     };
     _ = time::timeout(quiet_time_left().unwrap_or_default().saturating_sub(PAUSE), further).await;
+}
+
+/// Waits before another attempt. The pause grows with the time since the last success, because a server that never
+/// recovers would otherwise cost hundreds of attempts, each of which may start a process.
+async fn back_off(log: &Log, began_ns: u64) {
+    let since = log.service.borrow().last_success().max(began_ns);
+    time::sleep(PAUSE.max(Duration::from_nanos(history::now_ns() - since) / 10)).await;
 }
 
 /// Reads a key, empties a queue, or asks for a lock. Returns whether the servers have answered.
@@ -94,15 +124,44 @@ async fn read_to_the_end(client: &mut Performer<'_>, key: &str) -> bool {
 }
 
 /// Lets the checker compare the replicas. A server that does not answer is left to a later stage.
-async fn read_from_each_server<'a>(client: &mut Performer<'a>, params: &'a Params) {
+async fn read_from_each_server<'a>(client: &mut Performer<'a>, params: &'a Params, keys: &[String]) {
     let servers = params.surviving_servers();
     for server in servers.iter().filter(|_| servers.len() > 1) {
+        // A server that is behind must get the time to catch up, since it is the likeliest to differ. One that need not
+        // serve at all is not worth the wait.
+        let mut attempts = 0..if params.connect().leader_only { 1 } else { ATTEMPTS_PER_SERVER };
         client.session.choose(server);
-        for key in (0..params.keys()).take(SAMPLED_KEYS).map(key) {
-            if client.read(&key).await.is_err() {
-                break;
+        for key in keys.iter().step_by(keys.len().div_ceil(COMPARED_KEYS)) {
+            while !attempts.is_empty() && client.read(key).await.is_err() {
+                attempts.next();
+                time::sleep(PAUSE).await;
+                client.session.choose(server);
             }
         }
+        // A redirect may have led elsewhere, and a write on that connection would count as served by this server.
+        client.session.close();
+    }
+}
+
+/// Requires a notification from each server, or from any one if only some of them serve.
+async fn watch_each_server<'a>(client: &mut Performer<'a>, params: &'a Params) {
+    let (log, leader_only) = (client.log.clone(), params.connect().leader_only);
+    let servers = if leader_only { vec![None] } else { params.surviving_servers().into_iter().map(Some).collect() };
+    for server in servers {
+        let name = server.map_or("the cluster", |server| &server.name);
+        let note = |problem: String| _ = log.service.borrow_mut().idle_servers.insert(name.to_owned(), problem);
+        // If the phase ends during an attempt, this entry remains.
+        note("it has not replied to `watch`".to_owned());
+        while !server.is_some_and(|server| server::is_lost(server.id))
+            && let Err(unsuccessful) = client.try_watch(params, server, &key(0)).await
+        {
+            note(format!("for `{}`, {}", unsuccessful.kind.name(), unsuccessful.problem));
+            time::sleep(PAUSE).await;
+        }
+        log.service.borrow_mut().idle_servers.remove(name);
+    }
+    if !leader_only {
+        watch::await_delivery(params).await;
     }
 }
 
@@ -120,11 +179,11 @@ async fn drain(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful
 
 /// Some of the keys that the clients have tried to write since the setup. Those whose last write did not succeed come
 /// first.
-fn keys_to_write(client: &Performer<'_>, params: &Params) -> Vec<String> {
+fn keys_to_write(client: &Performer<'_>) -> Vec<String> {
     let written = client.log.written.borrow();
-    let mut keys: Vec<String> = (0..params.keys()).map(key).filter(|key| written.contains_key(key)).collect();
+    let mut keys: Vec<String> = written.keys().cloned().collect();
     keys.sort_by_key(|key| written[key]);
-    keys.truncate(SAMPLED_KEYS);
+    keys.truncate(WRITTEN_KEYS);
     keys
 }
 
@@ -204,6 +263,7 @@ async fn ask_each_server<'a>(client: &mut Performer<'a>, params: &'a Params, sin
             let result = probe(client, kind).await;
             let idle = &mut log.service.borrow_mut().idle_servers;
             match result {
+                _ if server::is_lost(server.id) => _ = idle.remove(&server.name),
                 Ok(()) => _ = idle.remove(&server.name),
                 Err(it) => _ = idle.insert(server.name.clone(), format!("for `{}`, {}", it.kind.name(), it.problem)),
             }

@@ -82,6 +82,12 @@ impl Service {
         }
     }
 
+    /// When the latest successful request for a key began, in virtual nanoseconds. A server that has lost its data can
+    /// still begin a transaction.
+    pub(super) fn last_success(&self) -> u64 {
+        self.successes.iter().filter(|(attempt, _)| attempt.key.is_some()).map(|(_, began)| *began).max().unwrap_or(0)
+    }
+
     /// Whether a server has performed an operation of one of these kinds that began at this time or later.
     pub(super) fn has_served(&self, server: NodeId, kinds: &[Kind], since: u64) -> bool {
         let mut successes = self.successes.iter().filter(|(_, began)| **began >= since);

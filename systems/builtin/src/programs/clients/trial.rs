@@ -8,8 +8,10 @@ use seedbed::OpError;
 use seedbed::scenario::Diagnostic;
 use seedbed::time::{self, Instant};
 
+use super::keys::key;
 use super::operations::Kind;
-use super::performer::{Found, Performer, Unsuccessful, key};
+use super::performer::{Found, Performer, Unsuccessful};
+use super::values::names_in;
 use crate::programs::params::Params;
 use crate::programs::requests::{Problem, quoted};
 use crate::programs::setup::{self, MORE_TIME, PAUSE};
@@ -21,6 +23,7 @@ const READS: usize = 10;
 pub(in crate::programs) async fn run(params: &Params) {
     let (mut client, key, deadline) = (Performer::new(params), key(0), setup::deadline());
     client.session.is_trial = true;
+    params.has_tried.set(true);
     let trial = async {
         if client.repertoire.model == Model::Lock {
             let mut clients = [client, Performer::new(params)];
@@ -37,6 +40,12 @@ pub(in crate::programs) async fn run(params: &Params) {
         }
         if client.operations.has(Kind::Cas) {
             persist(deadline, Kind::Cas, async || cas(&mut client, &key).await).await?;
+        }
+        if client.operations.has(Kind::Delete) {
+            persist(deadline, Kind::Delete, async || delete(&mut client, &key).await).await?;
+        }
+        if client.operations.has(Kind::Watch) {
+            persist(deadline, Kind::Watch, async || client.try_watch(params, None, &key).await).await?;
         }
         Ok(())
     };
@@ -139,6 +148,18 @@ async fn cas(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> 
         Ok(Found { reply, .. }) => {
             Err(wrong(Kind::Cas, format!("with a wrong old value, `ok` still matches the reply {}", quoted(&reply))))
         }
+    }
+}
+
+/// A deletion must remove the value, and must also succeed if there is none.
+async fn delete(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> {
+    client.write(client.write_kinds()[0], key).await?;
+    client.delete(key).await?;
+    client.delete(key).await?;
+    let Found { reply, .. } = client.read(key).await?;
+    match names_in(&reply).next() {
+        Some(_) => Err(wrong(Kind::Delete, format!("expected no value afterwards, found {}", quoted(&reply)))),
+        None => Ok(()),
     }
 }
 

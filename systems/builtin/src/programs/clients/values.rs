@@ -126,6 +126,11 @@ impl ValueFormat {
         }
     }
 
+    /// Verifies only that the values in a text are complete.
+    pub(super) fn verify_values(&self, text: &str) -> Result<(), String> {
+        self.spans(text).map(drop)
+    }
+
     /// Where the values are. An error describes the first one that is not complete.
     fn spans(&self, result: &str) -> Result<Vec<Range<usize>>, String> {
         let span = |(at, name): (usize, &str)| {

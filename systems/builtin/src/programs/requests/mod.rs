@@ -21,9 +21,11 @@ use std::fmt;
 pub(super) use command::{Command, SHELL, execute};
 pub(super) use connect::Connect;
 pub(super) use request::{Place, Request, Requests};
-pub(super) use session::Session;
+pub(super) use session::{Feed, Session};
 pub(super) use stream::connect;
 pub(super) use unmatched::{Unmatched, is_unprintable};
+
+use super::template::Values;
 
 /// A reply that `ok` or `empty` has accepted.
 #[derive(Default)]
@@ -41,6 +43,8 @@ pub(super) struct Reply {
     pub is_empty: bool,
     /// In a trial, two other results: if the reply had arrived byte by byte, and if it had arrived all at once.
     pub extremes: Option<[String; 2]>,
+    /// The named groups of the pattern.
+    pub groups: Values,
     /// The whole reply, for messages.
     pub text: String,
 }
@@ -86,17 +90,22 @@ impl fmt::Display for Problem {
 /// A request or a reply in one line, with the escapes of a TOML string. The middle of a long one is left out.
 pub(super) fn readable(text: &str) -> String {
     const HALF: usize = 300;
-    let escape = |c: char| match c {
-        '\r' | '\n' | '\t' => c.escape_default().to_string(),
-        _ if c.is_control() => format!("\\u{:04x}", u32::from(c)),
-        _ => c.to_string(),
+    let escaped = |text: &str| {
+        let mut shown = String::with_capacity(text.len());
+        for c in text.chars() {
+            match c {
+                '\r' | '\n' | '\t' => shown.extend(c.escape_default()),
+                _ if c.is_control() => shown += &format!("\\u{:04x}", u32::from(c)),
+                _ => shown.push(c),
+            }
+        }
+        shown
     };
-    let (count, mut shown) = (text.chars().count(), text.chars().map(escape));
-    if count <= 2 * HALF {
-        return shown.collect();
+    let mut offsets = text.char_indices().map(|(at, _)| at);
+    match (offsets.nth(HALF), offsets.nth_back(HALF - 1)) {
+        (Some(head), Some(tail)) => format!("{} … {}", escaped(&text[..head]), escaped(&text[tail..])),
+        _ => escaped(text),
     }
-    let head: String = shown.by_ref().take(HALF).collect();
-    format!("{head} … {}", shown.skip(count - 2 * HALF).collect::<String>())
 }
 
 pub(super) fn quoted(text: &str) -> String {

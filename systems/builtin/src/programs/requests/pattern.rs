@@ -22,7 +22,8 @@ pub(in crate::programs) struct ReplyPattern {
 
 /// A match of a pattern.
 pub(super) struct Match {
-    /// The offset at which it ends.
+    /// The offsets at which it begins and ends.
+    pub start: usize,
     pub end: usize,
     /// The named groups. One that has not taken part in the match is empty.
     pub groups: Values,
@@ -31,7 +32,7 @@ pub(super) struct Match {
 impl Match {
     /// The match of a request without a pattern.
     pub(super) fn whole(text: &str) -> Match {
-        Match { end: text.len(), groups: Values::new() }
+        Match { start: 0, end: text.len(), groups: Values::new() }
     }
 
     /// The part of the reply that has the result.
@@ -43,6 +44,11 @@ impl Match {
 impl ReplyPattern {
     pub(super) fn as_str(&self) -> &str {
         self.template.as_str()
+    }
+
+    /// Whether it has a group of this name.
+    pub(in crate::programs) fn has_group(&self, name: &str) -> bool {
+        ["(?<", "(?P<"].iter().any(|opening| self.as_str().contains(&format!("{opening}{name}>")))
     }
 
     pub(super) fn compile(&self, scope: Scope<'_>) -> Result<Cow<'_, Regex>, Diagnostic> {
@@ -65,7 +71,8 @@ impl ReplyPattern {
         let regex = self.compile(scope).ok()?;
         let captures = regex.captures(text)?;
         let group = |name: &str| (name.to_owned(), captures.name(name).map_or("", |found| found.as_str()).to_owned());
-        Some(Match { end: captures.get(0)?.end(), groups: regex.capture_names().flatten().map(group).collect() })
+        let (whole, groups) = (captures.get(0)?, regex.capture_names().flatten().map(group).collect());
+        Some(Match { start: whole.start(), end: whole.end(), groups })
     }
 
     /// The results of a complete reply on a stream: if it is cut where the pattern first matches, and if it is not cut.

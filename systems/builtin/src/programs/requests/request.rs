@@ -33,6 +33,12 @@ pub(in crate::programs) struct Request {
     pub empty: Option<ReplyPattern>,
     /// A pattern for a reply that means that the operation definitely had no effect.
     pub fail: Option<ReplyPattern>,
+    /// For the last request of `watch`: a pattern for one notification. The groups `key`, `version` and `revision`
+    /// describe the change, and a match without a value is a deletion.
+    pub each: Option<ReplyPattern>,
+    /// With `each`: whether the server may deliver a change more than once.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub duplicates: bool,
     /// How long to wait for the reply.
     pub timeout: Option<Time>,
     /// For a step: the node on which a command runs, or to which `send` and `http` are directed. For a role, the step
@@ -41,6 +47,10 @@ pub(in crate::programs) struct Request {
     /// For a step: whether to repeat it until it succeeds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,
+    /// For a step of `setup` or of an action: how often it must succeed. Up to 32 of the requests are under way at a
+    /// time. Use it to make a log grow.
+    #[schemars(range(min = 1, max = 1_000_000))]
+    pub repeat: Option<u64>,
     /// For the first steps of `init`: whether to run the step only once, and start every run from a copy of the
     /// resulting disk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -58,11 +68,14 @@ pub(in crate::programs) struct Requests {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::programs) enum Place {
     Init,
+    /// A step of `setup` or of an action.
     Step,
+    AfterStart,
     Handshake,
     /// An operation that returns a value.
     Read,
     Write,
+    Watch,
 }
 
 impl Request {
@@ -115,7 +128,7 @@ impl Request {
 
     /// The first key that would have no effect, and why.
     fn key_in_vain(&self, place: Place) -> Option<(&'static str, &'static str)> {
-        let is_step = matches!(place, Place::Init | Place::Step);
+        let is_step = matches!(place, Place::Init | Place::Step | Place::AfterStart);
         let is_judged = self.ok.is_some() || self.fail.is_some() || self.retry;
         let rules = [
             ("send", self.send.is_some() && self.run.is_some(), "use either `run` or `send`"),
@@ -134,7 +147,16 @@ impl Request {
             ("empty", self.empty.is_some() && place != Place::Read, "it applies only to operations that read"),
             ("fail", self.fail.is_some() && self.send.is_some() && self.ok.is_none(), "it needs `ok`"),
             ("on", self.on.is_some() && place != Place::Step, "it applies only to steps of `setup` or an action"),
+            (
+                "repeat",
+                self.repeat.is_some() && place != Place::Step,
+                "it applies only to steps of `setup` or an action",
+            ),
+            ("each", self.each.is_some() && place != Place::Watch, "it applies only to the operation `watch`"),
+            ("each", self.each.is_some() && self.run.is_some(), "it needs `send` or `http`"),
+            ("duplicates", self.duplicates && self.each.is_none(), "it needs `each`"),
             ("retry", self.retry && !is_step, "it applies only to steps"),
+            ("retry", self.retry && place == Place::AfterStart, "a step of `after_start` is always repeated"),
             ("cached", self.cached && place != Place::Init, "it applies only to steps of `init`"),
             ("cached", self.cached && is_judged, "a cached step cannot have `ok`, `fail` or `retry`"),
         ];
@@ -158,7 +180,7 @@ impl Request {
             let text = http.try_fill(scope, str::to_owned).map_err(at("http"))?;
             super::http::Message::new(&text, None).map_err(|why| Diagnostic::error(why).key("http"))?;
         }
-        for (key, pattern) in [("fail", &self.fail), ("empty", &self.empty)] {
+        for (key, pattern) in [("fail", &self.fail), ("empty", &self.empty), ("each", &self.each)] {
             pattern.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at(key))?;
         }
         let ok = self.ok.as_ref().map(|ok| ok.compile(scope)).transpose().map_err(at("ok"))?;
@@ -197,6 +219,9 @@ impl Requests {
             let at = |key: &str| format!("{}.{key}", self.key(table, index)).trim_end_matches('.').to_owned();
             if request.cached && index > 0 && !self.all[index - 1].cached {
                 return Err(Diagnostic::error("a cached step follows one that is not cached").key(at("cached")));
+            }
+            if request.each.is_some() && index + 1 < self.all.len() {
+                return Err(Diagnostic::error("only the last request can have `each`").key(at("each")));
             }
             let groups = request.validate(place, connect, Scope { values: &values, ..scope });
             let groups = groups.map_err(|mut mistake| {

@@ -60,13 +60,14 @@ impl Recipe {
 
     fn key(&self, date: Date) -> String {
         let Executables { paths, directory, root, .. } = Executables::provided();
-        format!("{date:?} {paths:?} {directory:?} {root:?} {self:?}")
+        format!("{paths:?} {directory:?} {root:?} {date:?} {self:?}")
     }
 
     /// The image that [`hold_images`] has provided for the current run, or `None` if no step is cached.
     pub(super) fn image(&self) -> Option<Arc<DiskImage>> {
-        let key = (self.steps() > 0).then(|| self.key(time::date()))?;
-        images().iter().find(|(known, _)| *known == key).map(|(_, image)| image.clone())
+        // Another thread may have provided other executables since, so the key is compared without them.
+        let end = (self.steps() > 0).then(|| format!(" {:?} {self:?}", time::date()))?;
+        images().iter().rfind(|(known, _)| known.ends_with(&end)).map(|(_, image)| image.clone())
     }
 
     /// An error has the index of its step, if it has one.

@@ -5,7 +5,7 @@
 //! | `disk`, `init` | what happens on a server before its first start |
 //! | `cache` | the disks that the cached steps of `init` leave |
 //! | `ready` | the wait for the servers |
-//! | `steps` | the steps of `init`, of `setup` and of actions |
+//! | `steps` | the steps of `init`, of `after_start`, of `setup` and of actions |
 
 mod cache;
 mod disk;
@@ -16,11 +16,14 @@ mod steps;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::system::{refuse, setup_time_left};
+use seedbed::sync::mpsc;
+use seedbed::system::{refuse, run_on, setup_time_left, time_out_setup};
 use seedbed::time::{self, Instant};
-use seedbed::{Client, event};
+use seedbed::{Client, event, fs};
 
 use super::params::Params;
+use super::role::Ready;
+use super::template::CLIENT;
 pub(super) use cache::hold_images;
 pub(super) use disk::Entry;
 pub(super) use init::prepare;
@@ -43,11 +46,47 @@ pub(super) fn deadline() -> Instant {
 /// Waits for the servers, and runs the steps of `setup`. Returns whether all has succeeded.
 pub(super) async fn run(params: &Rc<Params>) -> bool {
     params.has_set_up.set(true);
-    let steps = Steps { params, table: "setup".to_owned(), deadline: Some(deadline()) };
+    let deadline = deadline();
+    let steps = Steps { params, table: "setup".to_owned(), deadline: Some(deadline) };
     if !ready::wait(params).await {
         return false;
     }
-    steps.run(&params.setup, 0).await.map_err(|failed| params.refuse_setup(failed.error)).is_ok()
+    if let Err(failed) = steps.run(&params.setup, 0).await {
+        // A cluster that fails to form in one run of a hundred has a bug, and must not end the whole sweep.
+        if time::now() + PAUSE >= deadline {
+            time_out_setup(params.with_last_output(failed.error));
+        } else {
+            params.refuse_setup(failed.error);
+        }
+        return false;
+    }
+    // An administrator's steps lie long before the faults. Their results, such as a schema, must not get lost.
+    for server in params.nodes().iter().filter(|node| node.role != CLIENT && !params.setup.is_empty()) {
+        _ = run_on(server.id, fs::names::syncfs()).await;
+    }
+    true
+}
+
+/// Runs the steps of `after_start` on the running server: whenever it prints its `ready.line`, or else at once.
+pub(super) async fn after_starts(params: Rc<Params>, mut ready_lines: mpsc::UnboundedReceiver<()>) {
+    let role = &params.roles[&params.this().role];
+    if !matches!(role.ready, Some(Ready::Line(_))) {
+        return after_start(&params).await;
+    }
+    while ready_lines.recv().await.is_some() {
+        after_start(&params).await;
+    }
+}
+
+async fn after_start(params: &Rc<Params>) {
+    let this = params.this();
+    // A step's error is more informative than the timeout of the wait for the servers, so it must occur first.
+    let deadline = setup_time_left().and_then(|_| deadline().checked_sub(MARGIN));
+    let steps = Steps { params, table: format!("roles.{}.after_start", this.role), deadline };
+    match steps.run_here(&params.roles[&this.role].after_start).await {
+        Ok(()) => params.starts.borrow_mut().entry(this.id).or_default().has_run_steps = true,
+        Err(failed) => params.refuse_setup(failed.error),
+    }
 }
 
 /// The event that an action has succeeded.

@@ -34,6 +34,16 @@ pub(super) async fn wait(params: &Params) -> bool {
 
 /// An error says what the node lacks.
 async fn check(params: &Params, node: &Node) -> Result<(), String> {
+    check_ready(params, node).await?;
+    let has_run_steps = params.starts.borrow().get(&node.id).is_some_and(|start| start.has_run_steps);
+    if params.roles[&node.role].after_start.is_empty() || has_run_steps {
+        Ok(())
+    } else {
+        Err("has not completed its `after_start`".to_owned())
+    }
+}
+
+async fn check_ready(params: &Params, node: &Node) -> Result<(), String> {
     let role = &params.roles[&node.role];
     match &role.ready {
         _ if role.needs_preparation() && !init::is_prepared(node.id) => Err("is still preparing its disk".to_owned()),

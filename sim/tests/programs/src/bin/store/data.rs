@@ -63,8 +63,8 @@ pub struct Session {
 
 impl Session {
     pub fn execute(&mut self, words: &[&str]) -> Reply {
-        if let Some(refusal) = refusal(words) {
-            return refusal;
+        if let Some(reply) = refusal(words).or_else(|| crate::changes::execute(words)) {
+            return reply;
         }
         self.steps = match words {
             ["begin"] => 0,

@@ -7,9 +7,12 @@
 //! | 6379 | the same commands in the style of Redis: `GET k` is answered with `$2\r\nab\r\n` | `tcp` |
 //! | 80 | HTTP, with the words of the command in the path and the body | `http` |
 //!
+//! The commands on lists are in `data`, and those on registers with revisions in `changes`.
+//!
 //! If the file `/leader` names another host, requests are redirected there. With the variable `PASSWORD`, a connection
 //! to port 7000 must begin with that word.
 
+mod changes;
 mod data;
 mod http;
 mod quirks;
@@ -29,6 +32,7 @@ fn main() {
         thread::sleep(Duration::from_secs(2));
     }
     data::recover();
+    changes::recover();
     listen(80, http::serve);
     listen(6379, |stream| tcp::serve(stream, tcp::Dialect::Redis));
     listen(7000, |stream| tcp::serve(stream, tcp::Dialect::Lines)).join().unwrap();

@@ -26,6 +26,7 @@ pub fn serve(stream: &TcpStream, dialect: Dialect) -> io::Result<()> {
             _ if data::hangs_up(&words) => break,
             _ if password.take_if(|password| *password == line).is_some() => "WELCOME session-7\n".to_owned(),
             _ if password.is_some() => "ERROR no password\n".to_owned(),
+            (["watch", from], _) => return crate::changes::watch(from, |line| send(stream, &bytes(line)).map(drop)),
             (["leader"], _) => format!("LEADER {}\n", fs::read_to_string("/leader")?),
             (_, Some(_)) if data::is_refused_by_follower(words[0]) => encode(Reply::Refused, dialect),
             (_, Some(_)) if quirks::now("followers-are-silent") => continue,

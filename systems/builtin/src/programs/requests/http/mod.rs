@@ -5,13 +5,16 @@
 //! | this one | a request, its exchange for a response, and the request that a redirect leads to |
 //! | `target` | paths and URLs |
 //! | `response` | the parser of responses |
+//! | `open` | the decoder of a response that may never end |
 
+mod open;
 mod response;
 mod target;
 
 use seedbed::net::TcpStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+pub(super) use open::OpenResponse;
 pub(super) use response::Response;
 use response::{Context, Malformed};
 use target::Target;
@@ -54,7 +57,8 @@ impl Message {
         matches!(self.method.as_str(), "GET" | "HEAD")
     }
 
-    fn encode(&self, host: &str) -> String {
+    /// The whole request, for `host`, which is a name and a port.
+    pub(super) fn encode(&self, host: &str) -> String {
         let body = self.body.as_deref().unwrap_or_default();
         let kind = if body.starts_with(['{', '[']) { "application/json" } else { "application/x-www-form-urlencoded" };
         let has_length = self.body.is_some() || !self.is_retrieval();

@@ -43,9 +43,9 @@ impl<'a> Session<'a> {
             // The death of a server ends a body without a length just as its completion does (RFC 9112, section 8).
             let may_be_cut = response.lacks_length && fault_free_since().is_none_or(|since| since >= began);
             return match self.judge_response(request, scope, &response) {
-                Ok(Answer::Accepted(mut reply, groups)) if !may_be_cut || groups.keys().all(|name| name == "value") => {
+                Ok(Answer::Accepted(mut reply)) if !may_be_cut || reply.groups.keys().all(|name| name == "value") => {
                     reply.may_be_cut = may_be_cut;
-                    Ok(Answer::Accepted(reply, groups))
+                    Ok(Answer::Accepted(reply))
                 }
                 _ if may_be_cut => {
                     Err(Problem::NoReply(format!("a fault may have cut {}", quoted(&response.summary()))))
@@ -112,7 +112,7 @@ impl<'a> Session<'a> {
             _ => Err(Problem::Unmatched(Unmatched::new(format!("the response is {}", quoted(&shown)), &shown))),
         };
         let mut answer = self.judge(request, scope, &response.text(), &shown, default)?;
-        if let Answer::Accepted(reply, _) = &mut answer
+        if let Answer::Accepted(reply) = &mut answer
             && !reply.has_group
             && !reply.is_empty
         {

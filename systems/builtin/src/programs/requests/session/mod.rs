@@ -1,13 +1,15 @@
 //! A client's link to one server at a time: the choice of the server, the handshake and redirects.
 
+mod feed;
 mod fetch;
 
 use std::time::Duration;
 
 use seedbed::history::{note_reply, note_request, note_unmatched_reply};
-use seedbed::system::note_hint;
+use seedbed::system::{fault_free_since, note_hint};
 use seedbed::{NodeId, Time, time};
 
+pub(in crate::programs) use self::feed::Feed;
 use super::connect::{Address, Connect};
 use super::http::Message;
 use super::pattern::{Match, ReplyPattern};
@@ -34,8 +36,7 @@ struct Link<'a> {
 
 /// A server's answer to a request.
 enum Answer<'a> {
-    /// With the groups of the pattern.
-    Accepted(Reply, Values),
+    Accepted(Reply),
     Redirected(Address<'a>),
 }
 
@@ -65,18 +66,34 @@ pub(in crate::programs) struct Session<'a> {
     is_local: bool,
     /// Whether a reply on a stream is read to its end, for [`Reply::extremes`].
     pub is_trial: bool,
+    /// The factor by which the timeouts for replies are extended.
+    pub timeout_factor: u32,
 }
 
 impl<'a> Session<'a> {
     /// A session of the running node with one server, or by default with those of `connect`.
     pub(in crate::programs) fn new(params: &'a Params, server: Option<&'a Node>) -> Session<'a> {
-        let this = params.this();
-        Session { params, this, server, link: None, entry: None, chosen: None, is_local: false, is_trial: false }
+        Session {
+            params,
+            this: params.this(),
+            server,
+            link: None,
+            entry: None,
+            chosen: None,
+            is_local: false,
+            is_trial: false,
+            timeout_factor: 1,
+        }
     }
 
     /// Closes the link. Otherwise a late reply, or an open transaction, would be taken for that of the next operation.
     pub(in crate::programs) fn close(&mut self) {
         self.link = None;
+    }
+
+    /// Whether the next operation can use the link of the last one.
+    pub(in crate::programs) fn is_open(&self) -> bool {
+        self.link.is_some()
     }
 
     /// Makes the next operation begin with a new link to this server.
@@ -103,8 +120,8 @@ impl<'a> Session<'a> {
         }
         for _ in 0..=REDIRECTS {
             match self.exchange(request, values).await? {
-                Answer::Accepted(reply, groups) => {
-                    values.extend(groups);
+                Answer::Accepted(reply) => {
+                    values.extend(reply.groups.clone());
                     return Ok(reply);
                 }
                 Answer::Redirected(to) if is_first || request.http.is_some() => self.open(to).await?,
@@ -121,7 +138,9 @@ impl<'a> Session<'a> {
         let Connect { port, run, .. } = self.params.connect();
         self.is_local = step.run.is_some() || port.is_none() && run.is_none();
         let address = Address { node: self.this, port: None };
-        self.link = self.is_local.then(|| Link { address, stream: None, groups: Values::new() });
+        if self.is_local {
+            self.link = Some(Link { address, stream: None, groups: Values::new() });
+        }
         self.request(step, values, !self.is_local).await
     }
 
@@ -151,9 +170,10 @@ impl<'a> Session<'a> {
     /// The problem of a request on a used connection that has ended without a reply.
     ///
     /// Some servers close a connection after one reply without saying so. A request that follows at once then never
-    /// succeeds, and cannot be repeated safely. If the trial sees this, the run does not reuse connections.
+    /// succeeds, and cannot be repeated safely. If this happens before the first fault, the run does not reuse
+    /// connections.
     fn lost_connection(&self, why: String) -> Problem {
-        if self.is_trial {
+        if self.is_trial || (!self.params.has_tried.get() && fault_free_since() == Some(0)) {
             self.params.has_single_use_connections.set(true);
         }
         Problem::NoReply(why)
@@ -164,7 +184,9 @@ impl<'a> Session<'a> {
         for request in self.params.connect().handshake.iter() {
             let failed = |why: String| Problem::NotSent(format!("in the handshake, {why}"));
             let answer = self.exchange(request, &Values::new()).await.map_err(|it| failed(it.to_string()))?;
-            let Answer::Accepted(_, groups) = answer else { return Err(failed("a request was redirected".to_owned())) };
+            let Answer::Accepted(Reply { groups, .. }) = answer else {
+                return Err(failed("a request was redirected".to_owned()));
+            };
             if groups.contains_key("host") {
                 if self.server.is_some() {
                     // The request is for this very node, and the rest of the handshake is for another.
@@ -195,12 +217,33 @@ impl<'a> Session<'a> {
         node.ok_or_else(|| Problem::NotSent(format!("expected the name or the address of a node, found `{host}`")))
     }
 
-    async fn exchange(&mut self, request: &Request, values: &Values) -> Result<Answer<'a>, Problem> {
+    /// The placeholders of a request on the link: `values`, and those of the link and of the body.
+    fn placeholders(&mut self, request: &Request, values: &Values) -> Values {
         let mut all = self.link().groups.clone();
         all.extend(self.link().address.values().into_iter().chain(values.clone()));
-        let scope = self.params.scope(self.this, &all);
-        let scope = Scope { values: &request.with_body(scope).expect("it has been validated"), ..scope };
-        let timeout = request.timeout.unwrap_or(self.params.connect().timeout).duration();
+        request.with_body(self.params.scope(self.this, &all)).expect("it has been validated")
+    }
+
+    fn timeout_of(&self, request: &Request) -> Duration {
+        request.timeout.unwrap_or(self.params.connect().timeout).duration() * self.timeout_factor
+    }
+
+    /// Takes the stream of the link, or opens one.
+    async fn take_stream(&mut self, scope: Scope<'_>) -> Result<Stream, Problem> {
+        let (Address { node, port }, connect) = (self.link().address, self.params.connect());
+        Ok(match (self.link().stream.take(), &connect.run) {
+            (Some(stream), _) => stream,
+            (None, Some(command)) => Stream::spawn(self.params.equip(command.program(scope).terminal(true), self.this)),
+            (None, None) => {
+                let port = port.expect("it has been validated");
+                Stream::Tcp(stream::connect(node.id, port, connect.timeout.duration()).await.map_err(Problem::NotSent)?)
+            }
+        })
+    }
+
+    async fn exchange(&mut self, request: &Request, values: &Values) -> Result<Answer<'a>, Problem> {
+        let (values, timeout) = (self.placeholders(request, values), self.timeout_of(request));
+        let scope = self.params.scope(self.this, &values);
         let answer = match request {
             Request { run: Some(command), .. } => self.run(request, command, scope, timeout).await,
             Request { http: Some(http), .. } => {
@@ -261,23 +304,16 @@ impl<'a> Session<'a> {
         scope: Scope<'_>,
         timeout: Duration,
     ) -> Result<Answer<'a>, Problem> {
-        let (Address { node, port }, connect) = (self.link().address, self.params.connect());
+        let (node, connect) = (self.link().address.node, self.params.connect());
         let is_reused = self.link().stream.is_some();
-        let mut stream = match (self.link().stream.take(), &connect.run) {
-            (Some(stream), _) => stream,
-            (None, Some(command)) => Stream::spawn(self.params.equip(command.program(scope).terminal(true), self.this)),
-            (None, None) => {
-                let port = port.expect("it has been validated");
-                Stream::Tcp(stream::connect(node.id, port, connect.timeout.duration()).await.map_err(Problem::NotSent)?)
-            }
-        };
+        let mut stream = self.take_stream(scope).await?;
         let is_known = connect.run.as_ref().is_none_or(|command| command.words().iter().any(|it| it.uses("host")));
         note_request(is_known.then_some(&node.name), || readable(text.trim_end()));
         let mut reply = String::new();
         let talk = async {
             stream.send(text).await?;
             while request.ok.is_some() {
-                reply += &stream.receive().await?;
+                receive_more(&mut stream, &mut reply).await?;
                 // The first match to end counts, so that it does not matter how the reply was split into packets.
                 if let Some(found) = self.matches(request, &reply, scope).into_iter().min_by_key(|(_, it)| it.end) {
                     return Ok(found);
@@ -306,7 +342,7 @@ impl<'a> Session<'a> {
         }
         self.link().stream = Some(stream);
         Ok(match self.answer((meaning, found), &judged, &reply)? {
-            Answer::Accepted(reply, groups) => Answer::Accepted(Reply { extremes, ..reply }, groups),
+            Answer::Accepted(reply) => Answer::Accepted(Reply { extremes, ..reply }),
             redirected => redirected,
         })
     }
@@ -319,8 +355,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// The patterns that match, in the order of their meanings.
-    fn matches(&self, request: &Request, text: &str, scope: Scope<'_>) -> Vec<(Meaning, Match)> {
+    /// The patterns for the reply to a request, in the order of their meanings.
+    fn patterns<'r>(&'r self, request: &'r Request) -> impl Iterator<Item = (Meaning, &'r ReplyPattern)> {
         let Connect { redirect, fail, unknown, .. } = self.params.connect();
         let [redirect, fail, unknown] = if self.is_local { [&None; 3] } else { [redirect, fail, unknown] };
         let patterns = [
@@ -331,18 +367,28 @@ impl<'a> Session<'a> {
             (Meaning::Reject, fail),
             (Meaning::Unknown, unknown),
         ];
-        let find = |(meaning, it): (_, &Option<ReplyPattern>)| Some((meaning, it.as_ref()?.find(text, scope)?));
-        patterns.into_iter().filter_map(find).collect()
+        patterns.into_iter().filter_map(|(meaning, pattern)| Some((meaning, pattern.as_ref()?)))
+    }
+
+    /// The patterns that match, in the order of their meanings.
+    fn matches(&self, request: &Request, text: &str, scope: Scope<'_>) -> Vec<(Meaning, Match)> {
+        self.patterns(request).filter_map(|(meaning, pattern)| Some((meaning, pattern.find(text, scope)?))).collect()
     }
 
     fn answer(&mut self, (meaning, found): (Meaning, Match), judged: &str, shown: &str) -> Result<Answer<'a>, Problem> {
         let reply = Reply { text: shown.to_owned(), ..Reply::default() };
         match meaning {
             Meaning::Redirect => self.address_in(&found.groups).map(Answer::Redirected),
-            Meaning::Empty => Ok(Answer::Accepted(Reply { is_empty: true, ..reply }, Values::new())),
+            Meaning::Empty => Ok(Answer::Accepted(Reply { is_empty: true, ..reply })),
             Meaning::Ok => {
                 let (result, has_group) = (found.result(judged), found.groups.contains_key("value"));
-                Ok(Answer::Accepted(Reply { result, has_group, is_delimited: has_group, ..reply }, found.groups))
+                Ok(Answer::Accepted(Reply {
+                    result,
+                    has_group,
+                    is_delimited: has_group,
+                    groups: found.groups,
+                    ..reply
+                }))
             }
             Meaning::Fail => Err(Problem::Failed(reply.text)),
             Meaning::Reject => Err(Problem::Rejected(reply.text)),
@@ -366,4 +412,18 @@ fn mismatch(ok: &ReplyPattern, scope: Scope<'_>, text: &str, shown: &str) -> Pro
     let why = format!("expected a reply that matches {}, found {}", quoted(ok.as_str()), quoted(shown));
     let is_corrupt = repaired(text).is_some_and(|repaired| ok.find(&repaired, scope).is_some());
     Problem::Unmatched(Unmatched { is_corrupt, ..Unmatched::new(why, shown) })
+}
+
+/// Extends a reply by what arrives next. A long one is extended by a quarter if it keeps arriving, because the patterns
+/// are matched from its beginning each time, and the cost would otherwise grow with the square of its length.
+async fn receive_more(stream: &mut Stream, reply: &mut String) -> Result<(), String> {
+    const LONG: usize = 16 * 1024;
+    let enough = if reply.len() < LONG { 0 } else { reply.len() + reply.len() / 4 };
+    *reply += &stream.receive().await?;
+    while reply.len() < enough
+        && let Ok(Ok(more)) = time::timeout(Duration::from_millis(5), stream.receive()).await
+    {
+        *reply += &more;
+    }
+    Ok(())
 }

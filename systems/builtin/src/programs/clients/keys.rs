@@ -1,0 +1,66 @@
+//! The keys of the built-in client.
+//!
+//! With a few fixed keys, a server inserts each of them once in a run, and the next write hides one that was lost. So a
+//! key can be *retired* after some writes, as in Jepsen's workloads. It then keeps its value until the final read.
+
+use seedbed::rand;
+
+/// The number of keys that have four bytes.
+const MOST: u64 = 1000;
+
+pub(super) fn key(index: u64) -> String {
+    format!("k{index:03}")
+}
+
+/// The keys that the clients of a run share.
+pub(in crate::programs) struct Keys {
+    /// The keys that the clients draw from. A workload uses the first few of them.
+    active: Vec<Active>,
+    /// How many keys have been handed out.
+    count: u64,
+}
+
+struct Active {
+    index: u64,
+    writes: u64,
+}
+
+impl Keys {
+    /// Begins with this many keys, which the final workload reads even if no client has drawn them.
+    pub(in crate::programs) fn new(count: u64) -> Keys {
+        Keys { active: (0..count).map(|index| Active { index, writes: 0 }).collect(), count }
+    }
+
+    /// All keys, including the retired ones.
+    pub(super) fn all(&self) -> Vec<String> {
+        (0..self.count).map(key).collect()
+    }
+
+    /// Draws one of `among` keys that are not retired.
+    pub(super) fn draw(&mut self, among: u64) -> String {
+        while (self.active.len() as u64) < among
+            && let Some(new) = self.create()
+        {
+            self.active.push(new);
+        }
+        key(self.active[rand::below(among.min(self.active.len() as u64)) as usize].index)
+    }
+
+    /// Counts an attempt to write a key, and retires the key after `limit` of them. A limit of 0 is none.
+    pub(super) fn note_write(&mut self, written: &str, limit: u64) {
+        let Some(place) = self.active.iter().position(|active| key(active.index) == written) else { return };
+        self.active[place].writes += 1;
+        if self.active[place].writes == limit
+            && let Some(new) = self.create()
+        {
+            self.active[place] = new;
+        }
+    }
+
+    fn create(&mut self) -> Option<Active> {
+        (self.count < MOST).then(|| {
+            self.count += 1;
+            Active { index: self.count - 1, writes: 0 }
+        })
+    }
+}

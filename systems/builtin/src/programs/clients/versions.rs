@@ -1,0 +1,200 @@
+//! The writes of the built-in client, and the numbers that the servers give them.
+//!
+//! Many servers number their writes, and their clients depend on these numbers for conditional writes, watches and
+//! fencing. A pattern captures them in two groups: `version` orders the values of one key, and `revision` orders the
+//! changes of the whole store. Two rules apply to both:
+//!
+//! - All replies agree on the number of a value, and no two values of a key have the same number.
+//! - If an operation completes before another begins, the number of the second is not lower. If the second is a write,
+//!   its number is higher. This rule holds only for linearizable operations.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use seedbed::check::{Check, Finished, Verdict, Violation};
+use seedbed::{OpError, Stamp};
+
+use super::history::log_of;
+use crate::programs::template::Values;
+
+/// What a number orders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Scale {
+    /// The values of one key.
+    Version,
+    /// The changes of the whole store.
+    Revision,
+}
+
+/// The numbers in one reply.
+pub(super) type Numbers = BTreeMap<Scale, u64>;
+
+impl Scale {
+    pub(super) const ALL: [Scale; 2] = [Scale::Version, Scale::Revision];
+
+    /// The name of its group.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Scale::Version => "version",
+            Scale::Revision => "revision",
+        }
+    }
+
+    /// The key within which the numbers are ordered, or `None` for all keys.
+    pub(super) fn scope(self, key: &str) -> Option<String> {
+        (self == Scale::Version).then(|| key.to_owned())
+    }
+}
+
+/// Reads the numbers from the groups of a reply. A group that is empty has none.
+pub(super) fn numbers_in(groups: &Values) -> Result<Numbers, String> {
+    let parse = |scale: Scale| {
+        let text = groups.get(scale.name()).filter(|text| !text.is_empty())?;
+        let number = text.strip_prefix("0x").map_or_else(|| text.parse(), |hex| u64::from_str_radix(hex, 16));
+        let why = |_| format!("expected an integer as the group `{}`, but found `{text}`", scale.name());
+        Some(number.map(|number| (scale, number)).map_err(why))
+    };
+    Scale::ALL.into_iter().filter_map(parse).collect()
+}
+
+/// A reply or a notification that has shown a number.
+#[derive(Clone)]
+pub(super) struct Witness {
+    /// As in `write of k000 by client-1`.
+    pub what: String,
+    pub server: String,
+    pub at_ns: u64,
+}
+
+impl fmt::Display for Witness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the {} on {} at {}", self.what, self.server, Stamp(self.at_ns))
+    }
+}
+
+/// The write of a value.
+pub(super) struct Write {
+    pub key: String,
+    pub invoked_ns: u64,
+    /// When it has completed, or why not. It is unknown while the write is under way.
+    pub outcome: Result<u64, OpError>,
+    pub numbers: Numbers,
+}
+
+/// A change that has a number.
+pub(super) struct Change {
+    /// The name of the value, or `None` for a deletion.
+    pub value: Option<String>,
+    pub witness: Witness,
+}
+
+/// The highest numbers of the operations that had completed when another one began.
+pub(super) struct Floor(Vec<(Scale, u64, Witness)>);
+
+/// What a run knows about the writes of its clients.
+#[derive(Default)]
+pub(super) struct Versions {
+    /// The writes by the names of their values.
+    pub writes: BTreeMap<String, Write>,
+    /// The changes by their numbers and their keys.
+    pub changes: BTreeMap<(Scale, u64, String), Change>,
+    /// The highest number of a completed operation in each scope.
+    highest: BTreeMap<(Scale, Option<String>), (u64, Witness)>,
+    /// The first violation after the trial.
+    pub violation: Option<Violation>,
+}
+
+pub(super) fn describe(value: Option<&str>) -> &str {
+    value.unwrap_or("a deletion")
+}
+
+impl Versions {
+    pub(super) fn begin_write(&mut self, key: &str, value: &str, invoked_ns: u64) {
+        let write = Write { key: key.to_owned(), invoked_ns, outcome: Err(OpError::Unknown), numbers: Numbers::new() };
+        self.writes.insert(value.to_owned(), write);
+    }
+
+    pub(super) fn end_write(&mut self, value: &str, outcome: Result<u64, OpError>) {
+        self.writes.get_mut(value).expect("the write has begun").outcome = outcome;
+    }
+
+    /// The highest number that an operation on this key has completed with.
+    pub(super) fn highest(&self, scale: Scale, key: &str) -> Option<u64> {
+        self.highest.get(&(scale, scale.scope(key))).map(|(number, _)| *number)
+    }
+
+    /// The floor for an operation on this key that begins now.
+    pub(super) fn floor(&self, key: &str) -> Floor {
+        let of_scale = |scale: Scale| {
+            let (number, witness) = self.highest.get(&(scale, scale.scope(key)))?;
+            Some((scale, *number, witness.clone()))
+        };
+        Floor(Scale::ALL.into_iter().filter_map(of_scale).collect())
+    }
+
+    /// Notes that an operation has completed with these numbers.
+    pub(super) fn complete(&mut self, key: &str, numbers: &Numbers, witness: &Witness) {
+        for (&scale, &number) in numbers {
+            let highest = self.highest.entry((scale, scale.scope(key))).or_insert_with(|| (number, witness.clone()));
+            if number > highest.0 {
+                *highest = (number, witness.clone());
+            }
+        }
+    }
+
+    /// Notes that a value, or a deletion, has these numbers. An error says what contradicts that.
+    pub(super) fn assign(
+        &mut self,
+        key: &str,
+        value: Option<&str>,
+        numbers: &Numbers,
+        witness: &Witness,
+    ) -> Result<(), Violation> {
+        for (&scale, &number) in numbers {
+            let name = scale.name();
+            let write = value.and_then(|value| self.writes.get_mut(value)).filter(|write| write.key == key);
+            let known = write.map_or(number, |write| *write.numbers.entry(scale).or_insert(number));
+            let new = || Change { value: value.map(str::to_owned), witness: witness.clone() };
+            let Change { value: other, witness: earlier } =
+                self.changes.entry((scale, known, key.to_owned())).or_insert_with(new);
+            let [value, other] = [value, other.as_deref()].map(describe);
+            let text = if known != number {
+                format!("{value} of {key} has two {name}s\n  {known} in {earlier}\n  {number} in {witness}")
+            } else if value != other {
+                format!("{name} {number} of {key} has two values\n  {other} in {earlier}\n  {value} in {witness}")
+            } else {
+                continue;
+            };
+            return Err(Violation::about("disagreement", text).at(witness.at_ns));
+        }
+        Ok(())
+    }
+}
+
+impl Floor {
+    /// Checks the numbers of the operation that has begun at this floor. A change must exceed the floor.
+    pub(super) fn check(&self, numbers: &Numbers, is_change: bool, witness: &Witness) -> Result<(), Violation> {
+        for (scale, floor, earlier) in &self.0 {
+            let (name, Some(&number)) = (scale.name(), numbers.get(scale)) else { continue };
+            if number < *floor || (is_change && number == *floor) {
+                let how = if number < *floor { "has decreased" } else { "has not increased with a write" };
+                let text = format!("the {name} {how}\n  {floor} in {earlier}\n  {number} in {witness}, begun later");
+                return Err(Violation::about("order", text).at(witness.at_ns));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Fails a run in which the versions or the revisions have broken a rule.
+pub(in crate::programs) struct VersionsHold;
+
+impl Check for VersionsHold {
+    const NAME: &'static str = "version";
+    const IS_SAFETY: bool = true;
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        let violation = log_of(run).and_then(|log| log.versions.borrow().violation.clone());
+        Ok(violation.map_or(Verdict::Pass, Verdict::Fail))
+    }
+}
