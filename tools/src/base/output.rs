@@ -21,6 +21,8 @@ use crate::base::files;
 pub(crate) enum Kind {
     Junit,
     Markdown,
+    /// The code coverage of a sweep.
+    Lcov,
     /// The HTML page of a run or of a history.
     Page,
     /// The HTML page of `merge --trends`.
@@ -44,6 +46,7 @@ impl Kind {
         let (name, (open, close)) = match self {
             Kind::Junit => ("JUnit report", markup),
             Kind::Markdown => ("summary", markup),
+            Kind::Lcov => ("tracefile", hash),
             Kind::Page => ("page", markup),
             Kind::Trends => ("report of trends", markup),
             Kind::Scenario => ("scenario", hash),

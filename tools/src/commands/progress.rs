@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::base::observer::{Observer, Progress};
+use crate::base::text::count;
 use crate::commands::console::Console;
 
 /// How often a line is written to a log.
@@ -48,7 +49,7 @@ impl Progress for Bar<'_> {
 
 impl Bar<'_> {
     fn show(&mut self) {
-        let line = format!("{} runs, {}", self.made, self.what);
+        let line = format!("{}, {}", count(self.made, "run"), self.what);
         if let Some(bar) = &self.bar {
             bar.set_position(self.made);
             bar.set_message(line);

@@ -1,6 +1,6 @@
 //! The end of `sweep` and `merge`: one summary becomes the screen or JSON, the files, and the exit code.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
@@ -33,7 +33,7 @@ pub(crate) struct Reports {
 
 impl Reports {
     /// Reports the summary that `work` returns, and returns the exit code of its verdict. Until then the files say that
-    /// the sweep has not ended.
+    /// the sweep has not ended. `lcov` is the file for the code coverage.
     ///
     /// # Errors
     ///
@@ -42,9 +42,10 @@ impl Reports {
         &self,
         registry: &Registry<'_>,
         console: &Console,
+        lcov: Option<&Path>,
         work: impl FnOnce(&Files) -> Result<Summary>,
     ) -> Result<Exit> {
-        let files = Files::begin(self.junit.as_deref(), self.markdown.as_deref())?;
+        let files = Files::begin(self.junit.as_deref(), self.markdown.as_deref(), lcov)?;
         let mut summary = work(&files).inspect_err(|error| {
             let (text, exit) = error::describe(error, None);
             let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
@@ -68,6 +69,9 @@ impl Reports {
         }
         for line in &summary.unfinished {
             console.say(&format!("not complete: {line}\n"));
+        }
+        if let Some(file) = lcov.filter(|_| summary.code_coverage.iter().flatten().all(|it| it.by_file.is_empty())) {
+            console.say(&format!("`{}` has no records, because no executable has line tables\n", file.display()));
         }
         if let Some(context) = &summary.trends {
             console.say(&trends::screen::warnings(&context.warnings));

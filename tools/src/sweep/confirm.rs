@@ -7,9 +7,8 @@ use super::bugs::Example;
 use super::tally::Tally;
 use crate::base::stop::Stop;
 use crate::exec::pool::verify;
-use crate::exec::worker::process::Side;
 use crate::exec::worker::runners::Runners;
-use crate::exec::worker::{Run, RunResult, Runner, death};
+use crate::exec::worker::{Run, RunResult, Runner, Side, death};
 
 /// The number of runs that warm up a process before the comparison with a fresh process.
 const WARM_UP_RUNS: u64 = 3;

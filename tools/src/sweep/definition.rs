@@ -54,6 +54,9 @@ pub(crate) struct Request {
     pub canaries: Vec<String>,
     /// Whether each run is made twice, and not only a sample.
     pub verify: bool,
+    /// Whether the code coverage of the executables is measured.
+    #[serde(default)]
+    pub measures_code: bool,
     pub stop_after: StopAfter,
     pub limits: Limits,
 }
@@ -177,7 +180,8 @@ impl Definition {
     /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag, scenario and
     /// executable.
     pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
-        let Request { seeds, label, budget, shards, planted, canaries, verify, stop_after, limits } = &self.request;
+        let Request { seeds, label, budget, shards, planted, canaries, verify, measures_code, stop_after, limits } =
+            &self.request;
         let flags = [
             ("--seeds", json!(seeds)),
             ("--label", json!(label)),
@@ -190,10 +194,11 @@ impl Definition {
             ("--timeout", json!(limits.run_time())),
             ("--memory", json!(limits.memory_bytes())),
         ];
+        let flags = flags.into_iter().chain(measures_code.then(|| ("--coverage", json!(true))));
         let scenarios = self.scenarios.iter().map(|swept| (swept.path.clone(), json!(swept.hash)));
         let executables =
             self.executables.iter().map(|(name, built)| (format!("the executable `{name}`"), json!(built.hash)));
-        flags.into_iter().map(|(flag, value)| (flag.to_owned(), value)).chain(scenarios).chain(executables).collect()
+        flags.map(|(flag, value)| (flag.to_owned(), value)).chain(scenarios).chain(executables).collect()
     }
 }
 

@@ -7,6 +7,7 @@
 //! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `coverage`, `planted`, `probes`, `unexercised`, `unmatched` |
 //! | `confirm`, `canary` | repeats the run of each bug; searches for a planted bug |
 //! | `summary`, `failure` | the totals as they are reported |
+//! | `code_coverage` | the code of executables that the runs have reached, as it is reported |
 //! | `vacuous`, `drift`, `refresh` | runs that tested nothing; corpus entries whose digests have changed |
 //! | `expect`, `verdict` | the expectations of scenarios, and the verdict of the sweep |
 //! | `results` | the directory in which the shards of sweeps save their totals |
@@ -20,6 +21,7 @@
 mod bugs;
 pub(crate) mod canary;
 pub(crate) mod cluster;
+pub(crate) mod code_coverage;
 pub(crate) mod confirm;
 mod counters;
 pub(crate) mod coverage;

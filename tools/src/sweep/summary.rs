@@ -7,10 +7,12 @@ use seedbed::Counters;
 use seedbed::fault::Fault;
 use seedbed::metric::Metrics;
 use seedbed::probe::MissedProbe;
+use seedbed::program::ReachedCode;
 use seedbed::scenario::Bounds;
 use seedbed::scenario::{DECLARED, IMAGES, IMAGES_COMPLETE, IMAGES_CUT, KNOWN};
 use serde::Serialize;
 
+use super::code_coverage::ExecutableCoverage;
 use super::coverage::{Saturation, WINDOW};
 use super::definition::{Definition, Swept};
 use super::drift::Drift;
@@ -101,6 +103,13 @@ pub(crate) struct Summary {
     pub never: Vec<MissedProbe>,
     /// For each system, the operations, settings and kinds of fault that no run has exercised.
     pub unexercised: Unexercised,
+    /// With `--coverage`, the code coverage of each executable that a run has started. The engine fills it in from
+    /// `reached_code` when the sweep has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code_coverage: Option<Vec<ExecutableCoverage>>,
+    /// The blocks of these executables that the runs have reached.
+    #[serde(skip)]
+    pub(super) reached_code: ReachedCode,
     /// Suspicious behaviour of systems that fails no run.
     pub warnings: BTreeSet<Warning>,
     /// The expectations of `[expect.sweep]` that are not met, and fail the sweep.
@@ -301,6 +310,8 @@ impl Summary {
             never: totals.never.into_iter().filter(|probe| !totals.sometimes.contains_key(&probe.name)).collect(),
             sometimes: totals.sometimes,
             unexercised: totals.unexercised,
+            code_coverage: request.measures_code.then(Vec::new),
+            reached_code: totals.reached_code,
             warnings: totals.warnings,
             unmet: Vec::new(),
             not_yet: Vec::new(),

@@ -69,7 +69,7 @@ impl<'a> Tally<'a> {
             return ControlFlow::Continue(());
         }
         row.took += took;
-        let report = match ran {
+        let mut report = match ran {
             RunResult::Ended(report) => report,
             RunResult::Differs { first, how } => {
                 self.add_differing(run, how);
@@ -87,6 +87,7 @@ impl<'a> Tally<'a> {
             }
             RunResult::BadScenario(error) => return self.refuse(run, error),
         };
+        self.totals.reached_code.add(std::mem::take(&mut report.reached_code));
         self.add_report(run, &report);
         if let Some(error) = self.start_error(run, &report) {
             return self.refuse(run, Box::new(error));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use seedbed::Outcome;
 use seedbed::metric::Metrics;
 use seedbed::probe::MissedProbe;
+use seedbed::program::ReachedCode;
 use serde::{Deserialize, Serialize};
 
 use super::bugs::Bugs;
@@ -30,6 +31,8 @@ pub(crate) struct Totals {
     pub rows: Vec<Row>,
     pub counters: CounterTable,
     pub coverage: Coverage,
+    /// The blocks of executables that the runs have reached, with `--coverage`.
+    pub reached_code: ReachedCode,
     /// The distinct bugs.
     pub bugs: Bugs,
     /// In how many runs each `sometimes!` and `reachable!` held.
@@ -56,7 +59,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 5;
+pub(crate) const FORMAT: u32 = 6;
 
 impl Totals {
     /// The totals of no run.
@@ -99,6 +102,7 @@ impl Totals {
             rows,
             counters,
             coverage,
+            reached_code,
             bugs,
             sometimes,
             never,
@@ -117,6 +121,7 @@ impl Totals {
         self.rows.iter_mut().zip(rows).for_each(|(row, other)| row.add(&other));
         self.counters.add(counters);
         self.coverage.add(coverage);
+        self.reached_code.add(reached_code);
         self.bugs.add(bugs);
         sometimes.into_iter().for_each(|(name, runs)| *self.sometimes.entry(name).or_default() += runs);
         self.never.extend(never);

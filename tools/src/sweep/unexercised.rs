@@ -31,7 +31,7 @@ impl Features {
         });
         let has_programs = !description.executables.is_empty();
         let is_possible = |kind: &&str| match *kind {
-            "terminate" | "kill_process" | "restart_as" => has_programs,
+            "terminate" | "kill_process" | "preempt" | "restart_as" => has_programs,
             "action" => !description.actions.is_empty(),
             // `[run] buggify` enables failpoints without this fault.
             "buggify" => false,

@@ -222,8 +222,8 @@ fn table_of(suggested: &Suggested) -> Table {
     table
 }
 
-/// Replaces the exact coordinates of a frozen fault by an ordinary trigger. A fault that has a `when` keeps it, and gets
-/// the time from which it waits.
+/// Replaces the exact coordinates of a frozen fault by an ordinary trigger. A fault that has a `when` keeps it, and
+/// gets the time from which it waits.
 fn ordinary(mut fault: Table, observations: &Observations) -> Table {
     let number = |exact: &Value, key: &str| exact.get(key).and_then(Value::as_integer).unwrap_or(0) as u64;
     if let Some(exact) = fault.remove("exact") {

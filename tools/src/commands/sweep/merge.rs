@@ -6,9 +6,10 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::Args;
 
+use super::code_coverage::CoverageFlag;
 use super::output::{BundleFlags, Output};
 use super::trends;
-use crate::base::exit::Exit;
+use crate::base::exit::{BadInput, Exit};
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags;
@@ -17,6 +18,9 @@ use crate::exec::batch::Batch;
 use crate::exec::worker::Workers;
 use crate::sweep::engine;
 use crate::sweep::results::find;
+
+/// The flags that apply only to the merge of one sweep.
+const OF_ONE_SWEEP: [&str; 6] = ["label", "strict", "verbose", "junit", "bundles", "coverage"];
 
 /// `dst merge`
 #[derive(Debug, Args)]
@@ -33,8 +37,10 @@ pub(crate) struct MergeArgs {
     strict: bool,
     /// Instead of merging one sweep, write an HTML report of the bugs, coverage and metrics of all sweeps across
     /// commits
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["label", "strict", "verbose", "junit", "bundles"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = OF_ONE_SWEEP)]
     trends: Option<PathBuf>,
+    #[command(flatten)]
+    coverage: CoverageFlag,
     #[command(flatten)]
     reports: Reports,
     #[command(flatten)]
@@ -58,6 +64,8 @@ Examples:
   # report which bugs are new, ongoing, fixed or back
   cargo dst merge results --trends report.html
 
+The summary has the code coverage if the shards were run with --coverage. Here the flag is needed only for its file.
+
 --bundles repeats the failing runs, so it needs the same build and scenarios as the sweep.
 
 --trends reads the record that each sweep leaves in RESULTS/records, as well as any sweeps that were not merged. It \
@@ -72,8 +80,12 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
     if let Some(file) = &args.trends {
         return trends::run(&args.directory, file, &args.reports, console);
     }
-    args.reports.of(registry, console, |files| {
+    args.reports.of(registry, console, args.coverage.lcov(), |files| {
         let directory = find::one(&args.directory, args.label.as_deref())?;
+        if args.coverage.is_given() && !directory.definition.request.measures_code {
+            let title = format!("the sweep {} has not measured its code coverage", directory.quoted());
+            return Err(BadInput::error(title, "run its shards again with --coverage"));
+        }
         let output = Output { console, json: args.reports.json, files, bundles: args.bundles.create()? };
         let batch =
             Batch::new(workers, directory.definition.request.limits, Arc::new(console.clone())).interruptible()?;

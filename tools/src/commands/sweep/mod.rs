@@ -4,6 +4,7 @@
 //! The [`engine`](crate::sweep::engine) does the work. These modules have its flags and its `output`.
 
 mod cluster;
+mod code_coverage;
 mod gauge;
 pub(crate) mod merge;
 mod output;
@@ -29,6 +30,7 @@ use crate::exec::worker::Workers;
 use crate::sweep::definition::{Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
 use crate::sweep::engine::{Options, Place, Sweep};
 use cluster::ClusterFlags;
+use code_coverage::CoverageFlag;
 pub(crate) use output::BundleFlags;
 use output::Output;
 
@@ -58,6 +60,8 @@ pub(crate) struct SweepArgs {
     /// Repeat every run in a second process, to detect nondeterminism [default: about one run in fifty]
     #[arg(long)]
     pub verify: bool,
+    #[command(flatten)]
+    coverage: CoverageFlag,
     /// Enforce every minimum in `[expect.sweep]`, even if the sweep has few runs
     #[arg(long, conflicts_with = "shard")]
     pub strict: bool,
@@ -128,6 +132,7 @@ impl SweepArgs {
             planted: sorted(&self.planted.names),
             canaries: sorted(&self.canaries),
             verify: self.verify,
+            measures_code: self.coverage.is_given(),
             stop_after: if self.fail_fast { StopAfter::FirstFailure } else { StopAfter::Never },
             limits: self.parallel.limits.get(),
         })
@@ -150,13 +155,17 @@ impl SweepArgs {
 /// If there is nothing to run, a scenario is wrong, or the output cannot be written.
 pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     if args.cluster.print {
+        if args.coverage.lcov().is_some() {
+            let help = "use --coverage without a file here, and give the file to `cargo dst merge`";
+            return Err(BadInput::error("--print runs nothing, so it cannot write the file of --coverage", help));
+        }
         let job = Sweep::new(args.options()?, registry, console)?.job_file(&args.parallel.batch(workers, console))?;
         console.print_verbatim(&job.text)?;
         console.say(&format!("submit this file: {} FILE\n", job.submit_command));
         console.say(&format!("when the job has finished: {}\n", job.merge_command));
         return Ok(Exit::Passed);
     }
-    args.reports.of(registry, console, |files| {
+    args.reports.of(registry, console, args.coverage.lcov(), |files| {
         let sweep = Sweep::new(args.options()?, registry, console)?;
         let output = Output { console, json: args.reports.json, files, bundles: args.bundles.create()? };
         sweep.run(&args.parallel.batch(workers, console).interruptible()?, &output)

@@ -99,7 +99,7 @@ pub(crate) fn run(args: &ResumeArgs, registry: &Registry<'_>, console: &Console,
 fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     // First of all: as the process 1 of a container, this one would never see a signal that came before.
     let batch = args.parallel.batch(workers, console).interruptible()?;
-    args.reports.of(registry, console, |files| {
+    args.reports.of(registry, console, None, |files| {
         let output = Output { console, json: args.reports.json, files, bundles: None };
         let directory = SweepDirectory::open(&args.directory)?;
         // The task of a cluster must not end with bad input here, since its retry may find the directory writable.

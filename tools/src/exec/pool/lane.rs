@@ -5,7 +5,7 @@ use super::{Done, Pipeline};
 use crate::base::stop::Stop;
 use crate::exec::worker::remote::Remote;
 use crate::exec::worker::runners::Runners;
-use crate::exec::worker::{RunResult, Runner};
+use crate::exec::worker::{RunResult, Runner, Side};
 
 /// Makes the runs of one thread.
 pub(crate) enum Lane<'a> {
@@ -18,9 +18,14 @@ pub(crate) enum Lane<'a> {
 impl<'a> Lane<'a> {
     /// A worker process, or this process if there are no workers.
     pub(crate) fn new(runners: &'a Runners<'a>, stop: &'a Stop) -> Lane<'a> {
-        match runners.remote(stop) {
+        Lane::on(Side::First, runners, stop)
+    }
+
+    /// The same for one side of a comparison.
+    pub(crate) fn on(side: Side, runners: &'a Runners<'a>, stop: &'a Stop) -> Lane<'a> {
+        match runners.remote_on(side, stop) {
             Some(remote) => Lane::Pipelined(Box::new(remote), Vec::new()),
-            None => Lane::Sequential(runners.runner(stop), None),
+            None => Lane::Sequential(runners.runner_on(side, stop), None),
         }
     }
 

@@ -21,6 +21,9 @@ const CONTEXT_LINES: usize = 3;
 const UNTRAPPED: &str = "a program may use the instructions `rdrand` or `rdseed`, as C++'s \
                          std::random_device does; they cannot be trapped";
 
+/// The cause of a difference that only a sweep with `--coverage` has.
+const MEASURED: &str = "a program that reads its own machine code sees the breakpoints of --coverage; sweep without it";
+
 /// The number of runs in a batch, which the second process makes in reverse.
 const BATCH: usize = 8;
 
@@ -92,10 +95,13 @@ pub(super) fn compare(
     first: &mut dyn Runner,
     second: &mut dyn Runner,
     run: Run,
-    one: RunResult,
+    mut one: RunResult,
     other: RunResult,
 ) -> RunResult {
-    match (one, other) {
+    // Only the first runner may measure code, and what it has reached includes its earlier runs.
+    let reached_code = one.report_mut().map(|report| std::mem::take(&mut report.reached_code)).unwrap_or_default();
+    let is_measured = !reached_code.executables.is_empty();
+    let mut result = match (one, other) {
         (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
         (RunResult::Ended(one), RunResult::Ended(other))
             if death::is_cut_short(&one) || death::is_cut_short(&other) =>
@@ -103,10 +109,15 @@ pub(super) fn compare(
             RunResult::Ended(without_comparison(one, other))
         }
         (RunResult::Ended(one), RunResult::Ended(other)) => {
-            RunResult::Differs { how: how(first, second, run, &one, &other), first: one }
+            let how = how(first, second, run, &one, &other);
+            RunResult::Differs { how: if is_measured { format!("{how}\n{MEASURED}") } else { how }, first: one }
         }
         (RunResult::Ended(_), ran) | (ran, _) => ran,
+    };
+    if let Some(report) = result.report_mut() {
+        report.reached_code = reached_code;
     }
+    result
 }
 
 /// The report of a run that a limit has ended on at least one side. A failure that the other side has found stands. A
@@ -188,6 +199,7 @@ mod tests {
     use seedbed::{Failure, FailureKind};
 
     use super::*;
+    use crate::exec::worker::Side;
     use crate::exec::worker::death::{HANG, TIMEOUT};
     use crate::exec::worker::in_process::InProcess;
 
@@ -204,7 +216,7 @@ mod tests {
             [(slow, pass, slow), (hang, pass, slow), (hang, slow, slow), (slow, bug, bug), (hang, hang, hang)]
         {
             for (one, other) in [(a, b), (b, a)] {
-                let (mut first, mut second) = (InProcess::new(&[]), InProcess::new(&[]));
+                let (mut first, mut second) = (InProcess::on(Side::First, &[]), InProcess::on(Side::Second, &[]));
                 let result = compare(&mut first, &mut second, Run { scenario: 0, seed: 1 }, ended(one), ended(other));
                 let report = result.into_report().unwrap();
                 assert_eq!(

@@ -1,16 +1,18 @@
 //! Runs made in this process.
 
 use std::ops::Range;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use seedbed::program::{CodeMeter, Executables, ReachedCode};
 use seedbed::trace::{Kind, Record, Recorder};
 use seedbed::{Report, RunOptions};
 use twox_hash::XxHash3_64;
 
 use super::line::TraceLine;
 use super::task::{self, Task};
-use super::{Run, RunResult, Runner};
+use super::{Run, RunResult, Runner, Side};
 
 /// The limit on stored trace lines. A later difference cannot be located.
 const MAX_LINES: usize = 1_000_000;
@@ -19,24 +21,36 @@ const MAX_LINES: usize = 1_000_000;
 pub(crate) struct InProcess<'a> {
     tasks: &'a [Task<'a>],
     kept: Vec<TraceLine>,
+    /// One meter serves all runs, so that each block of code costs one trap.
+    code_meter: Option<Arc<CodeMeter>>,
 }
 
 impl<'a> InProcess<'a> {
-    /// No trace is kept yet.
-    pub(crate) fn new(tasks: &'a [Task<'a>]) -> InProcess<'a> {
-        InProcess { tasks, kept: Vec::new() }
+    /// A runner for one side of a comparison. No trace is kept yet.
+    pub(crate) fn on(side: Side, tasks: &'a [Task<'a>]) -> InProcess<'a> {
+        InProcess { tasks, kept: Vec::new(), code_meter: (side == Side::Measuring).then(Arc::default) }
+    }
+}
+
+/// Replaces the paths of copies by those of their originals, which are the same for all shards.
+fn name_originals(code: &mut ReachedCode) {
+    for blocks in code.executables.values_mut() {
+        if let Some(below) = Executables::provided().root.and_then(|root| blocks.path.strip_prefix(root).ok()) {
+            blocks.path = Path::new("/").join(below);
+        }
     }
 }
 
 impl Runner for InProcess<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         let began = Instant::now();
-        let options = RunOptions { coverage: true, ..RunOptions::default() };
+        let options = RunOptions { coverage: true, code_meter: self.code_meter.clone(), ..RunOptions::default() };
         let mut ran = task::run(&self.tasks[run.scenario], run.seed, options);
         if let RunResult::Ended(report) = &mut ran {
             // Only a bundle needs these. A log that grows in a listed directory must not make two reports differ.
             report.unread_files.clear();
             report.file_times.clear();
+            name_originals(&mut report.reached_code);
         }
         Some((ran, began.elapsed()))
     }

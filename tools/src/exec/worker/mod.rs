@@ -45,6 +45,7 @@ use anyhow::{Result, anyhow};
 use seedbed::Report;
 use seedbed::boundary::HarnessError;
 use seedbed::scenario::ScenarioError;
+use serde::{Deserialize, Serialize};
 
 use crate::base::exit::BadScenarios;
 use line::TraceLine;
@@ -56,6 +57,19 @@ pub(crate) enum Workers {
     Processes,
     /// Threads of this process, for callers of [`crate::run_from`], whose program is not `dst`.
     Threads,
+}
+
+/// The environment of a worker, which must not affect its runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Side {
+    /// The parent's environment.
+    #[default]
+    First,
+    /// As `First`, and the code coverage of executables is measured. The other sides never measure, so a comparison
+    /// with them also shows that measuring has not changed a run.
+    Measuring,
+    /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
+    Second,
 }
 
 /// A run: a scenario and a seed.
@@ -97,6 +111,14 @@ pub(crate) enum RunResult {
 impl RunResult {
     fn not_copied(file: PathBuf) -> RunResult {
         RunResult::NotCopied { why: HarnessError::NotCopied(file.clone()).to_string(), file }
+    }
+
+    /// The report, if the run has one.
+    pub(crate) fn report_mut(&mut self) -> Option<&mut Report> {
+        match self {
+            RunResult::Ended(report) | RunResult::Differs { first: report, .. } => Some(report),
+            _ => None,
+        }
     }
 
     /// The report, for callers that need nothing else.

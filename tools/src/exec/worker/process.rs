@@ -15,6 +15,7 @@ use nix::sys::signal::Signal;
 use seedbed::Failure;
 use seedbed::program::Executables;
 
+use super::Side;
 use super::changes::Watched;
 use super::death::LastWords;
 use super::output::{Output, Shown};
@@ -43,16 +44,6 @@ const HANG_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The signal that asks a worker where its run hangs.
 pub(crate) const NAME_HANG: Signal = Signal::SIGUSR2;
 
-/// The environment of a worker, which must not affect its runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Side {
-    /// The parent's environment.
-    #[default]
-    First,
-    /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
-    Second,
-}
-
 /// The variables of the second side, besides those of the dynamic linker. The last variable changes the order in which
 /// the allocator reuses memory.
 const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
@@ -69,7 +60,7 @@ const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
 pub(crate) struct Launch {
     program: PathBuf,
     /// The encoded setup request of each side.
-    setups: [Vec<u8>; 2],
+    setups: [Vec<u8>; 3],
     shown: Arc<Shown>,
     pub(super) files: Watched,
     /// How much CPU time a run may take.
@@ -99,13 +90,13 @@ impl Launch {
             model: task.model,
             lossless: task.lossless,
         };
-        let setup = |is_second| {
+        let setup = |side| {
             let executables = Executables::provided();
             let tasks = tasks.iter().map(text).collect();
-            let setup = Setup { memory, timeout, is_second, executables, variables: builtin::variables(), tasks };
+            let setup = Setup { memory, timeout, side, executables, variables: builtin::variables(), tasks };
             frame(&Request::Setup(setup)).context("too many scenarios or mounted files for one sweep")
         };
-        let setups = [setup(false)?, setup(true)?];
+        let setups = [setup(Side::First)?, setup(Side::Measuring)?, setup(Side::Second)?];
         let files = Watched::new(&Executables::provided());
         Ok(Launch { program, setups, shown: Shown::new(observer), files, timeout, memory })
     }

@@ -12,12 +12,13 @@ use std::time::Duration;
 use bincode::Options;
 use seedbed::boundary::Profile;
 use seedbed::fs::FileSystem;
-use seedbed::program::Executables;
+use seedbed::program::{Executables, ReachedCode};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Failure, Report, Reseed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::Side;
 use super::line::TraceLine;
 use super::watchdog::Overrun;
 
@@ -32,8 +33,8 @@ pub(crate) struct Setup {
     pub memory: Option<u64>,
     /// The limit on the CPU time of a run.
     pub timeout: Duration,
-    /// Whether the worker is the second side of a comparison, with more threads and other addresses.
-    pub is_second: bool,
+    /// Its side in a comparison.
+    pub side: Side,
     /// The programs of the systems, which the parent has prepared.
     pub executables: Executables,
     /// The variables that scenarios may pass on to their programs. The worker's own environment may differ.
@@ -142,8 +143,8 @@ pub(crate) enum Reply {
 /// The outcome of a run that the worker survived.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum End {
-    /// With a report.
-    Report(Box<Report>),
+    /// With a report, and its `reached_code`, which is not serialized with it.
+    Report(Box<Report>, ReachedCode),
     /// The scenario is wrong.
     BadScenario(Vec<Diagnostic>),
     /// The harness failed.

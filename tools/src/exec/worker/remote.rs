@@ -13,12 +13,12 @@ use seedbed::{Failure, Report};
 
 use super::death::{self, Death, LastWords};
 use super::line::TraceLine;
-use super::process::{Launch, Received, Side, WorkerProcess};
+use super::process::{Launch, Received, WorkerProcess};
 use super::protocol::{End, Reply, Request};
 use super::serve::RECORDED;
 use super::task::Task;
 use super::watchdog::Overrun;
-use super::{Run, RunResult, Runner, limits};
+use super::{Run, RunResult, Runner, Side, limits};
 use crate::base::stop::Stop;
 
 /// A worker is replaced after this many runs, which bounds the memory leaks of a system. The simulator does not leak: a
@@ -235,7 +235,10 @@ impl<'a> Remote<'a> {
 
     fn ran(&self, run: Run, end: End) -> RunResult {
         match end {
-            End::Report(report) => RunResult::Ended(report),
+            End::Report(mut report, reached_code) => {
+                report.reached_code = reached_code;
+                RunResult::Ended(report)
+            }
             End::Broken(why) => RunResult::Broken(why),
             End::Denied(why) => RunResult::NoWorker(why),
             End::NotCopied(file) => RunResult::not_copied(file),

@@ -6,10 +6,10 @@ use anyhow::Result;
 
 use super::in_process::InProcess;
 use super::limits::Limits;
-use super::process::{Launch, Side};
+use super::process::Launch;
 use super::remote::Remote;
 use super::task::Task;
-use super::{Runner, Workers};
+use super::{Runner, Side, Workers};
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
@@ -48,7 +48,12 @@ impl<'a> Runners<'a> {
 
     /// A new runner in a worker process, if processes are used.
     pub(crate) fn remote<'b>(&'b self, stop: &'b Stop) -> Option<Remote<'b>> {
-        self.launch.as_ref().map(|launch| Remote::new(launch, Side::First, self.tasks, stop))
+        self.remote_on(Side::First, stop)
+    }
+
+    /// The same for one side of a comparison.
+    pub(crate) fn remote_on<'b>(&'b self, side: Side, stop: &'b Stop) -> Option<Remote<'b>> {
+        self.launch.as_ref().map(|launch| Remote::new(launch, side, self.tasks, stop))
     }
 
     /// A new runner.
@@ -60,7 +65,7 @@ impl<'a> Runners<'a> {
     pub(crate) fn runner_on<'b>(&'b self, side: Side, stop: &'b Stop) -> Box<dyn Runner + 'b> {
         match &self.launch {
             Some(launch) => Box::new(Remote::new(launch, side, self.tasks, stop)),
-            None => Box::new(InProcess::new(self.tasks)),
+            None => Box::new(InProcess::on(side, self.tasks)),
         }
     }
 }

@@ -25,7 +25,7 @@ use super::process::NAME_HANG;
 use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
 use super::task::Task;
 use super::watchdog::Watchdog;
-use super::{Run, RunResult, Runner};
+use super::{Run, RunResult, Runner, Side};
 use crate::base::exit::{BadInput, Exit};
 use crate::catalog::registry::Registry;
 
@@ -61,7 +61,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
             return Err(error);
         }
     };
-    if setup.is_second {
+    if setup.side == Side::Second {
         perturb_process();
     }
     let stream = Arc::new(Mutex::new(stream));
@@ -77,7 +77,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
         notify(overrun.map_or(Reply::Alive, |overrun| Reply::Overran(overrun, Profile::current())))
     })?;
     send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Ready)?;
-    let mut runner = InProcess::new(&tasks);
+    let mut runner = InProcess::on(setup.side, &tasks);
     let mut requests = requests.into_iter().peekable();
     #[cfg(target_os = "linux")]
     if !setup.executables.paths.is_empty() {
@@ -214,7 +214,10 @@ fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writ
 
 fn end(ran: RunResult) -> End {
     match ran {
-        RunResult::Ended(report) => End::Report(report),
+        RunResult::Ended(mut report) => {
+            let reached_code = std::mem::take(&mut report.reached_code);
+            End::Report(report, reached_code)
+        }
         RunResult::BadScenario(error) => End::BadScenario(error.diagnostics().to_vec()),
         RunResult::NoWorker(why) => End::Denied(why),
         RunResult::NotCopied { file, .. } => End::NotCopied(file),

@@ -1,7 +1,8 @@
-//! The summary of a sweep: as text for a terminal, as JUnit and Markdown files, and with a bundle for each bug.
+//! The summary of a sweep: as text for a terminal, as JUnit, Markdown and LCOV files, and with a bundle for each bug.
 
 pub(crate) mod bundles;
 pub(crate) mod junit;
+mod lcov;
 mod markdown;
 pub(crate) mod screen;
 
@@ -20,6 +21,7 @@ use crate::sweep::verdict::SweepVerdict;
 pub(crate) struct Files {
     junit: Option<Destination>,
     markdown: Option<Destination>,
+    lcov: Option<Destination>,
 }
 
 impl Files {
@@ -27,14 +29,18 @@ impl Files {
     ///
     /// # Errors
     ///
-    /// If a file cannot be written. The other file then has this error.
-    pub(crate) fn begin(junit: Option<&Path>, markdown: Option<&Path>) -> Result<Files> {
+    /// If a file cannot be written. The other reports then have this error.
+    pub(crate) fn begin(junit: Option<&Path>, markdown: Option<&Path>, lcov: Option<&Path>) -> Result<Files> {
         let mut refused = None;
         let mut check =
             |file: Option<&Path>, kind| Destination::check(file?, kind).map_err(|it| refused = Some(it)).ok();
-        let mut files = Files { junit: check(junit, Kind::Junit), markdown: check(markdown, Kind::Markdown) };
-        if let Err(error) = output::check_distinct(files.junit.iter().chain(&files.markdown)) {
-            (refused, files.markdown) = (Some(error), None);
+        let mut files = Files {
+            junit: check(junit, Kind::Junit),
+            markdown: check(markdown, Kind::Markdown),
+            lcov: check(lcov, Kind::Lcov),
+        };
+        if let Err(error) = output::check_distinct(files.junit.iter().chain(&files.markdown).chain(&files.lcov)) {
+            (refused, files.markdown, files.lcov) = (Some(error), None, None);
         }
         match refused {
             None => files.write_notice(SweepVerdict::Incomplete, NOT_ENDED).map(|()| files),
@@ -42,7 +48,7 @@ impl Files {
         }
     }
 
-    /// Whether no report is requested.
+    /// Whether no report is requested that lists the bugs.
     pub(crate) fn is_empty(&self) -> bool {
         self.junit.is_none() && self.markdown.is_none()
     }
@@ -51,9 +57,10 @@ impl Files {
     ///
     /// # Errors
     ///
-    /// If a file cannot be written. The other one is written all the same.
+    /// If a file cannot be written. The others are written all the same.
     pub(crate) fn write(&self, summary: &Summary) -> Result<()> {
-        self.write_both(|| junit::report(summary), || markdown::page(summary))
+        let lcov = || lcov::tracefile(summary.code_coverage.as_deref().unwrap_or_default());
+        self.write_all(|| junit::report(summary), || markdown::page(summary), lcov)
     }
 
     /// Writes the reports of a sweep that has no summary.
@@ -62,13 +69,19 @@ impl Files {
     ///
     /// As [`Files::write`].
     pub(crate) fn write_notice(&self, verdict: SweepVerdict, why: &str) -> Result<()> {
-        self.write_both(|| junit::notice(verdict, why), || markdown::notice(verdict, why))
+        self.write_all(|| junit::notice(verdict, why), || markdown::notice(verdict, why), String::new)
     }
 
-    fn write_both(&self, junit: impl FnOnce() -> Result<String>, markdown: impl FnOnce() -> String) -> Result<()> {
+    fn write_all(
+        &self,
+        junit: impl FnOnce() -> Result<String>,
+        markdown: impl FnOnce() -> String,
+        lcov: impl FnOnce() -> String,
+    ) -> Result<()> {
         let junit = self.junit.as_ref().map(|place| place.write(junit()?)).transpose();
         let markdown = self.markdown.as_ref().map(|place| place.write(markdown())).transpose();
-        junit.and(markdown).map(drop)
+        let lcov = self.lcov.as_ref().map(|place| place.write(lcov())).transpose();
+        junit.and(markdown).and(lcov).map(drop)
     }
 }
 

@@ -10,6 +10,7 @@ use super::checkpoint::Checkpoints;
 use super::listener::{Listener, Novelty};
 use super::meter::Meter;
 use super::progress::Progress;
+use super::symbols::{self, Store};
 use crate::base::exit::BadInput;
 use crate::base::observer::OnlyProgress;
 use crate::base::text;
@@ -23,10 +24,9 @@ use crate::exec::pool::shard::Shard;
 use crate::exec::pool::verify::Pair;
 use crate::exec::pool::{self, Done};
 use crate::exec::subject::Subject;
-use crate::exec::worker::process::Side;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
-use crate::exec::worker::{Run, RunResult};
+use crate::exec::worker::{Run, RunResult, Side};
 use crate::sweep::definition::Definition;
 use crate::sweep::results::SweepDirectory;
 use crate::sweep::results::missed::Missed;
@@ -75,6 +75,7 @@ impl Local<'_> {
         let mut summary = Summary::new(self.definition, self.shard, totals);
         summary.interrupted = is_interrupted;
         summary.errors.extend(errors.iter().map(|error| format!("{error:#}")));
+        symbols::add_code_coverage(&mut summary, self.definition, self.directory.map_or(Store::None, Store::Shard));
         summary.judge(self.minimums);
         self.listener.write_bundles(&mut summary, self.subjects, &self.batch.renewed());
         if let (Some(directory), None) = (self.directory, self.shard) {
@@ -176,12 +177,13 @@ impl Local<'_> {
     fn make_runs(&self, runners: &Runners<'_>, plan: &Plan, collector: &mut Collector<'_>) {
         let Batch { jobs, stop, .. } = self.batch;
         let schedule = collector.tally.schedule(plan);
+        let first = if self.definition.request.measures_code { Side::Measuring } else { Side::First };
         let second = || runners.runner_on(Side::Second, stop);
         if self.definition.request.verify {
-            pool::in_order(*jobs, || Pair::new(runners.runner(stop), second()), schedule, stop, collector);
+            pool::in_order(*jobs, || Pair::new(runners.runner_on(first, stop), second()), schedule, stop, collector);
         } else {
             let sample = self.definition.sample();
-            let lane = || SamplingLane::new(Lane::new(runners, stop), second(), &sample, plan);
+            let lane = || SamplingLane::new(Lane::on(first, runners, stop), second(), &sample, plan);
             pool::in_order(*jobs, lane, schedule, stop, collector);
         }
     }

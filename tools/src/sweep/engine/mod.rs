@@ -2,7 +2,8 @@
 //!
 //! `subjects` loads the scenarios. `local` makes the runs on this host, with `progress`, a `meter` of their cost, and a
 //! `checkpoint` for each new bug. `job` submits the shards to a cluster instead, with their `programs`, and `follow`
-//! waits for them. All that the user sees meanwhile goes to a `listener`.
+//! waits for them. All that the user sees meanwhile goes to a `listener`. At the end, `symbols` names the code that
+//! the runs have reached.
 
 mod checkpoint;
 mod follow;
@@ -13,6 +14,7 @@ mod meter;
 mod programs;
 mod progress;
 mod subjects;
+mod symbols;
 
 use std::path::{Path, PathBuf};
 
@@ -34,6 +36,7 @@ use listener::Listener;
 use local::Local;
 use programs::Programs;
 use subjects::Files;
+use symbols::Store;
 
 /// What a sweep runs, and where.
 pub(crate) struct Options {
@@ -82,6 +85,11 @@ impl<'a> Sweep<'a> {
             check_refresh(&subjects)?;
         }
         let executables = subjects::executables(&subjects, observer)?;
+        if options.request.measures_code && executables.is_empty() {
+            let title = "--coverage expected a scenario that runs an executable, found none";
+            let help = "remove the flag: it measures unmodified programs, and not systems that are compiled into `dst`";
+            return Err(BadInput::error(title, help));
+        }
         let definition = Definition { executables, ..Definition::new(options.request.clone(), &subjects) };
         if matches!(options.place, Place::Cluster(_)) {
             job::check_size(&definition)?;
@@ -111,6 +119,7 @@ impl<'a> Sweep<'a> {
             Place::Cluster(job) => {
                 let directory = self.directory_in(&job.results)?;
                 let mut summary = job.run(&Programs { directory: &directory, subjects, batch }, listener)?;
+                symbols::add_code_coverage(&mut summary, definition, Store::Merged(&directory));
                 summary.judge(minimums);
                 listener.write_bundles(&mut summary, subjects, &batch.renewed());
                 directory.add_to_trends(&mut summary);
@@ -198,6 +207,7 @@ pub(crate) fn merge(
     };
     batch.observer.say(&format!("merging {}\n", directory.quoted()));
     let mut summary = directory.merge()?;
+    symbols::add_code_coverage(&mut summary, &directory.definition, Store::Merged(directory));
     summary.judge(minimums);
     listener.write_bundles(&mut summary, &subjects, batch);
     directory.add_to_trends(&mut summary);

@@ -6,6 +6,7 @@
 //!     sweep.json                     the definition
 //!     1.done                         the totals of a shard that has ended
 //!     2.part                         the totals so far of a shard that is running, or was cut
+//!     code-9f2c….map                 with `--coverage`: the functions and source lines of an executable
 //!     logs/, dst                     on Slurm: the output of the tasks, and the program that they run
 //!     programs.json, root/           on a cluster: the snapshot of the files that the scenarios' programs need
 //!     3.missed                       the note of a shard that needs a further file there
@@ -16,6 +17,7 @@
 //! Each file is replaced by a rename, and there are no locks. The same command of the same build leads to the same
 //! directory on any machine, so shards need no coordinator, and their directories can be copied into each other.
 
+mod code_maps;
 pub(crate) mod find;
 pub(crate) mod missed;
 pub(crate) mod records;

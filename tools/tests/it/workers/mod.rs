@@ -5,6 +5,8 @@
 
 mod analysis;
 mod clusters;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod code_coverage;
 mod deaths;
 mod determinism;
 mod endings;

@@ -61,6 +61,15 @@ fn a_shard_uses_neither_the_executable_nor_the_mount_of_its_node() {
 }
 
 #[test]
+fn the_code_coverage_of_copies_is_that_of_their_originals() {
+    let directory = project(GREPS, "app");
+    let here = dst(&directory, "sweep . --seeds 12 --coverage --json").end().expect(0).summary();
+    let there = on_slurm(&directory, &format!("{SLURM} --coverage"), "rm -r server app", "").expect(0).summary();
+    assert!(here["code_coverage"][0]["blocks"]["reached"].as_u64() > Some(0));
+    assert!(here["code_coverage"] == there["code_coverage"]);
+}
+
+#[test]
 fn a_printed_job_has_the_libraries_and_a_shard_refuses_a_changed_one() {
     let directory = project(GREPS, "app");
     let print = "sweep a.toml --seeds 2 --on kubernetes --image dst:1 --tasks 2 --results results --print";

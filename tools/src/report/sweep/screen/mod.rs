@@ -1,7 +1,9 @@
 //! The summary of a sweep for a terminal: the `failures`, a row for each system, what needs `attention`, the verdict.
 //! That is one screen, however many scenarios there are. `--verbose` adds the `details`, and shortens no list.
+//! `--coverage` adds the `code_coverage`.
 
 mod attention;
+mod code_coverage;
 mod details;
 mod failures;
 mod unexercised;
@@ -24,6 +26,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     if is_verbose {
         sections.extend(details::sections(summary, registry, width));
     }
+    sections.extend(summary.code_coverage.iter().flat_map(|all| code_coverage::sections(all, width, is_verbose)));
     sections.push(unexercised::text(&summary.unexercised, width, is_verbose));
     sections.push(unmatched::of_sweep(summary, is_verbose));
     sections.push(attention::text(summary, is_verbose));

@@ -1,0 +1,61 @@
+//! The code coverage of a sweep as a tracefile of LCOV: see geninfo(1).
+//!
+//! A breakpoint is hit only once, so each count is 0 or 1. A source file that several executables share has one record.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use crate::sweep::code_coverage::ExecutableCoverage;
+
+/// The record of one source file.
+#[derive(Default)]
+struct Record<'a> {
+    /// The first line of each function, and whether the function was entered.
+    functions: BTreeMap<&'a str, (u32, bool)>,
+    /// Whether each line was reached, once for each executable that has it.
+    lines: Vec<(u32, bool)>,
+}
+
+/// The records of all source files. Executables without line tables contribute none.
+pub(super) fn tracefile(executables: &[ExecutableCoverage]) -> String {
+    let mut records: BTreeMap<&str, Record<'_>> = BTreeMap::new();
+    for executable in executables {
+        for file in &executable.by_file {
+            records.entry(&file.group.name).or_default().lines.extend_from_slice(&file.by_line);
+        }
+        for function in &executable.by_function {
+            let Some((file, line)) = function.file.as_deref().zip(function.line) else { continue };
+            let functions = &mut records.entry(file).or_default().functions;
+            functions.entry(&function.name).or_insert((line, false)).1 |= function.entered;
+        }
+    }
+    let mut text = String::new();
+    for (path, record) in records {
+        record.write(path, &mut text).expect("a string takes any text");
+    }
+    text
+}
+
+impl Record<'_> {
+    fn write(mut self, path: &str, text: &mut String) -> std::fmt::Result {
+        writeln!(text, "SF:{path}")?;
+        // Readers end a name at a comma, which the type arguments of a generic function may have.
+        let functions = Vec::from_iter(self.functions.iter().map(|(name, it)| (name.replace(',', ";"), it)));
+        for (name, (line, _)) in &functions {
+            writeln!(text, "FN:{line},{name}")?;
+        }
+        for (name, (_, is_entered)) in &functions {
+            writeln!(text, "FNDA:{},{name}", u8::from(*is_entered))?;
+        }
+        let entered = functions.iter().filter(|(_, (_, is_entered))| *is_entered).count();
+        writeln!(text, "FNF:{}\nFNH:{entered}", functions.len())?;
+        self.lines.sort_unstable();
+        let (mut found, mut hit) = (0, 0);
+        for copies in self.lines.chunk_by(|one, next| one.0 == next.0) {
+            let count = u32::from(copies.iter().any(|(_, is_reached)| *is_reached));
+            writeln!(text, "DA:{},{count}", copies[0].0)?;
+            (found, hit) = (found + 1, hit + count);
+        }
+        writeln!(text, "LF:{found}\nLH:{hit}\nend_of_record")
+    }
+}

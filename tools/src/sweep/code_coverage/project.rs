@@ -1,0 +1,64 @@
+//! Guesses which source files are a program's own. Most code of a Go or Rust executable belongs to its dependencies,
+//! which would fill the screen. The guess only selects what is shown there, and changes no number.
+
+use seedbed::program::CodeMap;
+
+/// The parts of paths that mark dependencies, and the code that `protoc` generates.
+const FOREIGN: [&str; 5] = ["/vendor/", "/pkg/mod/", "/.cargo/", "/include/c++/", ".pb."];
+
+/// The source files whose first two directories are those of the program's main function, except for dependencies.
+pub(super) struct Project {
+    /// A directory that has all of them, such as `go.etcd.io/etcd/`.
+    pub directory: String,
+}
+
+impl Project {
+    /// `None` if the executable does not say where its main function was written.
+    pub(super) fn of(map: &CodeMap) -> Option<Project> {
+        // The `main` of a Go or Rust executable is a part of its runtime, so it comes last.
+        let names: [fn(&str) -> bool; 3] = [
+            |name| name == "main.main",
+            |name| name.split_once("::").is_some_and(|(_, rest)| rest == "main"),
+            |name| name == "main",
+        ];
+        let find = |is_main: fn(&str) -> bool| map.functions.iter().find(|it| is_main(&it.name))?.source;
+        let (file, _) = names.into_iter().find_map(find)?;
+        let main = &map.files[file as usize].path;
+        let project = Project::around(main)?;
+        // The deepest such directory describes the same files better.
+        let own = Vec::from_iter(map.files.iter().filter(|file| project.has(&file.path)));
+        let mut directories = main.rmatch_indices('/').map(|(at, _)| &main[..=at]);
+        let directory = directories.find(|directory| own.iter().all(|file| file.path.starts_with(directory)))?;
+        Some(Project { directory: directory.to_owned() })
+    }
+
+    fn around(main: &str) -> Option<Project> {
+        let slashes = main.match_indices('/').map(|(at, _)| at).filter(|at| *at > 0);
+        let project = Project { directory: main[..=slashes.take(2).last()?].to_owned() };
+        project.has(main).then_some(project)
+    }
+
+    /// Whether a source file seems to be the program's own.
+    pub(super) fn has(&self, path: &str) -> bool {
+        path.starts_with(&self.directory) && !FOREIGN.iter().any(|part| path.contains(part))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dependencies_and_standard_libraries_are_not_part_of_a_project() {
+        for (main, own, foreign) in [
+            ("example.com/db/main.go", "example.com/db/wal/wal.go", "example.com/log/log.go"),
+            ("example.com/db/cmd/db/main.go", "example.com/db/wal/wal.go", "example.com/db/api/rpc.pb.go"),
+            ("/home/me/db/main.go", "/home/me/db/wal/wal.go", "/home/me/go/pkg/mod/example.com/log@v1/log.go"),
+            ("/src/main.c", "/src/wal/wal.c", "/usr/include/stdio.h"),
+        ] {
+            let project = Project::around(main).unwrap();
+            assert!(project.has(own) && !project.has(foreign), "{main}");
+        }
+        assert!(Project::around("main.c").is_none() && Project::around("/a/vendor/b/main.go").is_none());
+    }
+}

@@ -1,0 +1,218 @@
+//! `dst sweep --coverage`, on the programs in `tests/code_coverage`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::test::{assert_has, run};
+use super::{Ended, dst, scenarios};
+
+const C: &str = include_str!("../../code_coverage/subject.c");
+const GO: &str = include_str!("../../code_coverage/subject.go");
+
+/// A directory with the executable `subject`.
+struct Project(TempDir);
+
+impl Project {
+    fn built(file: &str, source: &str, command: &str) -> Project {
+        let project = Project(tempfile::tempdir().unwrap());
+        fs::write(project.0.path().join(file), source).unwrap();
+        run(Command::new("sh").args(["-c", command]).current_dir(&project.0), 0);
+        project.scenario("'./subject'", "");
+        project
+    }
+
+    fn in_c(flags: &str) -> Project {
+        Project::built("subject.c", C, &format!("cc -pthread -fcf-protection=none {flags} subject.c -o subject"))
+    }
+
+    /// Writes `s.toml`. `command` may be followed by further keys of the role, and `rest` continues the table `[run]`.
+    fn scenario(&self, command: &str, rest: &str) {
+        let system = format!("[system]\nname = 'programs'\n[system.roles.client]\ncount = 1\ncommand = {command}");
+        let workload = "[[workload]]\nname = 'program'\nphase = 'final'";
+        let text = format!("{system}\nhistory.model = 'none'\n{workload}\n[run]\nmain = '1s'\n");
+        fs::write(self.0.path().join("s.toml"), text + rest).unwrap();
+    }
+
+    #[track_caller]
+    fn dst(&self, line: &str, code: i32) -> Ended {
+        dst(&self.0, line).end().expect(code)
+    }
+
+    /// The coverage of the only executable, from a command that passes.
+    #[track_caller]
+    fn coverage(&self, line: &str) -> Value {
+        self.dst(&format!("{line} --json"), 0).summary()["code_coverage"][0].take()
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.0.path().join(file)).unwrap()
+    }
+
+    /// Checks that measuring changes no digest, although the runs also have breakpoints at atomic instructions and at
+    /// the entry of `function`. Returns the coverage.
+    fn assert_same_digests(&self, function: &str) -> Value {
+        let fault = format!("[[fault]]\nwhen.function = '{function}'\nfor = '1ms'\ndo.pause = 'self'");
+        let during_faults = "[[workload]]\nname = 'program'";
+        // A sweep prints the digests of its failing runs.
+        self.scenario("'./subject'\nargs = ['fail']", &format!("breakpoints = 1.0\n{during_faults}\n{fault}"));
+        let [plain, measured] =
+            ["", "--coverage"].map(|flag| self.dst(&format!("sweep s.toml --seeds 6 --jobs 1 --json {flag}"), 1));
+        let digests = |ended: &Ended| Vec::from_iter(ended.json().iter().filter_map(|it| it.get("digest").cloned()));
+        assert_eq!((digests(&measured).len(), digests(&measured)), (6, digests(&plain)));
+        let mut summary = measured.summary();
+        assert_eq!((&summary["counters"]["pause"], &summary["nondeterministic"]), (&6.into(), &0.into()));
+        assert!(plain.summary().get("code_coverage").is_none());
+        summary["code_coverage"][0].take()
+    }
+}
+
+#[track_caller]
+fn function<'a>(coverage: &'a Value, name: &str) -> &'a Value {
+    let all = coverage["by_function"].as_array().unwrap();
+    all.iter().find(|function| function["name"] == name).unwrap_or_else(|| panic!("`{name}` is not reported"))
+}
+
+#[track_caller]
+fn assert_entered(coverage: &Value, entered: &[&str], never_entered: &[&str]) {
+    for name in entered.iter().chain(never_entered) {
+        assert_eq!(function(coverage, name)["entered"], entered.contains(name), "{name}");
+    }
+}
+
+/// Checks the record of a source file against the comments in its text, and against its own sums. Returns the record.
+#[track_caller]
+fn assert_lines(lcov: &str, file: &str, source: &str) -> String {
+    let record = lcov.split_once(&format!("/{file}\n")).expect(lcov).1.split_once("end_of_record\n").unwrap().0;
+    let values = |key: &'static str| record.lines().filter_map(move |line| line.strip_prefix(key));
+    let counts: BTreeMap<&str, &str> = values("DA:").map(|value| value.split_once(',').unwrap()).collect();
+    for (number, line) in (1..).zip(source.lines()) {
+        let expected = match line.rsplit_once("// ") {
+            Some((_, "reached")) => Some("1"),
+            Some((_, "missed")) => Some("0"),
+            Some(("", _)) => None,
+            _ => continue,
+        };
+        assert_eq!(counts.get(number.to_string().as_str()).copied(), expected, "line {number}: {line}");
+    }
+    let sums = ["LF:", "LH:", "FNF:", "FNH:"].map(|key| values(key).next().unwrap().parse::<usize>().unwrap());
+    let hit = counts.values().filter(|count| **count == "1").count();
+    assert_eq!(sums, [counts.len(), hit, values("FN:").count(), values("FNDA:1,").count()]);
+    record.to_owned()
+}
+
+fn line_of(source: &str, text: &str) -> usize {
+    1 + source.lines().position(|line| line.contains(text)).unwrap()
+}
+
+#[test]
+fn functions_and_lines_are_reported_as_they_ran() {
+    for flags in ["-g -fPIE -pie", "-g -no-pie", "-g -static"] {
+        let project = Project::in_c(flags);
+        let coverage = project.coverage("sweep s.toml --seeds 2 --verify --coverage=out.info");
+        let entered = ["main", "in_thread", "in_child", "only_inlined"];
+        assert_entered(&coverage, &entered, &["large_and_unused", "small_and_unused"]);
+        assert_eq!(function(&coverage, "only_inlined")["blocks"]["reached"], 0);
+        let record = assert_lines(&project.read("out.info"), "subject.c", C);
+        let declared = format!("FN:{},in_child\n", line_of(C, "void in_child"));
+        assert_has(&record, &[&declared, "FNDA:1,in_child\n", "FNDA:0,small_and_unused\n"]);
+    }
+}
+
+#[test]
+fn the_screen_has_the_files_and_the_largest_functions_that_were_never_entered() {
+    let project = Project::in_c("-g");
+    let screen = project.dst("sweep --coverage s.toml --seeds 1", 0).out;
+    assert_has(&screen, &["code coverage of subject: ", "subject.c"]);
+    let title = format!("in {}/ that were never entered\n", project.0.path().canonicalize().unwrap().display());
+    let (_, list) = screen.split_once(&title).expect(&screen);
+    assert!(list.lines().next().unwrap().ends_with(" bytes  large_and_unused"), "{screen}");
+    let listed = |screen: &str| screen.matches(" bytes  ").count();
+    // Besides the two unused functions, seven of the eight in `drawn` are not entered.
+    assert_eq!((listed(&screen), listed(&project.dst("sweep s.toml --seeds 1 --coverage -v", 0).out)), (5, 9));
+}
+
+#[test]
+fn measuring_changes_no_digest_beside_other_breakpoints() {
+    for flags in ["-O2 -fPIE -pie", "-O2 -no-pie"] {
+        let coverage = Project::in_c(flags).assert_same_digests("watched");
+        assert_entered(&coverage, &["watched", "increment", "in_child"], &["small_and_unused"]);
+    }
+}
+
+#[test]
+fn a_program_that_sees_the_breakpoints_is_noticed() {
+    let project = Project::in_c("");
+    project.scenario("'./subject'\nargs = ['introspect']", "");
+    project.dst("sweep s.toml --seeds 1", 0);
+    let summary = project.dst("sweep s.toml --seeds 1 --coverage --json", 3).summary();
+    assert_has(summary["harness"][0]["what"].as_str().unwrap(), &["reads its own machine code"]);
+}
+
+#[test]
+fn shards_merge_to_the_coverage_of_one_sweep_without_the_executable() {
+    let project = Project::in_c("-g");
+    project.scenario("'./subject'\nargs = ['draw']", "");
+    let whole = project.coverage("sweep s.toml --seeds 6 --jobs 1 --coverage=whole.info");
+    assert_eq!(project.coverage("sweep s.toml --seeds 6 --jobs 2 --coverage"), whole);
+    let shard = |index| format!("sweep s.toml --seeds 6 --coverage --shard slice:{index}/6 --results results");
+    let shards =
+        BTreeSet::from_iter((1..=6).map(|index| project.coverage(&shard(index))["blocks"]["reached"].as_u64()));
+    assert!(shards.last() < Some(&whole["blocks"]["reached"].as_u64()), "no shard may reach all of it: {shards:?}");
+    fs::remove_file(project.0.path().join("subject")).unwrap();
+    assert_eq!(project.coverage("merge results --coverage=merged.info"), whole);
+    assert_eq!(project.read("merged.info"), project.read("whole.info"));
+
+    run(Command::new("sh").args(["-c", "rm results/sweeps/*/*.map"]).current_dir(&project.0), 0);
+    assert_has(&project.dst("merge results", 3).err.join("\n"), &["the code coverage omits"]);
+}
+
+#[test]
+fn a_stripped_executable_has_its_exported_names_and_otherwise_addresses() {
+    let project = Project::in_c("-s -rdynamic");
+    let coverage = project.coverage("sweep s.toml --seeds 1 --coverage");
+    assert_entered(&coverage, &["in_child"], &["large_and_unused"]);
+    let all = coverage["by_function"].as_array().unwrap();
+    let unnamed = all.iter().filter(|function| function["name"].as_str().unwrap().starts_with("0x"));
+    // These are the eight in `drawn`, and `only_inlined`.
+    assert_eq!((unnamed.clone().count(), unnamed.filter(|function| function["entered"] == true).count()), (9, 1));
+    let ended = project.dst("sweep s.toml --seeds 1 --coverage=out.info", 0);
+    assert_has(&(ended.out + &ended.err.join("\n")), &["no symbols for 9 functions", "`out.info` has no records"]);
+}
+
+#[test]
+fn a_child_of_a_shell_is_measured_and_its_script_is_not() {
+    let project = Project::in_c("");
+    project.scenario("'/bin/sh'\nargs = ['-c', '/app/subject; true']\nmounts = ['subject:/app/subject']", "");
+    let screen = project.dst("sweep s.toml --seeds 1 --coverage", 0).out;
+    assert_has(&screen, &["code coverage of subject: ", "other executables: sh ", "not the scripts that it runs"]);
+}
+
+#[test]
+fn it_is_an_error_if_there_is_nothing_to_measure() {
+    let native = scenarios(&[("a", "seeds = {}")]);
+    let error = dst(&native, "sweep . --seeds 1 --coverage").end().expect(2).err.join("\n");
+    assert_has(&error, &["expected a scenario that runs an executable"]);
+    dst(&native, "sweep . --seeds 1 --results results").end().expect(0);
+    assert_has(&dst(&native, "merge results --coverage").end().expect(2).err.join("\n"), &["has not measured"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn go_packages_functions_and_lines_are_found_in_a_stripped_file() {
+    let build = "CGO_ENABLED=0 go build -ldflags '-s -w' -o subject subject.go";
+    let project = Project::built("subject.go", GO, build);
+    let coverage = project.coverage("sweep s.toml --seeds 2 --coverage=out.info");
+    // The loader replaces the first instruction of `runtime.gettid`.
+    let entered = ["main.main", "main.watched", "main.onlyInlined", "runtime.gettid"];
+    assert_entered(&coverage, &entered, &["main.largeAndUnused", "main.inlinedAndUnused"]);
+    let main = coverage["by_package"].as_array().unwrap().iter().find(|package| package["name"] == "main").unwrap();
+    let [reached, total] = ["reached", "total"].map(|key| main["functions"][key].as_u64().unwrap());
+    assert_eq!(total - reached, 2);
+    let record = assert_lines(&project.read("out.info"), "subject.go", GO);
+    assert_has(&record, &[&format!("FN:{},main.watched\n", line_of(GO, "func watched"))]);
+    assert_entered(&project.assert_same_digests("main.watched"), &entered, &["main.largeAndUnused"]);
+}
