@@ -48,12 +48,14 @@ fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
 #[test]
 fn a_preset_is_short_and_names_its_packages_if_the_server_is_missing() {
     let directory = tempfile::tempdir().unwrap();
-    for preset in ["etcd", "nats", "zookeeper", "postgres", "redis-sentinel", "redis-cluster"] {
+    for preset in
+        ["etcd", "nats", "zookeeper", "postgres", "postgres-standby", "mariadb", "redis-sentinel", "redis-cluster"]
+    {
         assert!(ended(directory.path(), "new scenario --help", 0).contains(preset));
         ended(directory.path(), &format!("new scenario {preset} first"), 0);
         let path = directory.path().join(format!("scenarios/{preset}/first.toml"));
         let text = fs::read_to_string(&path).unwrap();
-        assert!(text.lines().count() <= 80 && text.contains("\ndate = "), "{text}");
+        assert!(text.lines().count() <= 120 && text.contains("\ndate = "), "{text}");
         // Commands and mounts are looked for only in a scenario that has no other error.
         fs::write(&path, text.replace("\ncommand = \"", "\ncommand = \"/missing/")).unwrap();
         let error = ended(directory.path(), &format!("check scenarios/{preset}"), 2);

@@ -1,5 +1,7 @@
 //! The scenarios of the system `programs` that `dst new scenario` writes: a preset, or a swarm for a command line.
 
+use std::env;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
@@ -46,18 +48,41 @@ pub(super) fn presets() -> impl Iterator<Item = &'static str> {
 
 /// The text of a preset, if there is one of this name.
 pub(super) fn preset(name: &str) -> Option<String> {
-    file(&PRESETS, name).map(with_date)
+    let directories: Vec<PathBuf> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
+    file(&PRESETS, name).map(|preset| with_date(&relocate(preset, &directories)))
+}
+
+/// Adapts a preset, which has the paths of Debian, to an installation elsewhere in `PATH`, such as one of conda.
+///
+/// A preset that needs this begins with a line such as `# Debian: postgres /usr/lib/postgresql/*/bin /usr/share/..`.
+/// It names the server's executable, its directory, and further directories of its package. These are replaced by the
+/// directory in which the executable is found, and by the parent of that.
+fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
+    let Some((line, text)) = preset.strip_prefix("# Debian: ").and_then(|rest| rest.split_once('\n')) else {
+        return preset.to_owned();
+    };
+    let [executable, directory, others @ ..] = &line.split(' ').collect::<Vec<_>>()[..] else {
+        unreachable!("the line names an executable and its directory")
+    };
+    let found = search_path.iter().find_map(|directory| directory.join(executable).canonicalize().ok());
+    let found = found.filter(|path| !path.starts_with("/usr") || path.starts_with("/usr/local"));
+    let Some((bin, prefix)) = found.as_deref().and_then(|path| Some((path.parent()?, path.parent()?.parent()?))) else {
+        return text.to_owned();
+    };
+    let text = text.replace(directory, &bin.to_string_lossy());
+    others.iter().fold(text, |text, other| text.replace(other, &prefix.to_string_lossy()))
 }
 
 /// Lets the runs begin tomorrow, when a certificate that is made today is valid.
 fn with_date(scenario: &str) -> String {
     let tomorrow = humantime::format_rfc3339(SystemTime::now() + Duration::from_secs(24 * 3600)).to_string();
     let (day, _) = tomorrow.split_once('T').expect("RFC 3339 has a time");
-    scenario.replacen(
-        "\n[run]\n",
-        &format!("\n[run]\ndate = \"{day}\" # TLS certificates must be valid on this day.\n"),
-        1,
-    )
+    let table = format!("\n[run]\ndate = \"{day}\" # TLS certificates must be valid on this day.\n");
+    if scenario.contains("\n[run]\n") {
+        scenario.replacen("\n[run]\n", &table, 1)
+    } else {
+        scenario.to_owned() + &table
+    }
 }
 
 /// The text of the scenario for a command line.
@@ -81,4 +106,22 @@ pub(super) fn text(server: &ServerArgs) -> Result<String> {
         .replace("$CLIENT", &client)
         .replace("$PORT", &port.to_string());
     Ok(text.replace("$COMMAND", &format!("command = {}\nargs = [{}]", quoted(command), args.join(", "))))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_preset_follows_the_installation_in_the_search_path() {
+        let preset = "# Debian: db /usr/lib/db/*/bin /usr/share/db\nrun /usr/lib/db/*/bin/db with /usr/share/db";
+        let directory = tempfile::tempdir().unwrap();
+        let prefix = directory.path().canonicalize().unwrap();
+        let search_path = [prefix.join("empty"), prefix.join("bin")];
+        assert_eq!(relocate(preset, &search_path), "run /usr/lib/db/*/bin/db with /usr/share/db");
+        fs::create_dir(&search_path[1]).and_then(|()| fs::write(search_path[1].join("db"), "")).unwrap();
+        assert_eq!(relocate(preset, &search_path), format!("run {0}/bin/db with {0}", prefix.display()));
+    }
 }
