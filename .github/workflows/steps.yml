@@ -44,6 +44,7 @@ jobs:
           - programs_nginx
           - programs_published
           - programs_controls
+          - programs_bugs
           - programs_overload
           - programs_assertions
           - programs_panics
