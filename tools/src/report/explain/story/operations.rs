@@ -33,7 +33,7 @@ pub(super) fn cited(facts: &Facts<'_>) -> Vec<usize> {
             cited.extend(op(read).filter(|_| write.ended_ns.is_none()));
         }
         // A retry may have taken effect twice, and long before a read shows that.
-        cited.extend(placed.iter().rev().filter_map(op).find(|&op| !complaints(facts, op).is_empty()));
+        cited.extend(placed.iter().rev().filter_map(op).find(|&op| !stderr_lines(facts, op).is_empty()));
     } else if let Some(cycle) = failure.cycle() {
         cited.extend(cycle.transactions.iter().filter_map(|one| find(one.process, one.invoked_ns)).take(MAX_CITED));
     } else if cited.is_empty() {
@@ -81,12 +81,14 @@ pub(super) fn paused(facts: &Facts<'_>) -> Option<usize> {
     })
 }
 
-/// The invocation and the completion of each cited operation, and then its last request and reply, which decide the
-/// result.
+/// The invocation and the completion of each cited operation, and then what its client has printed meanwhile. That is
+/// rare, so it comes before the last request and reply, which every operation has.
 pub(super) fn outlines(facts: &Facts<'_>) -> Vec<Group> {
-    let ends = singly(facts.cited.iter().flat_map(|&op| ends(facts, op)));
-    let details = |&op: &usize| [singly(complaints(facts, op)), exchange(facts, op)].map(|all| all.into_iter().take(2));
-    ends.into_iter().chain(facts.cited.iter().flat_map(details).flatten()).collect()
+    let cited = || facts.cited.iter().copied();
+    let ends = cited().flat_map(|op| ends(facts, op));
+    let printed = cited().flat_map(|op| stderr_lines(facts, op).into_iter().take(2));
+    let last_exchanges = cited().flat_map(|op| exchange(facts, op).into_iter().take(2));
+    singly(ends.chain(printed)).into_iter().chain(last_exchanges).collect()
 }
 
 /// The earlier requests and replies of the cited operations.
@@ -118,7 +120,7 @@ fn exchange(facts: &Facts<'_>, op: usize) -> Vec<Group> {
 
 /// What a client program has printed to stderr during an operation, such as a retry. A noted reply has the output of
 /// its command already, and the story of a test has all of its output.
-fn complaints(facts: &Facts<'_>, op: usize) -> Vec<usize> {
+fn stderr_lines(facts: &Facts<'_>, op: usize) -> Vec<usize> {
     let during = || exchange::during(facts.run, &facts.history[op]);
     let is_told = facts.is_of_test() || during().any(|(_, record)| matches!(record.payload, Payload::Reply { .. }));
     during().filter(|(_, record)| !is_told && output::is_stderr(record)).map(|(event, _)| event).collect()
