@@ -2,9 +2,8 @@
 //! `{ chance = 0.3 }`.
 //!
 //! Each draw is replaced in the tree before deserialization. Its value depends only on the seed and on its own key
-//! path, so adding or removing a draw changes no other draw. A `one_of` can borrow the key path of another through
-//! `with`, and then makes the same choice. Three draws stay in the plan, because a fault repeats them each time it
-//! fires: `every`, `for`, and the `one_of` directly under `do`.
+//! path, so adding or removing a draw changes no other draw. Three draws stay in the plan, because a fault repeats them
+//! each time it fires: `every`, `for`, and the `one_of` directly under `do`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use serde::Deserialize;
 use serde::de::value::{Error, StrDeserializer};
 use toml::Spanned;
 
-use super::error::{Diagnostic, suggest};
+use super::error::Diagnostic;
 use super::renamed::former_path;
 use crate::document::{self, Table, Value};
 
@@ -106,14 +105,7 @@ pub(super) struct Draws {
     pub widest: usize,
     /// The errors of malformed draws, which stay in the tree.
     pub problems: Vec<Diagnostic>,
-    /// The number of alternatives of each `one_of` that makes its own choice, by its key path.
-    leaders: Vec<(String, usize)>,
-    /// The value of each `with`, and the number of alternatives beside it.
-    followers: Vec<(Spanned<Value>, usize)>,
 }
-
-/// The key by which a `one_of` follows another.
-const WITH: &str = "with";
 
 /// The kinds of draw.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -124,12 +116,8 @@ enum Kind {
     Chance,
 }
 
-/// The kind and the argument of a draw, which is a table with the name of its kind as the only key, apart
-/// from the `with` of a `one_of`.
+/// The kind and the argument of a draw, which is a table with the name of its kind as the only key.
 fn parts(value: &Value) -> Option<(Kind, &Spanned<Value>)> {
-    if let (Some(2), Some(_)) = (value.as_table().map(|table| table.len()), value.get(WITH)) {
-        return Some((Kind::OneOf, value.get("one_of")?));
-    }
     let (key, argument) = value.as_table().filter(|table| table.len() == 1)?.first_key_value()?;
     let kind = match key.get_ref().as_str() {
         "draw" => Kind::Draw,
@@ -159,7 +147,6 @@ pub(super) fn resolve(root: &mut Table, choices: Choices) -> Draws {
             _ => draws.visit(key.get_ref(), value),
         }
     }
-    draws.check_followers();
     draws
 }
 
@@ -174,23 +161,7 @@ fn may_draw(value: &Spanned<Value>) -> bool {
 
 impl Draws {
     pub(super) fn new(choices: Choices) -> Draws {
-        Draws { choices, made: Vec::new(), widest: 1, problems: Vec::new(), leaders: Vec::new(), followers: Vec::new() }
-    }
-
-    /// Reports each `with` that does not name a `one_of` of the same length.
-    fn check_followers(&mut self) {
-        for (with, len) in &self.followers {
-            let path = with.get_ref().as_str().unwrap_or_default();
-            let problem = match self.leaders.iter().find(|(known, _)| known == path) {
-                Some((_, wanted)) if wanted == len => continue,
-                Some((_, wanted)) => Diagnostic::error("the two draws have different numbers of alternatives")
-                    .label(format!("expected {wanted} alternatives, as in that draw, found {len}")),
-                None => Diagnostic::error("`with` does not name a draw")
-                    .label("expected the key path of a `one_of` that has no `with` itself")
-                    .help(suggest(path, "such draws", self.leaders.iter().map(|(known, _)| known.as_str()))),
-            };
-            self.problems.push(problem.at(with.span()));
-        }
+        Draws { choices, made: Vec::new(), widest: 1, problems: Vec::new() }
     }
 
     /// Replaces the draws of a `[[fault]]`, except those that it repeats each time it fires.
@@ -227,18 +198,11 @@ impl Draws {
     /// Replaces the draws in the value at a key path.
     pub(super) fn visit(&mut self, path: &str, value: &mut Spanned<Value>) {
         // The draw comes before those of its children, so the ends of a range cannot be draws.
-        let with = value.get_ref().get(WITH).cloned();
-        let source = with.as_ref().and_then(|with| with.get_ref().as_str()).unwrap_or(path);
-        let drawn = parts(value.get_ref()).map(|parts| draw(source, value.span(), parts, self.choices));
+        let drawn = parts(value.get_ref()).map(|parts| draw(path, value.span(), parts, self.choices));
         self.visit_children(path, value.get_mut());
         match drawn {
             Some(Ok((drawn, alternatives))) => {
                 self.widest = self.widest.max(alternatives);
-                match (&drawn, with) {
-                    (Drawn::Alternative(_), Some(with)) => self.followers.push((with, alternatives)),
-                    (Drawn::Alternative(_), None) => self.leaders.push((path.to_owned(), alternatives)),
-                    (Drawn::Value(..), _) => {}
-                }
                 self.replace(path, value, drawn);
             }
             Some(Err(problem)) => self.problems.push(problem),

@@ -135,15 +135,12 @@ fn draw() -> Value {
     };
     let ends =
         json!({ "type": "array", "items": { "type": ["integer", "number", "string"] }, "minItems": 2, "maxItems": 2 });
-    let mut one_of = only("one_of", "Values to choose from", json!({ "type": "array", "minItems": 1 }));
-    one_of["properties"]["with"] =
-        json!({ "description": "The key path of another `one_of`, whose choice this one follows", "type": "string" });
     json!({
         "description": "A value that the seed draws",
         "anyOf": [
             only("draw", "A uniform draw from a range: [3, 7], [0.1, 0.5] or [\"1ms\", \"50ms\"]", ends.clone()),
             only("limits", "A draw between two bounds that picks each bound in a third of the runs", ends),
-            one_of,
+            only("one_of", "Values to choose from", json!({ "type": "array", "minItems": 1 })),
             only("chance", "The probability of `true`", json!({ "type": "number", "minimum": 0, "maximum": 1 })),
         ],
     })

@@ -38,24 +38,6 @@ fn a_draw_depends_on_no_other() {
 }
 
 #[test]
-fn a_draw_with_another_takes_the_alternative_in_the_same_place() {
-    let source = |other: &str| format!("{HEADER}a = {{ one_of = {other} }}\nb = {{ one_of = [1, 2, 3] }}\n");
-    let linked = source("[10, 20, 30], with = 'system.b'");
-    let pair = |draws: BTreeMap<String, String>| format!("{} {}", draws["system.a"], draws["system.b"]);
-    let pairs = BTreeSet::from_iter((0..30).map(|seed| pair(draws(&linked, seed))));
-    assert_eq!(Vec::from_iter(pairs), ["10 1", "20 2", "30 3"]);
-    for (other, text) in [
-        ("[10, 20], with = 'system.b'", "expected 3 alternatives, as in that draw, found 2"),
-        ("[10, 20, 30], with = 'system.c'", "`system.b`"),
-        ("[10, 20, 30], with = 'system.a'", "`with` does not name a draw"),
-        ("[10, 20, 30], with = 1", "`with` does not name a draw"),
-    ] {
-        let error = Scenario::parse("s.toml", &source(other)).and_then(|it| it.plan(1)).unwrap_err().to_string();
-        assert!(error.contains(text), "{error}");
-    }
-}
-
-#[test]
 fn draws_stay_in_range_and_reach_their_ends() {
     let source = format!(
         "{HEADER}int = {{ draw = [-2, 2] }}\nfloat = {{ draw = [0.25, 0.5] }}\ntime = {{ draw = [\"1ms\", \"2ms\"] }}\n\
