@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const PARTS: [&str; 3] = ["core", "linux", "harness"];
+const PARTS: [&str; 4] = ["platform", "core", "linux", "harness"];
 
 /// The layer of each directory.
 type Layers = BTreeMap<String, u8>;
@@ -41,7 +41,7 @@ fn sources(path: &Path) -> Vec<PathBuf> {
 /// The lines of a file that import from the same layer, from above, or through the exports of the crate's root.
 /// Comments, tests and macros do not count.
 fn upward<'a>(layers: &Layers, file: &Path, code: &'a str) -> Vec<&'a str> {
-    let directory = file.iter().next().unwrap().to_str().unwrap();
+    let directory = file.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs");
     let own = *layers.get(directory).unwrap_or_else(|| panic!("`{directory}` is missing from the layers in lib.rs"));
     let to_root = "super::".repeat(file.iter().count() - usize::from(file.ends_with("mod.rs")));
     let is_allowed = |path: &str| {
@@ -64,7 +64,7 @@ fn imports_point_downwards() {
     for part in PARTS {
         let (root, layers) = (source_directory(part), layers(part));
         let files = sources(&root);
-        assert!(files.len() > 50);
+        assert!(files.len() > 40);
         for path in files.iter().filter(|path| !path.ends_with("lib.rs")) {
             let (file, code) = (path.strip_prefix(&root).unwrap(), fs::read_to_string(path).unwrap());
             wrong.extend(upward(&layers, file, &code).iter().map(|line| format!("{}: {line}", path.display())));
@@ -78,7 +78,7 @@ fn imports_point_downwards() {
 #[test]
 fn only_the_boundary_has_unsafe_code() {
     let mut allowing = Vec::new();
-    for path in PARTS.iter().flat_map(|part| sources(&source_directory(part))) {
+    for path in PARTS.iter().filter(|part| **part != "platform").flat_map(|part| sources(&source_directory(part))) {
         let code = fs::read_to_string(&path).unwrap();
         if code.lines().any(|line| line.contains("allow(unsafe_code") && !line.contains("linker section")) {
             allowing.push(path);

@@ -3,9 +3,9 @@
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::ReachedCode;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-use crate::loader::OneShots;
+use super::OneShots;
+use super::ReachedCode;
 
 /// Notes which blocks of their executables some runs reach, without changing these runs.
 ///

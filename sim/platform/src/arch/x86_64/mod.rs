@@ -1,0 +1,286 @@
+//! The switch between the simulator and a thread of a program.
+//!
+//! A switch exchanges the registers, the stack and the base of FS. While FS is the program's, no Rust code may run: it
+//! would use the wrong thread-locals. So all ways back are assembly, and end in [`leave`]. They leave no address of the
+//! simulator in the program's memory or general registers, since those addresses differ between processes.
+
+mod signals;
+mod ticks;
+mod vdso;
+
+use std::arch::{asm, naked_asm};
+use std::mem::offset_of;
+use std::ops::Range;
+use std::sync::OnceLock;
+
+pub use signals::trap_system_calls;
+pub(crate) use ticks::{TICK, Ticks};
+
+use super::registers::{Counters, FLAGS, Fault, PROGRAM_FLAGS, RIP, RSP, Registers};
+use crate::base::{BUDGET, CLOCK, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR, VDSO, is_denial};
+
+/// The suspended simulator. Only the thread that has address spaces uses it.
+#[repr(C)]
+struct Host {
+    stack: usize,
+    fs: usize,
+    continuation: usize,
+    /// The address of the registers of the running thread, and its first instruction.
+    registers: usize,
+    target: usize,
+    /// The operands of `iretq` for a single step: the instruction, CS, the flags, the stack pointer and SS.
+    step: [usize; 5],
+    /// The signal that has stopped the thread, unless that was a call.
+    fault: Option<Fault>,
+    mxcsr: u32,
+    has_avx512: bool,
+}
+
+static mut HOST: Host = Host {
+    stack: 0,
+    fs: 0,
+    continuation: 0,
+    registers: 0,
+    target: 0,
+    step: [0; 5],
+    fault: None,
+    mxcsr: 0x1F80,
+    has_avx512: false,
+};
+
+/// The flags with which Linux runs any program: a reserved one, and the one that enables interrupts.
+const FIXED_FLAGS: usize = 0x202;
+
+/// The components of `xsave` that a thread keeps: x87, SSE, AVX, AVX-512 and APX.
+pub(crate) const COMPONENTS: u64 = 0x800E7;
+
+/// Those of the [`COMPONENTS`] that this host has.
+pub(crate) fn enabled_components() -> u64 {
+    let low: u32;
+    // SAFETY: the instruction only reads a register, which each processor with FSGSBASE has.
+    unsafe { asm!("xgetbv", in("ecx") 0, out("eax") low, out("edx") _, options(nomem, nostack)) };
+    u64::from(low) & COMPONENTS
+}
+
+/// The bit of each enabled component after those of x87 and SSE, and its bytes in the area of `xsave`.
+pub(crate) fn extended_components() -> &'static [(u64, Range<usize>)] {
+    static LAYOUT: OnceLock<Vec<(u64, Range<usize>)>> = OnceLock::new();
+    let describe = |index: u32| {
+        let leaf = std::arch::x86_64::__cpuid_count(0xD, index);
+        (1 << index, leaf.ebx as usize..(leaf.ebx + leaf.eax) as usize)
+    };
+    LAYOUT.get_or_init(|| (2..u64::BITS).filter(|index| enabled_components() >> index & 1 == 1).map(describe).collect())
+}
+
+/// Checks that this host can run programs. The calling thread must not be one that traps its calls.
+pub fn check_platform() -> Result<(), LoadError> {
+    // SAFETY: the call takes numbers, and switches off what is off.
+    require(unsafe { libc::prctl(signals::PR_SET_SYSCALL_USER_DISPATCH, 0usize, 0usize, 0usize, 0usize) } == 0)
+}
+
+/// `has_dispatch` is the result of the latest call, whose error is still in `errno`.
+fn require(has_dispatch: bool) -> Result<(), LoadError> {
+    const HWCAP2_FSGSBASE: u64 = 2;
+    let error = std::io::Error::last_os_error();
+    if !has_dispatch && error.raw_os_error().is_some_and(is_denial) {
+        return Err(LoadError::denied("prctl(PR_SET_SYSCALL_USER_DISPATCH)", &error));
+    }
+    // SAFETY: the call only reads a value of the process.
+    if has_dispatch && unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE != 0 {
+        return Ok(());
+    }
+    let help = "use Linux 5.11 or later, without valgrind, gVisor or an emulator";
+    let text = format!("programs need Syscall User Dispatch and FSGSBASE, but this host lacks one of them: {help}");
+    Err(LoadError::Host(text))
+}
+
+/// Maps the page of the simulator, and the vDSO after it.
+fn map_shared_pages() -> Result<(), LoadError> {
+    let (flags, image) = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE, vdso::image());
+    assert!(image.len() <= PAGE);
+    // SAFETY: the call replaces no mapping.
+    let pages =
+        unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
+    if pages as usize != PAGE_OF_SIMULATOR {
+        let help = "which is in use: run without sanitizers";
+        return Err(LoadError::Host(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
+    }
+    // SAFETY: the page has just been mapped, and has room for the image.
+    let result = unsafe {
+        (VDSO as *mut u8).copy_from_nonoverlapping(image.as_ptr(), image.len());
+        libc::mprotect(VDSO as _, PAGE, libc::PROT_READ | libc::PROT_EXEC)
+    };
+    if result == 0 { Ok(()) } else { Err(LoadError::denied("mprotect", &std::io::Error::last_os_error())) }
+}
+
+/// Prepares the calling thread for programs, and starts its timer.
+///
+/// # Safety
+///
+/// No other thread runs programs from now on.
+pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<Ticks, LoadError> {
+    static PAGES: OnceLock<Result<(), LoadError>> = OnceLock::new();
+    require(trap_system_calls())?;
+    PAGES.get_or_init(map_shared_pages).clone()?;
+    // SAFETY: the page is mapped, the processor has the instruction, and the caller is alone with `HOST`.
+    unsafe {
+        (GATE as *mut usize).write(gate as *const () as usize);
+        asm!("rdfsbase {}", out(reg) HOST.fs);
+        HOST.has_avx512 = is_x86_feature_detected!("avx512vl");
+    }
+    signals::catch(interrupt)?;
+    Ticks::start()
+}
+
+/// Runs a thread up to a call, which gives `None`, or up to another signal.
+///
+/// It jumps and is inlined, so that the processor's predictions of returns stay right on both sides.
+///
+/// # Safety
+///
+/// The calling thread was the last to call [`prepare_thread`].
+#[inline(always)]
+pub(crate) unsafe fn switch(thread: &mut Registers, counters: &mut Counters) -> Option<Fault> {
+    let vectors = if thread.is_trapped { &raw const *thread.vectors } else { std::ptr::null() };
+    let signal: i32;
+    // SAFETY: `leave` comes back with this stack and these thread-locals. All other registers are saved or declared.
+    unsafe {
+        (BUDGET as *mut i64).write_volatile(counters.budget);
+        (CLOCK as *mut u64).write_volatile(counters.clock);
+        asm!(
+            "push rbp; push rbx",
+            "lea rax, [rip + 2f]; mov [rip + {host} + {continuation}], rax",
+            "mov [rip + {host} + {stack}], rsp; mov [rip + {host} + {registers}], rdi",
+            "jmp {enter}",
+            "2: pop rbx; pop rbp",
+            host = sym HOST,
+            enter = sym enter,
+            continuation = const offset_of!(Host, continuation),
+            stack = const offset_of!(Host, stack),
+            registers = const offset_of!(Host, registers),
+            inlateout("rdi") &raw mut *thread => _,
+            inlateout("rsi") vectors => _,
+            lateout("eax") signal,
+            out("r12") _, out("r13") _, out("r14") _, out("r15") _,
+            clobber_abi("C"),
+        );
+        counters.budget = (BUDGET as *const i64).read_volatile();
+        counters.clock = (CLOCK as *const u64).read_volatile();
+    }
+    thread.is_trapped = signal != 0;
+    // SAFETY: the caller is alone with `HOST`.
+    if thread.is_trapped { unsafe { HOST.fault } } else { None }
+}
+
+/// Runs one instruction of a thread, which then stops with `SIGTRAP`, unless another signal comes first.
+///
+/// # Safety
+///
+/// As for [`switch`]. A signal must have stopped the thread, and its next instruction must not be a system call.
+pub(crate) unsafe fn step(thread: &mut Registers, counters: &mut Counters) -> Option<Fault> {
+    const TRAP_FLAG: usize = 0x100;
+    const USER_SEGMENTS: [usize; 2] = [0x33, 0x2B];
+    let (state, [code, stack]) = (thread.state(), USER_SEGMENTS);
+    thread.general[RIP] = enter_for_step as *const () as usize;
+    // SAFETY: guaranteed by the caller.
+    let stop = unsafe {
+        HOST.step = [state[RIP], code, state[FLAGS] | FIXED_FLAGS | TRAP_FLAG, state[RSP], stack];
+        switch(thread, counters)
+    };
+    thread.general[FLAGS] &= !TRAP_FLAG;
+    stop
+}
+
+/// Sets the trap flag and jumps in one instruction, so that the first trap follows the program's own instruction.
+#[unsafe(naked)]
+unsafe extern "C" fn enter_for_step() {
+    naked_asm!("lea rsp, [rip + {host} + {step}]; iretq", host = sym HOST, step = const offset_of!(Host, step))
+}
+
+/// Loads the [`Registers`] at `rdi`. With vector registers at `rsi` it loads those and the flags, and otherwise clears
+/// what the simulator has left there.
+#[unsafe(naked)]
+unsafe extern "C" fn enter() {
+    naked_asm!(
+        "test rsi, rsi; jz 2f",
+        "mov eax, {components}; xor edx, edx; xrstor64 [rsi]",
+        "mov rax, [rdi + 8 * 17]; and eax, {flags}; push rax; popfq",
+        "jmp 3f",
+        "2: ldmxcsr [rdi + {mxcsr}]; fldcw [rdi + {fcw}]",
+        ".irp n, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15; pxor xmm\\n, xmm\\n; .endr",
+        // The simulator's `memcpy` uses these, and the frame of a signal would show what it has copied.
+        "cmp byte ptr [rip + {host} + {has_avx512}], 0; je 3f",
+        ".irp n, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31; vpxord xmm\\n, xmm\\n, xmm\\n; .endr",
+        ".irp n, 0, 1, 2, 3, 4, 5, 6, 7; kxorw k\\n, k\\n, k\\n; .endr",
+        "3: mov rax, [rdi + {fs}]; wrfsbase rax",
+        "mov rax, [rdi + 8 * 16]; mov [rip + {host} + {target}], rax",
+        ".irp n, 8, 9, 10, 11, 12, 13, 14, 15; mov r\\n, [rdi + 8 * (\\n - 8)]; .endr",
+        "mov rsi, [rdi + 8 * 9]; mov rbp, [rdi + 8 * 10]; mov rbx, [rdi + 8 * 11]; mov rdx, [rdi + 8 * 12]",
+        "mov rax, [rdi + 8 * 13]; mov rcx, [rdi + 8 * 14]; mov rsp, [rdi + 8 * 15]; mov rdi, [rdi + 8 * 8]",
+        "jmp [rip + {host} + {target}]",
+        host = sym HOST,
+        components = const COMPONENTS,
+        flags = const PROGRAM_FLAGS,
+        has_avx512 = const offset_of!(Host, has_avx512),
+        target = const offset_of!(Host, target),
+        fs = const offset_of!(Registers, fs),
+        mxcsr = const offset_of!(Registers, mxcsr),
+        fcw = const offset_of!(Registers, fcw),
+    )
+}
+
+/// The way back without a signal: see `guest/abi.rs`.
+#[unsafe(naked)]
+unsafe extern "C" fn gate() {
+    naked_asm!(
+        "mov r11, [rip + {host} + {registers}]",
+        ".irp n, 8, 9, 10, 12, 13, 14, 15; mov [r11 + 8 * (\\n - 8)], r\\n; .endr",
+        "mov [r11 + 8 * 8], rdi; mov [r11 + 8 * 9], rsi; mov [r11 + 8 * 10], rbp; mov [r11 + 8 * 11], rbx",
+        "mov [r11 + 8 * 12], rdx; mov [r11 + 8 * 13], rax; mov [r11 + 8 * 15], rsp; mov [r11 + 8 * 16], rcx",
+        // Otherwise rcx, r11 and the flags would keep their values of the last signal, which may have been the timer's.
+        "mov [r11 + 8 * 14], rcx; mov qword ptr [r11 + 8 * 3], 0; mov qword ptr [r11 + 8 * 17], {flags}",
+        "stmxcsr [r11 + {mxcsr}]; fnstcw [r11 + {fcw}]",
+        "ldmxcsr [rip + {host} + {own_mxcsr}]",
+        "xor eax, eax; jmp {leave}",
+        host = sym HOST,
+        leave = sym leave,
+        flags = const FIXED_FLAGS,
+        registers = const offset_of!(Host, registers),
+        own_mxcsr = const offset_of!(Host, mxcsr),
+        mxcsr = const offset_of!(Registers, mxcsr),
+        fcw = const offset_of!(Registers, fcw),
+    )
+}
+
+/// Traps, and returns to the simulator. To a debugger it is a function without a frame, which returns to `rcx`.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn breakpoint() {
+    naked_asm!(".cfi_startproc; .cfi_def_cfa rsp, 0; .cfi_register rip, rcx", "int3; jmp {}", ".cfi_endproc", sym gate)
+}
+
+/// Continues [`switch`], with the signal in `eax`, or with 0 after a call of the gate.
+#[unsafe(naked)]
+unsafe extern "C" fn leave() {
+    naked_asm!(
+        "mov rsp, [rip + {host} + {stack}]",
+        "mov rcx, [rip + {host} + {fs}]; wrfsbase rcx",
+        "jmp [rip + {host} + {continuation}]",
+        host = sym HOST,
+        stack = const offset_of!(Host, stack),
+        fs = const offset_of!(Host, fs),
+        continuation = const offset_of!(Host, continuation),
+    )
+}
+
+/// Copies bytes, and returns how many are left. After a fault, the handler skips the second instruction.
+///
+/// # Safety
+///
+/// Each range is valid for its access, or lies in an address space.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn copy(to: *mut u8, from: *const u8, len: usize) -> usize {
+    naked_asm!("mov rcx, rdx", "rep movsb", "mov rax, rcx", "ret")
+}
+
+/// The offset and the length of `rep movsb` in [`copy`].
+const COPYING: (usize, usize) = (3, 2);

@@ -1,0 +1,63 @@
+//! The timer that interrupts a program which does not return to the simulator by itself.
+
+use std::arch::naked_asm;
+use std::ffi::c_int;
+use std::io;
+use std::mem::offset_of;
+
+use super::signals::on_signal;
+use crate::arch::registers::RIP;
+use crate::base::{ADDRESSES, FIXED, LoadError};
+
+/// The signal of the timer. gdb passes it on without a stop.
+pub(crate) const TICK: c_int = libc::SIGVTALRM;
+
+/// The interval in CPU time. Linux rounds it up to its own tick, which is 1 to 10 ms.
+const INTERVAL: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 2_000_000 };
+
+/// A timer of the thread that has created it. Dropping it deletes it.
+pub(crate) struct Ticks(libc::timer_t);
+
+impl Ticks {
+    /// Starts the timer of the calling thread, which must have the handler.
+    pub(super) fn start() -> Result<Ticks, LoadError> {
+        let denied = |call| LoadError::denied(call, &io::Error::last_os_error());
+        // SAFETY: all fields of the event may be zero, and the pointers are valid during the calls.
+        unsafe {
+            let (mut event, mut timer): (libc::sigevent, libc::timer_t) = std::mem::zeroed();
+            (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, TICK);
+            event.sigev_notify_thread_id = libc::gettid();
+            if libc::timer_create(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut event, &raw mut timer) != 0 {
+                return Err(denied("timer_create"));
+            }
+            let (ticks, setting) = (Ticks(timer), libc::itimerspec { it_interval: INTERVAL, it_value: INTERVAL });
+            match libc::timer_settime(timer, 0, &raw const setting, std::ptr::null_mut()) {
+                0 => Ok(ticks),
+                _ => Err(denied("timer_settime")),
+            }
+        }
+    }
+}
+
+impl Drop for Ticks {
+    fn drop(&mut self) {
+        // SAFETY: the timer is this value's.
+        unsafe { libc::timer_delete(self.0) };
+    }
+}
+
+/// The handler. It returns at once unless the interrupted instruction is a program's. The thread pointer does not tell
+/// that, because the timer may expire in the middle of a switch.
+#[unsafe(naked)]
+pub(super) unsafe extern "C" fn on_tick() {
+    naked_asm!(
+        "mov rax, [rdx + {instruction}]; cmp rax, {last_fixed}; jbe {on_signal}",
+        "shr rax, 44; sub eax, {first}; cmp eax, {count}; jb {on_signal}",
+        "ret",
+        instruction = const offset_of!(libc::ucontext_t, uc_mcontext.gregs) + 8 * RIP,
+        last_fixed = const FIXED.end - 1,
+        first = const ADDRESSES.start >> 44,
+        count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
+        on_signal = sym on_signal,
+    )
+}

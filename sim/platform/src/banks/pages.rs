@@ -1,0 +1,190 @@
+//! The operations of the host on the pages of programs, and the addresses at which those are parked.
+
+use std::alloc::{self, handle_alloc_error};
+use std::cell::RefCell;
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
+
+use libc::{
+    EINVAL, ENOMEM, MAP_FAILED, MAP_FIXED_NOREPLACE, MAP_PRIVATE, MREMAP_DONTUNMAP, MREMAP_FIXED, MREMAP_MAYMOVE,
+    PROT_NONE,
+};
+use rangemap::RangeSet;
+use zerocopy::IntoBytes;
+
+use crate::arch;
+use crate::base::{ADDRESSES, FIXED, LoadError, PAGE, memory_file};
+
+/// Linux puts nothing there: its layouts grow down from below this range, or up from above it.
+const PARKING: Range<usize> = 0x1800_0000_0000..0x2A00_0000_0000;
+
+/// What one page table maps. Linux moves a whole table at once if both of its addresses are aligned.
+const PAGE_TABLE: usize = 2 << 20;
+
+/// The addresses for the segments that are not shown.
+pub(crate) struct Parking {
+    taken: RefCell<RangeSet<usize>>,
+    /// See proc_pid_pagemap(5).
+    pagemap: File,
+}
+
+impl Parking {
+    /// Checks that the host can switch banks. No other parking area may exist.
+    pub(crate) fn new() -> Result<Parking, LoadError> {
+        const PAGEMAP: &str = "/proc/self/pagemap";
+        let pagemap = File::open(PAGEMAP).map_err(|error| LoadError::denied(PAGEMAP, &error))?;
+        let file = memory_file().map_err(|error| LoadError::denied("memfd_create", &error))?;
+        let claim = |range: &Range<usize>| {
+            let flags = MAP_PRIVATE | MAP_FIXED_NOREPLACE;
+            // SAFETY: the call replaces no mapping.
+            match unsafe { libc::mmap(range.start as _, range.len(), PROT_NONE, flags, file.as_raw_fd(), 0) } {
+                MAP_FAILED => {
+                    Err(LoadError::denied(&format!("the addresses {range:#x?}"), &io::Error::last_os_error()))
+                }
+                _ => Ok(()),
+            }
+        };
+        claim(&FIXED).map(|()| unmap(&FIXED))?;
+        let probe = PARKING.start..PARKING.start + 2 * PAGE;
+        claim(&probe)?;
+        let moved = try_relocate(&(probe.start..probe.start + PAGE), probe.start + PAGE, MREMAP_DONTUNMAP);
+        unmap(&probe);
+        let needed = "mremap with MREMAP_DONTUNMAP (Linux 5.13) if they fork or use fixed addresses";
+        moved.map_err(|errno| LoadError::denied(needed, &io::Error::from_raw_os_error(errno)))?;
+        Ok(Parking { taken: RefCell::default(), pagemap })
+    }
+
+    /// The first address of a place for these pages. An unused page follows, so that Linux merges no parked mappings.
+    pub(super) fn allocate(&self, pages: &Range<usize>) -> usize {
+        let alignment = if pages.len() >= PAGE_TABLE { PAGE_TABLE } else { PAGE };
+        let place_in = |gap: Range<usize>| {
+            let start = gap.start + pages.start.wrapping_sub(gap.start) % alignment;
+            Some(start..start + pages.len() + PAGE).filter(|place| place.end <= gap.end)
+        };
+        let mut taken = self.taken.borrow_mut();
+        let place = taken.gaps(&PARKING).find_map(place_in).unwrap_or_else(|| out_of_memory(pages.len()));
+        taken.insert(place.clone());
+        place.start
+    }
+
+    pub(super) fn free(&self, place: Range<usize>) {
+        self.taken.borrow_mut().remove(place.start..place.end + PAGE);
+    }
+
+    /// Copies the pages of a private mapping that may differ from its file, or from zeros. Unlike mincore(2), the
+    /// pagemap also shows those that are swapped out.
+    pub(super) fn copy_private_pages(&self, from: Range<usize>, to: usize) {
+        const PRESENT: u64 = 1 << 63;
+        const SWAPPED: u64 = 1 << 62;
+        const OF_FILE: u64 = 1 << 61;
+        const BATCH: usize = 1 << 14;
+        let is_private = |entry: &u64| entry & (PRESENT | SWAPPED) != 0 && entry & OF_FILE == 0;
+        let mut address = from.start;
+        while address < from.end {
+            let mut entries = vec![0u64; BATCH.min((from.end - address) / PAGE)];
+            let offset = (address / PAGE * size_of::<u64>()) as u64;
+            self.pagemap.read_exact_at(entries.as_mut_bytes(), offset).expect("a process can read its own pagemap");
+            for run in entries.chunk_by(|one, next| is_private(one) == is_private(next)) {
+                let pages = address..address + run.len() * PAGE;
+                if is_private(&run[0]) {
+                    copy(&pages, to + (address - from.start));
+                }
+                address = pages.end;
+            }
+        }
+    }
+}
+
+/// The first of `len` bytes, which must lie where only programs have memory. No Rust value does.
+fn of_program(address: usize, len: usize) -> *mut libc::c_void {
+    assert!([FIXED, ADDRESSES, PARKING].iter().any(|all| all.start <= address && address + len <= all.end));
+    address as _
+}
+
+fn try_relocate(from: &Range<usize>, to: usize, flags: i32) -> Result<(), i32> {
+    let (len, flags) = (from.len(), flags | MREMAP_MAYMOVE | MREMAP_FIXED);
+    // SAFETY: neither range holds a Rust value.
+    allocated(unsafe { libc::mremap(of_program(from.start, len), len, len, flags, of_program(to, len)) }, len)
+}
+
+/// Moves pages with their mapping, by mremap(2) with these further flags.
+pub(super) fn relocate(from: Range<usize>, to: usize, flags: i32) {
+    match try_relocate(&from, to, flags) {
+        // Linux does not merge all adjacent mappings that look alike, and before 6.17 it moves only one at a time.
+        Err(libc::EFAULT) if from.len() > PAGE => {
+            let half = (from.len() / 2).next_multiple_of(PAGE);
+            relocate(from.start..from.start + half, to, flags);
+            relocate(from.start + half..from.end, to + half, flags);
+        }
+        result => result.expect("the pages of a segment are mapped"),
+    }
+}
+
+/// mremap(2) for pages that are one mapping to their program, but that copies have made several on the host. The new
+/// range begins where the old one does, or does not overlap it.
+pub(crate) fn remap_in_parts(old: &Range<usize>, new: &Range<usize>) -> Result<(), i32> {
+    let kept = old.len().min(new.len());
+    if new.start != old.start {
+        unmap(new);
+        relocate(old.start..old.start + kept, new.start, 0);
+    }
+    unmap(&(old.start + kept..old.end));
+    let last = new.start + kept - PAGE..new.end;
+    // SAFETY: the range holds no Rust value, and the last page grows only within it.
+    allocated(unsafe { libc::mremap(of_program(last.start, last.len()), PAGE, last.len(), 0) }, last.len())
+}
+
+pub(crate) fn protect(range: &Range<usize>, protection: i32) {
+    // SAFETY: the range holds no Rust value.
+    let result = unsafe { libc::mprotect(of_program(range.start, range.len()), range.len(), protection) };
+    allocated(result as isize as _, range.len()).expect("the pages of a segment are mapped");
+}
+
+pub(super) fn unmap(range: &Range<usize>) {
+    // SAFETY: the range holds no Rust value.
+    unsafe { libc::munmap(of_program(range.start, range.len()), range.len()) };
+}
+
+fn copy(from: &Range<usize>, to: usize) {
+    let [source, target] = [from.start, to].map(|address| of_program(address, from.len()));
+    // SAFETY: neither range holds a Rust value, and a fault only ends the copy. The advice saves a fault for each page,
+    // and a kernel may lack it.
+    let left = unsafe {
+        libc::madvise(target, from.len(), libc::MADV_POPULATE_WRITE);
+        arch::copy(target.cast(), source.cast(), from.len())
+    };
+    assert_eq!(left, 0, "a page that has taken stores cannot be copied");
+}
+
+/// Exchanges the bytes of two writable mappings. If they reach beyond the end of their file, it stops there.
+pub(super) fn exchange(one: Range<usize>, other: usize) {
+    let mut buffer = [0u8; PAGE];
+    let buffer = buffer.as_mut_ptr();
+    for offset in (0..one.len()).step_by(PAGE) {
+        let [one, other] = [one.start, other].map(|start| of_program(start + offset, PAGE).cast::<u8>());
+        // SAFETY: the buffer has this length, the pages hold no Rust value, and a fault only ends a copy.
+        let copy = |(to, from)| unsafe { arch::copy(to, from, PAGE) } == 0;
+        if ![(buffer, one.cast_const()), (one, other), (other, buffer)].into_iter().all(copy) {
+            return;
+        }
+    }
+}
+
+pub(crate) fn checked(result: i32) -> Result<(), i32> {
+    if result == -1 { Err(io::Error::last_os_error().raw_os_error().unwrap_or(EINVAL)) } else { Ok(()) }
+}
+
+/// A program must not learn that the host is out of memory: its run would depend on the host.
+pub(crate) fn allocated(result: *mut libc::c_void, len: usize) -> Result<(), i32> {
+    match checked(if result == libc::MAP_FAILED { -1 } else { 0 }) {
+        Err(ENOMEM) => out_of_memory(len),
+        result => result,
+    }
+}
+
+fn out_of_memory(len: usize) -> ! {
+    handle_alloc_error(alloc::Layout::from_size_align(len, 1).unwrap_or(alloc::Layout::new::<u8>()))
+}

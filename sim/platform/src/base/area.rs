@@ -1,0 +1,45 @@
+//! The properties of mapped pages.
+
+use std::rc::Rc;
+
+/// Pages with the same properties: a line of proc_pid_maps(5).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Area {
+    /// The `PROT_` flags.
+    pub protection: i32,
+    /// Whether it was mapped with `MAP_SHARED`.
+    pub is_shared: bool,
+    /// What the pages show.
+    pub backing: Backing,
+    /// What the child of a fork gets of them.
+    pub on_fork: OnFork,
+}
+
+/// What an [`Area`] shows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Backing {
+    /// Nothing: the addresses are set aside, and are not mapped.
+    Reserved,
+    /// Anonymous memory.
+    Anonymous,
+    /// The stack of the main thread.
+    Stack,
+    /// A file.
+    File {
+        /// Its path on the host, or the name that it was given.
+        name: Rc<str>,
+        /// The address that the first byte of the file would have. It may have wrapped around.
+        origin: usize,
+        /// Whether it is a file in memory. Those of the host never change.
+        can_change: bool,
+    },
+}
+
+/// What the child of a fork gets of an [`Area`]: see madvise(2).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OnFork {
+    /// `MADV_DONTFORK`: the pages are not mapped in the child.
+    pub is_omitted: bool,
+    /// `MADV_WIPEONFORK`: they have zeros there.
+    pub is_wiped: bool,
+}

@@ -1,0 +1,103 @@
+//! The sections of a file that describe its code: the symbols, the unwind tables and DWARF.
+
+use std::cell::OnceCell;
+use std::fmt::{self, Display, Formatter};
+
+use addr2line::gimli::{self, EndianSlice};
+use object::LittleEndian as Le;
+use object::elf::{FileHeader64, SHT_DYNSYM, SHT_SYMTAB};
+use object::read::elf::{FileHeader, SectionHeader, SectionTable, Sym};
+
+use super::MappedFile;
+use super::functions::demangled;
+use super::go::FunctionTable;
+
+/// A function on a stack, which may be inlined.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Frame {
+    /// Its name; without symbols, the name of its file and an address in it.
+    pub function: String,
+    /// The source file and the line, if there is debug information.
+    pub site: Option<(String, u32)>,
+    /// Whether it belongs to the executable, and not to a shared library.
+    pub is_in_executable: bool,
+}
+
+impl Display for Frame {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match &self.site {
+            Some((file, line)) => write!(f, "at {file}:{line} in {}", self.function),
+            None => write!(f, "in {}", self.function),
+        }
+    }
+}
+
+/// An executable or a library, for reading.
+pub(crate) struct Object<'a> {
+    pub file: &'a MappedFile,
+    sections: SectionTable<'a, FileHeader64<Le>>,
+    debug: OnceCell<Option<Debug<'a>>>,
+    pub go: Option<FunctionTable<'a>>,
+}
+
+pub(crate) type Debug<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
+
+/// The DWARF of a file. Compressed sections count as empty.
+pub(crate) fn debug_information(file: &MappedFile) -> Option<Debug<'_>> {
+    Object::read(file)?.read_debug()
+}
+
+impl<'a> Object<'a> {
+    pub(crate) fn read(file: &'a MappedFile) -> Option<Object<'a>> {
+        let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
+        Some(Object { file, sections, debug: OnceCell::new(), go: FunctionTable::of(file) })
+    }
+
+    fn debug(&self) -> Option<&Debug<'a>> {
+        self.debug.get_or_init(|| self.read_debug()).as_ref()
+    }
+
+    fn read_debug(&self) -> Option<Debug<'a>> {
+        let load = |id: gimli::SectionId| {
+            let bytes = self.section(id.name()).map_or(&[][..], |(_, bytes)| bytes);
+            Ok::<_, ()>(EndianSlice::new(bytes, gimli::LittleEndian))
+        };
+        Debug::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()
+    }
+
+    /// The address and the bytes of a section, unless it is compressed.
+    pub(crate) fn section(&self, name: &str) -> Option<(u64, &'a [u8])> {
+        let (_, section) = self.sections.section_by_name(Le, name.as_bytes())?;
+        let is_plain = section.compression(Le, self.file.bytes()).ok()?.is_none();
+        Some((section.sh_addr(Le), section.data(Le, self.file.bytes()).ok().filter(|_| is_plain)?))
+    }
+
+    /// The function at an address, after those that are inlined there.
+    pub(crate) fn frames(&self, address: u64, is_in_executable: bool) -> Vec<Frame> {
+        if let Some(table) = &self.go
+            && let Some(function) = table.function_at(address)
+        {
+            return table.frames(&function, address, is_in_executable);
+        }
+        let mut frames = Vec::new();
+        let mut inlined = self.debug().and_then(|debug| debug.find_frames(address).skip_all_loads().ok());
+        while let Some(Ok(Some(frame))) = inlined.as_mut().map(addr2line::FrameIter::next) {
+            let function = frame.function.map_or(String::new(), |function| demangled(&function.name));
+            let site = frame.location.and_then(|location| Some((location.file?.to_owned(), location.line?)));
+            frames.push(Frame { function, site, is_in_executable });
+        }
+        // With line tables alone, only the symbol has the path of the function.
+        let site = frames.pop().and_then(|frame| frame.site);
+        let function = self.symbol(address).map_or_else(|| self.file.name_of(address), demangled);
+        frames.push(Frame { function, site, is_in_executable });
+        frames
+    }
+
+    fn symbol(&self, address: u64) -> Option<&'a [u8]> {
+        [SHT_SYMTAB, SHT_DYNSYM].into_iter().find_map(|kind| {
+            let table = self.sections.symbols(Le, self.file.bytes(), kind).ok()?;
+            let symbol = table.iter().find(|symbol| address.wrapping_sub(symbol.st_value(Le)) < symbol.st_size(Le))?;
+            table.symbol_name(Le, symbol).ok()
+        })
+    }
+}

@@ -1,0 +1,161 @@
+//! The functions of an executable or a library.
+//!
+//! A section of code may also hold tables and padding, so only the bytes of a function are known to be instructions.
+//! The unwind tables and Go's table of functions give their bounds. Both remain in a stripped file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::PoisonError;
+
+use addr2line::gimli::{self, BaseAddresses, CieOrFde, EhFrame, UnwindSection};
+use iced_x86::{Decoder, DecoderOptions, Instruction};
+use object::LittleEndian as Le;
+use object::elf::{SHT_DYNSYM, SHT_SYMTAB, STT_FUNC};
+use object::read::elf::{FileHeader, SectionHeader, Sym};
+
+use super::MappedFile;
+use super::go::FunctionTable;
+
+/// A function of a file.
+pub(crate) struct Function<'a> {
+    /// The addresses that the file states for it.
+    pub addresses: Range<u64>,
+    /// Its symbol, unless the file is stripped of it.
+    pub symbol: Option<&'a [u8]>,
+    pub is_go: bool,
+    file: &'a MappedFile,
+}
+
+/// The beginning of a function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Entry {
+    /// The address that the file states.
+    pub address: u64,
+    pub is_go: bool,
+}
+
+impl MappedFile {
+    /// Its functions, in the order of their addresses.
+    pub(crate) fn functions(&self) -> Vec<Function<'_>> {
+        let mut all = BTreeMap::new();
+        let symbols = self.symbols();
+        for addresses in self.unwound_ranges().unwrap_or_default() {
+            let symbol = symbols.get(&addresses.start).copied();
+            all.insert(addresses.start, Function { addresses, symbol, is_go: false, file: self });
+        }
+        for function in FunctionTable::of(self).iter().flat_map(FunctionTable::functions) {
+            let (symbol, addresses) = (Some(function.name), function.addresses);
+            all.entry(addresses.start).or_insert(Function { addresses, symbol, is_go: true, file: self });
+        }
+        all.into_values().collect()
+    }
+
+    /// The beginning of each function that has a name, once for each of its names.
+    pub(crate) fn named_entries(&self) -> Vec<(String, Entry)> {
+        if let Some(table) = FunctionTable::of(self) {
+            let entry = |address| Entry { address, is_go: true };
+            return table.functions().map(|it| (demangled(it.name), entry(it.addresses.start))).collect();
+        }
+        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+        let mut entries = Vec::new();
+        for table in [SHT_SYMTAB, SHT_DYNSYM].into_iter().flat_map(|kind| sections.symbols(Le, self.bytes(), kind)) {
+            for symbol in table.iter().filter(|symbol| symbol.st_type() == STT_FUNC && symbol.st_size(Le) > 0) {
+                let entry = Entry { address: symbol.st_value(Le), is_go: false };
+                entries.extend(table.symbol_name(Le, symbol).map(|name| (demangled(name), entry)));
+            }
+        }
+        entries
+    }
+
+    /// The functions with a name. The search reads all symbols, so its result is kept for later runs.
+    pub(crate) fn entries_named(&self, wanted: &str) -> Vec<Entry> {
+        let search = || {
+            let all = self.named_entries().into_iter();
+            let found = all.filter(|(name, _)| name == wanted || short_name(name) == wanted);
+            Vec::from_iter(found.map(|(_, entry)| entry).collect::<BTreeSet<Entry>>())
+        };
+        let mut known = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        known.entry(wanted.to_owned()).or_insert_with(search).clone()
+    }
+
+    /// The addresses of each entry of `.eh_frame`.
+    fn unwound_ranges(&self) -> Option<Vec<Range<u64>>> {
+        let sections = self.elf().ok()?.header.sections(Le, self.bytes()).ok()?;
+        let (_, section) = sections.section_by_name(Le, b".eh_frame")?;
+        let frames = EhFrame::new(section.data(Le, self.bytes()).ok()?, gimli::LittleEndian);
+        let bases = BaseAddresses::default().set_eh_frame(section.sh_addr(Le));
+        let (mut entries, mut ranges) = (frames.entries(&bases), Vec::new());
+        while let Ok(Some(entry)) = entries.next() {
+            if let CieOrFde::Fde(partial) = entry
+                && let Ok(entry) = partial.parse(EhFrame::cie_from_offset)
+                // The entry of the code to which a signal handler returns begins one byte early.
+                && !entry.is_signal_trampoline()
+            {
+                ranges.push(entry.initial_address()..entry.end_address());
+            }
+        }
+        Some(ranges)
+    }
+
+    /// The first symbol at each address.
+    fn symbols(&self) -> BTreeMap<u64, &[u8]> {
+        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+        let mut names = BTreeMap::new();
+        for table in [SHT_SYMTAB, SHT_DYNSYM].into_iter().flat_map(|kind| sections.symbols(Le, self.bytes(), kind)) {
+            for symbol in table.iter().filter(|symbol| symbol.st_size(Le) > 0) {
+                if let Ok(name) = table.symbol_name(Le, symbol) {
+                    names.entry(symbol.st_value(Le)).or_insert(name);
+                }
+            }
+        }
+        names
+    }
+}
+
+impl Function<'_> {
+    /// Its instructions. They end early at bytes that are not an instruction.
+    pub(crate) fn instructions(&self) -> impl Iterator<Item = Instruction> {
+        let Range { start, end } = self.addresses;
+        let bytes = self.file.elf().ok().and_then(|elf| elf.bytes_at(self.file, start));
+        let bytes = bytes.and_then(|bytes| bytes.get(..end.checked_sub(start)? as usize)).unwrap_or_default();
+        Decoder::with_ip(64, bytes, start, DecoderOptions::NONE).into_iter().take_while(|it| !it.is_invalid())
+    }
+
+    /// Its instructions, unless it refers to its own bytes or does not decode up to its end. It may then hold data,
+    /// which a breakpoint would corrupt.
+    pub(crate) fn pure_code(&self) -> Option<Vec<Instruction>> {
+        let (code, body) =
+            (Vec::from_iter(self.instructions()), self.addresses.start.saturating_add(1)..self.addresses.end);
+        let has_table =
+            code.iter().any(|it| it.is_ip_rel_memory_operand() && body.contains(&it.ip_rel_memory_address()));
+        (code.last()?.next_ip() == body.end && !has_table).then_some(code)
+    }
+
+    /// The name of one of its instructions, as gdb and perf write it: `main.vote+0x4a`. Without a symbol it is the name
+    /// of the file and the address in it.
+    pub(crate) fn name_of(&self, address: u64) -> String {
+        match self.symbol {
+            Some(symbol) => format!("{}+{:#x}", demangled(symbol), address - self.addresses.start),
+            None => self.file.name_of(address),
+        }
+    }
+
+    /// The address that has this [name](Function::name_of), if it lies in the function.
+    pub(crate) fn address_of(&self, name: &str) -> Option<u64> {
+        let number = u64::from_str_radix(name.rsplit_once("+0x")?.1, 16).ok()?;
+        let address = if self.symbol.is_some() { self.addresses.start.checked_add(number)? } else { number };
+        (self.addresses.contains(&address) && self.name_of(address) == name).then_some(address)
+    }
+}
+
+/// The name of a Rust function without its hash. Other symbols stay as they are.
+pub(crate) fn demangled(symbol: &[u8]) -> String {
+    format!("{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(symbol)))
+}
+
+/// `raft.(*raft).send` for `go.etcd.io/etcd/raft.(*raft).send`. Only the names of Go have slashes.
+pub(crate) fn short_name(name: &str) -> &str {
+    // The type arguments of a generic function may have slashes too.
+    let package_and_name = name.split('[').next().unwrap_or(name);
+    package_and_name.rfind('/').map_or(name, |slash| &name[slash + 1..])
+}

@@ -1,0 +1,305 @@
+//! The table of functions that Go's runtime keeps for its own tracebacks, and which stripping therefore leaves.
+//!
+//! The format is that of Go 1.18 and later: see `pcHeader`, `_func`, `inlinedCall` and `moduledata` in the sources of
+//! the package `runtime`.
+
+use std::cell::OnceCell;
+use std::ops::Range;
+
+use addr2line::gimli::{self, EndianSlice, Reader};
+use object::LittleEndian as Le;
+use object::elf::{FileHeader64, R_X86_64_RELATIVE};
+use object::read::elf::{FileHeader, Rela, SectionHeader, SectionTable};
+
+use crate::elf::MappedFile;
+
+/// What differs between the two formats. The offsets are in bytes.
+struct Format {
+    /// The first bytes of the header: a magic number, and the sizes for x86-64.
+    header: [u8; 8],
+    /// The size of `_func`. Its last bytes are the flags, a byte of padding, and `nfuncdata`.
+    function_size: usize,
+    /// The size of `inlinedCall`, and the offset of its name. The field `parentPc` follows the name.
+    inlined_size: usize,
+    inlined_name: usize,
+    /// The offset of `gofunc` in `moduledata`.
+    module_gofunc: u64,
+}
+
+/// The formats of Go 1.18 and of Go 1.20.
+const FORMATS: [Format; 2] = [
+    Format {
+        header: [0xF0, 0xFF, 0xFF, 0xFF, 0, 0, 1, 8],
+        function_size: 40,
+        inlined_size: 20,
+        inlined_name: 12,
+        module_gofunc: 8 * 38,
+    },
+    Format {
+        header: [0xF1, 0xFF, 0xFF, 0xFF, 0, 0, 1, 8],
+        function_size: 44,
+        inlined_size: 16,
+        inlined_name: 4,
+        module_gofunc: 8 * 40,
+    },
+];
+
+/// The sections that may have the table. That depends on the release, the linker and the build mode.
+const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
+
+/// The sections that may have `moduledata`.
+const MODULE_SECTIONS: [&str; 2] = [".go.module", ".noptrdata"];
+
+// The fields of the header, in words.
+const FUNCTION_COUNT: usize = 1;
+const NAMES: usize = 4;
+const UNITS: usize = 5;
+const FILES: usize = 6;
+const VALUES: usize = 7;
+const FUNCTIONS: usize = 8;
+
+/// The offset of the field `text` of `moduledata`.
+const MODULE_TEXT: u64 = 8 * 22;
+
+// The fields of `_func`, in units of four bytes.
+const NAME: usize = 1;
+const STACK_TABLE: usize = 4;
+const FILE_TABLE: usize = 5;
+const LINE_TABLE: usize = 6;
+const TABLE_COUNT: usize = 7;
+const UNIT: usize = 8;
+
+/// `PCDATA_UnsafePoint`, `PCDATA_InlTreeIndex` and `FUNCDATA_InlTree`.
+const UNSAFE_POINT: usize = 0;
+const INLINED_INDEX: usize = 2;
+const INLINED_TREE: usize = 3;
+
+/// `FuncFlagTopFrame` and `FuncFlagSPWrite`: the function has no caller, or it switches stacks.
+const ENDS_STACK: u8 = 0b11;
+
+/// The most calls that are followed within one function. It ends a cycle in a damaged table.
+const MAX_INLINED: usize = 64;
+
+/// Returns what the table in a field of `_func` has for an address.
+type Lookup<'a> = &'a dyn Fn(usize, u64) -> Option<usize>;
+
+type Sections<'a> = SectionTable<'a, FileHeader64<Le>>;
+
+/// The table of one executable. All addresses are those that the file states.
+pub(crate) struct FunctionTable<'a> {
+    file: &'a MappedFile,
+    sections: Sections<'a>,
+    format: &'static Format,
+    /// The table from its header on.
+    bytes: &'a [u8],
+    /// The addresses of `moduledata` and of the first function.
+    module: u64,
+    text: u64,
+    count: usize,
+    /// For each function its offset in the text, and the offset of its description from here. Then the end of the text.
+    functions: &'a [u8],
+    /// The data that the offsets of `funcdata` refer to.
+    function_data: OnceCell<Option<&'a [u8]>>,
+}
+
+/// A function of the table.
+pub(crate) struct GoFunction<'a> {
+    /// Its name, such as `runtime.main`.
+    pub name: &'a [u8],
+    pub addresses: Range<u64>,
+    /// Its `_func`, and what follows that.
+    description: &'a [u8],
+}
+
+/// A line of source code, and the function that it belongs to.
+pub(crate) struct Line<'a> {
+    pub function: &'a [u8],
+    pub file: &'a [u8],
+    pub number: u32,
+}
+
+fn number<const N: usize>(bytes: &[u8], index: usize) -> Option<usize> {
+    let bytes = bytes.get(index.checked_mul(N)?..)?.first_chunk::<N>()?;
+    Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
+}
+
+/// The address and the value of each pointer that the dynamic linker relocates.
+fn relocated<'a>(file: &'a MappedFile, sections: &Sections<'a>) -> impl Iterator<Item = (u64, u64)> + use<'a> {
+    let tables = sections.iter().filter_map(|section| section.rela(Le, file.bytes()).ok()?);
+    let relative =
+        tables.flat_map(|(relocations, _)| relocations).filter(|it| it.r_type(Le, false) == R_X86_64_RELATIVE);
+    relative.map(|relocation| (relocation.r_offset(Le), relocation.r_addend(Le) as u64))
+}
+
+/// The pointer at an address, as it would be if the file were loaded at 0.
+fn pointer_at(file: &MappedFile, sections: &Sections<'_>, address: u64) -> Option<u64> {
+    let stored = || Some(number::<8>(file.elf().ok()?.bytes_at(file, address)?, 0)? as u64);
+    relocated(file, sections).find(|(at, _)| *at == address).map(|(_, value)| value).or_else(stored)
+}
+
+/// The address of `moduledata`, which begins with a pointer to the header of the table.
+fn find_module(file: &MappedFile, sections: &Sections<'_>, header: u64) -> Option<u64> {
+    let stored = |name: &str| {
+        let (_, section) = sections.section_by_name(Le, name.as_bytes())?;
+        let words = section.data(Le, file.bytes()).ok()?.as_chunks().0;
+        section.sh_addr(Le).checked_add(8 * words.iter().position(|word| *word == header.to_le_bytes())? as u64)
+    };
+    let by_relocation = || relocated(file, sections).find(|(_, value)| *value == header).map(|(at, _)| at);
+    MODULE_SECTIONS.into_iter().find_map(stored).or_else(by_relocation)
+}
+
+impl<'a> FunctionTable<'a> {
+    /// The table of an executable, unless Go has not built it or its format is unknown.
+    pub(crate) fn of(file: &'a MappedFile) -> Option<FunctionTable<'a>> {
+        let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
+        let named = |name: &str| sections.section_by_name(Le, name.as_bytes()).map(|(_, section)| section);
+        named(".go.buildinfo")?;
+        let (address, bytes, format) = SECTIONS.into_iter().filter_map(named).find_map(|section| {
+            let bytes = section.data(Le, file.bytes()).ok()?;
+            let format_at = |(index, word)| Some((8 * index, FORMATS.iter().find(|format| format.header.eq(word))?));
+            let (offset, format) = bytes.as_chunks::<8>().0.iter().enumerate().find_map(format_at)?;
+            Some((section.sh_addr(Le).checked_add(offset as u64)?, &bytes[offset..], format))
+        })?;
+        let module = find_module(file, &sections, address)?;
+        let text = pointer_at(file, &sections, module.checked_add(MODULE_TEXT)?)?;
+        let (count, functions) = (number::<8>(bytes, FUNCTION_COUNT)?, bytes.get(number::<8>(bytes, FUNCTIONS)?..)?);
+        let function_data = OnceCell::new();
+        Some(FunctionTable { file, sections, format, bytes, module, text, count, functions, function_data })
+    }
+
+    /// One of the parts that the header lists, from an offset on.
+    fn part(&self, field: usize, offset: usize) -> Option<&'a [u8]> {
+        self.bytes.get(number::<8>(self.bytes, field)?.checked_add(offset)?..)
+    }
+
+    fn string(&self, field: usize, offset: usize) -> Option<&'a [u8]> {
+        self.part(field, offset)?.split(|byte| *byte == 0).next()
+    }
+
+    fn entry(&self, index: usize) -> Option<u64> {
+        self.text.checked_add(number::<4>(self.functions, index.checked_mul(2)?)? as u64)
+    }
+
+    fn function(&self, index: usize) -> Option<GoFunction<'a>> {
+        let description = self.functions.get(number::<4>(self.functions, 2 * index + 1)?..)?;
+        let name = self.string(NAMES, number::<4>(description, NAME)?)?;
+        Some(GoFunction { name, addresses: self.entry(index)?..self.entry(index + 1)?, description })
+    }
+
+    /// The addresses of all Go code.
+    pub(crate) fn code(&self) -> Option<Range<u64>> {
+        Some(self.entry(0)?..self.entry(self.count)?)
+    }
+
+    /// The functions, in the order of their addresses.
+    pub(crate) fn functions(&self) -> impl Iterator<Item = GoFunction<'a>> {
+        (0..self.count).map_while(|index| self.function(index))
+    }
+
+    pub(crate) fn function_named(&self, name: &str) -> Option<GoFunction<'a>> {
+        self.functions().find(|function| function.name == name.as_bytes())
+    }
+
+    pub(crate) fn function_at(&self, address: u64) -> Option<GoFunction<'a>> {
+        let entries = self.functions.as_chunks::<8>().0.get(..self.count)?;
+        let offset = address.checked_sub(self.text)? as usize;
+        let after = entries.partition_point(|entry| number::<4>(entry, 0) <= Some(offset));
+        self.function(after.checked_sub(1)?).filter(|function| function.addresses.contains(&address))
+    }
+
+    /// The values of a table of a function, each with the address at which it ends. The field of `_func` with this
+    /// index has the offset of the table, which consists of pairs of varints: the change of the value in zigzag
+    /// encoding, and that of the address.
+    fn table(&self, function: &GoFunction<'_>, field: usize) -> impl Iterator<Item = (u64, i64)> {
+        let offset = number::<4>(function.description, field).filter(|offset| *offset != 0);
+        let bytes = offset.and_then(|offset| self.part(VALUES, offset)).unwrap_or_default();
+        let (mut pairs, start) = (EndianSlice::new(bytes, gimli::LittleEndian), function.addresses.start);
+        let (mut value, mut end) = (-1i64, start);
+        std::iter::from_fn(move || {
+            let change = pairs.read_uleb128().ok().filter(|change| *change != 0 || end == start)?;
+            value = value.checked_add((change >> 1) as i64 ^ -((change & 1) as i64))?;
+            end = end.checked_add(pairs.read_uleb128().ok()?)?;
+            Some((end, value))
+        })
+    }
+
+    /// What a table of a function has for an address.
+    fn signed_value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<i64> {
+        self.table(function, field).find(|(end, _)| address < *end).map(|(_, value)| value)
+    }
+
+    fn value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<usize> {
+        self.signed_value(function, field, address)?.try_into().ok()
+    }
+
+    /// The field of `_func` that has the offset of one of its optional tables.
+    fn optional_table(&self, function: &GoFunction<'_>, index: usize) -> Option<usize> {
+        (index < number::<4>(function.description, TABLE_COUNT)?).then_some(self.format.function_size / 4 + index)
+    }
+
+    /// Whether the runtime refuses to preempt a goroutine at an instruction, as it does within a write barrier.
+    pub(crate) fn is_unsafe_point(&self, address: u64) -> bool {
+        const SAFE: i64 = -1;
+        let kind = |function| self.signed_value(&function, self.optional_table(&function, UNSAFE_POINT)?, address);
+        self.function_at(address).and_then(kind).is_some_and(|kind| kind != SAFE)
+    }
+
+    /// The distance from the stack pointer to the return address at an instruction, if the function has a caller there.
+    pub(crate) fn frame_size(&self, function: &GoFunction<'_>, address: u64) -> Option<usize> {
+        let flags = function.description.get(self.format.function_size - 3)?;
+        self.value(function, STACK_TABLE, address).filter(|_| flags & ENDS_STACK == 0)
+    }
+
+    /// The source line of an instruction, followed by those of the calls by which it was inlined into its function.
+    pub(crate) fn lines(&self, function: &GoFunction<'a>, address: u64) -> Vec<Line<'a>> {
+        self.lines_by(function, address, &|field, address| self.value(function, field, address))
+    }
+
+    /// The instructions of a function in ranges that have the same [lines](FunctionTable::lines), with these lines.
+    pub(crate) fn rows(&self, function: &GoFunction<'a>) -> Vec<(Range<u64>, Vec<Line<'a>>)> {
+        // Each table is decoded once, because a search from its start for each row would take quadratic time.
+        let fields = [FILE_TABLE, LINE_TABLE].into_iter().chain(self.optional_table(function, INLINED_INDEX));
+        let tables = Vec::from_iter(fields.map(|field| (field, Vec::from_iter(self.table(function, field)))));
+        let value = |field, address| {
+            let (_, table) = tables.iter().find(|(known, _)| *known == field)?;
+            table.get(table.partition_point(|(end, _)| *end <= address))?.1.try_into().ok()
+        };
+        let ends = tables.iter().flat_map(|(_, table)| table).map(|(end, _)| *end);
+        let mut bounds = Vec::from_iter(ends.chain([function.addresses.start]));
+        bounds.sort_unstable();
+        bounds.dedup();
+        bounds.windows(2).map(|pair| (pair[0]..pair[1], self.lines_by(function, pair[0], &value))).collect()
+    }
+
+    fn lines_by(&self, function: &GoFunction<'a>, mut address: u64, value: Lookup<'_>) -> Vec<Line<'a>> {
+        let mut lines = Vec::new();
+        for _ in 0..MAX_INLINED {
+            let inlined = self.inlined_call(function, address, value);
+            lines.extend(self.line(function, inlined.map_or(function.name, |(name, _)| name), address, value));
+            let Some((_, call)) = inlined else { break };
+            address = call;
+        }
+        lines
+    }
+
+    fn line(&self, function: &GoFunction<'_>, name: &'a [u8], address: u64, value: Lookup<'_>) -> Option<Line<'a>> {
+        let index = number::<4>(function.description, UNIT)? + value(FILE_TABLE, address)?;
+        let file = self.string(FILES, number::<4>(self.part(UNITS, 0)?, index)?)?;
+        Some(Line { function: name, file, number: value(LINE_TABLE, address)? as u32 })
+    }
+
+    /// If an instruction belongs to an inlined function: its name, and an address that has the line of its call.
+    fn inlined_call(&self, function: &GoFunction<'_>, address: u64, value: Lookup<'_>) -> Option<(&'a [u8], u64)> {
+        let Format { function_size, inlined_size, inlined_name, module_gofunc, .. } = *self.format;
+        let tables = number::<4>(function.description, TABLE_COUNT)?;
+        let index = value(self.optional_table(function, INLINED_INDEX)?, address)?;
+        let tree = number::<4>(function.description, function_size / 4 + tables + INLINED_TREE)?;
+        let data = (*self.function_data.get_or_init(|| {
+            let start = pointer_at(self.file, &self.sections, self.module.checked_add(module_gofunc)?)?;
+            self.file.elf().ok()?.bytes_at(self.file, start)
+        }))?;
+        let call = data.get(tree + index.checked_mul(inlined_size)? + inlined_name..)?;
+        let parent = function.addresses.start.checked_add(number::<4>(call, 1)? as u64)?;
+        Some((self.string(NAMES, number::<4>(call, 0)?)?, parent)).filter(|_| function.addresses.contains(&parent))
+    }
+}

@@ -1,0 +1,129 @@
+//! The places in a Go executable that the loader changes or reads.
+
+use iced_x86::{Decoder, DecoderOptions, Mnemonic};
+use rangemap::RangeSet;
+
+use super::FunctionTable;
+use crate::elf::MappedFile;
+
+/// The runtime calls one of these in each round of a loop that otherwise waits without a system call and without the
+/// clock. The first is behind `runtime.Gosched`. The background sweeper calls the second while it waits for a span that
+/// a suspended thread is sweeping. Each call takes the steps of a system call.
+const WAITING: [(&str, u32); 2] = [("runtime.goschedImpl", 16), ("runtime.freeSomeWbufs", 16)];
+
+/// The allocator calls this function whenever it has used up a span, which mostly has 8 KiB. That is a deterministic
+/// measure of computation, since most Go code allocates as it works. If computation were free, a test that works as
+/// fast as it can for a fixed time would do many times the work that it does on a host, and might never end. These
+/// steps are 256 µs, with which such tests of key/value stores make about as many operations as on a small, busy host.
+const ALLOCATING: (&str, u32) = ("runtime.(*mcache).refill", 8192);
+
+/// The function behind `t.Error`, `t.Fatal` and their relatives.
+const TEST_FAILURE: &str = "testing.(*common).Fail";
+
+/// The beginning of the names in the cryptographic module, which verifies a checksum of its code. It must therefore
+/// have no breakpoints.
+pub(crate) const CHECKSUMMED: &str = "crypto/internal/fips140";
+
+/// The beginnings of the names of the functions that are searched for `syscall` instructions.
+const WITH_CALLS: [&str; 4] = ["runtime.", "syscall.", "runtime/internal/syscall", "internal/runtime/syscall"];
+
+pub(crate) const CALL: u8 = 0xE8;
+pub(crate) const SYSCALL: [u8; 2] = [0x0F, 0x05];
+
+/// The length of a call or a jump with a displacement of 32 bits.
+pub(crate) const BRANCH_LEN: usize = 5;
+
+/// What is to be changed in an executable, by the addresses that the file states.
+#[derive(Debug)]
+pub(crate) struct Sites {
+    /// The address of the moves in front of each `syscall`, and their bytes.
+    pub calls: Vec<(usize, Vec<u8>)>,
+    /// The address of each call that counts as steps, and its function.
+    pub counted: Vec<(usize, Counted)>,
+    test_failure: Option<u64>,
+    /// See [`status_offset`].
+    pub status_offset: Option<usize>,
+}
+
+/// A function whose calls count as steps.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Counted {
+    pub address: usize,
+    pub steps: u32,
+}
+
+impl Sites {
+    /// `None` unless a known release of Go has built the file.
+    pub(crate) fn of(file: &MappedFile) -> Option<Sites> {
+        let table = FunctionTable::of(file)?;
+        let code = table.code()?;
+        let bytes = file.elf().ok()?.bytes_at(file, code.start)?.get(..code.end.checked_sub(code.start)? as usize)?;
+        let code = code.start as usize..code.end as usize;
+        let entry = |name| table.function_named(name).map(|function| function.addresses.start);
+        let test_failure = entry(TEST_FAILURE);
+        // A server works only as fast as its simulated clients ask.
+        let names = WAITING.into_iter().chain(test_failure.map(|_| ALLOCATING));
+        let find = |(name, steps)| Some(Counted { address: entry(name)? as usize, steps });
+        let functions = Vec::from_iter(names.filter_map(find));
+        // No decoder is needed: other bytes look like a call of exactly this function with a chance of 2⁻⁴⁰.
+        let call_at = |(site, bytes): (usize, &[u8])| {
+            let [CALL, displacement @ ..] = bytes else { return None };
+            let displacement = i32::from_le_bytes(displacement.try_into().ok()?);
+            let target = (site + BRANCH_LEN).wrapping_add_signed(displacement as isize);
+            functions.iter().find(|function| function.address == target).map(|function| (site, *function))
+        };
+        let counted = code.clone().zip(bytes.windows(BRANCH_LEN)).filter_map(call_at).collect();
+
+        let has_calls = |name: &[u8]| WITH_CALLS.iter().any(|start| name.starts_with(start.as_bytes()));
+        let moves_at = |address: usize| {
+            let (before, after) = bytes.split_at_checked(address.checked_sub(code.start)?)?;
+            let moves = moves_before(before.last_chunk().filter(|_| after.starts_with(&SYSCALL))?)?;
+            Some((address - moves.len(), moves.to_vec()))
+        };
+        let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
+        let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
+        Some(Sites { calls, counted, test_failure, status_offset: status_offset(&table, file) })
+    }
+
+    /// The addresses of the instructions that the loader overwrites or bypasses.
+    pub(crate) fn replaced(&self) -> RangeSet<u64> {
+        let calls = self.calls.iter().map(|(site, moves)| (*site, moves.len() + SYSCALL.len()));
+        let counted = self.counted.iter().map(|(site, _)| (*site, BRANCH_LEN));
+        calls.chain(counted).map(|(site, len)| site as u64..(site + len) as u64).collect()
+    }
+
+    /// The address of the function that marks a test as failed, if the executable has tests.
+    pub(crate) fn test_failure(&self) -> Option<u64> {
+        self.test_failure
+    }
+}
+
+/// The instructions that load the registers of a system call and end just before its `syscall`, if they are one of the
+/// forms that Go's assembly uses. None of them depends on its own address.
+fn moves_before(before: &[u8; 7]) -> Option<&[u8]> {
+    const REX_B: u8 = 0x41;
+    let loads_number = matches!(before, [.., 0 | 1, 0, 0]);
+    match before {
+        // `mov rsi, rcx; mov rdi, rbx`, in `Syscall6`.
+        [_, 0x48, 0x89, 0xCE, 0x48, 0x89, 0xDF] => Some(&before[1..]),
+        // `mov rax, [rsp + 8]`, in the same before Go 1.19.
+        [_, _, 0x48, 0x8B, 0x44, 0x24, 0x08] => Some(&before[2..]),
+        // `mov rax, NUMBER` and `mov eax, NUMBER`, in the runtime.
+        [0x48, 0xC7, 0xC0, ..] if loads_number => Some(before),
+        [_, prefix, 0xB8, ..] if loads_number && *prefix != REX_B => Some(&before[2..]),
+        _ => None,
+    }
+}
+
+/// The offset in bytes of `atomicstatus` in `g`, which differs between releases. It is the only word on which
+/// `runtime.casgstatus` does a compare-and-swap.
+fn status_offset(table: &FunctionTable<'_>, file: &MappedFile) -> Option<usize> {
+    /// The field follows the bounds of the stack and the saved registers, which take at least this many bytes.
+    const SAVED_REGISTERS: usize = 64;
+    let addresses = table.function_named("runtime.casgstatus")?.addresses;
+    let len = addresses.end.checked_sub(addresses.start)? as usize;
+    let code = file.elf().ok()?.bytes_at(file, addresses.start)?.get(..len)?;
+    let swap =
+        Decoder::new(64, code, DecoderOptions::NONE).into_iter().find(|it| it.mnemonic() == Mnemonic::Cmpxchg)?;
+    Some(swap.memory_displacement64() as usize).filter(|offset| *offset > SAVED_REGISTERS)
+}

@@ -1,0 +1,20 @@
+//! Executables and libraries as files. Nothing here knows where a file is loaded, so all runs share the results.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `file` | a [`MappedFile`] of the host, and its ELF headers |
+//! | `functions` | the functions of a file, and their instructions |
+//! | `sites` | the instructions at which threads synchronize |
+//! | `debug` | the function and the source line of an address |
+//! | `go` | the tables of a Go executable |
+
+mod debug;
+mod file;
+pub(crate) mod functions;
+pub(crate) mod go;
+pub(crate) mod sites;
+
+pub use debug::Frame;
+pub(crate) use debug::{Debug, Object, debug_information};
+pub(crate) use file::Elf;
+pub use file::MappedFile;

@@ -1,0 +1,28 @@
+//! Loads executables into this process, and runs their threads up to the next system call.
+//!
+//! The loader knows no simulation and answers no system call: that is left to its caller.
+//!
+//! # How a program returns control
+//!
+//! A thread runs on the stack and with the thread-locals that its own C library has made. Linux's Syscall User Dispatch
+//! turns each of its system calls into a signal, and the handler switches back to the caller of [`Context::resume`].
+//! Faults, breakpoints and `rdtsc` come the same way. The preloaded library, the vDSO, the counted atomics and the
+//! stubs of a Go executable jump back without a signal.
+//!
+//! # Safety
+//!
+//! A program shares the address space of the simulator. Its system calls cannot reach beyond its own range, but its
+//! instructions can. So the interface is safe for programs that are not hostile, as `/proc/self/mem` is for files.
+
+pub use crate::arch::{Counters, Fault, check_platform, trap_system_calls};
+pub use crate::base::{Area, Backing, LoadError, OnFork, PAGE, is_denial, memory_file};
+pub use crate::breakpoints::{Breakpoint, Functions, Selection, SiteFilter, has_prefix};
+pub use crate::elf::go::GOROOT;
+pub use crate::elf::{Frame, MappedFile};
+pub use crate::exec::{Exec, MAX_ARGUMENTS, STACK};
+pub use crate::inspect::{Goroutine, GoroutineStatus};
+pub use crate::space::{AddressSpace, BadAddress, MapRequest, Memory, Plain, SLOTS, Source, SpaceId};
+pub use crate::thread::{Context, Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState, Trap};
+
+/// An object file with the functions that counted atomics call. Programs are linked with it.
+pub const ATOMICS_OBJECT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/atomics.o"));

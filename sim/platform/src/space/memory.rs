@@ -1,0 +1,121 @@
+//! Access to memory through the pointers of a system call.
+
+use std::ops::Range;
+
+use zerocopy::{FromBytes, Immutable, IntoBytes};
+
+use super::SpaceId;
+use crate::arch;
+use crate::base::{FIXED, POOL};
+
+/// A pointer leads to memory that the caller does not have, or must not write: `EFAULT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BadAddress;
+
+/// A type for which any bytes are a value. It has no padding, which would show a program bytes of the simulator.
+pub trait Plain: FromBytes + IntoBytes + Immutable + Copy {}
+
+impl<T: FromBytes + IntoBytes + Immutable + Copy> Plain for T {}
+
+/// The memory that the system calls of a process may touch: its slot, its executable, and the pool of large
+/// mappings. Each access fails once the address space is gone.
+#[derive(Clone, Copy, Debug)]
+pub struct Memory {
+    pub(crate) space: SpaceId,
+    pub(crate) start: usize,
+    pub(crate) end: usize,
+    pub(crate) has_fixed_addresses: bool,
+    pub(crate) unprotect: fn(usize, usize) -> bool,
+}
+
+impl Memory {
+    pub(crate) fn new(space: SpaceId, Range { start, end }: Range<usize>) -> Memory {
+        Memory { space, start, end, has_fixed_addresses: false, unprotect: |_, _| false }
+    }
+
+    /// Its address space. Relatives have the same addresses, so an address alone names no memory.
+    #[inline]
+    pub fn space(self) -> SpaceId {
+        self.space
+    }
+
+    /// The same memory, in which pages may be read-only until their first write. A write that faults calls `unprotect`
+    /// with its address and its length, and is repeated if that returns true.
+    pub fn with_unprotect(self, unprotect: fn(usize, usize) -> bool) -> Memory {
+        Memory { unprotect, ..self }
+    }
+
+    /// Whether these bytes lie where the process may have mappings.
+    #[inline]
+    pub fn has(self, address: usize, len: usize) -> bool {
+        let lies_in = |start, limit| address >= start && address.checked_add(len).is_some_and(|end| end <= limit);
+        lies_in(self.start, self.end)
+            || lies_in(POOL.start, POOL.end)
+            || self.has_fixed_addresses && lies_in(FIXED.start, FIXED.end)
+    }
+
+    /// Copies `len` bytes between the caller's `address` and a buffer.
+    ///
+    /// # Safety
+    ///
+    /// One of the pointers is `address`, and the other is valid for the copy.
+    #[inline]
+    unsafe fn copy(self, address: usize, to: *mut u8, from: *const u8, len: usize) -> Result<(), BadAddress> {
+        // SAFETY: an address space holds no Rust value, and a fault in it only ends the copy.
+        let copy = || unsafe { arch::copy(to, from, len) } == 0;
+        let unprotect = || self.space.copy_on_write(address..address + len) | (self.unprotect)(address, len);
+        let again = || to.addr() == address && unprotect() && self.space.enter() && copy();
+        let is_copied = len == 0 || self.has(address, len) && self.space.enter() && (copy() || again());
+        if is_copied { Ok(()) } else { Err(BadAddress) }
+    }
+
+    /// Reads a value, which need not be aligned.
+    #[inline]
+    pub fn read<T: Plain>(self, address: usize) -> Result<T, BadAddress> {
+        let mut value = T::new_zeroed();
+        // SAFETY: the value has this size, and takes any bytes.
+        unsafe { self.copy(address, (&raw mut value).cast(), address as *const u8, size_of::<T>()) }?;
+        Ok(value)
+    }
+
+    /// Writes a value, which need not be aligned.
+    #[inline]
+    pub fn write<T: Plain>(self, address: usize, value: T) -> Result<(), BadAddress> {
+        // SAFETY: the value has this size.
+        unsafe { self.copy(address, address as *mut u8, (&raw const value).cast(), size_of::<T>()) }
+    }
+
+    /// Appends `len` bytes to `into`.
+    #[inline]
+    pub fn read_bytes(self, address: usize, len: usize, into: &mut Vec<u8>) -> Result<(), BadAddress> {
+        into.reserve(len);
+        // SAFETY: the vector has room for the bytes, and they are initialized once the copy has succeeded.
+        unsafe {
+            self.copy(address, into.as_mut_ptr().add(into.len()), address as *const u8, len)?;
+            into.set_len(into.len() + len);
+        }
+        Ok(())
+    }
+
+    /// Writes bytes. After an error, some of them may have been written.
+    #[inline]
+    pub fn write_bytes(self, address: usize, bytes: &[u8]) -> Result<(), BadAddress> {
+        // SAFETY: pointer and length are those of a slice.
+        unsafe { self.copy(address, address as *mut u8, bytes.as_ptr(), bytes.len()) }
+    }
+
+    /// Reads a C string without its NUL, or the first `limit` bytes of a longer one.
+    pub fn read_string(self, address: usize, limit: usize) -> Result<Vec<u8>, BadAddress> {
+        let mut bytes = Vec::new();
+        while bytes.len() < limit {
+            // A part never crosses into the next page, which may be unmapped.
+            let (before, at) = (bytes.len(), address.checked_add(bytes.len()).ok_or(BadAddress)?);
+            self.read_bytes(at, (limit - before).min(128 - at % 128), &mut bytes)?;
+            if let Some(end) = bytes[before..].iter().position(|byte| *byte == 0) {
+                bytes.truncate(before + end);
+                break;
+            }
+        }
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,220 @@
+//! The execution context of a thread of a program: a set of registers that can be resumed.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `sigframe` | the frame of a signal, with which a thread enters and leaves a handler |
+//! | `spin` | stops a thread that spins on plain loads |
+
+mod sigframe;
+mod spin;
+
+pub use sigframe::{Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState};
+use spin::{Finding, Samples};
+use zerocopy::IntoBytes;
+
+use crate::arch::registers::*;
+use crate::arch::{self, Counters, Fault};
+use crate::base::{SYS_ATTACH, SYS_PREEMPT};
+use crate::patch::Call;
+use crate::space::{AddressSpace, BadAddress, Memory};
+
+/// The registers of a suspended thread. Its stack and its thread-locals are in its address space.
+#[derive(Clone)]
+pub struct Context {
+    pub(crate) registers: Registers,
+    /// The address of the breakpoint that has stopped the thread, and that it passes when it is resumed there.
+    breakpoint: Option<usize>,
+}
+
+/// Why a thread has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trap {
+    /// It makes a system call: see [`Context::call`].
+    Call,
+    /// Its counted atomics have spent the budget.
+    Preempt,
+    /// It reads the processor's time-stamp counter: see [`Context::set_counter`].
+    Counter,
+    /// It has reached a [breakpoint](AddressSpace::breakpoint_at), and executes that instruction when it is resumed.
+    Breakpoint,
+    /// It enters a selected [function](AddressSpace::function_at) that no thread of the run has entered before.
+    FirstCall,
+    /// It is in a loop that changes nothing, and that only another thread can end: see
+    /// [`AddressSpace::break_spin_loop`].
+    Spin,
+    /// An instruction has faulted, or the signal that interrupts it has come.
+    Signal(Fault),
+}
+
+impl Context {
+    pub(crate) fn new(instruction: usize, stack: usize, fs: usize) -> Context {
+        Context { registers: Registers::new(instruction, stack, fs), breakpoint: None }
+    }
+
+    /// Runs the thread until it traps.
+    #[inline(always)]
+    pub fn resume(&mut self, space: &AddressSpace, counters: &mut Counters) -> Trap {
+        space.enter();
+        if self.breakpoint.is_some() {
+            self.pass_breakpoint(space);
+        }
+        // SAFETY: an address space proves that this thread is prepared, and that no other thread runs programs.
+        match unsafe { arch::switch(&mut self.registers, counters) } {
+            None if self.registers.general[RAX] < SYS_ATTACH => Trap::Call,
+            stop => self.resume_until_trap(stop, space, counters),
+        }
+    }
+
+    /// A handler of a signal may run first. The thread then meets the breakpoint again when that returns.
+    fn pass_breakpoint(&mut self, space: &AddressSpace) {
+        let passed = self.breakpoint.take().filter(|address| *address == self.instruction());
+        if let Some(copy) = passed.and_then(|address| space.copy_of(address)) {
+            self.registers.general[RIP] = copy;
+        }
+    }
+
+    /// Goes on after each stop that is of no concern to the caller.
+    fn resume_until_trap(&mut self, mut stop: Option<Fault>, space: &AddressSpace, counters: &mut Counters) -> Trap {
+        let mut samples = Samples::default();
+        loop {
+            match stop {
+                None if self.registers.general[RAX] == SYS_PREEMPT => return Trap::Preempt,
+                None if self.registers.general[RAX] == SYS_ATTACH => self.set_result(0),
+                None => return Trap::Call,
+                Some(Fault { signal: arch::TICK, .. }) => match samples.examine(self, space, counters) {
+                    Finding::Spins => return Trap::Spin,
+                    Finding::Runs => {}
+                    Finding::Stopped(other) => {
+                        stop = other;
+                        continue;
+                    }
+                },
+                Some(fault) => {
+                    if let Some(trap) = self.trap_of(fault, space) {
+                        return trap;
+                    }
+                }
+            }
+            // SAFETY: as in `resume`.
+            stop = unsafe { arch::switch(&mut self.registers, counters) };
+        }
+    }
+
+    /// What a signal means. `None` if the instruction only has to be repeated.
+    fn trap_of(&mut self, fault: Fault, space: &AddressSpace) -> Option<Trap> {
+        let (instruction, memory) = (self.instruction(), space.memory());
+        if let Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } = fault
+            && let Some(call) = space.pass_first_call(instruction)
+        {
+            return matches!(call, Call::First).then_some(Trap::FirstCall);
+        }
+        match fault {
+            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if space.pass_one_shot(instruction) => None,
+            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if space.copy_of(instruction).is_some() => {
+                self.breakpoint = Some(instruction);
+                Some(Trap::Breakpoint)
+            }
+            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if self.counter_read(memory).is_some() => {
+                Some(Trap::Counter)
+            }
+            Fault { signal: libc::SIGSEGV, address, .. }
+                if memory.space.copy_on_write(address..address.saturating_add(1)) =>
+            {
+                None
+            }
+            _ => {
+                // A handler must see the program's own instruction, and not its copy.
+                self.breakpoint = space.original_of(instruction);
+                self.registers.general[RIP] = self.breakpoint.unwrap_or(instruction);
+                Some(Trap::Signal(fault))
+            }
+        }
+    }
+
+    /// The length of the next instruction, if it reads the time-stamp counter.
+    fn counter_read(&self, memory: Memory) -> Option<usize> {
+        counter_read(|offset| memory.read(self.instruction().wrapping_add(offset)).ok())
+    }
+
+    /// Raises `SIGTRAP` with the registers and the stack of the thread, so that a debugger shows its frames. The thread
+    /// and its memory stay as they are, with or without a debugger.
+    pub fn stop_debugger(&self, space: &AddressSpace) {
+        space.enter();
+        let mut copy = self.clone();
+        (copy.registers.general[RCX], copy.registers.general[RIP]) =
+            (self.instruction(), arch::breakpoint as *const () as usize);
+        // SAFETY: as in `resume`.
+        unsafe { arch::switch(&mut copy.registers, &mut Counters { budget: 0, clock: 0 }) };
+    }
+
+    /// The number and the arguments of the system call, until its result is set.
+    #[inline]
+    pub fn call(&self) -> (usize, [usize; 6]) {
+        let general = &self.registers.general;
+        (general[RAX], [general[RDI], general[RSI], general[RDX], general[R10], general[R8], general[R9]])
+    }
+
+    /// Sets the result of the system call: a negative error number, or a value.
+    #[inline]
+    pub fn set_result(&mut self, result: isize) {
+        self.registers.general[RAX] = result as usize;
+    }
+
+    /// Lets the thread make its system call again, in place of a result.
+    pub fn restart_call(&mut self) {
+        /// The length of `syscall`. The preloaded library has that instruction before the return address of the gate.
+        const SYSCALL: usize = 2;
+        self.registers.general[RIP] = self.instruction().wrapping_sub(SYSCALL);
+    }
+
+    /// Appends the registers on which the thread's future can depend. At a breakpoint these are all of them. At a call
+    /// they are those that a function preserves, with the stack pointer and the instruction pointer.
+    pub fn append_live_registers(&self, into: &mut Vec<u8>) {
+        if self.breakpoint.is_some() {
+            into.extend(self.registers.state().as_bytes());
+            into.extend(self.saved_vectors().0);
+        } else {
+            let preserved = [RBX, RBP, R12, R12 + 1, R14, R12 + 3, RSP, RIP];
+            into.extend(preserved.map(|place| self.registers.general[place]).as_bytes());
+        }
+    }
+
+    /// The base of the segment FS.
+    pub fn thread_pointer(&self) -> usize {
+        self.registers.fs
+    }
+
+    /// Sets what the thread reads from the time-stamp counter.
+    pub fn set_counter(&mut self, memory: Memory, value: u64) {
+        if let Some(len) = self.counter_read(memory) {
+            complete_counter_read(&mut self.registers.general, len, value);
+        }
+    }
+
+    /// The address at which the thread goes on.
+    #[inline]
+    pub fn instruction(&self) -> usize {
+        self.registers.general[RIP]
+    }
+
+    /// The stack pointer.
+    pub fn stack(&self) -> usize {
+        self.registers.general[RSP]
+    }
+
+    /// Sets the base of the segment FS, which must lie in the thread's address space.
+    pub fn set_thread_pointer(&mut self, memory: Memory, address: usize) -> Result<(), BadAddress> {
+        if !memory.has(address, 1) {
+            return Err(BadAddress);
+        }
+        self.registers.fs = address;
+        Ok(())
+    }
+
+    /// The child of a call of clone(2): it continues in the same place, with this stack pointer and the result 0.
+    pub fn child(&self, stack: usize) -> Context {
+        let mut child = self.clone();
+        (child.registers.general[RAX], child.registers.general[RSP]) = (0, stack);
+        child
+    }
+}

@@ -1,0 +1,204 @@
+//! The frame of a signal on a program's stack: Linux's `struct rt_sigframe`, from `arch/x86/kernel/signal_64.c`.
+//!
+//! The frame holds all registers of the interrupted thread. Its handler may change them, or never return.
+
+use std::mem::offset_of;
+
+use zerocopy::FromZeros;
+use zerocopy_derive::{FromBytes, Immutable, IntoBytes};
+
+use super::Context;
+use crate::arch::registers::{RAX, RDI, RDX, RIP, RSI, RSP, Vectors};
+use crate::arch::{self, Fault};
+use crate::space::{BadAddress, Memory};
+
+/// The bytes below the stack pointer that a function may use.
+const RED_ZONE: usize = 128;
+
+/// The most bytes of stack that the delivery of a signal takes: `AT_MINSIGSTKSZ`.
+pub const MIN_SIGNAL_STACK: usize = (size_of::<Frame>() + size_of::<Vectors>() + RED_ZONE + 128).next_multiple_of(16);
+
+// Offsets in the area of `xsave` (Intel SDM, volume 1, sections 10.5.1 and 13.4).
+const FCW: usize = 0;
+const LAST_X87_INSTRUCTION: std::ops::Range<usize> = 6..24;
+const MXCSR: usize = 24;
+const LEGACY_REGISTERS: std::ops::Range<usize> = 0..416;
+const SOFTWARE_BYTES: usize = 464;
+const HEADER: std::ops::Range<usize> = 512..576;
+
+/// The marks that Linux puts before and after the extended components.
+const MAGIC: [u32; 2] = [0x4650_5853, 0x4650_5845];
+
+/// A `stack_t`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+pub struct SignalStack {
+    /// Its lowest address.
+    pub base: usize,
+    /// The `SS_` flags.
+    pub flags: i32,
+    /// Always zero.
+    pub padding: i32,
+    /// Its length in bytes.
+    pub size: usize,
+}
+
+/// The kernel's `struct ucontext`.
+#[derive(Clone, Copy, FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+struct UserContext {
+    flags: usize,
+    link: usize,
+    stack: SignalStack,
+    general: [usize; 18],
+    segments: [u16; 4],
+    error_code: usize,
+    trap_number: usize,
+    old_mask: u64,
+    fault_address: usize,
+    vectors: usize,
+    reserved: [usize; 8],
+    mask: u64,
+}
+
+#[derive(Clone, Copy, FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+struct Frame {
+    restorer: usize,
+    context: UserContext,
+    information: [u8; 128],
+}
+
+/// What the return of a handler restores, apart from the registers.
+#[derive(Clone, Copy, Debug)]
+pub struct SignalState {
+    /// The blocked signals.
+    pub mask: u64,
+    /// The alternate stack.
+    pub stack: SignalStack,
+}
+
+/// A signal for a handler.
+pub struct Delivery {
+    /// The number of the signal.
+    pub signal: i32,
+    /// The `siginfo_t`.
+    pub information: [u8; 128],
+    /// The fault that has caused the signal, if one has.
+    pub fault: Option<Fault>,
+    /// The address of the handler.
+    pub handler: usize,
+    /// The code to which the handler returns. It calls rt_sigreturn(2).
+    pub restorer: usize,
+    /// The addresses of the alternate stack, if the frame belongs there.
+    pub alternate_stack: Option<std::ops::Range<usize>>,
+    /// What the handler's return restores.
+    pub saved: SignalState,
+}
+
+fn set<const N: usize>(vectors: &mut Vectors, offset: usize, bytes: [u8; N]) {
+    vectors.0[offset..offset + N].copy_from_slice(&bytes);
+}
+
+fn get<const N: usize>(vectors: &Vectors, offset: usize) -> [u8; N] {
+    *vectors.0[offset..].first_chunk().expect("the field lies in the area")
+}
+
+impl Context {
+    /// Pushes the frame of a signal, and lets the thread continue in its handler.
+    ///
+    /// # Errors
+    ///
+    /// If the stack has no room for the frame. The thread is then unchanged.
+    pub fn enter_handler(&mut self, memory: Memory, delivery: &Delivery) -> Result<(), BadAddress> {
+        const UC_FP_XSTATE_AND_SS: usize = 7;
+        const USER_SEGMENTS: [u16; 4] = [0x33, 0, 0, 0x2B];
+
+        let top = match &delivery.alternate_stack {
+            Some(stack) if !stack.contains(&self.stack()) => stack.end,
+            _ => self.stack().wrapping_sub(RED_ZONE),
+        };
+        let vectors_at = top.wrapping_sub(size_of::<Vectors>() + size_of_val(&MAGIC[1])) & !63;
+        // At the entry of a function, the stack pointer is one word below a multiple of 16.
+        let frame_at = (vectors_at.wrapping_sub(size_of::<Frame>()) & !15).wrapping_sub(size_of::<usize>());
+        if delivery.alternate_stack.as_ref().is_some_and(|stack| !stack.contains(&frame_at)) {
+            return Err(BadAddress);
+        }
+
+        let mut context = UserContext {
+            flags: UC_FP_XSTATE_AND_SS,
+            stack: delivery.saved.stack,
+            general: self.registers.general,
+            segments: USER_SEGMENTS,
+            old_mask: delivery.saved.mask,
+            vectors: vectors_at,
+            mask: delivery.saved.mask,
+            ..UserContext::new_zeroed()
+        };
+        if let Some(fault) = delivery.fault {
+            (context.error_code, context.trap_number) = (fault.error_code, fault.trap_number);
+            context.fault_address = fault.address;
+        }
+        memory.write_bytes(vectors_at, &self.saved_vectors().0)?;
+        memory.write(vectors_at + size_of::<Vectors>(), MAGIC[1])?;
+        memory.write(frame_at, Frame { restorer: delivery.restorer, context, information: delivery.information })?;
+
+        let general = &mut self.registers.general;
+        (general[RIP], general[RSP], general[RAX]) = (delivery.handler, frame_at, 0);
+        general[RDI] = delivery.signal as usize;
+        general[RSI] = frame_at + offset_of!(Frame, information);
+        general[RDX] = frame_at + offset_of!(Frame, context);
+        self.registers.reset_vectors();
+        Ok(())
+    }
+
+    /// The vector registers as a frame has them. The area has the same size on every processor.
+    pub(crate) fn saved_vectors(&self) -> Vectors {
+        let mut vectors = Vectors([0; _]);
+        // A thread that has called the gate expects only its control words back. Of the others, only the registers
+        // are copied: the rest of the host's area has its own state, such as protection keys.
+        if self.registers.is_trapped {
+            let used = u64::from_ne_bytes(get(&self.registers.vectors, HEADER.start));
+            let extended = arch::extended_components().iter().filter(|(bit, _)| used & bit != 0);
+            for range in extended.map(|(_, range)| range.clone()).chain([LEGACY_REGISTERS]) {
+                vectors.0[range.clone()].copy_from_slice(&self.registers.vectors.0[range]);
+            }
+        }
+        // Whether the processor marks a component of zeros as unused depends on when it was last saved.
+        set(&mut vectors, HEADER.start, arch::enabled_components().to_ne_bytes());
+        set(&mut vectors, FCW, (self.registers.fcw as u16).to_ne_bytes());
+        set(&mut vectors, MXCSR, self.registers.mxcsr.to_ne_bytes());
+        // It may be an instruction of the simulator, whose addresses differ between processes.
+        vectors.0[LAST_X87_INSTRUCTION].fill(0);
+        let size = size_of::<Vectors>() as u32;
+        let software = [MAGIC[0], size + 4, arch::COMPONENTS as u32, 0, size];
+        for (index, word) in software.into_iter().enumerate() {
+            set(&mut vectors, SOFTWARE_BYTES + 4 * index, word.to_ne_bytes());
+        }
+        vectors
+    }
+
+    /// rt_sigreturn(2): takes all registers from the frame whose return address the handler has popped.
+    ///
+    /// # Errors
+    ///
+    /// If the frame cannot be read.
+    pub fn leave_handler(&mut self, memory: Memory) -> Result<SignalState, BadAddress> {
+        let context: UserContext = memory.read(self.stack())?;
+        self.registers.reset_vectors();
+        let mut vectors = self.saved_vectors();
+        if context.vectors != 0 {
+            vectors.0 = memory.read(context.vectors)?;
+        }
+        // `xrstor` faults on a reserved bit, and on a component that the processor lacks.
+        let components = u64::from_ne_bytes(get(&vectors, HEADER.start)) & arch::enabled_components();
+        vectors.0[HEADER].fill(0);
+        set(&mut vectors, HEADER.start, components.to_ne_bytes());
+        self.registers.mxcsr = u32::from_ne_bytes(get(&vectors, MXCSR)) & 0xFFFF;
+        self.registers.fcw = u16::from_ne_bytes(get(&vectors, FCW)).into();
+        set(&mut vectors, MXCSR, self.registers.mxcsr.to_ne_bytes());
+
+        (self.registers.general, *self.registers.vectors, self.registers.is_trapped) = (context.general, vectors, true);
+        Ok(SignalState { mask: context.mask, stack: context.stack })
+    }
+}
