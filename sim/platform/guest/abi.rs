@@ -1,7 +1,7 @@
 // What the simulator and its code inside of programs agree on. Each side includes this file.
 
 /// The address of a page that all programs share with the simulator.
-pub(crate) const PAGE_OF_SIMULATOR: usize = 0x3000_0000_0000;
+pub(crate) const PAGE_OF_SIMULATOR: usize = 0x4000_0000_0000;
 
 /// In that page: the number of steps that the running thread may still take, an `i64`.
 pub(crate) const BUDGET: usize = PAGE_OF_SIMULATOR;

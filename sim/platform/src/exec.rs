@@ -16,8 +16,11 @@ use crate::patch::go;
 use crate::space::{AddressSpace, MapRequest, Source};
 use crate::thread::{Context, MIN_SIGNAL_STACK};
 
-/// The size of the main thread's stack in bytes.
+/// The usual size of the main thread's stack in bytes, and the least.
 pub const STACK: usize = 8 << 20;
+
+/// The size of that stack if it has no limit.
+const MAX_STACK: usize = 1 << 30;
 
 /// The most bytes of arguments and variables, with their pointers.
 pub const MAX_ARGUMENTS: usize = STACK / 4;
@@ -40,6 +43,8 @@ pub struct Exec<'a> {
     pub args: &'a [Vec<u8>],
     /// The variables, as `NAME=VALUE`.
     pub env: &'a [Vec<u8>],
+    /// The soft value of `RLIMIT_STACK`, in bytes.
+    pub stack_limit: u64,
     /// The number of the user, and of the group.
     pub user: u32,
     /// The bytes of `AT_RANDOM`, from which the C library makes its stack canary.
@@ -57,10 +62,14 @@ impl AddressSpace {
             true => LoadError::denied("mmap", &std::io::Error::from_raw_os_error(errno)),
             false => exec.executable.cannot_map(errno),
         };
+        let size = (exec.stack_limit as usize).clamp(STACK, MAX_STACK).next_multiple_of(PAGE);
         // A gap below the stack catches frames that skip a guard page.
-        let top = self.reserve(STACK + (1 << 20)).map_err(failed)?.end;
-        self.mmap(MapRequest::fixed(top - STACK..top, PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
-        self.update(&(top - STACK..top), |area| area.backing = Backing::Stack);
+        let top = self.reserve(size + (1 << 20)).map_err(failed)?.end;
+        self.mmap(MapRequest::fixed(top - size..top, PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
+        self.update(&(top - size..top), |area| area.backing = Backing::Stack);
+        // Every Go program asks for the same addresses for its heap, and all of that would move at each switch between
+        // two of them. Only the race detector needs those addresses.
+        self.layout.ignores_hints = exec.executable.go_sites().is_some_and(|sites| !sites.has_race_detector);
         let elf = exec.executable.elf()?;
         let base = self.load_executable(exec, &elf)?;
         let heap = self.reserve(HEAP).map_err(failed)?;
@@ -152,6 +161,9 @@ impl AddressSpace {
                 let offset = load.p_offset(Le) - (start - page) as u64;
                 let one_shots = one_shots.filter(|_| protection & PROT_EXEC != 0);
                 self.map(MapRequest::fixed(page..filled, protection), Source::Host(file, offset), one_shots)?;
+                if protection & PROT_EXEC != 0 {
+                    self.set_emulation_breakpoints()?;
+                }
             }
             if end > filled {
                 self.memory().write_bytes(filled, &[0; PAGE][..next - filled]).map_err(|_| libc::ENOEXEC)?;

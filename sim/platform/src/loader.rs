@@ -18,7 +18,7 @@ pub use crate::arch::{Counters, Fault, check_platform, trap_system_calls};
 pub use crate::base::{Area, Backing, LoadError, OnFork, PAGE, is_denial, memory_file};
 pub use crate::breakpoints::{Breakpoint, Functions, Selection, SiteFilter, has_prefix};
 pub use crate::elf::go::GOROOT;
-pub use crate::elf::{Frame, MappedFile};
+pub use crate::elf::{Frame, MappedFile, Sanitizer};
 pub use crate::exec::{Exec, MAX_ARGUMENTS, STACK};
 pub use crate::inspect::{Goroutine, GoroutineStatus};
 pub use crate::space::{AddressSpace, BadAddress, MapRequest, Memory, Plain, SLOTS, Source, SpaceId};

@@ -40,6 +40,10 @@ pub(crate) unsafe fn step(_: &mut Registers, _: &mut Counters) -> Option<Fault> 
     unreachable!("there is no address space")
 }
 
+pub(crate) fn cpuid(_: u32, _: u32) -> [u32; 4] {
+    unreachable!("there is no address space")
+}
+
 pub(crate) unsafe extern "C" fn breakpoint() {}
 
 pub(crate) unsafe fn copy(to: *mut u8, from: *const u8, len: usize) -> usize {

@@ -16,10 +16,7 @@ use rangemap::RangeSet;
 use zerocopy::IntoBytes;
 
 use crate::arch;
-use crate::base::{ADDRESSES, FIXED, LoadError, PAGE, memory_file};
-
-/// Linux puts nothing there: its layouts grow down from below this range, or up from above it.
-const PARKING: Range<usize> = 0x1800_0000_0000..0x2A00_0000_0000;
+use crate::base::{FIXED, LoadError, PAGE, PARKING, SLOTTED, contains, is_common, memory_file};
 
 /// What one page table maps. Linux moves a whole table at once if both of its addresses are aligned.
 const PAGE_TABLE: usize = 2 << 20;
@@ -52,7 +49,7 @@ impl Parking {
         claim(&probe)?;
         let moved = try_relocate(&(probe.start..probe.start + PAGE), probe.start + PAGE, MREMAP_DONTUNMAP);
         unmap(&probe);
-        let needed = "mremap with MREMAP_DONTUNMAP (Linux 5.13) if they fork or use fixed addresses";
+        let needed = "mremap with MREMAP_DONTUNMAP (Linux 5.13) if they fork or choose their addresses";
         moved.map_err(|errno| LoadError::denied(needed, &io::Error::from_raw_os_error(errno)))?;
         Ok(Parking { taken: RefCell::default(), pagemap })
     }
@@ -100,7 +97,8 @@ impl Parking {
 
 /// The first of `len` bytes, which must lie where only programs have memory. No Rust value does.
 fn of_program(address: usize, len: usize) -> *mut libc::c_void {
-    assert!([FIXED, ADDRESSES, PARKING].iter().any(|all| all.start <= address && address + len <= all.end));
+    let range = address..address + len;
+    assert!(len == 0 || contains(&SLOTTED, &range) || contains(&PARKING, &range) || is_common(&range));
     address as _
 }
 
@@ -111,7 +109,7 @@ fn try_relocate(from: &Range<usize>, to: usize, flags: i32) -> Result<(), i32> {
 }
 
 /// Moves pages with their mapping, by mremap(2) with these further flags.
-pub(super) fn relocate(from: Range<usize>, to: usize, flags: i32) {
+pub(crate) fn relocate(from: Range<usize>, to: usize, flags: i32) {
     match try_relocate(&from, to, flags) {
         // Linux does not merge all adjacent mappings that look alike, and before 6.17 it moves only one at a time.
         Err(libc::EFAULT) if from.len() > PAGE => {
@@ -143,9 +141,16 @@ pub(crate) fn protect(range: &Range<usize>, protection: i32) {
     allocated(result as isize as _, range.len()).expect("the pages of a segment are mapped");
 }
 
-pub(super) fn unmap(range: &Range<usize>) {
+pub(crate) fn unmap(range: &Range<usize>) {
     // SAFETY: the range holds no Rust value.
     unsafe { libc::munmap(of_program(range.start, range.len()), range.len()) };
+}
+
+/// Maps private zeros in place of whatever is there.
+pub(crate) fn map_zeros(range: &Range<usize>, protection: i32) -> Result<(), i32> {
+    let (len, flags) = (range.len(), MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED | libc::MAP_NORESERVE);
+    // SAFETY: the range holds no Rust value.
+    allocated(unsafe { libc::mmap(of_program(range.start, len), len, protection, flags, -1, 0) }, len)
 }
 
 fn copy(from: &Range<usize>, to: usize) {

@@ -15,6 +15,13 @@ pub struct Area {
     pub on_fork: OnFork,
 }
 
+impl Area {
+    /// Private anonymous memory.
+    pub(crate) fn anonymous(protection: i32) -> Area {
+        Area { protection, is_shared: false, backing: Backing::Anonymous, on_fork: OnFork::default() }
+    }
+}
+
 /// What an [`Area`] shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Backing {

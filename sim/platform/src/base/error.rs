@@ -17,6 +17,9 @@ impl LoadError {
         let help = match error.raw_os_error() {
             Some(libc::EMFILE) => "raise `ulimit -n`",
             Some(libc::EPERM | libc::EACCES | libc::ENOSYS) => "allow it in the seccomp filter or the security policy",
+            Some(libc::EADDRINUSE) => {
+                "the simulator itself has that address; set `sysctl vm.mmap_rnd_bits=28` and `ulimit -s 8192`"
+            }
             _ => "use another host",
         };
         LoadError::Host(format!("programs need {call}, but the host returned \"{error}\": {help}"))
@@ -25,8 +28,6 @@ impl LoadError {
 
 /// Whether an error of an [`AddressSpace`](crate::loader::AddressSpace) is due to the host. No argument of a program causes one of these.
 pub fn is_denial(errno: i32) -> bool {
-    matches!(
-        errno,
-        libc::EPERM | libc::EACCES | libc::ENOSYS | libc::EAGAIN | libc::ENFILE | libc::EMFILE | libc::ESTALE
-    )
+    use libc::{EACCES, EADDRINUSE, EAGAIN, EMFILE, ENFILE, ENOSYS, EPERM, ESTALE};
+    [EPERM, EACCES, ENOSYS, EAGAIN, ENFILE, EMFILE, ESTALE, EADDRINUSE].contains(&errno)
 }

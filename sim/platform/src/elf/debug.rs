@@ -3,13 +3,13 @@
 use std::cell::OnceCell;
 use std::fmt::{self, Display, Formatter};
 
-use addr2line::gimli::{self, EndianSlice};
+use addr2line::gimli::{self, BaseAddresses, EhFrame, EhFrameHdr, EndianSlice, ParsedEhFrameHdr, UnwindSection};
 use object::LittleEndian as Le;
 use object::elf::{FileHeader64, SHT_DYNSYM, SHT_SYMTAB};
 use object::read::elf::{FileHeader, SectionHeader, SectionTable, Sym};
 
 use super::MappedFile;
-use super::functions::demangled;
+use super::functions::{Function, demangled};
 use super::go::FunctionTable;
 
 /// A function on a stack, which may be inlined.
@@ -37,7 +37,15 @@ pub(crate) struct Object<'a> {
     pub file: &'a MappedFile,
     sections: SectionTable<'a, FileHeader64<Le>>,
     debug: OnceCell<Option<Debug<'a>>>,
+    unwind_tables: OnceCell<Option<UnwindTables<'a>>>,
     pub go: Option<FunctionTable<'a>>,
+}
+
+/// The sections `.eh_frame_hdr` and `.eh_frame`.
+pub(crate) struct UnwindTables<'a> {
+    pub index: ParsedEhFrameHdr<EndianSlice<'a, gimli::LittleEndian>>,
+    pub frames: EhFrame<EndianSlice<'a, gimli::LittleEndian>>,
+    pub bases: BaseAddresses,
 }
 
 pub(crate) type Debug<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
@@ -50,7 +58,13 @@ pub(crate) fn debug_information(file: &MappedFile) -> Option<Debug<'_>> {
 impl<'a> Object<'a> {
     pub(crate) fn read(file: &'a MappedFile) -> Option<Object<'a>> {
         let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
-        Some(Object { file, sections, debug: OnceCell::new(), go: FunctionTable::of(file) })
+        Some(Object {
+            file,
+            sections,
+            debug: OnceCell::new(),
+            unwind_tables: OnceCell::new(),
+            go: FunctionTable::of(file),
+        })
     }
 
     fn debug(&self) -> Option<&Debug<'a>> {
@@ -66,10 +80,31 @@ impl<'a> Object<'a> {
     }
 
     /// The address and the bytes of a section, unless it is compressed.
-    pub(crate) fn section(&self, name: &str) -> Option<(u64, &'a [u8])> {
+    fn section(&self, name: &str) -> Option<(u64, &'a [u8])> {
         let (_, section) = self.sections.section_by_name(Le, name.as_bytes())?;
         let is_plain = section.compression(Le, self.file.bytes()).ok()?.is_none();
         Some((section.sh_addr(Le), section.data(Le, self.file.bytes()).ok().filter(|_| is_plain)?))
+    }
+
+    /// The function that has an address, by Go's table or by the unwind tables. Only one of Go has its symbol.
+    pub(super) fn function_at(&self, address: u64) -> Option<Function<'a>> {
+        let file = self.file;
+        if let Some(function) = self.go.as_ref().and_then(|table| table.function_at(address)) {
+            return Some(Function { addresses: function.addresses, symbol: Some(function.name), is_go: true, file });
+        }
+        let UnwindTables { index, frames, bases } = self.unwind_tables()?;
+        let entry = index.table()?.fde_for_address(frames, bases, address, EhFrame::cie_from_offset).ok()?;
+        Some(Function { addresses: entry.initial_address()..entry.end_address(), symbol: None, is_go: false, file })
+    }
+
+    pub(crate) fn unwind_tables(&self) -> Option<&UnwindTables<'a>> {
+        let read = || {
+            let ((index_at, index), (frames_at, frames)) = (self.section(".eh_frame_hdr")?, self.section(".eh_frame")?);
+            let bases = BaseAddresses::default().set_eh_frame_hdr(index_at).set_eh_frame(frames_at);
+            let index = EhFrameHdr::new(index, gimli::LittleEndian).parse(&bases, 8).ok()?;
+            Some(UnwindTables { index, frames: EhFrame::new(frames, gimli::LittleEndian), bases })
+        };
+        self.unwind_tables.get_or_init(read).as_ref()
     }
 
     /// The function at an address, after those that are inlined there.

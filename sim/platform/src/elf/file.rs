@@ -13,8 +13,10 @@ use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHead
 use object::read::elf::{FileHeader, ProgramHeader};
 
 use super::Frame;
+use super::emulated::{self, Emulated};
 use super::functions::Entry;
 use super::go::Sites;
+use super::sanitizer::{self, Sanitizer};
 use super::sites::{self, Site};
 use crate::base::{FIXED, LoadError, PAGE, is_denial, memory_file};
 
@@ -37,6 +39,8 @@ pub struct MappedFile {
     pub(crate) entries: Mutex<BTreeMap<String, Vec<Entry>>>,
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
+    emulated: OnceLock<Vec<Emulated>>,
+    sanitizer: OnceLock<Option<Sanitizer>>,
 }
 
 /// The headers of an ELF file.
@@ -125,6 +129,8 @@ impl MappedFile {
             entries: Mutex::default(),
             go_sites: OnceLock::new(),
             synchronization_sites: OnceLock::new(),
+            emulated: OnceLock::new(),
+            sanitizer: OnceLock::new(),
         };
         mapped.file = mapped.is_elf().then_some(file);
         Ok(mapped)
@@ -142,6 +148,28 @@ impl MappedFile {
     /// The instructions at which its threads synchronize. The first call decodes all of its code.
     pub(crate) fn synchronization_sites(&self) -> &[Site] {
         self.synchronization_sites.get_or_init(|| sites::synchronizing(self))
+    }
+
+    /// The instructions that the simulator emulates, in the order of their addresses.
+    pub(crate) fn emulated(&self) -> &[Emulated] {
+        self.emulated.get_or_init(|| emulated::find(self))
+    }
+
+    /// The sanitizer with which it was built, if any.
+    pub fn sanitizer(&self) -> Option<Sanitizer> {
+        *self.sanitizer.get_or_init(|| sanitizer::find(self))
+    }
+
+    /// Fails if it was built with a sanitizer that cannot work in the simulator.
+    fn check_sanitizer(&self) -> Result<(), LoadError> {
+        const LAYOUT: &str = "needs its program at addresses that the simulator itself has";
+        let (name, why, flag) = match self.sanitizer() {
+            None | Some(Sanitizer::Address) => return Ok(()),
+            Some(Sanitizer::Thread) => ("ThreadSanitizer", LAYOUT, "thread"),
+            Some(Sanitizer::Memory) => ("MemorySanitizer", LAYOUT, "memory"),
+            Some(Sanitizer::Leak) => ("LeakSanitizer", "needs ptrace(2)", "leak"),
+        };
+        Err(self.error(&format!("is built with {name}, which {why}: build it without `-fsanitize={flag}`")))
     }
 
     /// The name of an address for which it has no symbol.
@@ -170,6 +198,7 @@ impl MappedFile {
 
     /// Checks that the file is a program that can be loaded, and returns its dynamic linker unless it is static.
     pub fn interpreter(&self) -> Result<Option<&str>, LoadError> {
+        self.check_sanitizer()?;
         let mut paths = self.elf()?.segments.iter().map(|segment| segment.interpreter(Le, self.bytes()));
         let path = paths.find_map(Result::transpose).map(|path| path.ok().and_then(|path| str::from_utf8(path).ok()));
         path.map(|path| path.ok_or_else(|| self.error("is damaged: the path of its dynamic linker is invalid")))

@@ -23,7 +23,7 @@ pub(crate) struct Function<'a> {
     /// Its symbol, unless the file is stripped of it.
     pub symbol: Option<&'a [u8]>,
     pub is_go: bool,
-    file: &'a MappedFile,
+    pub(super) file: &'a MappedFile,
 }
 
 /// The beginning of a function.

@@ -5,16 +5,21 @@
 //! | `file` | a [`MappedFile`] of the host, and its ELF headers |
 //! | `functions` | the functions of a file, and their instructions |
 //! | `sites` | the instructions at which threads synchronize |
+//! | `emulated` | those that the simulator emulates |
+//! | `sanitizer` | the sanitizer with which an executable was built |
 //! | `debug` | the function and the source line of an address |
 //! | `go` | the tables of a Go executable |
 
 mod debug;
+pub(crate) mod emulated;
 mod file;
 pub(crate) mod functions;
 pub(crate) mod go;
+mod sanitizer;
 pub(crate) mod sites;
 
 pub use debug::Frame;
-pub(crate) use debug::{Debug, Object, debug_information};
+pub(crate) use debug::{Debug, Object, UnwindTables, debug_information};
 pub(crate) use file::Elf;
 pub use file::MappedFile;
+pub use sanitizer::Sanitizer;

@@ -2,9 +2,9 @@
 
 use std::sync::PoisonError;
 
-use addr2line::gimli::{self, BaseAddresses, CfaRule, EhFrame, EhFrameHdr, RegisterRule, UnwindSection};
+use addr2line::gimli::{self, CfaRule, EhFrame, RegisterRule, UnwindSection};
 
-use crate::elf::{Frame, Object};
+use crate::elf::{Frame, Object, UnwindTables};
 use crate::space::{AddressSpace, Memory};
 use crate::thread::Context;
 
@@ -73,12 +73,9 @@ fn unwind(object: &Object<'_>, address: u64, registers: &[usize; 17], memory: Me
         (caller[STACK], caller[RETURN]) = (slot.wrapping_add(size_of::<usize>()), memory.read(slot).ok()?);
         return Some(caller);
     }
-    let ((index_at, index), (frames_at, frames)) = (object.section(".eh_frame_hdr")?, object.section(".eh_frame")?);
-    let bases = BaseAddresses::default().set_eh_frame_hdr(index_at).set_eh_frame(frames_at);
-    let index = EhFrameHdr::new(index, gimli::LittleEndian).parse(&bases, 8).ok()?;
-    let (frames, mut context) = (EhFrame::new(frames, gimli::LittleEndian), gimli::UnwindContext::new());
-    let row = index.table()?.unwind_info_for_address(&frames, &bases, &mut context, address, EhFrame::cie_from_offset);
-    let row = row.ok()?;
+    let (UnwindTables { index, frames, bases }, mut context) = (object.unwind_tables()?, gimli::UnwindContext::new());
+    let row =
+        index.table()?.unwind_info_for_address(frames, bases, &mut context, address, EhFrame::cie_from_offset).ok()?;
     let CfaRule::RegisterAndOffset { register, offset } = *row.cfa() else { return None };
     let frame = registers.get(usize::from(register.0))?.wrapping_add_signed(offset as isize);
     let mut caller = *registers;

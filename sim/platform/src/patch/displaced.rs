@@ -16,6 +16,8 @@ pub(crate) struct Original {
     pub instruction: Instruction,
     bytes: Vec<u8>,
     offsets: ConstantOffsets,
+    /// Whether the simulator emulates it, so that a copy would not do the same.
+    is_emulated: bool,
 }
 
 /// `jmp [rip]`, followed by the address.
@@ -29,14 +31,17 @@ impl Original {
         let (memory, mut bytes) = (space.memory(), Vec::new());
         // The last instruction of a mapping has fewer bytes after it.
         (1..=MAX_LEN).rev().find(|len| memory.read_bytes(address, *len, &mut bytes).is_ok())?;
-        if bytes[0] == HLT && space.breakpoint_at(address).is_none() {
+        let emulated = space.emulated_at(address).filter(|_| bytes[0] == HLT);
+        if let Some(emulated) = emulated {
+            bytes[0] = emulated.first_byte;
+        } else if bytes[0] == HLT && space.breakpoint_at(address).is_none() {
             bytes[0] = space.one_shot_at(address).map_or(HLT, |one_shot| one_shot.original());
         }
         let mut decoder = Decoder::with_ip(64, &bytes, address as u64, DecoderOptions::NONE);
         let instruction = Some(decoder.decode()).filter(|instruction| !instruction.is_invalid())?;
         let offsets = decoder.get_constant_offsets(&instruction);
         bytes.truncate(instruction.len());
-        Some(Original { instruction, bytes, offsets })
+        Some(Original { instruction, bytes, offsets, is_emulated: emulated.is_some() })
     }
 
     /// The byte that a breakpoint replaces.
@@ -52,9 +57,10 @@ impl Original {
     /// The code of its copy at an address. There is none for an instruction that reveals its own address in a way that
     /// is not emulated here, or whose operand is out of reach from there.
     pub(super) fn displaced(&self, address: usize) -> Option<Vec<u8>> {
-        let Original { instruction, bytes, offsets } = self;
+        let Original { instruction, bytes, offsets, is_emulated } = self;
         let (next, target) = (instruction.next_ip(), instruction.near_branch_target());
         let code = match (instruction.mnemonic(), instruction.op0_kind() == OpKind::NearBranch64) {
+            _ if *is_emulated => return None,
             (Mnemonic::Jmp, true) => jump(target),
             // `push [rip + 14]` pushes the return address that the original would, so stacks can be unwound.
             (Mnemonic::Call, true) => [&[0xFF, 0x35, 14, 0, 0, 0][..], &jump(target), &next.to_le_bytes()].concat(),

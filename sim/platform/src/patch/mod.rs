@@ -7,10 +7,12 @@
 //! | `entries` | the breakpoints at the entries of named functions |
 //! | `first_calls` | those that announce only the first call of a function |
 //! | `one_shots` | those that measure code coverage |
+//! | `emulated` | those of the instructions that the simulator emulates |
 //! | `go` | the stubs of a Go executable |
 
 mod breakpoints;
 mod displaced;
+mod emulated;
 mod entries;
 mod first_calls;
 pub(crate) mod go;
@@ -30,10 +32,11 @@ impl AddressSpace {
         let address = self.map(request, source, None)?;
         // The preloaded library, which has no path, is a part of the simulator.
         let is_library = matches!(source, Source::Host(file, _) if !file.path().as_os_str().is_empty());
-        if let Some(selection) =
-            self.selection.clone().filter(|_| is_library && request.protection & libc::PROT_EXEC != 0)
-        {
-            self.set_selected_breakpoints(&selection)?;
+        if is_library && request.protection & libc::PROT_EXEC != 0 {
+            self.set_emulation_breakpoints()?;
+            if let Some(selection) = self.selection.clone() {
+                self.set_selected_breakpoints(&selection)?;
+            }
         }
         Ok(address)
     }

@@ -1,14 +1,12 @@
 //! The address spaces that share their addresses with others, and so have [banks](crate::banks).
 
-use std::cell::OnceCell;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::turn::Banks;
 use super::{AddressSpace, Memory, Text};
 use crate::banks::Bank;
-use crate::base::{ADDRESSES, Area, FIXED, LoadError, OnFork};
+use crate::base::{Area, FIXED, LoadError, OnFork, SLOTTED, intersection, simulator_executable, simulator_libraries};
 use crate::elf::MappedFile;
 
 /// An executable with fixed addresses, as it is before its first instruction.
@@ -28,18 +26,18 @@ impl AddressSpace {
     /// If the host is older than Linux 5.13, or has no `/proc`.
     pub fn fork(&mut self) -> Result<AddressSpace, LoadError> {
         self.enter();
-        if self.banks.forked.get().is_none() {
-            let bank = Bank::new(self.regions.turn.new_window()?);
+        if self.pages.forked.get().is_none() {
+            let bank = Bank::new(self.slot.turn.new_window()?);
             bank.show();
-            bank.attach(&ADDRESSES, &self.areas);
-            _ = self.banks.forked.set(bank);
+            bank.claim(self.slot.range.clone());
+            self.pages.attach(&bank, &self.slot.range, &self.areas);
+            _ = self.pages.forked.set(bank);
         }
-        let fork = |bank: &OnceCell<Rc<Bank>>| bank.get().map_or_else(OnceCell::new, |bank| bank.fork().into());
-        let banks = Rc::new(Banks { fixed: fork(&self.banks.fixed), forked: fork(&self.banks.forked) });
+        let pages = Rc::new(self.pages.fork());
         let mut child = AddressSpace {
-            memory: Memory { space: self.regions.turn.add(banks.clone()), ..self.memory },
-            banks,
-            regions: self.regions.clone(),
+            memory: Memory { space: self.slot.turn.add(pages.clone()), ..self.memory },
+            pages,
+            slot: self.slot.clone(),
             areas: self.areas.clone(),
             cursor: self.cursor,
             texts: self.texts.clone(),
@@ -71,15 +69,16 @@ impl AddressSpace {
         file: &Arc<MappedFile>,
         load: impl FnOnce(&mut AddressSpace) -> Result<(), LoadError>,
     ) -> Result<(), LoadError> {
-        let turn = self.regions.turn.clone();
+        let turn = self.slot.turn.clone();
         let known = turn.loaded.borrow().iter().find(|loaded| Arc::ptr_eq(&loaded.file, file)).cloned();
         let bank = match &known {
             Some(loaded) => loaded.bank.fork(),
-            None => Bank::new(turn.fixed_window()?),
+            None => Bank::new(turn.common_window()?),
         };
         self.enter();
         bank.show();
-        assert!(self.banks.fixed.set(bank.clone()).is_ok(), "an address space has one executable");
+        bank.claim(FIXED);
+        assert!(self.pages.common.set(bank.clone()).is_ok(), "the executable is the first to get common addresses");
         self.memory.has_fixed_addresses = true;
         if let Some(loaded) = known {
             self.areas.extend(loaded.areas.clone());
@@ -93,13 +92,37 @@ impl AddressSpace {
         Ok(())
     }
 
-    /// Changes the mappings of a range on the host and in the list of areas, so that no other process sees that.
+    /// Makes a range this address space's own, unless it lies in the slot, which always is.
+    ///
+    /// Fails with `ENOSYS` if the host cannot switch banks, and with `EADDRINUSE` if Linux has put the simulator at
+    /// these addresses, which takes unusual settings.
+    pub(super) fn claim(&self, range: &Range<usize>) -> Result<(), i32> {
+        if SLOTTED.contains(&range.start) {
+            return Ok(());
+        }
+        if [simulator_executable(), simulator_libraries()].iter().any(|own| !intersection(own, range).is_empty()) {
+            return Err(libc::EADDRINUSE);
+        }
+        let window = self.slot.turn.common_window().map_err(|_| libc::ENOSYS)?;
+        self.enter();
+        let bank = self.pages.common.get_or_init(|| Bank::new(window));
+        bank.show();
+        bank.claim(range.clone());
+        Ok(())
+    }
+
+    /// The cause of an error for which [`is_denial`](crate::loader::is_denial) holds, if it is not the call itself.
+    pub fn host_error(&self) -> Option<LoadError> {
+        self.slot.turn.parking_error()
+    }
+
+    /// Changes the mappings of a claimed range on the host and in the list of areas, so that no other process sees that.
     pub(super) fn change<T>(&mut self, range: &Range<usize>, change: impl FnOnce(&mut AddressSpace) -> T) -> T {
-        let Some(bank) = self.banks.at(range.start).cloned() else { return change(self) };
+        let Some(bank) = self.pages.bank_at(range.start).cloned() else { return change(self) };
         self.enter();
         let detached = bank.detach(range);
         let result = change(self);
-        bank.attach(&detached, &self.areas);
+        self.pages.attach(&bank, &detached, &self.areas);
         result
     }
 }

@@ -6,7 +6,7 @@ use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 use super::SpaceId;
 use crate::arch;
-use crate::base::{FIXED, POOL};
+use crate::base::FIXED;
 
 /// A pointer leads to memory that the caller does not have, or must not write: `EFAULT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,8 +17,8 @@ pub trait Plain: FromBytes + IntoBytes + Immutable + Copy {}
 
 impl<T: FromBytes + IntoBytes + Immutable + Copy> Plain for T {}
 
-/// The memory that the system calls of a process may touch: its slot, its executable, and the pool of large
-/// mappings. Each access fails once the address space is gone.
+/// The memory that the system calls of a process may touch: its slot, and the common addresses that it has
+/// claimed. Each access fails once the address space is gone.
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
     pub(crate) space: SpaceId,
@@ -48,10 +48,11 @@ impl Memory {
     /// Whether these bytes lie where the process may have mappings.
     #[inline]
     pub fn has(self, address: usize, len: usize) -> bool {
-        let lies_in = |start, limit| address >= start && address.checked_add(len).is_some_and(|end| end <= limit);
+        let Some(end) = address.checked_add(len) else { return false };
+        let lies_in = |start, limit| start <= address && end <= limit;
         lies_in(self.start, self.end)
-            || lies_in(POOL.start, POOL.end)
             || self.has_fixed_addresses && lies_in(FIXED.start, FIXED.end)
+            || self.space.has_claimed(address..end)
     }
 
     /// Copies `len` bytes between the caller's `address` and a buffer.
@@ -63,10 +64,17 @@ impl Memory {
     unsafe fn copy(self, address: usize, to: *mut u8, from: *const u8, len: usize) -> Result<(), BadAddress> {
         // SAFETY: an address space holds no Rust value, and a fault in it only ends the copy.
         let copy = || unsafe { arch::copy(to, from, len) } == 0;
-        let unprotect = || self.space.copy_on_write(address..address + len) | (self.unprotect)(address, len);
-        let again = || to.addr() == address && unprotect() && self.space.enter() && copy();
+        let again = || self.prepare(address, len, to.addr() == address) && self.space.enter() && copy();
         let is_copied = len == 0 || self.has(address, len) && self.space.enter() && (copy() || again());
         if is_copied { Ok(()) } else { Err(BadAddress) }
+    }
+
+    /// Removes the causes of a fault that are not the program's. Returns whether there were any.
+    #[cold]
+    fn prepare(self, address: usize, len: usize, is_store: bool) -> bool {
+        let is_handled = self.space.handle_fault(address..address + len, is_store);
+        let is_unprotected = is_store && (self.unprotect)(address, len);
+        is_handled || is_unprotected
     }
 
     /// Reads a value, which need not be aligned.

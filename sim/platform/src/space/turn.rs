@@ -1,17 +1,16 @@
 //! What all address spaces of a run share, and the switch from one of them to another.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::{Rc, Weak};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rangemap::RangeSet;
-
 use super::fork::LoadedExecutable;
+use super::host_pages::HostPages;
 use crate::arch;
-use crate::banks::{Bank, Parking, Window};
-use crate::base::{FIXED, LoadError};
+use crate::banks::{Parking, Window};
+use crate::base::LoadError;
 
 thread_local! {
     static HELD: RefCell<Weak<Turn>> = const { RefCell::new(Weak::new()) };
@@ -23,13 +22,13 @@ thread_local! {
 /// The right of one thread to have address spaces. Addresses are fixed, so other threads wait until its last address
 /// space is gone.
 pub(crate) struct Turn {
-    /// The slots and the parts of the pool that belong to an address space.
-    pub(super) taken: RefCell<RangeSet<usize>>,
+    /// The indices of the slots that belong to an address space.
+    pub(super) slots: RefCell<BTreeSet<usize>>,
     /// The executables with fixed addresses that have been started.
     pub(super) loaded: RefCell<Vec<Rc<LoadedExecutable>>>,
-    spaces: RefCell<BTreeMap<SpaceId, Rc<Banks>>>,
+    spaces: RefCell<BTreeMap<SpaceId, Rc<HostPages>>>,
     parking: OnceCell<Result<Rc<Parking>, LoadError>>,
-    fixed_window: OnceCell<Rc<Window>>,
+    common_window: OnceCell<Rc<Window>>,
     _ticks: arch::Ticks,
     /// It comes last, so that it is released when all pages are unmapped.
     _lock: MutexGuard<'static, ()>,
@@ -43,11 +42,11 @@ impl Turn {
         }
         let lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let turn = Rc::new(Turn {
-            taken: RefCell::default(),
+            slots: RefCell::default(),
             loaded: RefCell::default(),
             spaces: RefCell::default(),
             parking: OnceCell::new(),
-            fixed_window: OnceCell::new(),
+            common_window: OnceCell::new(),
             // SAFETY: this thread holds the lock.
             _ticks: unsafe { arch::prepare_thread(interrupt) }?,
             _lock: lock,
@@ -61,36 +60,26 @@ impl Turn {
         self.parking.get_or_init(|| Parking::new().map(Rc::new)).clone().map(Window::new)
     }
 
-    /// The window of the executables with fixed addresses.
-    pub(super) fn fixed_window(&self) -> Result<Rc<Window>, LoadError> {
+    /// The window of the common addresses.
+    pub(super) fn common_window(&self) -> Result<Rc<Window>, LoadError> {
         let window = self.new_window()?;
-        Ok(self.fixed_window.get_or_init(|| window).clone())
+        Ok(self.common_window.get_or_init(|| window).clone())
     }
 
-    pub(super) fn add(&self, banks: Rc<Banks>) -> SpaceId {
+    /// Why the host cannot switch banks, if the run has tried to.
+    pub(super) fn parking_error(&self) -> Option<LoadError> {
+        self.parking.get()?.as_ref().err().cloned()
+    }
+
+    pub(super) fn add(&self, pages: Rc<HostPages>) -> SpaceId {
         LAST.set(SpaceId(LAST.get().0 + 1));
-        self.spaces.borrow_mut().insert(LAST.get(), banks);
+        self.spaces.borrow_mut().insert(LAST.get(), pages);
         LAST.get()
     }
 
     pub(super) fn remove(&self, id: SpaceId) {
         self.spaces.borrow_mut().remove(&id);
         CURRENT.set(SpaceId::NONE);
-    }
-}
-
-/// The banks of an address space. Most have none.
-#[derive(Default)]
-pub(super) struct Banks {
-    /// For the addresses of its executable, if those are fixed.
-    pub fixed: OnceCell<Rc<Bank>>,
-    /// For all other addresses, once it has forked or if it is a child.
-    pub forked: OnceCell<Rc<Bank>>,
-}
-
-impl Banks {
-    pub(super) fn at(&self, address: usize) -> Option<&Rc<Bank>> {
-        if address < FIXED.end { self.fixed.get() } else { self.forked.get() }
     }
 }
 
@@ -102,7 +91,7 @@ impl SpaceId {
     /// The id that no address space has.
     const NONE: SpaceId = SpaceId(0);
 
-    fn banks(self) -> Option<Rc<Banks>> {
+    fn pages(self) -> Option<Rc<HostPages>> {
         HELD.with_borrow(Weak::upgrade)?.spaces.borrow().get(&self).cloned()
     }
 
@@ -114,16 +103,24 @@ impl SpaceId {
 
     #[inline(never)]
     fn switch(self) -> bool {
-        let Some(banks) = self.banks() else { return false };
-        [&banks.fixed, &banks.forked].into_iter().filter_map(OnceCell::get).for_each(Bank::show);
+        let Some(pages) = self.pages() else { return false };
+        pages.show();
         CURRENT.set(self);
         true
     }
 
-    /// Copies the pages of a range that the address space, which must be entered, still shares with another one after a
-    /// fork. Returns whether there were any, and so whether a store that has faulted should be repeated.
+    /// Whether these are common addresses that the address space has claimed.
+    pub(super) fn has_claimed(self, range: Range<usize>) -> bool {
+        self.pages().is_some_and(|pages| pages.common.get().is_some_and(|bank| bank.has_claimed(&range)))
+    }
+
+    /// Handles a fault of the address space, which must be entered, in these bytes. It maps those that were deferred,
+    /// and for a store copies those that a fork has left shared. Returns whether the access should be repeated.
     #[cold]
-    pub(crate) fn copy_on_write(self, range: Range<usize>) -> bool {
-        self.banks().is_some_and(|banks| banks.at(range.start).is_some_and(|bank| bank.copy_on_write(&range)))
+    pub(crate) fn handle_fault(self, range: Range<usize>, is_store: bool) -> bool {
+        let Some(pages) = self.pages().filter(|_| !range.is_empty()) else { return false };
+        let has_mapped = pages.map_deferred(&range);
+        let has_copied = is_store && pages.copy_on_write(&range);
+        has_mapped || has_copied
     }
 }

@@ -2,9 +2,11 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `emulation` | the instructions that a thread does not execute itself |
 //! | `sigframe` | the frame of a signal, with which a thread enters and leaves a handler |
 //! | `spin` | stops a thread that spins on plain loads |
 
+mod emulation;
 mod sigframe;
 mod spin;
 
@@ -14,9 +16,13 @@ use zerocopy::IntoBytes;
 
 use crate::arch::registers::*;
 use crate::arch::{self, Counters, Fault};
-use crate::base::{SYS_ATTACH, SYS_PREEMPT};
+use crate::base::{SYS_ATTACH, SYS_PREEMPT, THREADS_END};
 use crate::patch::Call;
 use crate::space::{AddressSpace, BadAddress, Memory};
+
+// The codes of `SIGSEGV` for an address without a mapping, and for one whose protection forbids the access.
+const SEGV_MAPERR: i32 = 1;
+const SEGV_ACCERR: i32 = 2;
 
 /// The registers of a suspended thread. Its stack and its thread-locals are in its address space.
 #[derive(Clone)]
@@ -35,6 +41,11 @@ pub enum Trap {
     Preempt,
     /// It reads the processor's time-stamp counter: see [`Context::set_counter`].
     Counter,
+    /// It asks the processor for a random number: see [`Context::set_random`].
+    Random,
+    /// It is at the `pause` of a loop that only counts. Either let that take time and call [`Context::skip_pause`], or
+    /// call [`AddressSpace::release_delay_loop`].
+    Delay,
     /// It has reached a [breakpoint](AddressSpace::breakpoint_at), and executes that instruction when it is resumed.
     Breakpoint,
     /// It enters a selected [function](AddressSpace::function_at) that no thread of the run has entered before.
@@ -100,40 +111,54 @@ impl Context {
         }
     }
 
-    /// What a signal means. `None` if the instruction only has to be repeated.
+    /// What a signal means. `None` if the thread only has to go on.
     fn trap_of(&mut self, fault: Fault, space: &AddressSpace) -> Option<Trap> {
-        let (instruction, memory) = (self.instruction(), space.memory());
-        if let Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } = fault
-            && let Some(call) = space.pass_first_call(instruction)
-        {
-            return matches!(call, Call::First).then_some(Trap::FirstCall);
-        }
-        match fault {
-            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if space.pass_one_shot(instruction) => None,
-            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if space.copy_of(instruction).is_some() => {
-                self.breakpoint = Some(instruction);
-                Some(Trap::Breakpoint)
+        /// The bit of a page fault's error code that says that the access was a write.
+        const WRITE: usize = 2;
+        let Fault { signal, code, address, error_code, .. } = fault;
+        match (signal, code) {
+            // `hlt` and `rdtsc` cause a general protection fault, which has no address.
+            (libc::SIGSEGV, libc::SI_KERNEL) => self.trap_of_instruction(fault, space),
+            (libc::SIGSEGV, _) => {
+                let accessed = address..address.saturating_add(1);
+                if space.memory().space.handle_fault(accessed, error_code & WRITE != 0) {
+                    return None;
+                }
+                // The host has no mapping for deferred memory, and may have one of another process anywhere else.
+                let code = if space.area_at(address).is_some() { SEGV_ACCERR } else { SEGV_MAPERR };
+                Some(self.signal(Fault { code, ..fault }, space))
             }
-            Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, .. } if self.counter_read(memory).is_some() => {
-                Some(Trap::Counter)
-            }
-            Fault { signal: libc::SIGSEGV, address, .. }
-                if memory.space.copy_on_write(address..address.saturating_add(1)) =>
-            {
-                None
-            }
-            _ => {
-                // A handler must see the program's own instruction, and not its copy.
-                self.breakpoint = space.original_of(instruction);
-                self.registers.general[RIP] = self.breakpoint.unwrap_or(instruction);
-                Some(Trap::Signal(fault))
-            }
+            _ => Some(self.signal(fault, space)),
         }
     }
 
-    /// The length of the next instruction, if it reads the time-stamp counter.
-    fn counter_read(&self, memory: Memory) -> Option<usize> {
-        counter_read(|offset| memory.read(self.instruction().wrapping_add(offset)).ok())
+    /// As [`Context::trap_of`], for an instruction that is not allowed. Several kinds of breakpoint may share one.
+    fn trap_of_instruction(&mut self, fault: Fault, space: &AddressSpace) -> Option<Trap> {
+        let instruction = self.instruction();
+        if let Some(call) = space.pass_first_call(instruction) {
+            return matches!(call, Call::First).then_some(Trap::FirstCall);
+        }
+        if let Some(emulated) = space.emulated_at(instruction).filter(|_| space.copy_of(instruction).is_none()) {
+            space.one_shot_at(instruction).inspect(|block| block.remove());
+            return self.emulate(emulated);
+        }
+        if space.pass_one_shot(instruction) {
+            None
+        } else if space.copy_of(instruction).is_some() {
+            self.breakpoint = Some(instruction);
+            Some(Trap::Breakpoint)
+        } else if self.counter_read(space.memory()).is_some() {
+            Some(Trap::Counter)
+        } else {
+            Some(self.signal(fault, space))
+        }
+    }
+
+    /// The trap for a signal that is the program's own. Its handler must see the original instruction, and not a copy.
+    fn signal(&mut self, fault: Fault, space: &AddressSpace) -> Trap {
+        self.breakpoint = space.original_of(self.instruction());
+        self.registers.general[RIP] = self.breakpoint.unwrap_or(self.instruction());
+        Trap::Signal(fault)
     }
 
     /// Raises `SIGTRAP` with the registers and the stack of the thread, so that a debugger shows its frames. The thread
@@ -184,13 +209,6 @@ impl Context {
         self.registers.fs
     }
 
-    /// Sets what the thread reads from the time-stamp counter.
-    pub fn set_counter(&mut self, memory: Memory, value: u64) {
-        if let Some(len) = self.counter_read(memory) {
-            complete_counter_read(&mut self.registers.general, len, value);
-        }
-    }
-
     /// The address at which the thread goes on.
     #[inline]
     pub fn instruction(&self) -> usize {
@@ -204,7 +222,7 @@ impl Context {
 
     /// Sets the base of the segment FS, which must lie in the thread's address space.
     pub fn set_thread_pointer(&mut self, memory: Memory, address: usize) -> Result<(), BadAddress> {
-        if !memory.has(address, 1) {
+        if !memory.has(address, 1) || address >= THREADS_END {
             return Err(BadAddress);
         }
         self.registers.fs = address;

@@ -8,16 +8,20 @@ mod signals;
 mod ticks;
 mod vdso;
 
+use std::arch::x86_64::CpuidResult;
 use std::arch::{asm, naked_asm};
+use std::collections::BTreeMap;
 use std::mem::offset_of;
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 pub use signals::trap_system_calls;
 pub(crate) use ticks::{TICK, Ticks};
 
 use super::registers::{Counters, FLAGS, Fault, PROGRAM_FLAGS, RIP, RSP, Registers};
-use crate::base::{BUDGET, CLOCK, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR, VDSO, is_denial};
+use crate::base::{
+    BUDGET, CLOCK, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR, THREADS_END, VDSO, is_denial, simulator_libraries,
+};
 
 /// The suspended simulator. Only the thread that has address spaces uses it.
 #[repr(C)]
@@ -32,6 +36,8 @@ struct Host {
     step: [usize; 5],
     /// The signal that has stopped the thread, unless that was a call.
     fault: Option<Fault>,
+    /// The first address and the length of [`simulator_libraries`].
+    libraries: [usize; 2],
     mxcsr: u32,
     has_avx512: bool,
 }
@@ -44,6 +50,7 @@ static mut HOST: Host = Host {
     target: 0,
     step: [0; 5],
     fault: None,
+    libraries: [0; 2],
     mxcsr: 0x1F80,
     has_avx512: false,
 };
@@ -126,6 +133,7 @@ pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<Ticks, Loa
     unsafe {
         (GATE as *mut usize).write(gate as *const () as usize);
         asm!("rdfsbase {}", out(reg) HOST.fs);
+        HOST.libraries = [simulator_libraries().start, simulator_libraries().len()];
         HOST.has_avx512 = is_x86_feature_detected!("avx512vl");
     }
     signals::catch(interrupt)?;
@@ -189,6 +197,21 @@ pub(crate) unsafe fn step(thread: &mut Registers, counters: &mut Counters) -> Op
     };
     thread.general[FLAGS] &= !TRAP_FLAG;
     stop
+}
+
+/// Sets the carry flag if `rax` is an address at which only a program can have code or thread-locals, and clears it
+/// otherwise. It changes no register but `rax` and `r11`, so a signal handler can call it before it knows whose
+/// thread-locals it has.
+#[unsafe(naked)]
+unsafe extern "C" fn is_of_program() {
+    naked_asm!(
+        "movabs r11, {end}; cmp rax, r11; jae 2f",
+        "sub rax, [rip + {host} + {libraries}]; cmp rax, [rip + {host} + {libraries} + 8]; cmc",
+        "2: ret",
+        end = const THREADS_END,
+        host = sym HOST,
+        libraries = const offset_of!(Host, libraries),
+    )
 }
 
 /// Sets the trap flag and jumps in one instruction, so that the first trap follows the program's own instruction.
@@ -270,6 +293,33 @@ unsafe extern "C" fn leave() {
         fs = const offset_of!(Host, fs),
         continuation = const offset_of!(Host, continuation),
     )
+}
+
+/// What `cpuid` puts into eax, ebx, ecx and edx on the host's processor number 0. In a virtual machine the instruction
+/// takes many microseconds, so each answer is kept.
+pub(crate) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
+    // See "CPUID" in volume 2A of Intel's SDM, and appendix E of volume 3 of AMD's APM.
+    const FEATURES: u32 = 1;
+    const TOPOLOGIES: [u32; 3] = [0xB, 0x1F, 0x8000_0026];
+    const AMD_IDENTIFIERS: u32 = 0x8000_001E;
+    /// A program may leave any value in ecx for a leaf that ignores it.
+    const MAX_KEPT: usize = 1024;
+    static KEPT: Mutex<BTreeMap<(u32, u32), [u32; 4]>> = Mutex::new(BTreeMap::new());
+
+    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+    if kept.len() == MAX_KEPT {
+        kept.clear();
+    }
+    *kept.entry((leaf, subleaf)).or_insert_with(|| {
+        let CpuidResult { eax, ebx, ecx, edx } = std::arch::x86_64::__cpuid_count(leaf, subleaf);
+        // These fields number the processor that happens to execute the instruction.
+        match leaf {
+            FEATURES => [eax, ebx & 0x00FF_FFFF, ecx, edx],
+            AMD_IDENTIFIERS => [0, ebx & !0xFF, ecx & !0xFF, edx],
+            _ if TOPOLOGIES.contains(&leaf) => [eax, ebx, ecx, 0],
+            _ => [eax, ebx, ecx, edx],
+        }
+    })
 }
 
 /// Copies bytes, and returns how many are left. After a fault, the handler skips the second instruction.

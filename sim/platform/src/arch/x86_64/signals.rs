@@ -14,9 +14,9 @@ use std::sync::OnceLock;
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_t, ucontext_t};
 
 use super::ticks::{TICK, on_tick};
-use super::{COPYING, FIXED_FLAGS, HOST, Host, copy, leave};
+use super::{COPYING, FIXED_FLAGS, HOST, Host, copy, is_of_program, leave};
 use crate::arch::registers::{Fault, RIP, Registers, complete_counter_read, counter_read};
-use crate::base::{ADDRESSES, FIXED, LoadError};
+use crate::base::{LoadError, PARKING, simulator_libraries};
 
 // From `linux/prctl.h`.
 pub(super) const PR_SET_SYSCALL_USER_DISPATCH: c_int = 59;
@@ -39,22 +39,15 @@ thread_local! {
 ///
 /// The process must have a handler for the calls of its own executable.
 pub fn trap_system_calls() -> bool {
-    unsafe extern "C" {
-        // The linker puts the executable between these two.
-        static __executable_start: u8;
-        static _end: u8;
-    }
     // A host that denies this is reported once a program needs it.
     set_alternate_stack();
-    let trapped = [(&raw const __executable_start).addr()..(&raw const _end).addr(), ADDRESSES, FIXED];
-    // SAFETY: the call only reads a value of the process.
-    let libraries = unsafe { libc::getauxval(libc::AT_BASE) } as usize;
-    // The widest range around the libraries. Where they lie depends on the limit of the stack.
-    let start = trapped.iter().map(|range| range.end).filter(|end| *end <= libraries).max().unwrap_or(1);
-    let end = trapped.iter().map(|range| range.start).filter(|start| *start > libraries).min().unwrap_or(usize::MAX);
+    let libraries = simulator_libraries();
+    // In the usual layout, everything above the parking area is the simulator's, including the host's vDSO.
+    let passing =
+        if libraries.start > PARKING.start { PARKING.end.min(libraries.start)..usize::MAX } else { libraries };
+    let (start, len) = (passing.start, passing.len());
     // SAFETY: the call takes numbers, and no selector.
-    libraries != 0
-        && unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, end - start, 0usize) } == 0
+    len > 0 && unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, len, 0usize) } == 0
 }
 
 /// Gives this thread its alternate stack. Each thread that traps needs one, since any other may install the handler.
@@ -105,10 +98,9 @@ pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
 #[unsafe(naked)]
 pub(super) unsafe extern "C" fn on_signal() {
     naked_asm!(
-        "rdfsbase rax; cmp rax, {last_fixed}; jbe 2f",
-        "shr rax, 44; sub eax, {first}; cmp eax, {count}; jae {in_simulator}",
+        "rdfsbase rax; call {is_of_program}; jnc {in_simulator}",
         // The kernel leaves the flag with which a program asks for faults at unaligned accesses.
-        "2: push {flags}; popfq",
+        "push {flags}; popfq",
         // The frame is copied first: once the stack pointer has left the alternate stack, the timer may overwrite it.
         "mov rax, [rip + {host} + {fs}]; wrfsbase rax",
         "push rdi; call {save}; pop rax; jmp {leave}",
@@ -116,9 +108,7 @@ pub(super) unsafe extern "C" fn on_signal() {
         host = sym HOST,
         fs = const offset_of!(Host, fs),
         save = sym save,
-        last_fixed = const FIXED.end - 1,
-        first = const ADDRESSES.start >> 44,
-        count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
+        is_of_program = sym is_of_program,
         in_simulator = sym in_simulator,
         leave = sym leave,
     )
@@ -131,12 +121,9 @@ pub(super) unsafe extern "C" fn on_signal() {
 #[unsafe(naked)]
 unsafe extern "C" fn on_interrupt() {
     naked_asm!(
-        "rdfsbase rax; cmp rax, {last_fixed}; jbe {on_tick}",
-        "shr rax, 44; sub eax, {first}; cmp eax, {count}; jb {on_tick}",
+        "rdfsbase rax; call {is_of_program}; jc {on_tick}",
         "jmp {in_simulator}",
-        last_fixed = const FIXED.end - 1,
-        first = const ADDRESSES.start >> 44,
-        count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
+        is_of_program = sym is_of_program,
         on_tick = sym on_tick,
         in_simulator = sym in_simulator,
     )

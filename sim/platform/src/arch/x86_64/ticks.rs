@@ -5,9 +5,10 @@ use std::ffi::c_int;
 use std::io;
 use std::mem::offset_of;
 
+use super::is_of_program;
 use super::signals::on_signal;
 use crate::arch::registers::RIP;
-use crate::base::{ADDRESSES, FIXED, LoadError};
+use crate::base::LoadError;
 
 /// The signal of the timer. gdb passes it on without a stop.
 pub(crate) const TICK: c_int = libc::SIGVTALRM;
@@ -51,13 +52,10 @@ impl Drop for Ticks {
 #[unsafe(naked)]
 pub(super) unsafe extern "C" fn on_tick() {
     naked_asm!(
-        "mov rax, [rdx + {instruction}]; cmp rax, {last_fixed}; jbe {on_signal}",
-        "shr rax, 44; sub eax, {first}; cmp eax, {count}; jb {on_signal}",
+        "mov rax, [rdx + {instruction}]; call {is_of_program}; jc {on_signal}",
         "ret",
         instruction = const offset_of!(libc::ucontext_t, uc_mcontext.gregs) + 8 * RIP,
-        last_fixed = const FIXED.end - 1,
-        first = const ADDRESSES.start >> 44,
-        count = const (ADDRESSES.end - ADDRESSES.start) >> 44,
+        is_of_program = sym is_of_program,
         on_signal = sym on_signal,
     )
 }

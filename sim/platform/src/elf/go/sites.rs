@@ -20,6 +20,9 @@ const ALLOCATING: (&str, u32) = ("runtime.(*mcache).refill", 8192);
 /// The function behind `t.Error`, `t.Fatal` and their relatives.
 const TEST_FAILURE: &str = "testing.(*common).Fail";
 
+/// The function through which Go calls its race detector.
+const RACE_DETECTOR: &str = "runtime.racecall";
+
 /// The beginning of the names in the cryptographic module, which verifies a checksum of its code. It must therefore
 /// have no breakpoints.
 pub(crate) const CHECKSUMMED: &str = "crypto/internal/fips140";
@@ -43,6 +46,8 @@ pub(crate) struct Sites {
     test_failure: Option<u64>,
     /// See [`status_offset`].
     pub status_offset: Option<usize>,
+    /// Whether it was built with `-race`.
+    pub has_race_detector: bool,
 }
 
 /// A function whose calls count as steps.
@@ -82,7 +87,8 @@ impl Sites {
         };
         let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
         let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
-        Some(Sites { calls, counted, test_failure, status_offset: status_offset(&table, file) })
+        let has_race_detector = entry(RACE_DETECTOR).is_some();
+        Some(Sites { calls, counted, test_failure, has_race_detector, status_offset: status_offset(&table, file) })
     }
 
     /// The addresses of the instructions that the loader overwrites or bypasses.

@@ -1,0 +1,39 @@
+//! The sanitizers of GCC and Clang, which need addresses and features of their own.
+
+use object::LittleEndian as Le;
+use object::elf::SHT_DYNSYM;
+use object::read::elf::FileHeader;
+
+use super::MappedFile;
+
+/// A sanitizer with which an executable was built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sanitizer {
+    /// `-fsanitize=address`.
+    Address,
+    /// `-fsanitize=thread`.
+    Thread,
+    /// `-fsanitize=memory`.
+    Memory,
+    /// `-fsanitize=leak`, without AddressSanitizer.
+    Leak,
+}
+
+/// The function that initialises each runtime. That of AddressSanitizer contains LeakSanitizer, so it comes first.
+const INITIALISERS: [(&[u8], Sanitizer); 4] = [
+    (b"__asan_init", Sanitizer::Address),
+    (b"__tsan_init", Sanitizer::Thread),
+    (b"__msan_init", Sanitizer::Memory),
+    (b"__lsan_init", Sanitizer::Leak),
+];
+
+pub(super) fn find(file: &MappedFile) -> Option<Sanitizer> {
+    let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
+    let symbols = sections.symbols(Le, file.bytes(), SHT_DYNSYM).ok()?;
+    let names = symbols.iter().filter_map(|symbol| symbols.symbol_name(Le, symbol).ok());
+    let names = Vec::from_iter(names.filter(|name| name.ends_with(b"san_init")));
+    // Go's race detector has the functions of ThreadSanitizer, but other addresses.
+    let is_go_race_detector = |sanitizer| sanitizer == Sanitizer::Thread && file.go_sites().is_some();
+    let (_, sanitizer) = INITIALISERS.into_iter().find(|(name, _)| names.contains(name))?;
+    (!is_go_race_detector(sanitizer)).then_some(sanitizer)
+}

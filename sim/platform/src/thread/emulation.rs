@@ -1,0 +1,78 @@
+//! Performs the instructions that a thread does not execute itself: those that read the time-stamp counter, and the
+//! [emulated](crate::elf::emulated) ones.
+
+use iced_x86::{Instruction, Mnemonic, Register};
+
+use super::{Context, Trap};
+use crate::arch;
+use crate::arch::registers::*;
+use crate::elf::emulated::{Emulated, Emulation};
+use crate::space::{AddressSpace, Memory};
+
+/// The place of each general register in [`Registers::general`], in the order of their encodings.
+const BY_ENCODING: [usize; 16] = [RAX, RCX, RDX, RBX, RSP, RBP, RSI, RDI, R8, R9, R10, 3, R12, 5, R14, 7];
+
+const CARRY_FLAG: usize = 0x1;
+const ZERO_FLAG: usize = 0x40;
+const ARITHMETIC_FLAGS: usize = 0x8D5;
+
+impl Context {
+    /// Performs an emulated instruction, or returns the trap with which the caller of the loader must do that.
+    pub(super) fn emulate(&mut self, Emulated { kind, instruction, .. }: &Emulated) -> Option<Trap> {
+        let general = &mut self.registers.general;
+        match kind {
+            Emulation::Random => return Some(Trap::Random),
+            Emulation::Delay => return Some(Trap::Delay),
+            Emulation::Identify => {
+                let results = arch::cpuid(general[RAX] as u32, general[RCX] as u32);
+                [general[RAX], general[RBX], general[RCX], general[RDX]] = results.map(|value| value as usize);
+                general[RIP] += instruction.len();
+            }
+            Emulation::ProcessorNumber => {
+                // `lsl` reports its success in this flag.
+                general[FLAGS] |= if instruction.mnemonic() == Mnemonic::Lsl { ZERO_FLAG } else { 0 };
+                self.complete(instruction, 0);
+            }
+        }
+        None
+    }
+
+    /// Completes the instruction of a [`Trap::Random`], which reports success and this value.
+    pub fn set_random(&mut self, space: &AddressSpace, value: u64) {
+        let emulated = space.emulated_at(self.instruction()).expect("the thread has stopped at `rdrand`");
+        self.registers.general[FLAGS] = self.registers.general[FLAGS] & !ARITHMETIC_FLAGS | CARRY_FLAG;
+        self.complete(&emulated.instruction, value as usize);
+    }
+
+    /// Completes the `pause` of a [`Trap::Delay`].
+    pub fn skip_pause(&mut self) {
+        const PAUSE_LEN: usize = 2;
+        self.registers.general[RIP] += PAUSE_LEN;
+    }
+
+    /// Writes the first operand of an instruction, which is a general register, and goes on to the next instruction.
+    fn complete(&mut self, instruction: &Instruction, value: usize) {
+        // The decoder lists the registers by width, and then by encoding. A write to 32 bits clears the upper half.
+        let register = instruction.op0_register();
+        let (first, written, kept) = match register {
+            _ if register >= Register::RAX => (Register::RAX, usize::MAX, 0),
+            _ if register >= Register::EAX => (Register::EAX, 0xFFFF_FFFF, 0),
+            _ => (Register::AX, 0xFFFF, !0xFFFF),
+        };
+        let destination = &mut self.registers.general[BY_ENCODING[register as usize - first as usize]];
+        *destination = *destination & kept | value & written;
+        self.registers.general[RIP] += instruction.len();
+    }
+
+    /// The length of the next instruction, if it reads the time-stamp counter.
+    pub(super) fn counter_read(&self, memory: Memory) -> Option<usize> {
+        counter_read(|offset| memory.read(self.instruction().wrapping_add(offset)).ok())
+    }
+
+    /// Completes the instruction of a [`Trap::Counter`] with this value of the time-stamp counter.
+    pub fn set_counter(&mut self, memory: Memory, value: u64) {
+        if let Some(len) = self.counter_read(memory) {
+            complete_counter_read(&mut self.registers.general, len, value);
+        }
+    }
+}
