@@ -13,7 +13,7 @@
 //! | 8 | `exec` | starts a program, and runs each of its threads as a task |
 //! | 7 | `syscalls` | the table of system calls, their handlers, and their lines in the trace |
 //! | 6 | `binfmt` | loads executables and the interpreters of scripts |
-//! | 5 | `paths` | what a path names: the disk, mounts, `/dev`, `/etc`, `/proc` and `/sys` |
+//! | 5 | `paths` | what a path names: the disk, mounts, the host's software, `/dev`, `/etc`, `/proc` and `/sys` |
 //! | 4 | `monitor` | notices and explains the failures of programs |
 //! | 3 | `process` | processes and threads, with their memory, signals and futexes |
 //! | 2 | `fd` | open files of all kinds, and the table of descriptors |

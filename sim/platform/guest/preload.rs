@@ -1,5 +1,6 @@
 //! The library that each dynamically linked program preloads. It replaces frequent functions of the C library that are
-//! exactly one system call, and takes them to the gate. That is an optimisation: a trap costs forty times as much.
+//! exactly one system call, and takes them to the gate. That is an optimisation: a trap costs forty times as much. It also
+//! makes the locks of the C library take steps, so that a loop around one of them lets other threads run.
 
 #![no_std]
 #![allow(dead_code)]
@@ -10,10 +11,14 @@ unsafe extern "C" {
     fn __errno_location() -> *mut i32;
     fn pthread_setcanceltype(kind: i32, old: *mut i32) -> i32;
     fn pthread_spin_trylock(lock: *mut i32) -> i32;
+    // glibc has had these second names since its first release for x86-64.
+    fn __pthread_mutex_lock(mutex: *mut u8) -> i32;
+    fn __pthread_mutex_trylock(mutex: *mut u8) -> i32;
 }
 
 // A Go executable may have the dynamic linker, but no C library. It calls none of the functions here.
 core::arch::global_asm!(".weak __errno_location, pthread_setcanceltype, pthread_spin_trylock");
+core::arch::global_asm!(".weak __pthread_mutex_lock, __pthread_mutex_trylock");
 
 /// Takes the registers of a system call, and returns as a function of the C library does.
 ///
@@ -88,6 +93,37 @@ functions! {
     // Rust's futexes come this way.
     syscall = 0
         => "mov rax, rdi; mov rdi, rsi; mov rsi, rdx; mov rdx, rcx; mov r10, r8; mov r8, r9; mov r9, [rsp + 8]", enter;
+}
+
+/// Defines functions with one argument that take a step, as a counted atomic does, and then go on to the C library.
+///
+/// A thread may wait by taking a mutex again and again to look at a flag. If it also counts something meanwhile, no
+/// timer can prove that it spins, and nothing else in such a loop returns to the simulator.
+macro_rules! counted {
+    ($($name:ident => $original:ident,)*) => {$(
+        #[unsafe(no_mangle)]
+        #[unsafe(naked)]
+        unsafe extern "C" fn $name() {
+            core::arch::naked_asm!(
+                ".cfi_startproc",
+                "movabs r11, {budget}; dec qword ptr [r11]; jg 3f",
+                "push rdi; .cfi_adjust_cfa_offset 8",
+                "mov eax, {preempt}; lea rcx, [rip + 2f]; movabs r11, {gate}; jmp [r11]",
+                "2: pop rdi; .cfi_adjust_cfa_offset -8",
+                "3: jmp [rip + {original}@GOTPCREL]",
+                ".cfi_endproc",
+                budget = const BUDGET,
+                preempt = const SYS_PREEMPT,
+                gate = const GATE,
+                original = sym $original,
+            )
+        }
+    )*};
+}
+
+counted! {
+    pthread_mutex_lock => __pthread_mutex_lock,
+    pthread_mutex_trylock => __pthread_mutex_trylock,
 }
 
 /// The C library's own loop makes no call, so the thread that holds the lock would never run again.

@@ -75,12 +75,15 @@ impl AddressSpace {
         let heap = self.reserve(HEAP).map_err(failed)?;
         (self.layout.heap, self.layout.heap_limit) = (heap.start..heap.start, heap.end);
         let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
-        let mut first_instruction = entry;
+        let (mut linker_base, mut first_instruction) = (0, entry);
         if let Some(linker) = exec.linker {
             let elf = linker.elf()?;
-            self.layout.linker = self.reserve(elf.end()).map_err(failed)?;
-            self.load(linker, &elf, self.layout.linker.start, None).map_err(|errno| linker.cannot_map(errno))?;
-            first_instruction = self.layout.linker.start.wrapping_add(elf.header.e_entry(Le) as usize);
+            let range = self.reserve(elf.end()).map_err(failed)?;
+            self.load(linker, &elf, range.start, None).map_err(|errno| linker.cannot_map(errno))?;
+            (linker_base, first_instruction) = (range.start, range.start.wrapping_add(elf.header.e_entry(Le) as usize));
+            // The dynamic linker of musl is also its C library, so its system calls are those of the program.
+            let is_musl = exec.executable.interpreter()?.is_some_and(|path| path.contains("ld-musl"));
+            self.layout.linker = if is_musl { 0..0 } else { range };
         }
         self.selection = Some(exec.breakpoints.clone());
         let auxiliary = [
@@ -88,7 +91,7 @@ impl AddressSpace {
             (libc::AT_PHDR, base + elf.address_of(elf.header.e_phoff(Le)).unwrap_or(0) as usize),
             (libc::AT_PHENT, elf.header.e_phentsize(Le).into()),
             (libc::AT_PHNUM, elf.segments.len()),
-            (libc::AT_BASE, self.layout.linker.start),
+            (libc::AT_BASE, linker_base),
             (libc::AT_ENTRY, entry),
             (libc::AT_PAGESZ, PAGE),
             (libc::AT_CLKTCK, 100),

@@ -42,6 +42,9 @@ pub(super) struct Manifest {
     pub links: BTreeMap<PathBuf, PathBuf>,
     #[serde(default)]
     pub runnable: BTreeSet<PathBuf>,
+    /// The directories whose entries are unknown. Only a snapshot has any.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unlisted: BTreeSet<PathBuf>,
 }
 
 impl Manifest {
@@ -60,6 +63,7 @@ impl Manifest {
             modified: self.modified.into(),
             links: self.links.into(),
             runnable: self.runnable.into(),
+            unlisted: self.unlisted.into(),
             ..Default::default()
         })
     }
@@ -88,17 +92,14 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
             ensure!(is_same(&copy), "`{shown}` changed during the sweep");
         }
     }
-    let link = |path: &PathBuf| {
-        let target = path.canonicalize().ok()?;
-        (target != *path && report.host_files.contains_key(&target)).then(|| (path.clone(), target))
-    };
     let is_runnable = |path: &&PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0);
     let manifest = Manifest {
         executables: executables::prepare([system], &Silent)?,
         files: report.host_files.clone(),
         unread: report.unread_files.clone(),
         modified: report.file_times.clone(),
-        links: report.host_files.keys().chain(report.unread_files.keys()).filter_map(link).collect(),
+        links: report.host_links.clone(),
+        unlisted: BTreeSet::new(),
         runnable: report.file_times.keys().filter(is_runnable).cloned().collect(),
     };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)

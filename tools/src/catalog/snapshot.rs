@@ -2,7 +2,7 @@
 //!
 //! It has the layout of a [bundle's programs](super::bundled). A bundle serves one known run, but a snapshot serves
 //! runs that nobody has made yet. So it also lists the files that these are likely to look for. A run that reads one of
-//! those is void, whereas a file that is not even listed would seem not to exist.
+//! those is void, and so is one that looks into a subdirectory whose entries were not listed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,8 +21,11 @@ use crate::base::files;
 /// A mount of up to so many bytes is copied whole. Larger ones, such as `/usr/lib`, are mostly never read.
 const WHOLE_MOUNT: u64 = 256 << 20;
 
-/// The directories whose commands programs find without a mount.
-const COMMANDS: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+/// The directories in which most programs look for something.
+const SYSTEM: [&str; 6] = ["/usr", "/usr/local", "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin"];
+
+/// The names in the root that lead to those, on most distributions as symbolic links.
+const SYSTEM_LINKS: [&str; 4] = ["/bin", "/sbin", "/lib", "/lib64"];
 
 /// The snapshot in the directory of a sweep.
 pub(crate) struct Snapshot {
@@ -113,36 +116,55 @@ impl Snapshot {
         self.manifest.files.extend(report.host_files.clone());
         self.manifest.unread.extend(report.unread_files.clone());
         self.manifest.modified.extend(report.file_times.clone());
+        self.manifest.links.extend(report.host_links.clone());
     }
 
-    /// Lists the commands, and the neighbours of the files so far, among which are the other libraries.
+    /// Lists the commands, the directories that runs have found, and the neighbours of their files, among which are the
+    /// other libraries.
     pub(crate) fn list_neighbours(&mut self) {
-        let files = self.manifest.files.iter().filter(|(_, hash)| *hash != DIRECTORY).map(|(path, _)| path);
-        let parents = files.filter(|path| path.is_absolute()).filter_map(|path| path.parent());
-        let directories: BTreeSet<PathBuf> = parents.chain(COMMANDS.map(Path::new)).map(Path::to_owned).collect();
-        for path in directories.iter().flat_map(|directory| entries(directory)) {
-            if let Some(file) = fs::metadata(&path).ok().filter(fs::Metadata::is_file) {
-                self.manifest.unread.insert(path, file.len());
+        let directory_of = |(path, hash): (&PathBuf, &String)| match hash.as_str() {
+            DIRECTORY => Some(path.clone()),
+            _ => path.parent().filter(|_| path.is_absolute()).map(Path::to_owned),
+        };
+        let directories = self.manifest.files.iter().filter_map(directory_of).chain(SYSTEM.map(PathBuf::from));
+        for directory in BTreeSet::from_iter(directories) {
+            self.add_file(&directory);
+            entries(&directory).for_each(|path| self.list(path));
+        }
+        SYSTEM_LINKS.into_iter().for_each(|path| self.list(path.into()));
+    }
+
+    /// Notes what a path is, without its contents. The dynamic linker follows the links of the host, so a link to a file
+    /// is listed as both.
+    fn list(&mut self, path: PathBuf) {
+        let target = fs::read_link(&path).ok().filter(|target| target.to_str().is_some());
+        if let Ok(file) = fs::metadata(&path) {
+            if file.is_file() {
+                self.manifest.unread.insert(path.clone(), file.len());
+            } else if file.is_dir() && target.is_none() {
+                self.manifest.unlisted.insert(path.clone());
             }
         }
+        if let Ok(own) = fs::symlink_metadata(&path) {
+            let modified = own.mtime().saturating_mul(1_000_000_000).saturating_add(own.mtime_nsec());
+            self.manifest.modified.entry(path.clone()).or_insert(modified);
+        }
+        self.manifest.links.extend(target.map(|target| (path, target)));
     }
 
     /// Lists all that is in a mount, and adds the contents unless it is large.
     pub(crate) fn add_mount(&mut self, mount: &Path) {
         // A mount may contain the snapshot, which must not be copied into itself.
-        let mut excluded = Vec::from_iter(fs::metadata(&self.directory).map(|own| (own.dev(), own.ino())));
+        let excluded = Vec::from_iter(fs::metadata(&self.directory).map(|own| (own.dev(), own.ino())));
         let mut found = Vec::new();
-        walk(mount.iter().collect(), &mut excluded, &mut found);
+        walk(mount.iter().collect(), &excluded, &mut found);
         let is_whole = found.iter().map(|(_, file)| file.len()).sum::<u64>() <= WHOLE_MOUNT;
         for (path, file) in found {
-            if is_whole || file.is_dir() {
+            // The dynamic linker reads a library through its link.
+            if file.is_dir() || is_whole && path.is_file() && (file.is_file() || is_within(&path, mount)) {
                 self.add_file(&path);
             }
-            if file.is_file() {
-                self.manifest.unread.insert(path.clone(), file.len());
-            }
-            let modified = file.mtime().saturating_mul(1_000_000_000).saturating_add(file.mtime_nsec());
-            self.manifest.modified.entry(path).or_insert(modified);
+            self.list(path);
         }
     }
 
@@ -152,15 +174,12 @@ impl Snapshot {
     ///
     /// If a file cannot be copied, or has changed meanwhile.
     pub(crate) fn write(&mut self) -> Result<()> {
-        let Manifest { files, unread, modified, links, runnable, .. } = &mut self.manifest;
+        let Manifest { files, unread, modified, unlisted, runnable, .. } = &mut self.manifest;
         for (path, hash) in &*files {
             copy(path, hash, &self.directory)?;
         }
-        let link = |path: &PathBuf| Some((path.clone(), path.canonicalize().ok().filter(|target| target != path)?));
-        let absolute = files.keys().chain(unread.keys()).filter(|path| path.is_absolute() && path.is_file());
-        *links = absolute.filter_map(link).collect();
-        unread.extend(links.values().filter_map(|target| Some((target.clone(), target.metadata().ok()?.len()))));
         unread.retain(|path, _| !files.contains_key(path));
+        unlisted.retain(|path| !files.contains_key(path));
         let is_runnable =
             |path: &&PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0);
         *runnable = modified.keys().filter(is_runnable).cloned().collect();
@@ -201,20 +220,28 @@ fn copy(path: &Path, hash: &str, directory: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Whether a path leads to something inside of a directory.
+fn is_within(path: &Path, directory: &Path) -> bool {
+    path.canonicalize().is_ok_and(|path| directory.canonicalize().is_ok_and(|directory| path.starts_with(directory)))
+}
+
 /// The paths in a directory. JSON cannot hold a name that is not UTF-8.
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).filter(|path| path.to_str().is_some())
 }
 
-/// Finds the files and directories at and below a path. It follows links, as programs do, but enters no directory whose
-/// device and inode are `excluded`, nor one that it is already in.
-fn walk(path: PathBuf, excluded: &mut Vec<(u64, u64)>, found: &mut Vec<(PathBuf, fs::Metadata)>) {
+/// Finds the files, directories and symbolic links at and below a path. It follows a link only at the path itself, and
+/// enters no directory whose device and inode are `excluded`.
+fn walk(path: PathBuf, excluded: &[(u64, u64)], found: &mut Vec<(PathBuf, fs::Metadata)>) {
     let Some(file) = fs::metadata(&path).ok().filter(|file| file.is_file() || file.is_dir()) else { return };
     if file.is_dir() && !excluded.contains(&(file.dev(), file.ino())) {
-        excluded.push((file.dev(), file.ino()));
-        entries(&path).for_each(|entry| walk(entry, excluded, found));
-        excluded.pop();
+        for entry in entries(&path) {
+            match fs::symlink_metadata(&entry) {
+                Ok(link) if link.is_symlink() => found.push((entry, link)),
+                _ => walk(entry, excluded, found),
+            }
+        }
     }
     found.push((path, file));
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use platform::code::CodeMeter;
 
 use super::{World, try_with};
-use crate::base::{Failure, FailureKind, NodeId};
+use crate::base::{Failure, FailureKind};
 
 /// What the programs of a run have used of the host.
 #[derive(Default)]
@@ -63,15 +63,6 @@ fn void(world: &mut World, why: String, error: HostError) {
 /// What stands for the hash of a directory.
 const DIRECTORY: u128 = 0;
 
-/// A file of the host that was copied to the disk of a node.
-#[derive(Clone)]
-pub struct Original {
-    /// Its path on the host.
-    pub path: PathBuf,
-    /// `None` if the contents are not available.
-    pub hash: Option<u128>,
-}
-
 /// The files that programs have found. A copy of the run needs the contents of those that were read, but only the names
 /// and lengths of the others.
 #[derive(Default)]
@@ -82,8 +73,8 @@ pub struct HostFiles {
     pub unread: BTreeMap<PathBuf, u64>,
     /// The modification time of each mounted file and directory that was found, in nanoseconds since 1970.
     pub modified: BTreeMap<PathBuf, i64>,
-    /// The copies that nobody has read yet, by node and inode number.
-    pub copies: BTreeMap<(NodeId, u64), Original>,
+    /// The target of each symbolic link that was found.
+    pub links: BTreeMap<PathBuf, PathBuf>,
 }
 
 impl HostFiles {
@@ -92,6 +83,7 @@ impl HostFiles {
         other.read.iter().for_each(|(path, hash)| self.note_read(path, *hash));
         other.unread.iter().for_each(|(path, len)| self.note_found(path, *len));
         self.modified.extend(other.modified.clone());
+        self.links.extend(other.links.clone());
     }
 
     /// Notes that a program has found a directory.

@@ -129,6 +129,9 @@ pub struct Report {
     /// The modification times of the mounted files and directories that programs have seen, in nanoseconds since 1970.
     #[serde(default)]
     pub file_times: BTreeMap<PathBuf, i64>,
+    /// The symbolic links of the host that programs have seen, each with its target.
+    #[serde(default)]
+    pub host_links: BTreeMap<PathBuf, PathBuf>,
     /// The host's processor, if the run had programs. Programs may select their code by the processor's features.
     pub processor: Option<String>,
     /// What programs requested but were denied, although a real host might provide it. This includes calls such as
@@ -196,6 +199,7 @@ impl Report {
             host_files: BTreeMap::new(),
             unread_files: BTreeMap::new(),
             file_times: BTreeMap::new(),
+            host_links: BTreeMap::new(),
             processor: None,
             declined: BTreeSet::new(),
             hints: BTreeSet::new(),
@@ -276,6 +280,7 @@ impl Judged<'_> {
             host_files: host_files.read.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
             unread_files: host_files.unread,
             file_times: host_files.modified,
+            host_links: host_files.links,
             hints: seedbed_core::world::with(|world| std::mem::take(&mut world.host.hints)),
             declined: seedbed_core::world::with(|world| world.host.declined.drain(..).collect()),
             unmatched_replies: finished.history.unmatched_replies(),

@@ -8,11 +8,11 @@ mod script;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use platform::loader::{AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Selection, SiteFilter};
+use platform::loader::{AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Sanitizer, Selection, SiteFilter};
 pub(crate) use script::MAX_SCRIPTS;
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
@@ -22,16 +22,39 @@ use seedbed_core::world::{self, Passthrough, fatal};
 use twox_hash::XxHash3_128;
 
 use crate::abi::USER;
-use crate::host::files::{self, Root, to_path};
-use crate::paths::mounts;
-use crate::process::{Exe, ExecFile, Loaded, Spawn, random_words};
+use crate::host::files::{self, Root, to_path, to_text};
+use crate::paths::{lower, mounts};
+use crate::process::{Exe, ExecFile, Loaded, ProcessTree, Spawn, random_words};
 
 /// The slots of each node. They belong to nodes, so that a fault of one node does not move the programs of the others.
-/// Further programs get their addresses from the pool.
+/// Further programs get any slot that is free.
 const SLOTS_PER_NODE: usize = 4;
 
 /// The index in the random stream of the main thread from which `AT_RANDOM` is drawn. No thread draws that far.
 const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
+
+/// The settings without which AddressSanitizer refuses to run: its library is not the first, because ours is preloaded,
+/// and its check for leaks needs ptrace(2). Those of the program follow, and so can override them.
+const ASAN_OPTIONS: &[u8] = b"ASAN_OPTIONS=";
+const ASAN_DEFAULTS: &[u8] = b"verify_asan_link_order=0:detect_leaks=0:";
+
+/// Gives a program the files of the host that it sees. With a root directory, its executable is looked up there.
+pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
+    let new_tree = |program| {
+        let tree = ProcessTree::new(program);
+        lower::set_up(&tree);
+        tree
+    };
+    if let Some(root) = &program.root_directory {
+        let command = to_text(&program.path);
+        let (_, real) = lower::find_executable(&new_tree(program.clone()), &command).map_err(|_| {
+            let help = "give its absolute path within that directory, or add it there";
+            LoadError::Program(format!("the root directory `{}` has no command `{command}`: {help}", root.display()))
+        })?;
+        program.path = real;
+    }
+    Ok(new_tree(program))
+}
 
 /// A file to execute, with its arguments and its environment.
 pub(crate) struct Invocation {
@@ -43,8 +66,9 @@ pub(crate) struct Invocation {
 }
 
 impl Invocation {
-    /// What the simulator starts for a program. The interpreter of a script is that of the host.
-    pub(crate) fn of_program(program: &Spawn) -> Result<Invocation, LoadError> {
+    /// What the simulator starts for a program. The interpreter of a script is never on the node's disk.
+    pub(crate) fn of_program(tree: &ProcessTree) -> Result<Invocation, LoadError> {
+        let program = &tree.program;
         let (path, contents) = (mounts::executable_path(program), read(&program.root, &program.path)?);
         let named = format!("/{path}");
         let file = ExecFile { path, real: Some(program.path.clone()), contents };
@@ -54,7 +78,7 @@ impl Invocation {
         let in_script = |why| LoadError::Program(format!("{} is a script, and {why}", program.path.display()));
         for _ in 0..=MAX_SCRIPTS {
             let Some(interpreter) = invocation.pass_to_interpreter() else { return Ok(invocation) };
-            invocation.exe.file = of_host(program, &interpreter, &to_path(&interpreter))
+            invocation.exe.file = below_disk(tree, &interpreter)
                 .map_err(|error| in_script(format!("its interpreter {error}; install it, or correct the `#!` line")))?;
         }
         Err(in_script("so is each of its interpreters: specify a binary after `#!`".to_owned()))
@@ -70,14 +94,22 @@ impl Invocation {
     }
 
     /// Checks that the file is an executable, and opens its dynamic linker unless it is static.
-    pub(crate) fn linker(&self, root: &Root) -> Result<Option<Arc<MappedFile>>, LoadError> {
-        self.exe.file.contents.interpreter()?.map(|linker| read(root, linker.as_ref())).transpose()
+    pub(crate) fn linker(&self, tree: &ProcessTree) -> Result<Option<Arc<MappedFile>>, LoadError> {
+        let open = |linker: &str| match tree.program.root_directory {
+            Some(_) => below_disk(tree, linker).map(|file| file.contents),
+            None => read(&tree.program.root, linker.as_ref()),
+        };
+        self.exe.file.contents.interpreter()?.map(open).transpose()
     }
 
-    /// Loads the executable into a new address space of the running node. Its main thread will have this random stream.
-    pub(crate) fn load(self, root: &Root, stream: u32) -> Result<Loaded, LoadError> {
+    /// Loads the executable into a new address space of the running node. Its main thread will have this random stream,
+    /// and this soft limit of its stack.
+    pub(crate) fn load(mut self, tree: &ProcessTree, stream: u32, stack_limit: u64) -> Result<Loaded, LoadError> {
         let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
-        let (linker, nodes) = (self.linker(root)?, SLOTS / SLOTS_PER_NODE);
+        let (linker, nodes) = (self.linker(tree)?, SLOTS / SLOTS_PER_NODE);
+        if self.exe.file.contents.sanitizer() == Some(Sanitizer::Address) {
+            add_asan_defaults(&mut self.exe.env);
+        }
         let mut space = AddressSpace::new((node::this().index()..SLOTS).step_by(nodes), fatal::hang_signal())?;
         let mut random = random_words(stream, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
         let meter = world::with(|world| world.host.code_meter.clone());
@@ -87,12 +119,20 @@ impl Invocation {
             path: &path_to_bytes(&self.named),
             args: &self.args,
             env: &self.exe.env,
+            stack_limit,
             user: USER,
             random: std::array::from_fn(|_| random.next().expect("the stream has three more words")),
             breakpoints: Rc::new(breakpoints()),
             meter: meter.as_deref(),
         })?;
         Ok(Loaded { exe: self.exe, space, context })
+    }
+}
+
+fn add_asan_defaults(env: &mut Vec<Vec<u8>>) {
+    match env.iter_mut().find(|variable| variable.starts_with(ASAN_OPTIONS)) {
+        Some(given) => _ = given.splice(ASAN_OPTIONS.len()..ASAN_OPTIONS.len(), ASAN_DEFAULTS.iter().copied()),
+        None => env.push([ASAN_OPTIONS, ASAN_DEFAULTS].concat()),
     }
 }
 
@@ -129,12 +169,17 @@ fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
     }
 }
 
-/// A file of the host that programs see at `path`. Its links are followed, since a program looks for its libraries
-/// and its data beside the file itself.
-pub(crate) fn of_host(program: &Spawn, path: &str, real: &Path) -> Result<ExecFile, LoadError> {
-    let real = files::follow_links(&program.root, real);
-    let path = mounts::mounted_path(program, &real).unwrap_or_else(|| path.trim_start_matches('/').to_owned());
+/// A file of the host that programs see at a normalized path without links.
+pub(crate) fn of_host(program: &Spawn, path: String, real: PathBuf) -> Result<ExecFile, LoadError> {
     Ok(ExecFile { path, contents: read(&program.root, &real)?, real: Some(real) })
+}
+
+/// The executable that the lower layer has at a path. Its links are followed, since a program looks for its libraries
+/// and its data beside the file itself.
+fn below_disk(tree: &ProcessTree, path: &str) -> Result<ExecFile, LoadError> {
+    let unreadable = |error| LoadError::Program(format!("{path} cannot be read: {}", std::io::Error::from(error)));
+    let (path, real) = lower::find_executable(tree, path).map_err(unreadable)?;
+    of_host(&tree.program, mounts::visible_path(&tree.program, &real).unwrap_or(path), real)
 }
 
 /// A file that only the node has. All processes that execute it share one copy.

@@ -16,13 +16,13 @@ mod slices;
 
 use std::rc::Rc;
 
-use platform::loader::LoadError;
+use platform::loader::{LoadError, STACK};
 use seedbed_core::devices::disk::Follow;
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world;
 
 use crate::abi::{self, Fd};
-use crate::binfmt::Invocation;
+use crate::binfmt::{self, Invocation};
 use crate::fd::Object;
 use crate::fd::console::{Output, StdoutUse};
 use crate::fd::pipe::PipeEnd;
@@ -32,12 +32,12 @@ use crate::process::{Process, ProcessTable, ProcessTree, Spawn, Thread, random_s
 
 /// Starts a program on the running node, and returns its main process.
 pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
-    for (directory, _) in &program.mounts {
+    for directory in program.mounts.iter().map(|(directory, _)| directory).chain(&program.root_directory) {
         let missing = |error| format!("cannot mount `{}`: {error}; correct the path", directory.display());
         files::open(&program.root, directory).map_err(|error| LoadError::Host(missing(error)))?;
     }
     processor::hide_features(&mut program.env);
-    let tree = ProcessTree::new(program);
+    let tree = binfmt::set_up(program)?;
     world::with(|world| {
         let programs = &mut world.node(world.kernel.here()).programs;
         programs.retain(|program| program.strong_count() > 0);
@@ -49,7 +49,8 @@ pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
 /// Loads the program of a tree, and starts it as its main process. The tree may have the orphans of an earlier one.
 pub(crate) fn start_main(tree: &Rc<ProcessTree>) -> Result<Rc<Process>, LoadError> {
     let (program, id) = (&tree.program, ProcessTable::of_node().next_id());
-    let main = Process::main(id, tree, Invocation::of_program(program)?.load(&program.root, random_stream(id, 0))?);
+    let loaded = Invocation::of_program(tree)?.load(tree, random_stream(id, 0), STACK as u64)?;
+    let main = Process::main(id, tree, loaded);
     if let Some(path) = &program.directory {
         enter_directory(&main, path)
             .map_err(|error| LoadError::Program(format!("cannot enter its working directory `{path}`: {error}")))?;

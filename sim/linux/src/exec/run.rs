@@ -25,6 +25,7 @@ use crate::monitor::{failures, goroutines, runtimes};
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::memory::VirtualMemory;
 use crate::process::{Sequel, Thread};
+use crate::syscalls::inotify::Observed;
 use crate::syscalls::{describe, dispatch};
 
 /// Starts a thread, as a task of the running node.
@@ -57,6 +58,9 @@ async fn run(thread: &Thread) {
         poll_fn(|_| if thread.process.is_stopped() { Poll::Pending } else { Poll::Ready(()) }).await;
         if let Err(signal) = thread.deliver_signals() {
             return failures::end_by_signal(thread, *signal).await;
+        }
+        if thread.process.is_stopped() {
+            continue;
         }
         if progress::step() {
             world::with(|world| world.sample_work());
@@ -95,7 +99,15 @@ async fn run(thread: &Thread) {
                     slices.end_as_poller(thread);
                 }
             }
+            Trap::Random => {
+                thread
+                    .context()
+                    .set_random(&memory.space().expect("a process ends after its threads"), thread.random_word());
+                slices.spend(thread, CALL_STEPS);
+            }
+            Trap::Delay => delay(thread, &memory, &mut slices),
             Trap::Counter => {
+                slices.is_timing = true;
                 let reading = thread.time_stamp_counter();
                 thread.context().set_counter(thread.memory, reading);
                 slices.spend(thread, if thread.is_in_linker() { 0 } else { CALL_STEPS });
@@ -114,6 +126,21 @@ async fn run(thread: &Thread) {
     }
 }
 
+/// Handles one round of a loop that does nothing but `pause`.
+///
+/// Computation takes no virtual time, so a runtime that times such a loop would make it longer and longer, without end.
+/// A round therefore takes time if the thread has just read a clock. Any other loop is a backoff that nobody measures, and
+/// is not worth a trap in each round.
+fn delay(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
+    if slices.is_timing {
+        thread.context().skip_pause();
+        slices.spend(thread, CALL_STEPS);
+        thread.cpu.end_slice();
+    } else {
+        memory.space().inspect(|space| space.release_delay_loop(thread.context().instruction()));
+    }
+}
+
 /// Charges the time of the watchdog's latest ticks to the program's own code.
 #[cold]
 fn sample_program(thread: &Thread) {
@@ -128,9 +155,11 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
     let space = memory.space().expect("a process ends after its threads");
     let mut context = thread.context();
     let budget = thread.cpu.budget.get();
-    let mut counters = Counters { budget, clock: process.clocks.last_reading() };
+    let clock = process.clocks.last_reading();
+    let mut counters = Counters { budget, clock };
     let trap = context.resume(&space, &mut counters);
     process.clocks.set_last_reading(counters.clock);
+    slices.is_timing |= counters.clock != clock;
     thread.call.is_in_linker.set(space.linker().contains(&context.instruction()));
     // The program can write to its counters, so their values are not trusted.
     slices.spend(thread, budget.saturating_sub(counters.budget).clamp(0, Slice::LONGEST.steps.into()) as u32);
@@ -191,7 +220,12 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     }
     thread.call.number.set(Some(call));
     progress::switch_to(Work::Trap(Some(call.name())));
+    slices.is_timing = matches!(call, Sysno::clock_gettime | Sysno::gettimeofday);
+    let observed = if thread.process.inotify.is_empty() { None } else { Observed::before(thread, call, args) };
     let result = dispatch(thread, call, args).await;
+    if let (Some(observed), Ok(result)) = (observed, result) {
+        observed.report(thread, result);
+    }
     match thread.call.sequel.take() {
         None => {}
         Some(Sequel::Child(child)) => {

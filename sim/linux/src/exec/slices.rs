@@ -67,6 +67,8 @@ struct Burst {
 pub(super) struct Slices {
     /// Whether the run preempts threads at sites.
     pub are_at_sites: bool,
+    /// Whether the thread has read a clock since its last other system call.
+    pub is_timing: bool,
     /// The number of polls of the kernel when the thread was last seen running. If that has changed, it has waited.
     polls: u64,
     /// How long it stays off the processor after the current slice, in nanoseconds.

@@ -11,6 +11,7 @@ use seedbed_core::trace::{Kind, OutputStream, Payload};
 use seedbed_core::world;
 
 use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce};
+use super::terminal::Terminal;
 use crate::abi::Result;
 use crate::host::declined;
 
@@ -46,6 +47,7 @@ pub(crate) struct Console {
     /// Announces a line, the end of a process, and the closing of a stream.
     pub changed: WaitQueue,
     pub watcher: RefCell<Option<Watcher>>,
+    pub terminal: Terminal,
     /// The beginning of the next line of each stream.
     partial_stdout: RefCell<Vec<u8>>,
     partial_stderr: RefCell<Vec<u8>>,
@@ -60,6 +62,7 @@ impl Console {
             unread: RefCell::default(),
             changed: WaitQueue::default(),
             watcher: RefCell::default(),
+            terminal: Terminal::default(),
             partial_stdout: RefCell::default(),
             partial_stderr: RefCell::default(),
         }

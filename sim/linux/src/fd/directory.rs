@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use seedbed_core::api::fs::{Metadata, names};
-use seedbed_core::devices::disk::{DirNo, Entry, ROOT};
+use seedbed_core::devices::disk::{Caller, DirNo, Entry, Follow, ROOT};
 use seedbed_core::world;
 
 use crate::abi::Result;
@@ -12,7 +12,7 @@ use crate::abi::errno::ENOENT;
 #[derive(Clone)]
 pub(crate) enum Place {
     Disk(DirNo),
-    /// A directory that lies over the disk, by its path.
+    /// A directory that was not on the disk when it was opened, by its path.
     Over(String, Metadata),
 }
 
@@ -57,18 +57,27 @@ impl Directory {
 
     /// `ENOENT` once it is removed.
     pub(crate) fn place(&self) -> Result<Place> {
-        self.path().map(|_| self.place.clone())
+        self.path().map(|_| self.number().map_or_else(|| self.place.clone(), Place::Disk))
     }
 
-    /// Its number, if it is on the disk.
+    /// Its number, if it is on the disk. One of the lower layer is copied there when a file is created in it, and its
+    /// sync must then save that file.
     pub(crate) fn number(&self) -> Option<DirNo> {
-        if let Place::Disk(number) = self.place { Some(number) } else { None }
+        match &self.place {
+            Place::Disk(number) => Some(*number),
+            Place::Over(path, _) => world::with(|world| {
+                let copy = world.disk().namespace().walk(ROOT, path, Follow::Never, Caller::default());
+                copy.and_then(|copy| copy.directory()).ok()
+            }),
+        }
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
-        match self.place {
-            Place::Disk(dir) => world::with(|world| world.disk().namespace().metadata(&Entry::Dir(dir))),
-            Place::Over(_, metadata) => metadata,
+        match (self.number(), &self.place) {
+            (None, Place::Over(_, metadata)) => *metadata,
+            (Some(dir), _) | (None, &Place::Disk(dir)) => {
+                world::with(|world| world.disk().namespace().metadata(&Entry::Dir(dir)))
+            }
         }
     }
 

@@ -9,14 +9,15 @@
 //! | `locks` | the locks of flock(2) and fcntl(2) |
 //! | `stream` | the operations of the files below, which have no offset and can be waited for |
 //! | `socket` | sockets of all families |
-//! | `pipe`, `eventfd`, `timerfd`, `epoll` | the files of these names |
-//! | `device`, `console` | `/dev/null` and similar devices; standard output and standard error |
+//! | `pipe`, `eventfd`, `timerfd`, `epoll`, `inotify` | the files of these names |
+//! | `device`, `console`, `terminal` | `/dev/null` and similar devices; standard output and standard error |
 
 pub(crate) mod console;
 pub(crate) mod device;
 pub(crate) mod directory;
 pub(crate) mod epoll;
 pub(crate) mod eventfd;
+pub(crate) mod inotify;
 pub(crate) mod locks;
 pub(crate) mod metadata;
 pub(crate) mod pipe;
@@ -24,6 +25,7 @@ pub(crate) mod regular;
 pub(crate) mod socket;
 pub(crate) mod stream;
 pub(crate) mod table;
+pub(crate) mod terminal;
 pub(crate) mod timerfd;
 pub(crate) mod tmpfs;
 
@@ -87,6 +89,8 @@ pub(crate) struct OpenFile {
     pub owner: Cell<i32>,
     /// What signals the owner, while the file has `O_ASYNC`.
     pub notifier: Cell<Option<Rc<dyn Watcher>>>,
+    /// What tells inotify of its closing, once the node has an instance.
+    pub close_notice: OnceCell<inotify::CloseNotice>,
     /// The inode of a stream or a socket, once somebody has asked for it.
     anonymous_inode: OnceCell<u64>,
 }
@@ -103,6 +107,7 @@ impl OpenFile {
             timeouts: Cell::default(),
             owner: Cell::new(0),
             notifier: Cell::new(None),
+            close_notice: OnceCell::new(),
             anonymous_inode: OnceCell::new(),
         })
     }
@@ -162,7 +167,6 @@ impl OpenFile {
     pub(crate) async fn read_at(&self, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         match &self.object {
             Object::Regular(regular) => {
-                regular.note_read();
                 regular.file.read_into(into, limit, offset).await?;
                 Ok(())
             }

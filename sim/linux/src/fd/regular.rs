@@ -4,7 +4,6 @@ use std::cell::RefCell;
 
 use libc::{O_APPEND, O_DIRECT, O_DSYNC, S_IFREG};
 use seedbed_core::api::fs::{self, Metadata};
-use seedbed_core::devices::disk::Entry;
 use seedbed_core::world;
 
 use super::{OpenFile, metadata};
@@ -43,9 +42,9 @@ impl ReadOnly {
         Ok(ReadOnly { path: path.trim_start_matches('/').to_owned(), metadata, contents: Contents::Host(file) })
     }
 
-    /// A file that a program sees at this path. Its status must not depend on contents that the program never reads.
-    pub(crate) fn mounted(path: &str, file: files::File, modified: i64) -> ReadOnly {
-        let metadata = metadata::at_path(path, S_IFREG | 0o555, file.len, modified);
+    /// A file of the host that a program sees at this path. Its status must not depend on contents that the program never reads.
+    pub(crate) fn of_host(path: &str, file: files::File, mode: u32, modified: i64) -> ReadOnly {
+        let metadata = metadata::at_path(path, S_IFREG | mode, file.len, modified);
         ReadOnly { path: path.to_owned(), metadata, contents: Contents::Host(file) }
     }
 
@@ -116,16 +115,5 @@ impl Regular {
             self.file.sync_range(written.0..written.0 + written.1 as u64).await?;
         }
         Ok(written)
-    }
-
-    /// Notes that the contents are about to be read, in case the file is a copy of one of the host.
-    pub(crate) fn note_read(&self) {
-        let original = world::with(|world| match self.file.entry() {
-            (Entry::File(inode), _) => world.host.files.copies.remove(&(world.kernel.here(), inode.number)),
-            (Entry::Dir(_), _) => None,
-        });
-        if let Some(original) = original {
-            files::note_read(&original.path, original.hash);
-        }
     }
 }

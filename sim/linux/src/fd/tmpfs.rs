@@ -10,12 +10,12 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
-use libc::{F_SEAL_FUTURE_WRITE, F_SEAL_GROW, F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_WRITE, S_IFREG};
+use libc::{F_SEAL_FUTURE_WRITE, F_SEAL_GROW, F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_WRITE, S_IFMT, S_IFREG};
 use platform::loader::{LoadError, PAGE};
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;
-use seedbed_core::devices::disk::Attributes;
+use seedbed_core::devices::disk::{Attributes, Rename, path_from_bytes};
 use seedbed_core::world;
 
 use crate::abi::errno::*;
@@ -27,9 +27,10 @@ use crate::host::files::memory_file;
 /// The largest file. A larger one could not be mapped.
 const MAX_LEN: u64 = 1 << 44;
 
-/// The files of a node in `/dev/shm`, which has no subdirectories. They outlive a kill, but not a power loss.
+/// The files of a node in `/dev/shm`. They outlive a kill, but not a power loss.
 #[derive(Default)]
 pub(crate) struct Tmpfs {
+    /// By their normalized paths below `/dev/shm`.
     names: RefCell<BTreeMap<String, Rc<MemoryFile>>>,
     pub segments: RefCell<Vec<Rc<Segment>>>,
     /// The number of files that have ever been created.
@@ -48,6 +49,7 @@ impl Segment {
     }
 }
 
+/// A file of any type. The contents of a symbolic link are its target, and only a regular file has any others.
 pub(crate) struct MemoryFile {
     pub contents: File,
     /// What `/proc/self/fd` and `/proc/self/maps` show.
@@ -73,13 +75,16 @@ impl Tmpfs {
         tmpfs.downcast().expect("only this module sets the field")
     }
 
-    /// An empty file without a name.
+    /// An empty file without a name. It is a regular one unless `mode` has another type.
     pub(crate) fn create(&self, path: String, mode: u32, seals: i32) -> Result<Rc<MemoryFile>> {
         Ok(Rc::new(MemoryFile {
             contents: memory_file().map_err(blame_host)?,
             path,
             inode: TMPFS_INODES + self.created.replace(self.created.get() + 1),
-            attributes: Cell::new(Attributes::new(S_IFREG | mode, world::with(wall_clock))),
+            attributes: Cell::new(Attributes::new(
+                if mode & S_IFMT == 0 { S_IFREG | mode } else { mode },
+                world::with(wall_clock),
+            )),
             seals: Cell::new(seals),
             len: Cell::new(0),
             links: Cell::new(0),
@@ -94,26 +99,78 @@ impl Tmpfs {
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<Rc<MemoryFile>> {
+        self.check_directory_of(name)?;
         self.names.borrow().get(name).cloned().ok_or(ENOENT)
     }
 
-    pub(crate) fn names(&self) -> Vec<String> {
-        self.names.borrow().keys().cloned().collect()
+    fn check_directory_of(&self, name: &str) -> Result<()> {
+        let Some((directory, _)) = name.rsplit_once('/') else { return Ok(()) };
+        require(self.get(directory)?.metadata().is_dir(), ENOTDIR)
+    }
+
+    /// The paths of everything below a directory, relative to that. The root is the empty path.
+    fn descendants(&self, directory: &str) -> Vec<String> {
+        let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
+        let names = self.names.borrow();
+        names.range(prefix.clone()..).map_while(|(name, _)| Some(name.strip_prefix(&prefix)?.to_owned())).collect()
+    }
+
+    /// The entries of a directory.
+    pub(crate) fn names(&self, directory: &str) -> Vec<String> {
+        self.descendants(directory).into_iter().filter(|name| !name.contains('/')).collect()
+    }
+
+    /// Creates an empty file, as [`Tmpfs::create`] does, with a name that is not in use.
+    pub(crate) fn create_at(&self, name: &str, mode: u32) -> Result<Rc<MemoryFile>> {
+        let file = self.create(format!("/dev/shm/{name}"), mode, F_SEAL_SEAL)?;
+        self.link(name, file.clone()).map(|()| file)
     }
 
     /// Gives a file a name that is not in use.
     pub(crate) fn link(&self, name: &str, file: Rc<MemoryFile>) -> Result<()> {
+        self.check_directory_of(name)?;
         require(self.get(name).is_err(), EEXIST)?;
         file.links.update(|links| links + 1);
         self.names.borrow_mut().insert(name.to_owned(), file);
         Ok(())
     }
 
-    /// Removes a name, and returns its file.
-    pub(crate) fn unlink(&self, name: &str) -> Result<Rc<MemoryFile>> {
-        let file = self.names.borrow_mut().remove(name).ok_or(ENOENT)?;
+    /// Removes the name of an empty directory, or else that of any other file.
+    pub(crate) fn remove(&self, name: &str, is_directory: bool) -> Result<()> {
+        let file = self.get(name)?;
+        require(file.metadata().is_dir() == is_directory, if is_directory { ENOTDIR } else { EISDIR })?;
+        require(self.descendants(name).is_empty(), ENOTEMPTY)?;
+        self.names.borrow_mut().remove(name);
         file.links.update(|links| links - 1);
-        Ok(file)
+        Ok(())
+    }
+
+    /// renameat2(2).
+    pub(crate) fn rename(&self, from: &str, to: &str, how: Rename) -> Result<()> {
+        let moved = self.get(from)?;
+        self.check_directory_of(to)?;
+        let is_below = |inner: &str, outer: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.starts_with('/'));
+        require(!is_below(to, from), EINVAL)?;
+        match (self.get(to), how) {
+            (Ok(_), Rename::NoReplace) => return Err(EEXIST),
+            (Ok(other), _) if Rc::ptr_eq(&other, &moved) => return Ok(()),
+            (Ok(_), Rename::Replace) => self.remove(to, moved.metadata().is_dir())?,
+            (Ok(_), Rename::Exchange) => require(!is_below(from, to), EINVAL)?,
+            (Err(error), Rename::Exchange) => return Err(error),
+            (Err(_), _) => {}
+        }
+        let subtrees = [(self.take_subtree(from), to), (self.take_subtree(to), from)];
+        for (subtree, name) in subtrees {
+            self.names.borrow_mut().extend(subtree.into_iter().map(|(rest, file)| (format!("{name}{rest}"), file)));
+        }
+        Ok(())
+    }
+
+    /// Takes out what is at and below a name, each with the rest of its path.
+    fn take_subtree(&self, name: &str) -> Vec<(String, Rc<MemoryFile>)> {
+        let rests = self.descendants(name).into_iter().map(|rest| format!("/{rest}")).chain([String::new()]);
+        let mut names = self.names.borrow_mut();
+        rests.filter_map(|rest| Some((rest.clone(), names.remove(&format!("{name}{rest}"))?))).collect()
     }
 }
 
@@ -121,6 +178,13 @@ impl MemoryFile {
     pub(crate) fn metadata(&self) -> Metadata {
         let len = self.len.get();
         Metadata { inode: self.inode, len, allocated: len, links: self.links.get(), attributes: self.attributes.get() }
+    }
+
+    /// What it points to, if it is a symbolic link.
+    pub(crate) fn target(&self) -> Option<String> {
+        let mut bytes = Vec::new();
+        self.metadata().is_symlink().then(|| self.read_at(0, usize::MAX, &mut bytes))?.ok()?;
+        Some(path_from_bytes(&bytes))
     }
 
     /// Whether a seal forbids new writes and new writable mappings.

@@ -59,9 +59,9 @@ pub(crate) fn note_hint(line: &str) {
             world.host.hints.insert(hint);
         });
     }
-    // These are the words of Rust's std. No call shows the failure, since the C library only reads `/etc/hosts`.
+    // These are the words of Rust's std. No call shows the failure, which is an answer of the name server.
     if line.contains("failed to lookup address information") {
-        let hint = "there is no DNS, so only the names in /etc/hosts can be resolved";
+        let hint = "only the names of the nodes and of their roles can be resolved";
         world::with(|world| world.host.hints.insert(hint.to_owned()));
     }
 }

@@ -3,7 +3,7 @@
 //! Each is opened once in a process, when it is first read. The report of a run lists those that it has read or only
 //! found.
 
-use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{fs, io};
 
 use platform::loader::{LoadError, MappedFile};
+use seedbed_core::base::Errno;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
-use seedbed_core::world::host::Original;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
@@ -29,6 +29,7 @@ pub(crate) struct Root {
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
     pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
     pub runnable: Arc<BTreeSet<PathBuf>>,
+    pub unlisted: Arc<BTreeSet<PathBuf>>,
 }
 
 impl Root {
@@ -37,6 +38,13 @@ impl Root {
             Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
             None => self.directory.join(path),
         }
+    }
+
+    /// Voids the run if a path that the copy lacks lies in a directory whose entries the copy does not know.
+    fn check_listed(&self, path: &Path) {
+        let is_known = |above: &&Path| self.unlisted.contains(*above) || self.real(above).exists();
+        let nearest = path.ancestors().filter(|_| !self.unlisted.is_empty()).find(is_known);
+        nearest.filter(|above| self.unlisted.contains(*above)).inspect(|above| world::host::fail_not_copied(above));
     }
 
     /// The path by which a program knows a file that was opened below this root.
@@ -107,27 +115,12 @@ impl File {
     /// The contents, on which the run depends from now on. Without them the run is void.
     pub(crate) fn read(&self) -> io::Result<&Arc<MappedFile>> {
         if let Some(path) = &self.path {
-            note_read(path, self.hash()?);
+            match self.hash()? {
+                Some(hash) => _ = world::try_with(|world| world.host.files.note_read(path, hash)),
+                None => world::host::fail_not_copied(path),
+            }
         }
         self.contents.as_ref().ok_or_else(|| io::Error::from_raw_os_error(libc::EIO))?.mapped()
-    }
-
-    /// The bytes for a copy on a disk, and what to [note](note_read) when that is read. A file that a bundle has left
-    /// out takes the same room as its original.
-    pub(crate) fn copy(&self) -> io::Result<(Cow<'_, [u8]>, Original)> {
-        let bytes = match &self.contents {
-            Some(contents) => contents.mapped()?.bytes().into(),
-            None => Cow::Owned(vec![0; self.len as usize]),
-        };
-        Ok((bytes, Original { path: self.path().to_owned(), hash: self.hash()? }))
-    }
-}
-
-/// Notes that the run has read a file, or voids the run if the contents are not available.
-pub(crate) fn note_read(path: &Path, hash: Option<u128>) {
-    match hash {
-        Some(hash) => _ = world::try_with(|world| world.host.files.note_read(path, hash)),
-        None => world::host::fail_not_copied(path),
     }
 }
 
@@ -136,63 +129,92 @@ type Version = (u64, u64, i64, i64);
 
 static OPENED: Mutex<BTreeMap<PathBuf, (Version, Arc<Contents>)>> = Mutex::new(BTreeMap::new());
 
-/// A file or a directory of the host.
-#[derive(Default)]
+/// What a path of the host names.
+#[derive(Clone)]
+pub(crate) enum Entry {
+    File(File),
+    Directory,
+    /// A symbolic link, with its target.
+    Link(PathBuf),
+}
+
+/// An entry with its status.
+#[derive(Clone)]
 pub(crate) struct Found {
-    /// `None` for a directory.
-    pub file: Option<File>,
+    pub entry: Entry,
     /// The modification time, in nanoseconds since 1970.
     pub modified: i64,
     pub is_executable: bool,
 }
 
-/// The file at a path, or `None` for a directory.
+impl Found {
+    /// A directory that leads to something which a program sees, but of which the run knows nothing else.
+    pub(crate) const ANCESTOR: Found = Found { entry: Entry::Directory, modified: 0, is_executable: true };
+}
+
+/// Whether a lookup follows a symbolic link in the last component. The host always follows the others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Links {
+    Follow,
+    Keep,
+}
+
+/// The file to which a path leads, or `None` for a directory.
 pub(crate) fn open(root: &Root, path: &Path) -> io::Result<Option<File>> {
-    Ok(find(root, path)?.file)
+    Ok(if let Entry::File(file) = find(root, path, Links::Follow)?.entry { Some(file) } else { None })
 }
 
-/// As [`open`], with the modification time, on which the run depends from now on.
-pub(crate) fn open_with_time(root: &Root, path: &Path) -> io::Result<Found> {
-    let mut found = find(root, path)?;
-    // A file that changes during a run keeps the time that the run has first seen.
-    found.modified = world::with(|world| *world.host.files.modified.entry(path.into()).or_insert(found.modified));
-    Ok(found)
+/// What a path names, with its modification time, on which the run depends from now on.
+///
+/// A run asks the host once for each path, so a file that changes meanwhile stays as the run has first seen it.
+pub(crate) fn status(root: &Root, path: &Path, links: Links) -> Result<Found, Errno> {
+    // Each run has a thread of its own.
+    thread_local!(static SEEN: RefCell<BTreeMap<(PathBuf, Links), Result<Found, Errno>>> = RefCell::default());
+    let key = (path.to_owned(), links);
+    if let Some(seen) = SEEN.with_borrow(|seen| seen.get(&key).cloned()) {
+        return seen;
+    }
+    let found = find(root, path, links).map_err(Errno::from);
+    if matches!(found, Err(Errno(libc::ENOENT))) {
+        let _passthrough = Passthrough::begin();
+        root.check_listed(path);
+    }
+    world::try_with(|world| {
+        world.host.files.modified.extend(found.as_ref().ok().map(|found| (path.to_owned(), found.modified)));
+        SEEN.with_borrow_mut(|seen| seen.insert(key, found.clone()));
+    });
+    found
 }
 
-/// An absolute path without its symbolic links. The run depends on the name of the link from now on.
-pub(crate) fn follow_links(root: &Root, path: &Path) -> PathBuf {
-    let _passthrough = Passthrough::begin();
-    let target = match root.copy {
-        _ if path.is_relative() || open(root, path).is_err() => None,
-        Some(_) => root.links.get(path).cloned(),
-        None => path.canonicalize().ok(),
-    };
-    target.unwrap_or_else(|| path.to_owned())
-}
-
-fn find(root: &Root, path: &Path) -> io::Result<Found> {
-    let mut found = match root.unread.get(path) {
-        Some(&len) => Found { file: Some(File { path: Some(path.into()), len, contents: None }), ..Found::default() },
-        None => look_up(path, &root.real(path))?,
+fn find(root: &Root, path: &Path, links: Links) -> io::Result<Found> {
+    let listed = |entry| Found { entry, ..Found::ANCESTOR };
+    let mut found = match (root.links.get(path).filter(|_| links == Links::Keep), root.unread.get(path)) {
+        (Some(target), _) => listed(Entry::Link(target.clone())),
+        (None, Some(&len)) => listed(Entry::File(File { path: Some(path.into()), len, contents: None })),
+        (None, None) if root.unlisted.contains(path) => listed(Entry::Directory),
+        (None, None) => look_up(path, &root.real(path), links)?,
     };
     if root.copy.is_some() {
         // The copies of a bundle have the times of their own creation, and an archive may have lost their modes.
         found.modified = root.modified.get(path).copied().unwrap_or(0);
         found.is_executable = root.runnable.contains(path);
     }
-    world::try_with(|world| match &found.file {
-        Some(file) => world.host.files.note_found(path, file.len),
-        None => world.host.files.note_directory(path),
+    world::try_with(|world| match &found.entry {
+        Entry::File(file) => world.host.files.note_found(path, file.len),
+        Entry::Directory => world.host.files.note_directory(path),
+        Entry::Link(target) => _ = world.host.files.links.insert(path.to_owned(), target.clone()),
     });
     Ok(found)
 }
 
-fn look_up(path: &Path, real: &Path) -> io::Result<Found> {
+fn look_up(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
     let _passthrough = Passthrough::begin();
-    let found = fs::metadata(real).inspect_err(|error| blame_host(real, error))?;
+    let found = if links == Links::Follow { fs::metadata(real) } else { fs::symlink_metadata(real) };
+    let found = found.inspect_err(|error| blame_host(real, error))?;
     let modified = found.mtime().saturating_mul(1_000_000_000).saturating_add(found.mtime_nsec());
-    if found.is_dir() {
-        return Ok(Found { file: None, modified, is_executable: true });
+    if found.is_dir() || found.is_symlink() {
+        let entry = if found.is_dir() { Entry::Directory } else { Entry::Link(fs::read_link(real)?) };
+        return Ok(Found { entry, modified, is_executable: true });
     }
     if !found.is_file() {
         return Err(io::Error::from_raw_os_error(libc::EACCES));
@@ -204,27 +226,37 @@ fn look_up(path: &Path, real: &Path) -> io::Result<Found> {
         opened.insert(real.to_owned(), (version, Arc::new(contents)));
     }
     let file = File { path: Some(path.into()), len: found.len(), contents: Some(opened[real].1.clone()) };
-    Ok(Found { file: Some(file), modified, is_executable: found.mode() & libc::S_IXUSR != 0 })
+    Ok(Found { entry: Entry::File(file), modified, is_executable: found.mode() & libc::S_IXUSR != 0 })
 }
 
 /// The names in a directory, sorted.
 pub(crate) fn list(root: &Root, path: &Path) -> io::Result<Vec<String>> {
     let _passthrough = Passthrough::begin();
+    root.check_listed(path);
     let real = root.real(path);
     let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
     let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
     let mut names: Vec<String> = names.inspect_err(|error| blame_host(&real, error))?;
-    // A shard may know all of `/usr/lib`. The paths below a directory follow it in the map.
-    let below = root.unread.range(path.to_owned()..).map(|(file, _)| file).take_while(|file| file.starts_with(path));
-    let left_out = below.filter(|file| file.parent() == Some(path)).filter_map(|file| file.file_name());
-    names.extend(left_out.map(|name| to_text(name.as_ref())));
+    // A copy has only the names of some entries.
+    let from = path.to_owned()..;
+    names.extend(names_in(path, root.unread.range(from.clone()).map(|(file, _)| file)));
+    names.extend(names_in(path, root.links.range(from.clone()).map(|(link, _)| link)));
+    names.extend(names_in(path, root.unlisted.range(from)));
     names.sort_unstable();
     names.dedup();
     // The run depends on these names, so a copy of its files must have them.
     for name in &names {
-        _ = open(root, &path.join(to_path(name)));
+        _ = status(root, &path.join(to_path(name)), Links::Keep);
     }
     Ok(names)
+}
+
+/// The entries of a directory among some sorted paths, which begin at that directory. A shard may know all of `/usr`.
+fn names_in<'a>(directory: &'a Path, paths: impl Iterator<Item = &'a PathBuf>) -> impl Iterator<Item = String> {
+    let below = paths.take_while(move |path| path.starts_with(directory));
+    below
+        .filter(move |path| path.parent() == Some(directory))
+        .filter_map(|path| Some(to_text(path.file_name()?.as_ref())))
 }
 
 /// Voids the run if an error says something about the state of the host, and not about the file.

@@ -1,4 +1,4 @@
-//! The features of the processor. `cpuid` cannot be trapped on every host, so each runtime that chooses its code by
+//! The features of the processor. `cpuid` cannot be trapped in generated code, so each runtime that chooses its code by
 //! them is told through its own settings to use no more than the level x86-64-v2, with AES.
 
 /// A variable that hides features from a runtime.

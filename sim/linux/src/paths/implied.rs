@@ -6,27 +6,21 @@
 use seedbed_core::devices::disk::{Dentry, Follow};
 use seedbed_core::world;
 
-use super::{below, commands, mounts, normalize, over_disk, path_of_name};
+use super::{below, lower, mounts, normalize, over_disk, path_of_name};
 use crate::process::Thread;
 
 /// The standard directories with their modes.
 const STANDARD: [(&str, u32); 5] =
     [("etc", 0o755), ("home/user", 0o755), ("run", 0o755), ("tmp", 0o1777), ("var/tmp", 0o1777)];
 
-fn is_standard(path: &str) -> bool {
-    STANDARD
-        .iter()
-        .map(|(standard, _)| *standard)
-        .chain(commands::directories())
-        .any(|standard| below(standard, path).is_some())
-}
-
-fn is_above_mount(thread: &Thread, path: &str) -> bool {
-    mounts::paths(thread.process.program()).any(|given| below(&given, path).is_some_and(|rest| !rest.is_empty()))
-}
-
 pub(super) fn is_implied(thread: &Thread, path: &str) -> bool {
-    is_standard(path) || is_above_mount(thread, path)
+    STANDARD.iter().any(|(standard, _)| below(standard, path).is_some())
+        || mounts::is_above_given(thread.process.program(), path)
+}
+
+/// The permissions of a directory that no program has made.
+pub(super) fn mode_of(path: &str) -> u32 {
+    STANDARD.iter().find(|(standard, _)| *standard == path).map_or(0o755, |(_, mode)| *mode)
 }
 
 /// Provides the directory at which the walk of a path has ended, if it is missing and is needed now. Returns whether it
@@ -43,9 +37,12 @@ pub(super) fn provide(thread: &Thread, at: &Dentry, path: &str, follow: Follow) 
     if !is_needed || !is_implied(thread, &name) || over_disk(thread, &whole).is_some() {
         return false;
     }
-    let mode = STANDARD.iter().find(|(standard, _)| *standard == name).map_or(0o755, |(_, mode)| *mode);
+    // The lower layer may have the directory, or a link in its place.
+    if lower::find(&thread.process.tree, if is_implied(thread, &whole) { &whole } else { parent }).is_some() {
+        return false;
+    }
     world::with(|world| {
         let start = world.date.nanos();
-        world.disk().provide_directory(at, mode, start)
+        world.disk().provide_directory(at, mode_of(&name), start)
     })
 }

@@ -1,6 +1,5 @@
-//! What the dynamic linker sees. It loads a library from the node if the node has one, and otherwise from the host.
-//!
-//! Nothing else sees the host, so no path of a library hides one of the disk.
+//! What the dynamic linker of glibc sees. It loads a library from the node if the node has one, and otherwise from
+//! anywhere on the host. With a root directory, it sees what the program sees.
 
 use seedbed_core::devices::disk::{Entry, Follow};
 
@@ -27,10 +26,14 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         PRELOADED => return Ok(Resolved::File(ReadOnly::library(path, preloaded()?)?)),
         // With the host's copy, no assertion would reach the simulator.
         assertions::LIBRARY => return Err(ENOENT),
-        // It looks for libraries beside the executable.
+        _ if thread.process.program().root_directory.is_some() => {
+            return super::resolve_on_node(thread, at, path, follow);
+        }
+        // It looks for libraries beside the executable. Only a mount has a relative path on the host.
         OWN_EXECUTABLE if follow != Follow::Always => {
             let file = &thread.process.exe().file;
-            let target = file.real.as_deref().map_or_else(|| format!("/{}", file.path), to_text);
+            let real = file.real.as_deref().filter(|real| real.is_absolute());
+            let target = real.map_or_else(|| format!("/{}", file.path), to_text);
             return Ok(Resolved::Link { path: path.to_owned(), target });
         }
         _ => {}
@@ -41,7 +44,7 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         if let Ok(Entry::File(_)) = dentry.found() {
             return Ok(Resolved::Disk(dentry));
         }
-        mounted = mounts::real_path(thread, &normalize(&dentry.path));
+        mounted = mounts::real_path(thread.process.program(), &normalize(&dentry.path));
     }
     let real = mounted.or_else(|| path.starts_with('/').then(|| to_path(path)));
     match real.map(|real| files::open(thread.process.root(), &real)) {

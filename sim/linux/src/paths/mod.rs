@@ -1,23 +1,23 @@
-//! What a path names: something on the node's disk, which resolves links and `..`, or something that lies over the
-//! disk.
+//! What a path names: something on the node's disk, something that lies over the disk and hides it, or something of the
+//! host that lies below the disk.
 //!
 //! The root directory of a process is the node's disk. Paths here are relative to it, and have no leading slash.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `mounts` | the read-only files and directories that a program was given, and its executable |
-//! | `commands` | the executables of the host in `/usr/bin` and the like |
+//! | `lower` | the host's software, or a root directory, below the disk |
+//! | `copy_up` | copies those files to the disk when a program changes them |
 //! | `generated` | `/dev`, `/proc`, `/sys` and the files of `/etc` |
 //! | `implied` | the directories that appear on the disk when they are first used, such as `/tmp` |
-//! | `overlay` | the directories of the host that are copied to the disk when they are first used |
 //! | `linker` | what the dynamic linker sees |
 
-pub(crate) mod commands;
+pub(crate) mod copy_up;
 pub(crate) mod generated;
 mod implied;
 mod linker;
+pub(crate) mod lower;
 pub(crate) mod mounts;
-pub(crate) mod overlay;
 
 use std::rc::Rc;
 
@@ -36,22 +36,24 @@ use crate::fd::regular::ReadOnly;
 use crate::fd::stream::Stream;
 use crate::fd::tmpfs::Tmpfs;
 use crate::fd::{Object, OpenFile, metadata};
+use crate::host::declined;
+use crate::host::files::{self, Found, to_path, to_text};
 use crate::process::{ExecFile, Thread};
 
 /// Linux follows no more symbolic links in one path.
-const MAX_SYMLINKS: usize = 40;
+pub(crate) const MAX_SYMLINKS: usize = 40;
 
 /// What a path names.
 pub(crate) enum Resolved {
     /// A name on the node's disk, which need not exist.
     Disk(Dentry),
-    /// A name in `/dev/shm`, which need not exist.
+    /// A path below `/dev/shm`, which need not exist.
     SharedMemory(String),
     File(ReadOnly),
-    /// A directory that lies over the disk.
+    /// A directory that is not on the disk.
     Directory(Directory),
     Device(Device),
-    /// A link in `/proc` or `/dev` that was not followed.
+    /// A link of the host, or one in `/proc` or `/dev`, that was not followed.
     Link {
         path: String,
         target: String,
@@ -61,6 +63,28 @@ pub(crate) enum Resolved {
 }
 
 impl Resolved {
+    /// An entry of the host at a normalized path, with these permissions.
+    fn of_host(path: &str, mode: u32, Found { entry, modified, .. }: Found) -> Resolved {
+        match entry {
+            files::Entry::File(file) => Resolved::File(ReadOnly::of_host(path, file, mode, modified)),
+            files::Entry::Link(target) => Resolved::Link { path: path.to_owned(), target: to_text(&target) },
+            files::Entry::Directory => {
+                let status = metadata::at_path(path, libc::S_IFDIR | mode, 0, modified);
+                Resolved::Directory(Directory::over_disk(path.to_owned(), status))
+            }
+        }
+    }
+
+    /// The target, if it is a symbolic link. Otherwise the error is that of readlink(2).
+    pub(crate) fn read_link(&self) -> Result<String> {
+        match self {
+            Resolved::Disk(dentry) => Ok(dentry.read_link()?.to_owned()),
+            Resolved::Link { target, .. } => Ok(target.clone()),
+            Resolved::SharedMemory(name) => Tmpfs::of_node().get(name)?.target().ok_or(EINVAL),
+            _ => Err(EINVAL),
+        }
+    }
+
     pub(crate) async fn metadata(&self) -> Result<Metadata> {
         match self {
             Resolved::Open(file) => file.metadata().await,
@@ -87,7 +111,10 @@ impl Resolved {
         match self {
             Resolved::Disk(dentry) => Ok(Directory::on_disk(dentry.directory()?)),
             Resolved::Directory(directory) => Ok(directory),
-            Resolved::SharedMemory(name) => Tmpfs::of_node().get(&name).and(Err(ENOTDIR)),
+            Resolved::SharedMemory(name) => {
+                let status = Tmpfs::of_node().get(&name)?.metadata();
+                require(status.is_dir(), ENOTDIR).map(|()| Directory::over_disk(format!("dev/shm/{name}"), status))
+            }
             _ => Err(ENOTDIR),
         }
     }
@@ -111,9 +138,22 @@ impl PathArg {
         resolve(thread, self.at, &read_path(thread, self.path)?, follow)
     }
 
-    /// As [`changeable`].
-    pub(crate) fn changeable(self, thread: &Thread, if_there: Errno) -> Result<Name> {
-        changeable(thread, self.at, &read_path(thread, self.path)?, if_there)
+    /// As [`new_name`].
+    pub(crate) fn new_name(self, thread: &Thread) -> Result<Name> {
+        new_name(thread, self.at, &read_path(thread, self.path)?, EEXIST)
+    }
+
+    /// A name that a call is about to remove, move or replace. What lies over the disk gives `EROFS`.
+    pub(crate) fn removable(self, thread: &Thread) -> Result<Name> {
+        let path = read_path(thread, self.path)?;
+        let dentry = locate(thread, self.at, &path, Follow::Never)?;
+        if over_disk(thread, &dentry.path).is_none() {
+            if is_missing(&dentry) && matches!(lower::find(&thread.process.tree, &dentry.path), Some(Ok(_))) {
+                copy_up::copy(thread, &dentry.path)?;
+            }
+            copy_up::hide_original(thread, &dentry.path);
+        }
+        new_name(thread, self.at, &path, EROFS)
     }
 
     /// What exists at the path, by the flags of fstatat(2). With `AT_EMPTY_PATH` that may be the descriptor itself.
@@ -194,42 +234,86 @@ fn start_of(thread: &Thread, at: Fd, path: &str) -> Result<(DirNo, String)> {
     })
 }
 
-/// As [`walk_disk`], and provides the implied directories and the files of overlays on the way. The path of the result
-/// is normalized.
-fn walk(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
-    let walk = |dir, path: &str| loop {
+/// As [`walk_disk`], and provides the implied directories on the way.
+fn walk(thread: &Thread, dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
+    loop {
         match walk_disk(dir, path, follow) {
-            Ok(missing) if overlay::copy_up(thread, &missing) || implied::provide(thread, &missing, path, follow) => {}
+            Ok(missing) if implied::provide(thread, &missing, path, follow) => {}
             result => return result,
         }
-    };
-    let (dir, path) = start_of(thread, at, path)?;
-    let mut dentry = walk(dir, &path)?;
-    // The disk does not have the directories that lie over it, which a path may leave again.
-    if let Some((before, _)) = dentry.path.split_once("/..")
-        && is_directory_over_disk(thread, &normalize(before))
+    }
+}
+
+/// Whether a walk has ended at a name that the disk does not have.
+fn is_missing(dentry: &Dentry) -> bool {
+    matches!(dentry.entry(), Ok(None))
+}
+
+/// Walks a path through the disk and through all that lies over and below it. The path of the result is normalized, and
+/// has no links. One in the last component that leads to an open file or to the executable is left to the caller.
+fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
+    let (dir, from_dir) = start_of(thread, at, path)?;
+    let (mut dentry, mut links) = (walk(thread, dir, &from_dir, follow)?, 0);
+    while let Some(detour) = is_missing(&dentry).then(|| detour(thread, &dentry, follows_last(path, follow))).flatten()
     {
-        dentry = walk(ROOT, &format!("/{}", normalize(&dentry.path)))?;
+        let (Detour::Link(next) | Detour::Parent(next)) = &detour;
+        links += usize::from(matches!(detour, Detour::Link(_)));
+        require(links <= MAX_SYMLINKS, ELOOP)?;
+        dentry = walk(thread, ROOT, next, follow)?;
     }
     dentry.path = normalize(&dentry.path).into();
     Ok(dentry)
 }
 
-fn is_directory_over_disk(thread: &Thread, path: &str) -> bool {
-    implied::is_implied(thread, path) || matches!(over_disk(thread, path), Some(Ok(Resolved::Directory(_))))
+/// An absolute path at which a walk begins again, because it may lead back to the disk.
+enum Detour {
+    Link(String),
+    Parent(String),
 }
 
-/// As [`walk`], and follows the links of `/proc` and `/dev` too. One in the last component that leads to an open file
-/// or to the executable is left to the caller.
-fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
-    let mut dentry = walk(thread, at, path, follow)?;
-    for _ in 0..MAX_SYMLINKS {
-        match generated::expand_link(thread, &dentry.path, follows_last(path, follow)) {
-            Some(expanded) => dentry = walk(thread, Fd::CWD, &expanded, follow)?,
-            None => return Ok(dentry),
+/// Goes on where the walk of the disk has ended, up to the first symbolic link or `..`.
+fn detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Option<Detour> {
+    let (path, mut rest) = (&*dentry.path, dentry.rest());
+    loop {
+        let here = normalize(&path[..path.len() - rest.len()]);
+        let (next, is_last) = (rest.trim_start_matches('/'), rest.bytes().all(|byte| byte == b'/'));
+        let is_followed = !is_last || follows_last && !generated::is_magic_link(&here);
+        if let Some(target) = is_followed.then(|| link_at(thread, &here)).flatten() {
+            return Some(Detour::Link(follow_link(&here, &target, rest)));
         }
+        let (name, after) = next.split_at(next.find('/').unwrap_or(next.len()));
+        if name == ".." {
+            let parent = here.rsplit_once('/').map_or("", |(parent, _)| parent);
+            return is_directory(thread, &here).then(|| Detour::Parent(format!("/{parent}{after}")));
+        } else if is_last {
+            return None;
+        }
+        rest = after;
     }
-    Err(ELOOP)
+}
+
+/// The absolute path that results from following a link at a normalized path, and then the rest of a path.
+pub(crate) fn follow_link(link: &str, target: &str, rest: &str) -> String {
+    let parent = link.rsplit_once('/').filter(|_| !target.starts_with('/')).map_or("", |(parent, _)| parent);
+    format!("/{parent}/{target}{rest}")
+}
+
+/// The target of a symbolic link that is not on the disk, at a normalized path.
+fn link_at(thread: &Thread, path: &str) -> Option<String> {
+    let tree = &thread.process.tree;
+    match mounts::find(tree, path) {
+        None if generated::has(thread, path) => generated::link_at(thread, path),
+        mounted => match mounted.or_else(|| lower::find(tree, path))?.ok()?.entry {
+            files::Entry::Link(target) => Some(to_text(&target)),
+            files::Entry::File(_) | files::Entry::Directory => None,
+        },
+    }
+}
+
+/// Whether a normalized path that the disk lacks is a directory.
+fn is_directory(thread: &Thread, path: &str) -> bool {
+    implied::is_implied(thread, path)
+        || off_disk(thread, path).is_some_and(|found| found.and_then(Resolved::directory).is_ok())
 }
 
 fn follows_last(path: &str, follow: Follow) -> bool {
@@ -241,12 +325,22 @@ pub(crate) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
     if thread.is_in_linker() {
         return linker::resolve(thread, at, path, follow);
     }
+    resolve_on_node(thread, at, path, follow)
+}
+
+fn resolve_on_node(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
     let dentry = locate(thread, at, path, follow)?;
-    match over_disk(thread, &dentry.path).transpose()? {
+    let other = if is_missing(&dentry) { off_disk(thread, &dentry.path) } else { over_disk(thread, &dentry.path) };
+    match other.transpose()? {
+        None if matches!(follow, Follow::Never | Follow::UnlessSlash) => {
+            in_directory_of_disk(thread, dentry).map(Resolved::Disk)
+        }
         None => {
-            let is_missing = matches!(follow, Follow::Always | Follow::BeforeSlash) && dentry.found().is_err();
-            let command = is_missing.then(|| commands::look_up(thread, &dentry.path)).flatten();
-            command.map_or_else(|| Ok(Resolved::Disk(dentry.complete()?)), Ok)
+            // The report of a test lists the files of the host that it has missed.
+            if is_missing(&dentry) && !thread.process.program().overlays.is_empty() {
+                declined::note_hidden(&to_path(&format!("/{}", dentry.path)));
+            }
+            Ok(Resolved::Disk(dentry.complete()?))
         }
         Some(Resolved::Link { path: link, .. }) if follows_last(path, follow) => {
             let owner = generated::owner_of(thread, &link).ok_or(ENOENT)?;
@@ -264,39 +358,66 @@ pub(crate) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
 fn executable(thread: &Thread) -> Result<Resolved> {
     let ExecFile { path, real, .. } = &thread.process.exe().file;
     match real {
-        Some(real) => mounts::executable(thread, path, real),
+        Some(real) => {
+            off_disk(thread, path).unwrap_or_else(|| mounts::executable(thread.process.program(), path, real))
+        }
         None => Ok(Resolved::Disk(walk_disk(ROOT, path, Follow::Always)?.complete()?)),
     }
 }
 
 /// What lies over the disk at a normalized path.
 pub(crate) fn over_disk(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
-    mounts::look_up(thread, path).or_else(|| generated::look_up(thread, path))
+    mounts::look_up(&thread.process.tree, path).or_else(|| generated::look_up(thread, path))
 }
 
-/// The names that lie over the disk in a directory. The root shows none, since servers keep their data there and may
-/// not expect other files beside it.
-pub(crate) fn names_over_disk(thread: &Thread, directory: &str) -> Result<Vec<String>> {
-    if directory.is_empty() {
-        return Ok(Vec::new());
+/// What is at a normalized path that the disk lacks.
+pub(crate) fn off_disk(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
+    over_disk(thread, path).or_else(|| lower::look_up(&thread.process.tree, path))
+}
+
+/// The names that lie over or below the disk in a directory. The root shows no generated ones, since servers keep their
+/// data there and may not expect other files beside it.
+pub(crate) fn names_off_disk(thread: &Thread, directory: &str) -> Result<Vec<String>> {
+    let program = thread.process.program();
+    let mut names = mounts::names(program, directory)?;
+    if !directory.is_empty() {
+        names.extend(generated::names(thread, directory));
     }
-    let mut names = mounts::names(thread, directory)?;
-    names.extend(generated::names(thread, directory));
+    if mounts::real_path(program, directory).is_none() && !generated::is_of_kernel(directory) {
+        names.extend(lower::names(&thread.process.tree, directory));
+    }
     names.sort_unstable();
     names.dedup();
     Ok(names)
 }
 
-/// The name that a call is about to change. What lies over the disk gives the error `if_there`.
-pub(crate) fn changeable(thread: &Thread, at: Fd, path: &str, if_there: Errno) -> Result<Name> {
+/// A name that a call is about to create, unless it exists. What exists off the disk gives the error `if_there`.
+pub(crate) fn new_name(thread: &Thread, at: Fd, path: &str, if_there: Errno) -> Result<Name> {
     let dentry = locate(thread, at, path, Follow::Never)?;
     match over_disk(thread, &dentry.path) {
-        None => Ok(Name::Disk(dentry.complete()?)),
         Some(Ok(Resolved::SharedMemory(name))) => Ok(Name::SharedMemory(name)),
         Some(Ok(_)) => Err(if_there),
         // A new name in a directory that lies over the disk.
         Some(Err(_)) => Err(EROFS),
+        None if is_missing(&dentry) && matches!(lower::find(&thread.process.tree, &dentry.path), Some(Ok(_))) => {
+            Err(if_there)
+        }
+        None => in_directory_of_disk(thread, dentry).map(Name::Disk),
     }
+}
+
+/// Completes the walk to a name that may be created. If only the lower layer has its directory, the disk gets that too.
+fn in_directory_of_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
+    let (path, slash) = (dentry.path.clone(), if dentry.rest().ends_with('/') { "/" } else { "" });
+    let goes_up = dentry.rest().split('/').any(|name| name == "..");
+    dentry.complete().or_else(|error| {
+        let (parent, _) = path.rsplit_once('/').filter(|_| !goes_up).ok_or(error)?;
+        lower::look_up(&thread.process.tree, parent).ok_or(ENOENT)??.directory()?;
+        copy_up::copy(thread, parent)?;
+        let mut dentry = walk_disk(ROOT, &format!("{path}{slash}"), Follow::Never)?.complete()?;
+        dentry.path = path.clone();
+        Ok(dentry)
+    })
 }
 
 /// What a descriptor or `AT_FDCWD` stands for.

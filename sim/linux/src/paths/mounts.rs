@@ -2,76 +2,86 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Resolved, below, next_name, normalize};
+use super::{Resolved, below, lower, next_name, normalize};
 use crate::abi::Result;
-use crate::fd::directory::Directory;
-use crate::fd::metadata;
 use crate::fd::regular::ReadOnly;
-use crate::host::files::{self, Found, to_path, to_text};
-use crate::process::{Spawn, Thread};
+use crate::host::files::{self, Entry, Found, Links, to_path, to_text};
+use crate::process::{ProcessTree, Spawn};
+
+/// The permissions of everything in a mount.
+const MODE: u32 = 0o555;
 
 /// The path on the host, if a normalized path is in a mounted directory. A later mount hides an earlier one.
-pub(super) fn real_path(thread: &Thread, path: &str) -> Option<PathBuf> {
-    thread.process.program().mounts.iter().rev().find_map(|(directory, at)| {
+pub(super) fn real_path(program: &Spawn, path: &str) -> Option<PathBuf> {
+    program.mounts.iter().rev().find_map(|(directory, at)| {
         let rest = to_path(below(path, &normalize(at))?);
         Some(directory.iter().chain(&rest).collect())
     })
 }
 
-/// Where the executable is if no mounted directory has it.
-fn default_path(program: &Spawn) -> String {
-    format!("bin/{}", program.name)
+/// The normalized path at which a program sees a file of the host, if it sees it.
+pub(crate) fn visible_path(program: &Spawn, real: &Path) -> Option<String> {
+    let in_mount = |(directory, at): &(PathBuf, String)| Some(Path::new(at).join(real.strip_prefix(directory).ok()?));
+    let below_disk = || match &program.root_directory {
+        Some(root) => real.strip_prefix(root).ok().map(Path::to_owned),
+        None => lower::is_at_own_path(program, real).then(|| real.to_owned()),
+    };
+    program.mounts.iter().rev().find_map(in_mount).or_else(below_disk).map(|path| normalize(&to_text(&path)))
 }
 
-/// The normalized path of a file of the host, if a mounted directory or an overlay has it.
-pub(crate) fn mounted_path(program: &Spawn, real: &Path) -> Option<String> {
-    let in_mount = |(directory, at): &(PathBuf, String)| Some(Path::new(at).join(real.strip_prefix(directory).ok()?));
-    let in_overlay = || program.overlays.iter().any(|it| real.starts_with(it)).then(|| real.to_owned());
-    program.mounts.iter().rev().find_map(in_mount).or_else(in_overlay).map(|path| normalize(&to_text(&path)))
+/// The directory in which a program sees its executable, if that is neither mounted nor installed. Such a one lies in a
+/// build directory or the like, and a run must not depend on where that is.
+pub(super) fn relocation(program: &Spawn) -> Option<String> {
+    let is_relocated = program.root_directory.is_none() && visible_path(program, &program.path).is_none();
+    is_relocated.then(|| format!("opt/{}", program.name))
 }
 
 /// The path at which a program sees its executable. Interpreters find their libraries from it.
 pub(crate) fn executable_path(program: &Spawn) -> String {
-    mounted_path(program, &program.path).unwrap_or_else(|| default_path(program))
+    visible_path(program, &program.path).unwrap_or_else(|| format!("opt/{0}/{0}", program.name))
 }
 
-/// The path that a program sees for a file of the host that it has mapped. A library outside of the mounts seems to
-/// be in `/lib`, so that a run does not depend on where it is.
+/// The path that a program sees for a file of the host that it has mapped. A library that it cannot open seems to be in
+/// `/lib`, so that a run does not depend on where it is.
 pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
     let relative = real.strip_prefix(&program.root.directory).ok().filter(|_| program.root.copy.is_none());
     let below_root = real.strip_prefix("/").ok().filter(|_| program.root.copy.is_some());
-    let mounted = [Some(real), relative, below_root].into_iter().flatten().find_map(|real| mounted_path(program, real));
+    let visible = [relative, below_root, Some(real)].into_iter().flatten().find_map(|real| visible_path(program, real));
     let in_lib = || format!("lib/{}", to_text(real.file_name().unwrap_or_default().as_ref()));
-    format!("/{}", mounted.unwrap_or_else(in_lib))
+    format!("/{}", visible.unwrap_or_else(in_lib))
 }
 
-/// The arguments of a program. The first is the path of a mounted executable, and the name of any other.
+/// The arguments of a program. The first is its name, with its directory if the program would not find it in `PATH`.
+/// That name may be the one of a link, by which a program such as BusyBox tells what it is to be.
 pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
-    let first = mounted_path(program, &program.path).map_or_else(|| program.name.clone(), |path| format!("/{path}"));
+    let path = to_path(&format!("/{}", executable_path(program)));
+    let is_searched = lower::PATH.split(':').any(|directory| path.parent() == Some(directory.as_ref()));
+    let has_name = || files::open(&program.root, &program.path.with_file_name(&program.name)).is_ok();
+    let is_named_by_path = !is_searched && (relocation(program).is_some() || has_name());
+    let first = if is_named_by_path { to_text(&path.with_file_name(&program.name)) } else { program.name.clone() };
     [first].into_iter().chain(program.args.iter().cloned()).collect()
 }
 
-/// An executable that has been loaded. Unless it is mounted it has no date, which would change with each build.
-pub(super) fn executable(thread: &Thread, path: &str, real: &Path) -> Result<Resolved> {
-    if let Some(real) = real_path(thread, path) {
-        return of_host(thread, &real, path);
-    }
-    let file = files::open(thread.process.root(), real)?.expect("the executable was loaded");
-    Ok(Resolved::File(ReadOnly::mounted(path, file, 0)))
+/// An executable that has been loaded. It has no date, which would change with each build.
+pub(super) fn executable(program: &Spawn, path: &str, real: &Path) -> Result<Resolved> {
+    let file = files::open(&program.root, real)?.expect("the executable was loaded");
+    Ok(Resolved::File(ReadOnly::of_host(path, file, MODE, 0)))
 }
 
-fn of_host(thread: &Thread, real: &Path, path: &str) -> Result<Resolved> {
-    let Found { file, modified, .. } = files::open_with_time(thread.process.root(), real)?;
-    let directory =
-        || Directory::over_disk(path.to_owned(), metadata::at_path(path, libc::S_IFDIR | 0o555, 0, modified));
-    Ok(file.map_or_else(
-        || Resolved::Directory(directory()),
-        |file| Resolved::File(ReadOnly::mounted(path, file, modified)),
-    ))
+/// What a mount has at a normalized path without links. The path by which it was mounted may be a link.
+pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
+    let (program, real) = (&tree.program, real_path(&tree.program, path)?);
+    let is_mount_point = program.mounts.iter().any(|(_, at)| normalize(at) == path);
+    let links = if is_mount_point || is_above_given(program, path) { Links::Follow } else { Links::Keep };
+    Some(files::status(&program.root, &real, links).inspect(|found| {
+        if let Entry::Link(target) = &found.entry {
+            lower::add_target(tree, path, &real, target);
+        }
+    }))
 }
 
-pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
-    let program = thread.process.program();
+pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>> {
+    let program = &tree.program;
     if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
         let mut file = ReadOnly::generated(path, text.clone());
         if text.starts_with("#!") {
@@ -79,23 +89,30 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
         }
         return Some(Ok(Resolved::File(file)));
     }
-    if let Some(real) = real_path(thread, path) {
-        return Some(of_host(thread, &real, path));
+    if let Some(found) = find(tree, path) {
+        return Some(found.map(|found| Resolved::of_host(path, MODE, found)));
     }
-    (path.strip_prefix("bin/") == Some(&program.name))
-        .then(|| executable(thread, &executable_path(program), &program.path))
+    let is_relocated = path.starts_with("opt/") && relocation(program).is_some() && path == executable_path(program);
+    is_relocated.then(|| executable(program, path, &program.path))
 }
 
-/// The normalized paths of everything that the program was given.
-pub(super) fn paths(program: &Spawn) -> impl Iterator<Item = String> {
-    let given = program.mounts.iter().map(|(_, at)| at).chain(program.files.iter().map(|(at, _)| at));
-    given.map(|at| normalize(at)).chain([default_path(program)])
+/// The normalized paths of the mounts and the files that the program was given.
+fn given(program: &Spawn) -> impl Iterator<Item = String> {
+    program.mounts.iter().map(|(_, at)| at).chain(program.files.iter().map(|(at, _)| at)).map(|at| normalize(at))
+}
+
+/// Whether a normalized path leads to something that the program was given.
+pub(super) fn is_above_given(program: &Spawn, path: &str) -> bool {
+    given(program).any(|given| next_name(&given, path).is_some())
 }
 
 /// The entries of a mounted directory, and those of any directory that lead to something that the program was given.
-pub(super) fn names(thread: &Thread, directory: &str) -> Result<Vec<String>> {
-    let listed = real_path(thread, directory).map(|real| files::list(thread.process.root(), &real));
+pub(super) fn names(program: &Spawn, directory: &str) -> Result<Vec<String>> {
+    let listed = real_path(program, directory).map(|real| files::list(&program.root, &real));
     let mut names = listed.transpose()?.unwrap_or_default();
-    names.extend(paths(thread.process.program()).filter_map(|path| next_name(&path, directory).map(str::to_owned)));
+    names.extend(given(program).filter_map(|path| next_name(&path, directory).map(str::to_owned)));
+    if relocation(program).is_some_and(|at| at == directory) {
+        names.push(program.name.clone());
+    }
     Ok(names)
 }

@@ -15,7 +15,9 @@ use super::relations::{Relations, StateChange};
 use super::signals::signalfd::SignalFd;
 use super::{ExitStatus, FsContext, Process, ProcessTable, ProcessTree, Thread, futex};
 use crate::abi::signal::signal_name;
+use crate::fd::inotify;
 use crate::fd::stream::announce;
+use crate::time::Clock;
 
 /// An executable or a script.
 pub(crate) struct ExecFile {
@@ -57,6 +59,9 @@ impl Process {
             timers: Default::default(),
             settings: RefCell::default(),
             futexes: futex::Waiters::of_node(),
+            inotify: inotify::Instances::of_node(),
+            started: Clock::Monotonic.now(),
+            oom_score_adjustment: Cell::new(0),
             execs: Cell::new(0),
             exiting_thread: Cell::new(None),
             has_recorded_goroutines: Cell::new(false),
@@ -96,6 +101,7 @@ impl Process {
             descriptors: self.descriptors.clone(),
             fs: self.fs.clone(),
             limits: self.limits.clone(),
+            oom_score_adjustment: self.oom_score_adjustment.clone(),
             clocks: self.clocks.fork(),
             signals,
             settings: RefCell::new(settings),
@@ -166,6 +172,10 @@ impl Thread {
     pub(crate) async fn exec(&self, Loaded { exe, space, context }: Loaded) -> Rc<Thread> {
         let process = &self.process;
         self.leave_memory().await;
+        // The thread takes the id of its process, and the children of all others lose their parent thread.
+        let others = process.threads().into_iter().filter(|thread| thread.id != self.id);
+        others.for_each(|thread| thread.hand_over_children(self.id));
+        self.children().iter().for_each(|child| child.relations.parent_thread.set(process.id));
         process.halt();
         process.memory.replace(VirtualMemory::new(space));
         process.exe.replace(Rc::new(exe));

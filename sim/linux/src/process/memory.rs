@@ -61,22 +61,24 @@ impl VirtualMemory {
         change: impl FnOnce(&mut AddressSpace) -> SpaceResult<T>,
         explain_denial: impl FnOnce(i32) -> LoadError,
     ) -> Result<T> {
-        let result = change(self.space.borrow_mut().as_mut().expect("a process ends after its threads"));
+        let mut space = self.space.borrow_mut();
+        let space = space.as_mut().expect("a process ends after its threads");
+        let result = {
+            // A file of the host may have to be opened: one that is mapped, or `/proc/self/pagemap` for a fixed address.
+            let _passthrough = Passthrough::begin();
+            change(space)
+        };
         if let Err(errno) = result
             && loader::is_denial(errno)
         {
-            world::fail_host(explain_denial(errno));
+            world::fail_host(space.host_error().unwrap_or_else(|| explain_denial(errno)));
         }
         result.map_err(Errno)
     }
 
     /// Maps pages in place of those that were there, and returns their address.
     pub(crate) fn map(&self, request: MapRequest, source: Source<'_>) -> Result {
-        let map = |space: &mut AddressSpace| {
-            // A file of the host may have to be opened again.
-            let _passthrough = Passthrough::begin();
-            space.mmap(request, source)
-        };
+        let map = |space: &mut AddressSpace| space.mmap(request, source);
         let address = match source {
             Source::Host(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
             Source::Zeros | Source::Memory(..) => self.change("mmap", map)?,

@@ -32,6 +32,7 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::rc::{Rc, Weak};
 use std::task::Poll;
+use std::time::Duration;
 
 pub(crate) use lifecycle::{Exe, ExecFile, Loaded};
 use memory::VirtualMemory;
@@ -47,7 +48,7 @@ use crate::abi::{Fd, Result};
 use crate::fd::directory::Directory;
 use crate::fd::locks::RecordLocks;
 use crate::fd::table::{Descriptor, Descriptors};
-use crate::fd::{Object, OpenFile};
+use crate::fd::{Object, OpenFile, inotify};
 use crate::host::files::Root;
 
 /// How a process has ended.
@@ -72,6 +73,12 @@ pub(crate) struct Process {
     pub settings: RefCell<BTreeMap<i32, usize>>,
     /// The waiters of all processes of the node.
     pub futexes: Rc<futex::Waiters>,
+    /// The inotify instances of the node.
+    pub inotify: Rc<inotify::Instances>,
+    /// The reading of the monotonic clock at its creation.
+    pub started: Duration,
+    /// What it has written to `/proc/self/oom_score_adj`.
+    pub oom_score_adjustment: Cell<i32>,
     /// The number of times that it has replaced its program.
     pub execs: Cell<u32>,
     /// The thread that has called exit_group(2), unless that may have been in a signal handler.

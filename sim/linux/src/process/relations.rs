@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 
-use libc::{SA_NOCLDSTOP, SA_NOCLDWAIT, SI_USER, SIG_IGN, SIGCHLD, SIGCONT, SIGSTOP};
+use libc::{SA_NOCLDSTOP, SA_NOCLDWAIT, SI_USER, SIG_IGN, SIGCHLD, SIGCONT, SIGHUP};
 use seedbed_core::base::wait_queue::{ANY, WaitQueue};
 
 use super::{ExitStatus, Process, Thread};
@@ -17,7 +17,8 @@ use crate::fd::stream::announce;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StateChange {
     Ended(ExitStatus),
-    Stopped,
+    /// By this signal.
+    Stopped(i32),
     Continued,
 }
 
@@ -27,7 +28,7 @@ impl StateChange {
         match self {
             StateChange::Ended(ExitStatus::Exited(code)) => i32::from(code) << 8,
             StateChange::Ended(ExitStatus::Signaled(signal)) => signal,
-            StateChange::Stopped => SIGSTOP << 8 | 0x7F,
+            StateChange::Stopped(signal) => signal << 8 | 0x7F,
             StateChange::Continued => 0xFFFF,
         }
     }
@@ -37,7 +38,7 @@ impl StateChange {
         let (code, status) = match self {
             StateChange::Ended(ExitStatus::Exited(code)) => (libc::CLD_EXITED, code.into()),
             StateChange::Ended(ExitStatus::Signaled(signal)) => (libc::CLD_KILLED, signal),
-            StateChange::Stopped => (libc::CLD_STOPPED, SIGSTOP),
+            StateChange::Stopped(signal) => (libc::CLD_STOPPED, signal),
             StateChange::Continued => (libc::CLD_CONTINUED, SIGCONT),
         };
         SigInfo { value: status as u64, ..SigInfo::from_process(SIGCHLD, code, child.id) }
@@ -48,6 +49,8 @@ impl StateChange {
 #[derive(Default)]
 pub(crate) struct Relations {
     pub parent: Cell<i32>,
+    /// The thread of that process which counts as its parent: at first the one that has created it.
+    pub parent_thread: Cell<i32>,
     pub group: Cell<i32>,
     pub session: Cell<i32>,
     /// The signal that its parent gets at its end, or 0.
@@ -61,6 +64,8 @@ pub(crate) struct Relations {
     pub child_changed: WaitQueue,
     /// The steps of the children that it has waited for, and of theirs.
     pub steps_of_children: Cell<u64>,
+    /// How often it has been stopped.
+    pub stops: Cell<u64>,
     is_stopped: Cell<bool>,
 }
 
@@ -87,12 +92,45 @@ impl Process {
         self.relations.is_stopped.get()
     }
 
-    /// Keeps its threads from running, as `SIGSTOP` does. A call that waits for the disk still completes.
-    pub(super) fn stop(&self) {
-        if !self.relations.is_stopped.replace(true) {
+    /// Keeps its threads from running, as the default action of this signal. A call that waits for the disk still
+    /// completes. The signals of job control do nothing in an orphaned group, which no shell would continue.
+    pub(super) fn stop(&self, signal: i32) {
+        let is_obeyed = signal == libc::SIGSTOP || !self.is_in_orphaned_group();
+        if is_obeyed && !self.relations.is_stopped.replace(true) {
+            self.relations.stops.update(|stops| stops + 1);
             // Its waiters must not use up the wakes of other processes. They later return as if they had been woken.
             self.futexes.remove_process(self.id);
-            self.report(StateChange::Stopped);
+            self.report(StateChange::Stopped(signal));
+        }
+    }
+
+    /// Whether this process could control a job with another one in it, as a shell does.
+    fn is_outside_group_of(&self, other: &Process) -> bool {
+        self.relations.session == other.relations.session && self.relations.group != other.relations.group
+    }
+
+    /// Whether no member of its group has a parent in another group of the same session: see setpgid(2).
+    fn is_in_orphaned_group(&self) -> bool {
+        let is_controlled = |member: &Rc<Process>| {
+            !member.has_ended() && member.parent().is_some_and(|parent| parent.is_outside_group_of(member))
+        };
+        !self.table().group(self.relations.group.get()).iter().any(is_controlled)
+    }
+
+    /// Hangs up its group, if that is orphaned and has a stopped member.
+    fn hang_up_if_orphaned(&self) {
+        let members = self.table().group(self.relations.group.get());
+        if members.iter().any(|member| member.is_stopped() && !member.has_ended()) && self.is_in_orphaned_group() {
+            for signal in [SIGHUP, SIGCONT] {
+                members.iter().for_each(|member| member.send(SigInfo::from_kernel(signal)));
+            }
+        }
+    }
+
+    /// Sends the signal that it has asked for with `PR_SET_PDEATHSIG`, if any.
+    fn send_parent_death_signal(&self, parent: &Process) {
+        if let signal @ 1.. = self.setting(libc::PR_SET_PDEATHSIG) {
+            self.send(SigInfo::from_process(signal as i32, SI_USER, parent.id));
         }
     }
 
@@ -141,12 +179,19 @@ impl Process {
         let reaper = ancestors.find(|process| process.setting(libc::PR_SET_CHILD_SUBREAPER) != 0);
         for child in self.table().children_of(self.id) {
             child.relations.parent.set(reaper.as_ref().map_or(INIT, |reaper| reaper.id));
+            child.relations.parent_thread.set(child.relations.parent.get());
             child.relations.exit_signal.set(SIGCHLD);
-            match (child.exit_status.get(), child.setting(libc::PR_SET_PDEATHSIG)) {
-                (Some(status), _) => child.report(StateChange::Ended(status)),
-                (None, 0) => {}
-                (None, signal) => child.send(SigInfo::from_process(signal as i32, SI_USER, self.id)),
+            match child.exit_status.get() {
+                Some(status) => child.report(StateChange::Ended(status)),
+                None => child.send_parent_death_signal(self),
             }
+            if self.is_outside_group_of(&child) {
+                child.hang_up_if_orphaned();
+            }
+        }
+        // It may also have been the last member of its own group with a parent outside.
+        if self.parent().is_some_and(|parent| parent.is_outside_group_of(self)) {
+            self.hang_up_if_orphaned();
         }
     }
 
@@ -158,6 +203,22 @@ impl Process {
 }
 
 impl Thread {
+    /// The processes whose parent is this thread.
+    pub(super) fn children(&self) -> Vec<Rc<Process>> {
+        let mut children = self.process.table().children_of(self.process.id);
+        children.retain(|child| child.relations.parent_thread.get() == self.id);
+        children
+    }
+
+    /// Gives its children to another thread of its process, because it ends. They get their parent-death signal although
+    /// the process lives on, which surprises the programs that start children from a pool of threads.
+    pub(super) fn hand_over_children(&self, heir: i32) {
+        for child in self.children() {
+            child.relations.parent_thread.set(heir);
+            child.send_parent_death_signal(&self.process);
+        }
+    }
+
     /// Waits while the child of a vfork(2) uses the thread's stack. No handler may run meanwhile.
     pub(crate) async fn wait_for_vfork(&self, child: &Process) {
         poll_fn(|cx| {

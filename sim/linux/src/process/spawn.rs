@@ -19,8 +19,12 @@ pub(crate) struct Spawn {
     pub env: Vec<String>,
     /// Directories of the host, each with the path at which the program sees it.
     pub mounts: Vec<(PathBuf, String)>,
-    /// Directories of the host that are copied to the disk as they are used.
+    /// Directories of the host that lie below the disk, at their own paths.
     pub overlays: Vec<PathBuf>,
+    /// A directory of the host that lies below all of the disk, in place of the host's own software.
+    pub root_directory: Option<PathBuf>,
+    /// Further executables whose installations it sees.
+    pub installed: Vec<PathBuf>,
     /// The working directory, if it is not the root.
     pub directory: Option<String>,
     /// Read-only files: the absolute path and the text of each.

@@ -10,7 +10,7 @@ use crate::abi::{INIT, Result, require};
 use crate::host::declined::decline;
 
 /// The most processes of a node, with zombies. It stands for the `pids.max` of a container, but counts no threads.
-const MAX_PROCESSES: usize = 256;
+const MAX_PROCESSES: usize = 512;
 
 /// The first id of each incarnation.
 const FIRST_ID: i32 = 100;

@@ -11,7 +11,7 @@ use seedbed_core::api::task::AbortHandle;
 use seedbed_core::world;
 
 use super::{ExitStatus, Loaded, Process, signals};
-use crate::abi::errno::{EBADF, ERESTARTSYS};
+use crate::abi::errno::{EBADF, EINTR, ERESTARTSYS, without_restart};
 use crate::abi::{Fd, Ptr, Result, Sysno};
 use crate::fd::OpenFile;
 use crate::time::{Deadline, Steps, Wakeup};
@@ -200,6 +200,7 @@ impl Thread {
         self.task.has_exited.set(true);
         self.process.threads.borrow_mut().retain(|thread| !std::ptr::eq(thread.as_ptr(), self));
         self.process.choose_receivers();
+        self.process.threads().first().inspect(|heir| self.hand_over_children(heir.id));
     }
 
     /// The thread that is being polled. A sink of records cannot ask the world, which is borrowed while it runs.
@@ -257,6 +258,19 @@ impl Thread {
         .await
     }
 
+    /// As [`Thread::wait`], for the calls that Linux never restarts. They fail with `EINTR` after any handler, and even
+    /// without one if the process was stopped and continued meanwhile: see signal(7).
+    pub(crate) async fn wait_without_restart<T>(
+        &self,
+        deadline: Option<Deadline>,
+        attempt: &mut dyn FnMut(&Waker) -> Option<Result<T>>,
+    ) -> Result<Option<T>> {
+        let stops = &self.process.relations.stops;
+        let before = stops.get();
+        let mut attempt = |waker: &Waker| if stops.get() == before { attempt(waker) } else { Some(Err(EINTR)) };
+        self.wait(deadline, &mut attempt).await.map_err(without_restart)
+    }
+
     pub(crate) fn is_in_linker(&self) -> bool {
         self.call.is_in_linker.get()
     }
@@ -310,7 +324,16 @@ impl Thread {
     }
 
     pub(crate) fn random_bytes(&self) -> impl Iterator<Item = u8> {
-        self.random_words(self.draws.get()).inspect(|_| self.draws.update(|draws| draws + 1)).flat_map(u64::to_le_bytes)
+        self.draw_words().flat_map(u64::to_le_bytes)
+    }
+
+    pub(crate) fn random_word(&self) -> u64 {
+        self.draw_words().next().expect("no thread draws all words of its stream")
+    }
+
+    /// The next words of its random stream, which it never gets again.
+    fn draw_words(&self) -> impl Iterator<Item = u64> {
+        self.random_words(self.draws.get()).inspect(|_| self.draws.update(|draws| draws + 1))
     }
 
     /// How a failure names the thread.

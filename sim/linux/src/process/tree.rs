@@ -1,7 +1,6 @@
 //! A program that the simulator has started, with all its descendants: what a service manager keeps in a control group.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
@@ -26,8 +25,8 @@ pub(crate) struct ProcessTree {
     pub sent_by_faults: Cell<SignalSet>,
     /// The number of its calls that have had an effect.
     pub progress: Cell<u64>,
-    /// The paths in its overlays that were looked for on the host.
-    pub copied: RefCell<BTreeSet<PathBuf>>,
+    /// What lies below the disk: normalized paths, each with the file or directory of the host that is there.
+    pub lower: RefCell<Vec<(String, PathBuf)>>,
     /// The processes that have not ended, oldest first.
     pub(super) members: RefCell<Vec<Weak<Process>>>,
 }
@@ -42,7 +41,7 @@ impl ProcessTree {
             main: RefCell::default(),
             sent_by_faults: Cell::default(),
             progress: Cell::default(),
-            copied: RefCell::default(),
+            lower: RefCell::default(),
             members: RefCell::default(),
         })
     }

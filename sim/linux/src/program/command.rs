@@ -1,5 +1,6 @@
 //! Starting a program on a node.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -20,7 +21,7 @@ use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
 use crate::host::files::Root;
 use crate::monitor::{assertions, failures};
-use crate::paths::commands;
+use crate::paths::lower;
 use crate::process::{ExitStatus, Process, Spawn};
 
 /// The time after which a server that `kill_process` has ended is started again, as with the default of systemd.
@@ -42,7 +43,7 @@ impl Program {
         let path = executable.as_ref().to_owned();
         Program(Spawn { name: file_name(&path), path, cpus: 2, is_read: true, ..Spawn::default() })
             .env(assertions::VARIABLE, assertions::PATH)
-            .env("PATH", commands::PATH)
+            .env("PATH", lower::PATH)
     }
 
     /// Adds an argument.
@@ -77,8 +78,8 @@ impl Program {
     }
 
     /// Makes a directory or file of the host readable at the absolute path `at`. Writes to it fail with `EROFS`. Files
-    /// have their real modification times, and a symbolic link appears as its target. If the executable is inside a
-    /// mounted directory, `/proc/self/exe` refers to its mounted path.
+    /// have their real modification times. The target of a symbolic link becomes visible with the link. If the
+    /// executable is inside a mounted directory, `/proc/self/exe` refers to its mounted path.
     ///
     /// If `directory` is relative, it is resolved from the working directory of the command or test that performs the
     /// run.
@@ -87,13 +88,36 @@ impl Program {
         self
     }
 
-    /// Makes a directory of the host readable and writable at the same absolute path. Each file and directory in it is
-    /// copied to the node's disk when the program first refers to it, so the host's files never change.
+    /// Puts a directory of the host below the node's disk, at the same absolute path, as the host's `/usr` is. The program
+    /// can change the files in it: each is then copied to the disk, so the host's files never change.
     ///
-    /// A copy is durable immediately. It has mode 644 or 755 and the real modification time. A symbolic link is
-    /// replaced by a copy of its target.
+    /// Files have mode 644 or 755 and their real modification times. A copy is durable immediately.
     pub fn overlay(mut self, directory: impl Into<PathBuf>) -> Program {
         self.0.overlays.push(directory.into());
+        self
+    }
+
+    /// Takes the whole root file system from a directory of the host, such as an exported container image. It lies below
+    /// the node's disk like an [overlay](Program::overlay).
+    ///
+    /// The executable, its dynamic linker and its libraries come from that directory, and so does every command that the
+    /// program starts. Apart from [mounts](Program::mount), nothing else of the host is read. If `directory` is
+    /// relative, it is resolved like that of a mount.
+    ///
+    /// ```
+    /// let server = seedbed::program::Program::new("redis-server").root("images/redis");
+    /// ```
+    pub fn root(mut self, directory: impl Into<PathBuf>) -> Program {
+        self.0.root_directory = Some(directory.into());
+        self
+    }
+
+    /// Lets the program see the installation of another declared executable, as it sees its own, and puts the directory
+    /// of that executable first in the default `PATH`. A script can then start the tools that come with a server.
+    ///
+    /// This has no effect with a [root directory](Program::root), or if the executable is not in an installation.
+    pub fn install(mut self, executable: &str) -> Program {
+        self.0.installed.push(executable.into());
         self
     }
 
@@ -237,16 +261,37 @@ impl Program {
         if !world::with(|world| world.kernel.current.alive) {
             return Child(None);
         }
-        let Executables { mut paths, directory, root, unread, modified, links, runnable } = Executables::provided();
+        let Executables { paths, directory, root, unread, modified, links, runnable, unlisted } =
+            Executables::provided();
+        self.0.root = Root { copy: root, directory, unread, modified, links, runnable, unlisted };
         let name = self.0.name.clone();
-        let declared = paths.remove(&*self.0.path.to_string_lossy());
-        let path = declared.or_else(|| Some(self.0.path.clone()).filter(|path| path.is_absolute()));
-        let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
-        let process = path.ok_or_else(|| LoadError::Program(undeclared())).and_then(|path| {
-            (self.0.path, self.0.root) = (path, Root { copy: root, directory, unread, modified, links, runnable });
-            exec::spawn(self.0)
-        });
+        let process = self.find_executables(&paths).and_then(|()| exec::spawn(self.0));
         Child(process.map_err(|why| fail_to_load(&name, why)).ok())
+    }
+
+    /// Replaces the names of the executables by their paths on the host. Those of a root directory are found later.
+    fn find_executables(&mut self, declared: &BTreeMap<String, PathBuf>) -> Result<(), LoadError> {
+        let program = &mut self.0;
+        if program.root_directory.is_some() {
+            return Ok(());
+        }
+        let find =
+            |name: &PathBuf| declared.get(&*name.to_string_lossy()).or(name.is_absolute().then_some(name)).cloned();
+        let undeclared =
+            || format!("no executable is named `{}`: declare it with `executable` in `describe`", program.name);
+        program.path = find(&program.path).ok_or_else(|| LoadError::Program(undeclared()))?;
+        program.installed =
+            program.installed.iter().filter_map(find).filter(|it| lower::installation(it).is_some()).collect();
+
+        let default = format!("PATH={}", lower::PATH);
+        if let Some(variable) = program.env.iter_mut().find(|variable| **variable == default) {
+            for directory in program.installed.iter().rev().filter_map(|executable| executable.parent()?.to_str()) {
+                if !variable["PATH=".len()..].split(':').any(|known| known == directory) {
+                    variable.insert_str("PATH=".len(), &format!("{directory}:"));
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -7,6 +7,8 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::GoCommand;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+use crate::process::Spawn;
 
 /// An executable that the nodes of a system run. Declare it with `Manifest::executable`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +27,8 @@ enum Source {
     GoTests(GoCommand, String),
     /// A name to search for, or a path.
     Installed(PathBuf),
+    /// A root directory, and the same within that.
+    InRoot(PathBuf, PathBuf),
 }
 
 /// An executable cannot be built, found or loaded. The message explains how to fix the problem.
@@ -49,10 +53,12 @@ pub struct Executables {
     /// The `Report::file_times` of the run that is being replayed. Programs see these times instead of the modification
     /// times of the copies.
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
-    /// The files of the replayed run whose paths contain symbolic links, each with the path that it resolves to.
+    /// The `Report::host_links` of the run that is being replayed.
     pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
     /// The files of the replayed run that their owner has permission to execute.
     pub runnable: Arc<BTreeSet<PathBuf>>,
+    /// The directories whose entries are unknown. Looking into one of them stops the run with an error.
+    pub unlisted: Arc<BTreeSet<PathBuf>>,
 }
 
 static PROVIDED: LazyLock<Mutex<Executables>> = LazyLock::new(Mutex::default);
@@ -94,6 +100,13 @@ impl Executable {
         Executable { name: file_name(&path), source: Source::Installed(path) }
     }
 
+    /// An executable in a [root directory](super::Program::root), given as an absolute path within it or as a name to
+    /// look up in the default `PATH`. Declaring it only serves to report a missing one before the first run.
+    pub fn in_root(root: impl Into<PathBuf>, command: &str) -> Executable {
+        let root = root.into();
+        Executable { name: format!("{}:{command}", root.display()), source: Source::InRoot(root, command.into()) }
+    }
+
     /// Renames the executable, for example to `v2/server` to distinguish it from another release. Signatures contain
     /// only the last component of the name.
     #[must_use]
@@ -108,7 +121,7 @@ impl Executable {
 
     /// Returns whether [`prepare`](Executable::prepare) builds the executable, which may take minutes.
     pub fn is_built(&self) -> bool {
-        !matches!(self.source, Source::Installed(_))
+        !matches!(self.source, Source::Installed(_) | Source::InRoot(..))
     }
 
     /// Builds or locates the executable, and returns its path with symbolic links resolved. The work is done only once
@@ -142,6 +155,9 @@ impl Executable {
                 found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
             }
             Source::GoTests(go, import_path) => go.build(import_path)?,
+            Source::InRoot(root, command) => {
+                return check(Spawn { path: command.clone(), root_directory: Some(root.clone()), ..Spawn::default() });
+            }
             Source::Installed(path) if path.components().count() > 1 => path.clone(),
             Source::Installed(name) => {
                 let directories = std::env::var_os("PATH").unwrap_or_default();
@@ -152,12 +168,7 @@ impl Executable {
             }
         };
         // Libraries are searched beside the file itself, not beside a link to it.
-        let path = path.canonicalize().unwrap_or(path);
-        let program = crate::process::Spawn { path: path.clone(), ..Default::default() };
-        crate::binfmt::Invocation::of_program(&program)
-            .and_then(|invocation| invocation.linker(&program.root))
-            .map_err(|error| ExecutableError(error.to_string()))?;
-        Ok(path)
+        check(Spawn { path: path.canonicalize().unwrap_or(path), ..Spawn::default() })
     }
 
     #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
@@ -165,6 +176,16 @@ impl Executable {
         let help = "use such a host, or a container on one";
         Err(ExecutableError(format!("the program `{}` needs Linux with glibc on x86-64: {help}", self.name)))
     }
+}
+
+/// Checks that a program can be loaded, and returns the path of its executable on the host.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn check(program: Spawn) -> Result<PathBuf, ExecutableError> {
+    let checked = crate::binfmt::set_up(program).and_then(|tree| {
+        crate::binfmt::Invocation::of_program(&tree)?.linker(&tree)?;
+        Ok(tree.program.path.clone())
+    });
+    checked.map_err(|error| ExecutableError(error.to_string()))
 }
 
 pub(super) fn file_name(path: &Path) -> String {

@@ -1,17 +1,19 @@
 //! A copy of a node's disk, which other runs can begin with.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use seedbed_core::api::fs;
-use seedbed_core::devices::disk::{Caller, Follow, ROOT};
+use seedbed_core::devices::disk::{Caller, Disk, Follow, ROOT};
 use seedbed_core::world::{self, host::HostFiles};
+
+use crate::host::files::to_text;
 
 /// A copy of the files, directories and symbolic links on a node's disk, with their modes and modification times. Use
 /// it to perform an expensive setup step, such as `initdb`, only once in a separate simulation, and to start other runs
 /// from the result.
 ///
-/// A file with several hard links becomes several files, holes are filled with zeros, and FIFOs and sockets are
-/// omitted.
+/// Hard links, FIFOs and sockets are kept. Holes are filled with zeros.
 ///
 /// ```
 /// use std::time::Duration;
@@ -27,12 +29,15 @@ use seedbed_core::world::{self, host::HostFiles};
 pub struct DiskImage {
     /// Each directory comes before its entries.
     entries: Vec<Entry>,
+    /// What its programs have removed from the layer below the disk.
+    whiteouts: BTreeSet<String>,
     /// What the programs that have prepared the disk have used of the host.
     host_files: HostFiles,
 }
 
 struct Entry {
     path: String,
+    /// The type and the permissions.
     mode: u32,
     modified: i64,
     contents: Contents,
@@ -41,7 +46,10 @@ struct Entry {
 enum Contents {
     Directory,
     File(Vec<u8>),
-    Link(std::path::PathBuf),
+    /// A further name of the file at this path.
+    HardLink(String),
+    /// A symbolic link with its target, or else a FIFO or a socket.
+    Special(Option<String>),
 }
 
 impl DiskImage {
@@ -52,6 +60,7 @@ impl DiskImage {
     /// Fails if a read fails.
     pub async fn capture() -> io::Result<DiskImage> {
         let (mut entries, mut directories) = (Vec::new(), vec![String::new()]);
+        let mut first_names = BTreeMap::new();
         while let Some(directory) = directories.pop() {
             for name in fs::read_dir(format!("{directory}/")).await? {
                 let path = format!("{directory}/{name}");
@@ -59,45 +68,60 @@ impl DiskImage {
                 let contents = if metadata.is_dir() {
                     directories.push(path.clone());
                     Contents::Directory
+                } else if let Some(first) = first_names.get(&metadata.inode) {
+                    Contents::HardLink(String::clone(first))
                 } else if metadata.is_file() {
                     Contents::File(fs::read(&path).await?)
                 } else if metadata.is_symlink() {
-                    Contents::Link(fs::read_link(&path).await?)
+                    Contents::Special(Some(to_text(&fs::read_link(&path).await?)))
                 } else {
-                    continue;
+                    Contents::Special(None)
                 };
-                let (mode, modified) = (metadata.attributes.mode & 0o7777, metadata.attributes.mtime);
+                first_names.entry(metadata.inode).or_insert_with(|| path.clone());
+                let (mode, modified) = (metadata.attributes.mode, metadata.attributes.mtime);
                 entries.push(Entry { path, mode, modified, contents });
             }
         }
-        Ok(DiskImage { entries, host_files: world::with(|world| std::mem::take(&mut world.host.files)) })
+        world::with(|world| {
+            let (whiteouts, host_files) = (world.disk().whiteouts.clone(), std::mem::take(&mut world.host.files));
+            Ok(DiskImage { entries, whiteouts, host_files })
+        })
     }
 
-    /// Writes the image to the current node's disk, which should be empty. Files and directories are durable
-    /// immediately, and symbolic links become durable after a sync. From then on, the run depends on the host files
-    /// that were used to create the image.
+    /// Writes the image to the current node's disk, which should be empty. Everything is durable immediately. From then
+    /// on, the run depends on the host files that were used to create the image.
     ///
     /// # Errors
     ///
     /// Fails if the disk is too small, or if one of the image's paths already exists on it.
     pub async fn restore(&self) -> io::Result<()> {
-        world::with(|world| world.host.files.include(&self.host_files));
-        for Entry { path, mode, modified, contents } in &self.entries {
-            let caller = Caller { now: *modified, is_unprivileged: false };
-            let at = world::with(|world| world.disk().namespace().walk(ROOT, path, Follow::Never, caller))?;
-            let at = at.complete()?;
-            let is_new = at.entry()?.is_none()
-                && match contents {
-                    Contents::Directory => world::with(|world| world.disk().provide_directory(&at, *mode, *modified)),
-                    Contents::File(bytes) => {
-                        world::with(|world| world.disk().provide_file(&at, bytes, *mode, *modified)).map(|_| true)?
-                    }
-                    Contents::Link(target) => fs::symlink(target, path).await.map(|()| true)?,
-                };
-            if !is_new {
-                return Err(io::Error::from_raw_os_error(libc::EEXIST));
+        world::with(|world| {
+            world.host.files.include(&self.host_files);
+            world.disk().whiteouts.extend(self.whiteouts.iter().cloned());
+            self.entries.iter().try_for_each(|entry| entry.restore(world.disk()))
+        })
+    }
+}
+
+impl Entry {
+    fn restore(&self, disk: &mut Disk) -> io::Result<()> {
+        let Entry { path, mode, modified, contents } = self;
+        let caller = Caller { now: *modified, is_unprivileged: false };
+        let find = |path| disk.namespace().walk(ROOT, path, Follow::Never, caller)?.complete();
+        let (at, exists) = (find(path)?, || io::Error::from_raw_os_error(libc::EEXIST));
+        if at.entry()?.is_some() {
+            return Err(exists());
+        }
+        match contents {
+            Contents::Directory => {
+                disk.provide_directory(&at, mode & 0o7777, *modified).then_some(()).ok_or_else(exists)
+            }
+            Contents::File(bytes) => disk.provide_file(&at, bytes, mode & 0o7777, *modified).map(drop),
+            Contents::HardLink(first) => disk.provide_link(&find(first)?, &at),
+            Contents::Special(target) => {
+                disk.provide_special(&at, *mode, target.as_deref(), *modified);
+                Ok(())
             }
         }
-        Ok(())
     }
 }

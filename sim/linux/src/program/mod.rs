@@ -38,11 +38,11 @@
 //!
 //! | family | simulated | declined |
 //! |---|---|---|
-//! | files | the node's [disk](#files), [mappings](#mappings), FIFOs, `memfd_create`, `sendfile`, `splice` and `copy_file_range` | extended attributes, io_uring, inotify, pseudoterminals |
+//! | files | the node's [disk](#files), [mappings](#mappings), FIFOs, `memfd_create`, `sendfile`, `splice`, `copy_file_range`, inotify, the settings of the terminal | extended attributes, io_uring, Linux AIO, pseudoterminals |
 //! | sockets | TCP and UDP over IPv4 and IPv6 (see [`net`](seedbed_core::api::net)), Unix sockets of all types with `SCM_RIGHTS`, listing network interfaces | urgent data, raw sockets, rarely used options |
 //! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd, signalfd, `O_ASYNC` | |
 //! | threads | `clone`, futexes, robust mutexes, cancellation | `clone3`, `rseq` |
-//! | [processes](#processes) | `fork`, `vfork`, `execve`, waits, pidfds, process groups, System V shared memory | namespaces, `ptrace`, System V semaphores and queues |
+//! | [processes](#processes) | `fork`, `vfork`, `execve`, waits, pidfds, process groups, job control, System V shared memory | namespaces, `ptrace`, seccomp, `CLONE_FILES` between processes, System V semaphores and queues |
 //! | signals | handlers with Linux's signal frames, `sigaltstack`, faults, queued signals, `alarm`, `setitimer`, POSIX timers | |
 //! | time, randomness | the node's skewed clocks, sleeps, `rdtsc`, `getrandom` | |
 //!
@@ -56,8 +56,23 @@
 //! `JAVA_TOOL_OPTIONS` and `OPENSSL_ia32cap`. A value given with [`Program::env`] is appended to the first three of
 //! these variables, but replaces the last one.
 //!
-//! The instructions `rdrand`, `rdseed` and `cpuid` cannot be trapped. A sweep with `--verify` detects programs that
-//! depend on the first two, as C++'s `std::random_device` does.
+//! The instructions `cpuid`, `rdpid`, `lsl`, `rdrand` and `rdseed` are emulated in executables and libraries. The
+//! processor's number is therefore always 0, and its random numbers, which C++'s `std::random_device` returns, come from
+//! the seed. Generated code and functions without an unwind table are out of reach. A sweep with `--verify` detects a
+//! program that depends on these instructions there.
+//!
+//! Two readings of `rdtsc` always differ, and a loop that only counts `pause` instructions takes virtual time. So a
+//! runtime that calibrates its timer or its spin waits gets a plausible result.
+//!
+//! # Addresses
+//!
+//! A process can have most addresses that it could have on a machine of its own. `mmap` follows hints, `MAP_FIXED` and
+//! `MAP_32BIT`, even if another process has the same addresses. A reservation costs nothing until it is used, also in a
+//! fork. Only the addresses of the simulator itself are not available, which are mainly those from 0x5540_0000_0000 on.
+//!
+//! Go's race detector and AddressSanitizer therefore work, the latter without its check for leaks. ThreadSanitizer,
+//! MemorySanitizer and LeakSanitizer need the simulator's addresses or `ptrace`, and a program that was built with one of
+//! them is refused.
 //!
 //! # The node
 //!
@@ -66,11 +81,20 @@
 //!
 //! | path | contents |
 //! |---|---|
-//! | [mounts](Program::mount) and [overlays](Program::overlay) | directories of the host, with their real modification times |
-//! | `/bin`, `/usr/bin`, `/usr/local/bin` and the matching `sbin` directories | the host's commands, unless the disk has files with the same names; they do not appear in directory listings |
+//! | [mounts](Program::mount) | directories of the host, for reading only, with their real modification times |
+//! | `/usr`, with `/bin`, `/lib` and the like; the installation of the executable; [overlays](Program::overlay) | the host's files, unless the disk has files with the same names; a file is copied to the disk before it changes |
+//! | `/`, with a [root directory](Program::root) | that directory, in the same way and in place of the previous row |
 //! | `/dev` | `null`, `zero`, `full`, `random`, `urandom`, `stdin`, `stdout`, `stderr`, `fd`, and `shm`, which is kept in memory |
-//! | `/etc` | `hosts`, which lists all nodes, `hostname`, `passwd`, `group`, `nsswitch.conf`, `services` and a few more |
-//! | `/proc`, `/sys` | the information that runtimes read about their process, the processors, the memory and the control group |
+//! | `/etc` | `hosts`, which lists all nodes, `hostname`, `passwd`, `group`, `nsswitch.conf`, `resolv.conf`, `services` and a few more |
+//! | `/proc`, `/sys` | the information that runtimes and tools read about processes, sockets, the processors, the memory and the control group |
+//!
+//! The *installation* of an executable is the directory above its `bin`, `sbin`, `libexec` or `lib`, or its directory in
+//! `/opt`. Such an executable keeps its real path. Any other, such as the result of a build, is at `/opt/NAME/NAME` with
+//! the files beside it, so that a run does not depend on where it was built. Symbolic links of the host are links on the
+//! node too, and their targets are visible.
+//!
+//! Each node has a name server at 127.0.0.53. It resolves the name of a node to its IPv4 address, the name of a role to
+//! the addresses of all its nodes, and an address to its name.
 //!
 //! # Files
 //!
@@ -189,7 +213,7 @@
 //! Go programs and the JVM run with their default settings. A Go program may be position-independent or stripped. Its
 //! goroutines are preempted at system calls, at breakpoints, when they read the clock, and in `runtime.Gosched`. This
 //! requires Go 1.18 or later. Programs built with an older release run more slowly, and their garbage collector may
-//! cause a `process:hang` failure. A JVM needs its home directory and its classes as [mounts](Program::mount).
+//! cause a `process:hang` failure.
 //!
 //! A Go panic has the signature `program:NAME:panic:FILE`, where the file is taken from the first frame outside the
 //! runtime. A fatal error has the signature `program:NAME:fatal:MESSAGE`. An exception that reaches the default handler
@@ -222,11 +246,10 @@
 //!   neither fork nor use fixed addresses.
 //! - The simulator is not a sandbox. A wild pointer can reach other nodes and the simulator, and hostile code can reach
 //!   the host.
-//! - A node can have at most 256 processes. Each process has 16 GiB of address space, and larger mappings share a
-//!   further 16 TiB.
+//! - A node can have at most 512 processes, and a mapping at most 20 TiB.
 //! - The maximum file size is 16 GiB.
-//! - A digest is reproducible only with the same executables, libraries and `/etc/ld.so.cache`. See
-//!   `Report::host_files`.
+//! - A digest is reproducible only with the same executables, libraries and other files of the host that the run has
+//!   read. See `Report::host_files`.
 //! - A host process can execute only one run with programs at a time, because programs are loaded at fixed addresses.
 //!   Other runs wait for their turn.
 

@@ -58,6 +58,6 @@ pub(super) async fn wait(
         }
         result => Some(result),
     };
-    let ready = thread.wait(span.map(|span| thread.process.clocks.after(span)), &mut attempt).await;
-    ready.map(Option::unwrap_or_default).map_err(without_restart)
+    let deadline = span.map(|span| thread.process.clocks.after(span));
+    thread.wait_without_restart(deadline, &mut attempt).await.map(Option::unwrap_or_default)
 }

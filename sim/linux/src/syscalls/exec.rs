@@ -12,6 +12,7 @@ use crate::abi::{Fd, Ptr, Result, require};
 use crate::binfmt::{self, Invocation, MAX_SCRIPTS};
 use crate::fd::Object;
 use crate::fd::regular::{Contents, ReadOnly};
+use crate::host::declined::decline;
 use crate::paths::{self, PathArg, Resolved, caller};
 use crate::process::{Exe, ExecFile, Sequel, Thread, random_stream};
 
@@ -38,7 +39,12 @@ pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<u
     for _ in 0..=MAX_SCRIPTS {
         let Some(interpreter) = invocation.pass_to_interpreter() else {
             let stream = random_stream(process.id, process.execs.get() + 1);
-            let loaded = invocation.load(process.root(), stream).map_err(errno_of)?;
+            let is_sanitized = invocation.exe.file.contents.sanitizer().is_some();
+            let loaded = match invocation.load(&process.tree, stream, process.limits.soft(libc::RLIMIT_STACK)) {
+                // Linux would have run it, so the report must say why it has not.
+                Err(LoadError::Program(why)) if is_sanitized => return Err(decline(why, EPERM)),
+                loaded => loaded.map_err(errno_of)?,
+            };
             thread.call.sequel.set(Some(Sequel::Exec(Box::new(loaded))));
             return Ok(());
         };
@@ -67,7 +73,7 @@ async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
     let open = open_existing(thread, resolved, O_RDONLY).await?;
     let path = match &open.object {
         Object::ReadOnly(ReadOnly { path, contents: Contents::Host(file), .. }) => {
-            return binfmt::of_host(thread.process.program(), path, file.path()).map_err(errno_of);
+            return binfmt::of_host(thread.process.program(), path.clone(), file.path().to_owned()).map_err(errno_of);
         }
         Object::ReadOnly(generated) => generated.path.clone(),
         Object::Regular(regular) => regular.file.current_path().to_string(),

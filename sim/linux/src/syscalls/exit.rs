@@ -71,7 +71,7 @@ fn find(parent: &Process, which: Children, options: i32) -> Result<Option<(Rc<Pr
         let change = child.relations.unreported.get()?;
         let option = match change {
             StateChange::Ended(_) => WEXITED,
-            StateChange::Stopped => WSTOPPED,
+            StateChange::Stopped(_) => WSTOPPED,
             StateChange::Continued => WCONTINUED,
         };
         (options & option != 0).then_some((child, change))

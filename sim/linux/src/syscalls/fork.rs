@@ -82,6 +82,7 @@ fn new_process(thread: &Thread, id: i32, flags: i32, pidfd: Ptr<i32>) -> Result<
         thread.write(pidfd, parent.free_descriptor(0)?.0)?;
     }
     let child = parent.fork(id, memory);
+    child.relations.parent_thread.set(thread.id);
     child.relations.exit_signal.set(flags & CSIGNAL);
     child.relations.suspends_parent.set(has(CLONE_VFORK));
     if has(CLONE_PIDFD) {

@@ -1,5 +1,6 @@
 //! ioctl(2): the requests for any file, for terminals, and for the network interfaces.
 
+use std::cell::Cell;
 use std::net::Ipv4Addr;
 
 use libc::{FD_CLOEXEC, Ioctl, O_ASYNC, O_NONBLOCK};
@@ -11,6 +12,7 @@ use crate::abi::socket::Address;
 use crate::abi::{Fd, Ptr, Result, names, structures, text_field};
 use crate::fd::socket::interfaces::{self, Interface};
 use crate::fd::stream::StreamKind;
+use crate::fd::terminal::{TERMIOS_WORDS, Terminal};
 use crate::host::declined::decline;
 use crate::process::Thread;
 
@@ -63,23 +65,29 @@ fn unknown(request: Ioctl) -> seedbed_core::base::Errno {
     decline(format_args!("ioctl({})", names::IOCTL.show(request as i32)), ENOTTY)
 }
 
-/// The only terminal is the standard output of a program, so that its runtime does not buffer lines. It passes bytes on
-/// unchanged and has no input, like a pseudoterminal after `cfmakeraw(3)`. Its settings cannot be changed.
-fn of_terminal(thread: &Thread, request: Ioctl, argument: Ptr<u8>) -> Result<()> {
-    /// `c_cflag`: 38,400 baud, eight bits, and the receiver is on. All other flags and characters are zero.
-    const CONTROL_FLAGS: u32 = libc::B38400 | libc::CS8 | libc::CREAD;
-    const BAUD: u32 = 38_400;
-    // The kernel's `struct termios` has four words of flags, and 20 bytes for the line discipline and the control
-    // characters. `struct termios2` adds the input and the output speed.
-    let termios2: [u32; 11] = [0, 0, CONTROL_FLAGS, 0, 0, 0, 0, 0, 0, BAUD, BAUD];
-    let words: &[u32] = match request {
-        libc::TCGETS => &termios2[..9],
-        libc::TCGETS2 => &termios2,
-        // A `struct winsize` of zeros says that the size is unknown, as on a new pseudoterminal.
-        libc::TIOCGWINSZ => &[0, 0],
-        _ => return Err(unknown(request)),
+/// The requests of ioctl_tty(2). The terminal is not a controlling one, so it has no foreground group.
+fn of_terminal(thread: &Thread, request: Ioctl, argument: Ptr<u32>) -> Result<()> {
+    let Terminal { settings, size } = &thread.process.tree.console.terminal;
+    let get = |words: &[Cell<u32>]| {
+        thread.write_bytes(argument.cast(), Vec::from_iter(words.iter().map(Cell::get)).as_bytes())
     };
-    thread.write_bytes(argument, words.as_bytes())
+    let set = |words: &[Cell<u32>]| {
+        let new = (0..words.len()).map(|index| thread.read(argument.at(index))).collect::<Result<Vec<u32>>>()?;
+        words.iter().zip(new).for_each(|(word, value)| word.set(value));
+        Ok(())
+    };
+    match request {
+        libc::TCGETS => get(&settings[..TERMIOS_WORDS]),
+        libc::TCGETS2 => get(settings),
+        libc::TIOCGWINSZ => get(size),
+        libc::TCSETS | libc::TCSETSW | libc::TCSETSF => set(&settings[..TERMIOS_WORDS]),
+        libc::TCSETS2 | libc::TCSETSW2 | libc::TCSETSF2 => set(settings),
+        libc::TIOCSWINSZ => set(size),
+        // tcdrain(3), tcflush(3) and tcflow(3). No output is ever waiting.
+        libc::TCSBRK | libc::TCFLSH | libc::TCXONC => Ok(()),
+        libc::TIOCGPGRP | libc::TIOCSPGRP | libc::TIOCGSID => Err(ENOTTY),
+        _ => Err(unknown(request)),
+    }
 }
 
 impl InterfaceRequest {

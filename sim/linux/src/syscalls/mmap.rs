@@ -6,7 +6,7 @@ use libc::{
 use platform::loader::{Area, Backing, MapRequest, OnFork, PAGE, Source};
 
 use crate::abi::errno::*;
-use crate::abi::{Fd, Ptr, Result, names, require};
+use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::device::Device;
 use crate::fd::regular::{Contents, ReadOnly};
 use crate::fd::tmpfs::Tmpfs;
@@ -16,6 +16,12 @@ use crate::process::Thread;
 use crate::process::mappings::pages;
 
 const PROTECTIONS: i32 = PROT_READ | PROT_WRITE | libc::PROT_EXEC;
+
+/// Linux's `LEGACY_MAP_MASK`.
+const LEGACY_FLAGS: i32 = 0x7C07_F9F3;
+
+/// The file in which the dynamic linker looks up libraries.
+const LINKER_CACHE: &str = "etc/ld.so.cache";
 
 /// Checks that `RLIMIT_AS` allows this many bytes more, and `RLIMIT_DATA` too if they are private and writable.
 fn check_limits(thread: &Thread, len: usize, is_data: bool) -> Result<()> {
@@ -43,8 +49,8 @@ pub(super) async fn mmap(thread: &Thread, request: MapRequest, fd: Fd, offset: u
     let is_known =
         [MAP_PRIVATE, libc::MAP_SHARED].contains(&kind) || kind == libc::MAP_SHARED_VALIDATE && file.is_some();
     require(len > 0 && is_known, EINVAL)?;
-    if let unusual @ 1.. = flags & (libc::MAP_HUGETLB | libc::MAP_32BIT) {
-        return Err(decline(names::MAP.show(unusual), ENOMEM));
+    if flags & libc::MAP_HUGETLB != 0 {
+        return Err(decline("MAP_HUGETLB", ENOMEM));
     }
     check_limits(thread, len, protection & PROT_WRITE != 0 && !request.is_shared())?;
     let memory = thread.process.memory();
@@ -55,17 +61,20 @@ pub(super) async fn mmap(thread: &Thread, request: MapRequest, fd: Fd, offset: u
         offset.checked_add(len.next_multiple_of(PAGE) as u64).is_some_and(|end| end <= i64::MAX as u64),
         EOVERFLOW,
     )?;
-    // `MAP_SYNC` needs persistent memory, but only `MAP_SHARED_VALIDATE` checks it.
-    require(flags & libc::MAP_SYNC == 0 || kind != libc::MAP_SHARED_VALIDATE, EOPNOTSUPP)?;
+    // Only `MAP_SHARED_VALIDATE` rejects the flags that Linux does not know, and `MAP_SYNC` without persistent memory.
+    require(kind != libc::MAP_SHARED_VALIDATE || flags & !LEGACY_FLAGS == 0, EOPNOTSUPP)?;
     let stores = request.is_shared() && protection & PROT_WRITE != 0;
     require(file.is_readable() && (!stores || file.is_writable()), EACCES)?;
     match &file.object {
-        Object::Regular(regular) => {
-            regular.note_read();
-            memory.map_file(request, &file, offset)
-        }
         Object::Memory(sealed) if stores && sealed.is_sealed_for_writing() => Err(EPERM),
-        Object::Memory(_) => memory.map_file(request, &file, offset),
+        Object::Regular(_) | Object::Memory(_) => memory.map_file(request, &file, offset),
+        // Its length depends on all libraries of the host, and must not move those that the program loads next.
+        Object::ReadOnly(ReadOnly { path, contents: Contents::Host(file), .. })
+            if path == LINKER_CACHE && request.address == 0 =>
+        {
+            let address = memory.change("mmap", |space| space.find_last(len))?.start;
+            memory.map(MapRequest { address, ..request }, Source::Host(file.read()?, offset))
+        }
         Object::ReadOnly(ReadOnly { contents: Contents::Host(file), .. }) => {
             memory.map(request, Source::Host(file.read()?, offset))
         }

@@ -8,8 +8,9 @@
 //! | `table` | one row for each call: its arguments, its handler, and how much of it is simulated |
 //! | `read_write`, `splice` | read(2), write(2) and their relatives; transfers between two descriptors |
 //! | `fcntl`, `ioctl`, `locks` | dup(2), fcntl(2) and ioctl(2); flock(2) and record locks |
-//! | `open`, `namei`, `readdir` | opening and resizing files; creating, removing and moving names; directories |
+//! | `open`, `openat2`, `namei`, `readdir` | opening and resizing files; creating, removing and moving names; directories |
 //! | `stat`, `sync` | status, modes and times; durability |
+//! | `inotify` | watches, and the events that the other calls cause |
 //! | `net` | sockets |
 //! | `events`, `select`, `eventpoll` | pipes and event counters; poll(2) and select(2); epoll(7) |
 //! | `mmap`, `shm` | the address space; System V shared memory |
@@ -25,12 +26,14 @@ mod exit;
 mod fcntl;
 mod fork;
 mod futex;
+pub(crate) mod inotify;
 mod ioctl;
 mod locks;
 mod mmap;
 mod namei;
 mod net;
 mod open;
+mod openat2;
 mod pid;
 mod read_write;
 mod readdir;

@@ -5,36 +5,39 @@ use seedbed_core::api::fs::names;
 use seedbed_core::devices::disk::{Dentry, Follow, Rename, path_to_bytes};
 
 use crate::abi::errno::*;
-use crate::abi::{Ptr, Result, require};
+use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::tmpfs::Tmpfs;
-use crate::host::declined::decline;
-use crate::paths::overlay::copy_entries;
-use crate::paths::{Name, PathArg, Resolved, read_path};
+use crate::paths::copy_up::{copy_entries, writable};
+use crate::paths::{Name, PathArg, Resolved, of_descriptor, read_path};
 use crate::process::Thread;
 
 pub(super) fn readlinkat(thread: &Thread, name: PathArg, into: Ptr<u8>, size: i32) -> Result {
     require(size > 0, EINVAL)?;
-    let target = match name.resolve(thread, Follow::BeforeSlash)? {
-        Resolved::Disk(dentry) => path_to_bytes(dentry.read_link()?),
-        Resolved::Link { target, .. } => path_to_bytes(&target),
-        resolved => return resolved.metadata_of_name().and(Err(EINVAL)),
+    // With an empty path the call reads the link that `O_PATH` has opened.
+    let is_of_descriptor = name.at != Fd::CWD && thread.read(name.path)? == 0;
+    let target = match is_of_descriptor {
+        true => of_descriptor(thread, name.at)?.read_link().map_err(|_| ENOENT)?,
+        false => name.resolve(thread, Follow::BeforeSlash)?.read_link()?,
     };
+    let target = path_to_bytes(&target);
     let len = target.len().min(size as usize);
     thread.write_bytes(into, &target[..len]).map(|()| len)
 }
 
-/// The place of something new that only the disk can have.
-pub(super) fn on_disk(name: Name) -> Result<Dentry> {
+/// Creates a regular file, a FIFO or a socket, and returns the number of its inode.
+pub(super) async fn create_node(name: Name, mode: u32) -> Result<u64> {
     match name {
-        Name::Disk(dentry) => Ok(dentry),
-        Name::SharedMemory(name) if Tmpfs::of_node().get(&name).is_ok() => Err(EEXIST),
-        Name::SharedMemory(_) => Err(decline("anything but a regular file in /dev/shm", EPERM)),
+        Name::Disk(at) => Ok(names::mknod(&at, mode).await?),
+        Name::SharedMemory(name) => Ok(Tmpfs::of_node().create_at(&name, mode)?.inode),
     }
 }
 
 pub(super) async fn mkdirat(thread: &Thread, name: PathArg, mode: u32) -> Result<()> {
-    let at = on_disk(name.changeable(thread, EEXIST)?)?;
-    Ok(names::mkdir(&at, mode & 0o1777 & !thread.process.fs.umask.get()).await?)
+    let mode = mode & 0o1777 & !thread.process.fs.umask.get();
+    match name.new_name(thread)? {
+        Name::Disk(at) => Ok(names::mkdir(&at, mode).await?),
+        Name::SharedMemory(name) => Tmpfs::of_node().create_at(&name, libc::S_IFDIR | mode).map(drop),
+    }
 }
 
 pub(super) async fn mknodat(thread: &Thread, name: PathArg, mode: u32) -> Result<()> {
@@ -44,23 +47,28 @@ pub(super) async fn mknodat(thread: &Thread, name: PathArg, mode: u32) -> Result
         libc::S_IFCHR | libc::S_IFBLK | libc::S_IFDIR => return Err(EPERM),
         _ => return Err(EINVAL),
     };
-    let at = on_disk(name.changeable(thread, EEXIST)?)?;
-    names::mknod(&at, file_type | mode & 0o7777 & !thread.process.fs.umask.get()).await?;
-    Ok(())
+    create_node(name.new_name(thread)?, file_type | mode & 0o7777 & !thread.process.fs.umask.get()).await.map(drop)
 }
 
 pub(super) async fn symlinkat(thread: &Thread, target: Ptr<u8>, name: PathArg) -> Result<()> {
-    Ok(names::symlink(&read_path(thread, target)?, &on_disk(name.changeable(thread, EEXIST)?)?).await?)
+    let target = read_path(thread, target)?;
+    match name.new_name(thread)? {
+        Name::Disk(at) => Ok(names::symlink(&target, &at).await?),
+        Name::SharedMemory(name) => {
+            Tmpfs::of_node().create_at(&name, libc::S_IFLNK | 0o777)?.write_at(&path_to_bytes(&target), 0)
+        }
+    }
 }
 
 /// Any caller may use `AT_EMPTY_PATH`, as since Linux 6.10.
 pub(super) async fn linkat(thread: &Thread, from: PathArg, to: PathArg, flags: i32) -> Result<()> {
     require(flags & !(AT_SYMLINK_FOLLOW | AT_EMPTY_PATH) == 0, EINVAL)?;
     let flags = if flags & AT_SYMLINK_FOLLOW == 0 { flags | AT_SYMLINK_NOFOLLOW } else { flags };
-    match (from.existing(thread, flags)?, to.changeable(thread, EEXIST)?) {
+    match (writable(thread, from.existing(thread, flags)?)?, to.new_name(thread)?) {
         (Resolved::Disk(from), Name::Disk(to)) => Ok(names::link(&from, &to).await?),
         (Resolved::SharedMemory(from), Name::SharedMemory(to)) => {
-            Tmpfs::of_node().link(&to, Tmpfs::of_node().get(&from)?)
+            let file = Tmpfs::of_node().get(&from)?;
+            require(!file.metadata().is_dir(), EPERM).and_then(|()| Tmpfs::of_node().link(&to, file))
         }
         _ => Err(EXDEV),
     }
@@ -68,14 +76,13 @@ pub(super) async fn linkat(thread: &Thread, from: PathArg, to: PathArg, flags: i
 
 pub(super) async fn unlinkat(thread: &Thread, name: PathArg, flags: i32) -> Result<()> {
     require(flags & !libc::AT_REMOVEDIR == 0, EINVAL)?;
-    let dentry = match name.changeable(thread, EROFS)? {
+    let dentry = match name.removable(thread)? {
         Name::Disk(dentry) => dentry,
-        Name::SharedMemory(name) if flags == 0 => return Tmpfs::of_node().unlink(&name).map(drop),
-        Name::SharedMemory(name) => return Tmpfs::of_node().get(&name).and(Err(ENOTDIR)),
+        Name::SharedMemory(name) => return Tmpfs::of_node().remove(&name, flags != 0),
     };
-    // A directory of an overlay is empty only if its original is.
+    // A directory is empty only if the one below it is.
     if let Ok(dir) = dentry.directory() {
-        copy_entries(thread, dir, 1);
+        copy_entries(thread, dir, 1)?;
     }
     Ok(if flags == 0 { names::unlink(&dentry).await } else { names::rmdir(&dentry).await }?)
 }
@@ -88,29 +95,14 @@ pub(super) async fn renameat(thread: &Thread, from: PathArg, to: PathArg, flags:
         // As a file system without whiteouts.
         _ => return Err(EINVAL),
     };
-    let (from, to) = match (from.changeable(thread, EROFS)?, to.changeable(thread, EROFS)?) {
+    let (from, to) = match (from.removable(thread)?, to.removable(thread)?) {
         (Name::Disk(from), Name::Disk(to)) => (from, to),
-        (Name::SharedMemory(from), Name::SharedMemory(to)) => return rename_in_memory(&from, &to, how),
+        (Name::SharedMemory(from), Name::SharedMemory(to)) => return Tmpfs::of_node().rename(&from, &to, how),
         _ => return Err(EXDEV),
     };
-    // After the rename, the paths below a directory of an overlay no longer lead to their originals.
+    // After the rename, the paths in a directory no longer lead to what the lower layer has there.
     for dir in [&from, &to].into_iter().flat_map(Dentry::directory) {
-        copy_entries(thread, dir, usize::MAX);
+        copy_entries(thread, dir, usize::MAX)?;
     }
     Ok(names::rename(&from, &to, how).await?)
-}
-
-fn rename_in_memory(from: &str, to: &str, how: Rename) -> Result<()> {
-    let tmpfs = Tmpfs::of_node();
-    tmpfs.get(from)?;
-    match how {
-        Rename::NoReplace => require(tmpfs.get(to).is_err(), EEXIST)?,
-        Rename::Exchange => _ = tmpfs.get(to)?,
-        Rename::Replace => {}
-    }
-    let (moved, replaced) = (tmpfs.unlink(from)?, tmpfs.unlink(to));
-    if let (Ok(replaced), Rename::Exchange) = (replaced, how) {
-        tmpfs.link(from, replaced)?;
-    }
-    tmpfs.link(to, moved)
 }

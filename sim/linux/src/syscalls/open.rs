@@ -23,7 +23,8 @@ use crate::fd::stream::Pollable;
 use crate::fd::tmpfs::{MemoryFile, Tmpfs};
 use crate::fd::{Object, OpenFile};
 use crate::host::declined::decline;
-use crate::paths::generated::Comm;
+use crate::paths::copy_up::writable;
+use crate::paths::generated::Setting;
 use crate::paths::{self, PathArg, Resolved, caller};
 use crate::process::Thread;
 
@@ -31,7 +32,7 @@ use crate::process::Thread;
 const O_LARGEFILE: i32 = 0o100_000;
 
 /// The flags of open(2) that Linux knows. It ignores all others.
-const KNOWN_FLAGS: i32 = 0o37_777_703;
+pub(super) const KNOWN_FLAGS: i32 = 0o37_777_703;
 
 /// The arguments of one open(2).
 #[derive(Clone, Copy)]
@@ -66,6 +67,11 @@ impl Request {
 }
 
 pub(super) async fn openat(thread: &Thread, name: PathArg, flags: i32, mode: u32) -> Result<Fd> {
+    open_path(thread, name.at, paths::read_path(thread, name.path), flags, mode).await
+}
+
+/// As [`openat`], with the result of reading the path. Linux checks the flags first.
+pub(super) async fn open_path(thread: &Thread, at: Fd, path: Result<String>, flags: i32, mode: u32) -> Result<Fd> {
     // With `O_PATH`, Linux ignores most other flags.
     let flags = match flags & O_PATH {
         0 => flags & KNOWN_FLAGS | O_LARGEFILE,
@@ -73,19 +79,26 @@ pub(super) async fn openat(thread: &Thread, name: PathArg, flags: i32, mode: u32
     };
     let request = Request { flags, mode: mode & 0o7777 & !thread.process.fs.umask.get() };
     require(!request.has(O_CREAT | O_DIRECTORY) && (!request.has(O_TMPFILE) || request.writes()), EINVAL)?;
-    let path = paths::read_path(thread, name.path)?;
+    let path = path?;
     thread.process.free_descriptor(0)?;
-    let object = match paths::resolve(thread, name.at, &path, request.options().follow(!request.has(O_NOFOLLOW))) {
-        Ok(Resolved::Disk(at)) => open_on_disk(thread, at, request).await?,
-        Ok(Resolved::SharedMemory(name)) => open_shared_memory(&name, request)?,
-        Ok(resolved) => open_over_disk(thread, resolved, request)?,
+    let object = match paths::resolve(thread, at, &path, request.options().follow(!request.has(O_NOFOLLOW))) {
+        Ok(resolved) => open_resolved(thread, resolved, request).await?,
         // A new file in a directory that lies over the disk gives `EROFS`.
-        Err(ENOENT) if request.has(O_CREAT) => {
-            return paths::changeable(thread, name.at, &path, EROFS).and(Err(ENOENT));
-        }
+        Err(ENOENT) if request.has(O_CREAT) => return paths::new_name(thread, at, &path, EROFS).and(Err(ENOENT)),
         Err(error) => return Err(error),
     };
     thread.process.install(object, flags)
+}
+
+async fn open_resolved(thread: &Thread, resolved: Resolved, request: Request) -> Result<Object> {
+    // Only the disk has the kind of file that `O_PATH` opens, if that is a link.
+    let is_link = matches!(resolved, Resolved::Link { .. }) && request.has(O_PATH);
+    let needs_copy = is_link || request.writes() && !request.has(O_CREAT | O_EXCL);
+    match if needs_copy { writable(thread, resolved)? } else { resolved } {
+        Resolved::Disk(at) => open_on_disk(thread, at, request).await,
+        Resolved::SharedMemory(name) => open_shared_memory(thread, name, request).await,
+        resolved => open_over_disk(thread, resolved, request),
+    }
 }
 
 async fn open_on_disk(thread: &Thread, at: Dentry, request: Request) -> Result<Object> {
@@ -128,17 +141,22 @@ async fn open_fifo(thread: &Thread, inode: u64, request: Request) -> Result<Obje
     Ok(Object::stream(end))
 }
 
-fn open_shared_memory(name: &str, request: Request) -> Result<Object> {
-    let tmpfs = Tmpfs::of_node();
-    match tmpfs.get(name) {
-        Ok(_) if request.has(O_CREAT | O_EXCL) => Err(EEXIST),
-        Ok(_) if request.has(O_DIRECTORY) => Err(ENOTDIR),
-        Ok(file) => reopen_memory(file, request),
-        Err(_) if request.has(O_CREAT) => {
-            let file = tmpfs.create(format!("/dev/shm/{name}"), request.mode, libc::F_SEAL_SEAL)?;
-            tmpfs.link(name, file.clone()).map(|()| Object::Memory(file))
+async fn open_shared_memory(thread: &Thread, name: String, request: Request) -> Result<Object> {
+    let file = match Tmpfs::of_node().get(&name) {
+        Err(_) if request.has(O_CREAT) => return Tmpfs::of_node().create_at(&name, request.mode).map(Object::Memory),
+        found => found?,
+    };
+    require(!request.has(O_CREAT | O_EXCL), EEXIST)?;
+    match file.attributes.get().mode & S_IFMT {
+        libc::S_IFDIR => {
+            open_over_disk(thread, Resolved::Directory(Resolved::SharedMemory(name).directory()?), request)
         }
-        Err(error) => Err(error),
+        _ if request.has(O_DIRECTORY) => Err(ENOTDIR),
+        _ if request.has(O_PATH) => Ok(Object::Memory(file)),
+        libc::S_IFLNK => Err(ELOOP),
+        S_IFSOCK => Err(ENXIO),
+        S_IFIFO => open_fifo(thread, file.inode, request).await,
+        _ => reopen_memory(file, request),
     }
 }
 
@@ -161,7 +179,7 @@ fn open_over_disk(thread: &Thread, resolved: Resolved, request: Request) -> Resu
         Resolved::Device(device) => Ok(Object::stream(device)),
         Resolved::File(file) if request.writes() && file.path.starts_with("proc/") => {
             let declined = || decline(format_args!("writing to /{}", file.path), EROFS);
-            Comm::at(thread, &file.path).map(Object::stream).ok_or_else(declined)
+            Setting::at(thread, &file.path).map(Object::stream).ok_or_else(declined)
         }
         Resolved::File(_) if request.writes() => Err(EROFS),
         Resolved::File(file) => Ok(Object::ReadOnly(file)),
@@ -205,13 +223,7 @@ pub(super) async fn truncate(thread: &Thread, name: PathArg, len: i64) -> Result
 
 /// Opens a file for the kernel's own use, without a descriptor.
 pub(super) async fn open_existing(thread: &Thread, resolved: Resolved, flags: i32) -> Result<Rc<OpenFile>> {
-    let request = Request { flags, mode: 0 };
-    let object = match resolved {
-        Resolved::Disk(at) => open_on_disk(thread, at, request).await?,
-        Resolved::SharedMemory(name) => open_shared_memory(&name, request)?,
-        resolved => open_over_disk(thread, resolved, request)?,
-    };
-    Ok(OpenFile::new(object, flags))
+    Ok(OpenFile::new(open_resolved(thread, resolved, Request { flags, mode: 0 }).await?, flags))
 }
 
 pub(super) async fn ftruncate(thread: &Thread, fd: Fd, len: i64) -> Result<()> {

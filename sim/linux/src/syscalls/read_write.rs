@@ -226,12 +226,12 @@ pub(super) async fn until_ready<T>(
         }
         result => Some(result),
     };
-    match thread.wait(timeout.map(|timeout| thread.process.clocks.after(timeout)), &mut attempt).await {
-        Ok(result) => result.ok_or(EAGAIN),
+    let result = match timeout {
         // Linux restarts no call with a timeout.
-        Err(error) if timeout.is_some() => Err(without_restart(error)),
-        Err(error) => Err(error),
-    }
+        Some(timeout) => thread.wait_without_restart(Some(thread.process.clocks.after(timeout)), &mut attempt).await,
+        None => thread.wait(None, &mut attempt).await,
+    };
+    result?.ok_or(EAGAIN)
 }
 
 pub(super) async fn lseek(thread: &Thread, fd: Fd, offset: i64, whence: i32) -> Result<u64> {

@@ -1,5 +1,7 @@
 //! The listing of directories, and the working directory.
 
+use std::collections::BTreeSet;
+
 use libc::{DT_DIR, S_IFMT};
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::devices::disk::{DirNo, Entry, Follow, ROOT, path_to_bytes};
@@ -10,8 +12,7 @@ use crate::abi::stat::inode_number;
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::directory::{Directory, Dirent, Place};
 use crate::fd::metadata;
-use crate::paths::overlay::copy_entries;
-use crate::paths::{PathArg, enter, names_over_disk, over_disk};
+use crate::paths::{PathArg, enter, names_off_disk, off_disk};
 use crate::process::Thread;
 
 /// The type of an entry is the file type of its mode.
@@ -25,18 +26,15 @@ fn dirent(name: &str, found: &Metadata) -> Dirent {
 
 /// The entries in the order that the seed draws. As on ext4, `.` and `..` are anywhere among them.
 fn list(thread: &Thread, directory: &Directory) -> Result<Vec<Dirent>> {
-    if let Some(dir) = directory.number() {
-        copy_entries(thread, dir, 1);
-    }
     let mut entries = match directory.place()? {
         Place::Disk(dir) => list_on_disk(dir),
         Place::Over(_, own) => vec![dirent(".", &own), dirent("..", &own)],
     };
-    let (path, on_disk) = (directory.path()?, entries.len());
-    for name in names_over_disk(thread, &path)? {
-        let path = format!("{path}/{name}");
-        let found = match over_disk(thread, &path) {
-            _ if entries[..on_disk].iter().any(|entry| entry.name == name) => continue,
+    let (path, on_disk) = (directory.path()?, BTreeSet::from_iter(entries.iter().map(|entry| entry.name.clone())));
+    for name in names_off_disk(thread, &path)? {
+        let path = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
+        let found = match off_disk(thread, &path) {
+            _ if on_disk.contains(&name) => continue,
             Some(resolved) => resolved.and_then(|resolved| resolved.metadata_of_name()),
             // It is on the way to something that lies over the disk.
             None => Ok(metadata::at_path(&path, libc::S_IFDIR, 0, 0)),

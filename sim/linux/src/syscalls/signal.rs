@@ -87,10 +87,7 @@ pub(super) async fn sigtimedwait(
     };
     let info = match span {
         Some(span) if span.is_zero() => thread.take_signal(set),
-        _ => thread
-            .wait(span.map(|span| thread.process.clocks.after(span)), &mut attempt)
-            .await
-            .map_err(without_restart)?,
+        _ => thread.wait_without_restart(span.map(|span| thread.process.clocks.after(span)), &mut attempt).await?,
     };
     let info = info.ok_or(EAGAIN)?;
     thread.write_optional(into, info).map(|()| info.signal)

@@ -159,9 +159,13 @@ pub(super) async fn vmsplice(thread: &Thread, fd: Fd, buffers: Buffers, flags: u
     require(flags & !0xF == 0, EINVAL)?;
     let file = thread.open_file(fd)?;
     require(file.downcast::<PipeEnd>().is_some(), EBADF)?;
-    let flags = if flags & SPLICE_F_NONBLOCK == 0 { 0 } else { libc::RWF_NOWAIT };
+    let (blocks, flags) = if flags & SPLICE_F_NONBLOCK == 0 { (true, 0) } else { (false, libc::RWF_NOWAIT) };
     if file.is_writable() {
-        super::read_write::write(thread, fd, buffers, None, flags).await
+        // Unlike write(2), it returns as soon as the pipe has taken something.
+        if blocks && buffers.len() > 0 {
+            wait_for_room(thread, &file, 0).await?;
+        }
+        super::read_write::write(thread, fd, buffers, None, libc::RWF_NOWAIT).await
     } else {
         super::read_write::read(thread, fd, buffers, None, flags).await
     }

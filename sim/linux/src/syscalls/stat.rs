@@ -11,6 +11,7 @@ use crate::abi::time::{Timespec, Timeval};
 use crate::abi::{Fd, MEMORY, Ptr, Result, USER, require};
 use crate::fd::Object;
 use crate::fd::tmpfs::{MemoryFile, Tmpfs};
+use crate::paths::copy_up::writable;
 use crate::paths::{PathArg, Resolved, caller, of_descriptor};
 use crate::process::Thread;
 
@@ -55,10 +56,15 @@ pub(super) fn named_file(thread: &Thread, name: PathArg, flags: i32) -> Result<R
 }
 
 /// Changes the mode or the times of a file. Those of pipes and sockets are not kept.
-async fn change(file: Resolved, op: &'static str, new: &dyn Fn(Attributes) -> Attributes) -> Result<()> {
+async fn change(
+    thread: &Thread,
+    file: Resolved,
+    op: &'static str,
+    new: &dyn Fn(Attributes) -> Attributes,
+) -> Result<()> {
     let in_memory =
         |file: &MemoryFile| file.attributes.set(Attributes { ctime: caller().now, ..new(file.attributes.get()) });
-    match file {
+    match writable(thread, file)? {
         Resolved::Disk(dentry) => names::set_attributes(op, &dentry, new).await?,
         Resolved::SharedMemory(name) => in_memory(&*Tmpfs::of_node().get(&name)?),
         Resolved::Open(open) => {
@@ -72,9 +78,9 @@ async fn change(file: Resolved, op: &'static str, new: &dyn Fn(Attributes) -> At
     Ok(())
 }
 
-pub(super) async fn chmod(file: Resolved, mode: u32) -> Result<()> {
+pub(super) async fn chmod(thread: &Thread, file: Resolved, mode: u32) -> Result<()> {
     require(!file.metadata().await?.is_symlink(), EOPNOTSUPP)?;
-    change(file, "chmod", &|old| Attributes { mode: old.mode & S_IFMT | mode & 0o7777, ..old }).await
+    change(thread, file, "chmod", &|old| Attributes { mode: old.mode & S_IFMT | mode & 0o7777, ..old }).await
 }
 
 /// A process without privileges cannot give a file away. -1 leaves an id as it is.
@@ -101,7 +107,7 @@ pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Tim
     let (atime, mtime) = (atime?, mtime?);
     let set =
         |old: Attributes| Attributes { atime: atime.unwrap_or(old.atime), mtime: mtime.unwrap_or(old.mtime), ..old };
-    change(file, "set_times", &set).await
+    change(thread, file, "set_times", &set).await
 }
 
 pub(super) async fn futimesat(thread: &Thread, name: PathArg, times: Ptr<[Timeval; 2]>) -> Result<()> {

@@ -71,19 +71,36 @@ pub(super) fn get_ids(thread: &Thread, into: [Ptr<u32>; 3]) -> Result<()> {
     into.into_iter().try_for_each(|place| thread.write(place, USER))
 }
 
-/// The process has no capabilities. The first version of the interface has one set of three words, and the others two.
+/// The versions of capget(2) and capset(2). The first has one set of three words, and the others two.
+const CAPABILITY_VERSIONS: [i32; 3] = [0x1998_0330, 0x2007_1026, 0x2008_0522];
+
+/// The process has no capabilities.
 pub(super) fn capget(thread: &Thread, header: Ptr<[i32; 2]>, into: Ptr<u8>) -> Result<()> {
-    const VERSIONS: [i32; 3] = [0x1998_0330, 0x2007_1026, 0x2008_0522];
     let [version, process] = thread.read(header)?;
-    if !VERSIONS.contains(&version) {
-        thread.write(header, [VERSIONS[2], process])?;
+    if !CAPABILITY_VERSIONS.contains(&version) {
+        thread.write(header, [CAPABILITY_VERSIONS[2], process])?;
         return require(into.is_null(), EINVAL);
     }
     if into.is_null() {
         return Ok(());
     }
     super::sched::target(thread, process)?;
-    thread.write_bytes(into, &[0; 24][..if version == VERSIONS[0] { 12 } else { 24 }])
+    thread.write_bytes(into, &[0; 24][..if version == CAPABILITY_VERSIONS[0] { 12 } else { 24 }])
+}
+
+/// A process without capabilities can only drop them, which changes nothing.
+pub(super) fn capset(thread: &Thread, header: Ptr<[i32; 2]>, sets: Ptr<u8>) -> Result<()> {
+    let [version, process] = thread.read(header)?;
+    if !CAPABILITY_VERSIONS.contains(&version) {
+        return thread.write(header, [CAPABILITY_VERSIONS[2], process]).and(Err(EINVAL));
+    }
+    let sets = thread.read_bytes(sets, if version == CAPABILITY_VERSIONS[0] { 12 } else { 24 })?;
+    require([0, thread.id].contains(&process) && sets.iter().all(|byte| *byte == 0), EPERM)
+}
+
+/// personality(2). The domain is always `PER_LINUX`, which is 0, and `0xFFFFFFFF` only asks for it.
+pub(super) fn personality(persona: u32) -> Result<()> {
+    require([0, u32::MAX].contains(&persona), EPERM).map_err(|error| decline("personality", error))
 }
 
 /// The settings of prctl(2) that are one number: the operations that set and get each, its default and its maximum.

@@ -107,7 +107,7 @@ impl AddressSpace {
         assert!(self.memory.space.enter(), "an address space is known as long as it exists");
     }
 
-    /// The addresses of the dynamic linker; empty for a static executable.
+    /// The addresses of the dynamic linker; empty for a static executable, and for one that uses musl.
     #[inline]
     pub fn linker(&self) -> Range<usize> {
         self.layout.linker.clone()

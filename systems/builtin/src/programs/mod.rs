@@ -73,22 +73,38 @@ impl Programs {
         entries.filter_map(|(_, entry)| entry.get("copy")?.as_str())
     }
 
+    /// The root directory of the role with this name, or of the role of this node.
+    fn root_of(&self, on: &str) -> Option<&str> {
+        let is_meant = |role: &str| on == role || on.rsplit_once('-').is_some_and(|(of_node, _)| of_node == role);
+        self.roles().find(|(role, _)| is_meant(role))?.1.get("root")?.as_str()
+    }
+
     /// The executables of the roles, and those of all commands.
     fn executables(&self) -> Vec<Executable> {
-        let versions = self.roles().filter_map(|(_, role)| role.get("versions")?.as_table()).flatten();
-        let of_roles = self.roles().chain(versions).filter_map(|(_, table)| Source::in_table(table).executable());
-        let mut commands = Vec::from_iter(self.copies().map(|_| SHELL));
-        let operations = self.roles().filter_map(|(_, role)| role.get("operations")?.as_table()).flatten();
-        let connects = self.roles().filter_map(|(_, role)| role.get("connect"));
-        (self.actions().chain(operations).map(|(_, requests)| requests).chain(self.0.get("setup")))
-            .chain(self.roles().filter_map(|(_, role)| role.get("init")))
-            .chain(self.roles().filter_map(|(_, role)| role.get("after_start")))
-            .chain(connects.flat_map(|connect| connect.get("handshake").into_iter().chain([connect])))
-            .for_each(|requests| add_commands(requests, &mut commands));
         let mut all = Vec::new();
-        for executable in of_roles.chain(commands.into_iter().map(installed)) {
-            all.extend((!all.contains(&executable)).then_some(executable));
+        // Each command, with the role or the node on which it runs.
+        let mut commands = Vec::new();
+        for (name, role) in self.roles() {
+            let tables_in = |key| role.get(key).and_then(Value::as_table).into_iter().flat_map(|table| table.values());
+            for source in [role].into_iter().chain(tables_in("versions")).map(Source::in_table) {
+                match source.command {
+                    Some(command) if self.root_of(name).is_some() => commands.push((command, name.as_str())),
+                    _ => all.extend(source.executable()),
+                }
+            }
+            let handshake = role.get("connect").and_then(|connect| connect.get("handshake"));
+            let steps = ["init", "after_start", "connect"].into_iter().filter_map(|key| role.get(key));
+            steps.chain(handshake).chain(tables_in("operations")).for_each(|it| add_commands(it, name, &mut commands));
         }
+        let steps = self.actions().map(|(_, requests)| requests).chain(self.0.get("setup"));
+        steps.for_each(|requests| add_commands(requests, CLIENT, &mut commands));
+        all.extend(self.copies().map(|_| installed(SHELL)));
+        all.extend(commands.into_iter().map(|(command, on)| match self.root_of(on) {
+            Some(root) => Executable::in_root(root, command),
+            None => installed(command),
+        }));
+        let mut names = BTreeSet::new();
+        all.retain(|executable| names.insert(executable.name().to_owned()));
         all
     }
 
@@ -96,7 +112,8 @@ impl Programs {
         self.executables().into_iter().for_each(|executable| _ = m.executable(executable));
         let mounts = self.roles().filter_map(|(_, role)| role.get("mounts")?.as_array()).flatten();
         let mounts = mounts.filter_map(|mount| Some(mount.clone().try_into::<Mount>().ok()?.host));
-        let paths: BTreeSet<_> = mounts.chain(self.copies().map(str::to_owned)).collect();
+        let roots = self.roles().filter_map(|(name, _)| self.root_of(name));
+        let paths: BTreeSet<_> = mounts.chain(self.copies().chain(roots).map(str::to_owned)).collect();
         paths.into_iter().for_each(|path| _ = m.mount(path));
         self.read::<Vec<String>>("packages").iter().for_each(|package| _ = m.package(package));
     }
@@ -171,8 +188,12 @@ impl Programs {
             (Value::try_from(system.read::<T>(key)).ok() != Value::try_from(used).ok()).then(|| key.to_owned())
         }
         let declared = self.executables();
+        let is_known = |used: Executable| {
+            let in_root = |(role, _): (&String, _)| Some(Executable::in_root(self.root_of(role)?, used.name()));
+            declared.contains(&used) || self.roles().filter_map(in_root).any(|it| declared.contains(&it))
+        };
         let is_declared = |requests: &Requests| {
-            requests.iter().filter_map(|it| it.run.as_ref()).all(|it| declared.contains(&installed(it.executable())))
+            requests.iter().filter_map(|it| it.run.as_ref()).all(|it| is_known(installed(it.executable())))
         };
         let of_role = |(name, role): (&String, &role::Role)| {
             let versions = role.versions.values().filter_map(role::Version::executable);
@@ -186,7 +207,8 @@ impl Programs {
             let written = self.roles().find(|(known, _)| *known == name).map(|(_, written)| written);
             let has = |key| written.is_some_and(|written| written.get(key).is_some());
             let is_same = written.is_some()
-                && versions.chain(role.executable()).chain(coprocess).all(|used| declared.contains(&used))
+                && versions.chain(role.executable()).chain(coprocess).all(is_known)
+                && role.root.as_deref() == self.root_of(name)
                 && lists.all(is_declared)
                 && [!role.operations.is_empty(), role.ready.is_some()] == ["operations", "ready"].map(has);
             (!is_same).then(|| format!("roles.{name}"))
@@ -222,12 +244,14 @@ fn installed(command: &str) -> Executable {
     Executable::installed(command).named(command)
 }
 
-/// Adds the executables of a request or a list of requests that has not been validated.
-fn add_commands<'a>(requests: &'a Value, commands: &mut Vec<&'a str>) {
+/// Adds the executables of a request or a list of requests that has not been validated, each with the role or the node
+/// on which it runs. That is `home` unless the request names another.
+fn add_commands<'a>(requests: &'a Value, home: &'a str, commands: &mut Vec<(&'a str, &'a str)>) {
+    let on = requests.get("on").and_then(Value::as_str).unwrap_or(home);
     match (requests, requests.get("run")) {
-        (Value::String(_), _) => commands.push(SHELL),
-        (Value::Array(list), _) => list.iter().for_each(|request| add_commands(request, commands)),
-        (_, Some(run)) => commands.push(run.get(0).and_then(Value::as_str).unwrap_or(SHELL)),
+        (Value::String(_), _) => commands.push((SHELL, on)),
+        (Value::Array(list), _) => list.iter().for_each(|request| add_commands(request, home, commands)),
+        (_, Some(run)) => commands.push((run.get(0).and_then(Value::as_str).unwrap_or(SHELL), on)),
         _ => {}
     }
 }

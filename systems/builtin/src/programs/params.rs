@@ -220,13 +220,17 @@ impl Params {
         !is_skipped
     }
 
-    /// Gives a program the variables, files and mounts of a node's role.
+    /// Gives a program the root directory, variables, files and mounts of a node's role. Without a root directory, the
+    /// software of all roles is installed on each node.
     pub(super) fn equip(&self, program: Program, node: &Node) -> Program {
         let (role, values) = (&self.roles[&node.role], Values::new());
         let scope = self.scope(node, &values);
         let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill(scope)));
         let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill(scope)));
         let program = role.mounts.iter().fold(program, |program, mount| program.mount(&mount.host, &mount.at));
+        let program = role.root.iter().fold(program, Program::root);
+        let roles = [role].into_iter().chain(self.roles.values()).filter(|role| role.root.is_none());
+        let program = roles.filter_map(Role::executable).fold(program, |program, it| program.install(it.name()));
         role.terminal.into_iter().fold(program, Program::terminal)
     }
 

@@ -30,6 +30,9 @@ pub(super) struct Role {
     bin: Option<String>,
     /// The directory of the Cargo workspace that contains `bin`. The default is the working directory.
     workspace: Option<String>,
+    /// A directory on the host from which the role's nodes take their whole root file system, such as an exported
+    /// container image. The node's disk is the writable layer above it. All commands on these nodes are looked up there.
+    pub root: Option<String>,
     /// The program's command-line arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub args: Vec<Template>,
@@ -232,7 +235,10 @@ impl Role {
         let nothing_runs = self.executable().is_none() && self.operations.is_empty() && !has_port;
         let expected =
             if is_client { "`operations`, `connect.port`, `command` or `bin`" } else { "`command` or `bin`" };
-        (self.key_in_vain(is_client).or(self.source().mistake()).map(in_vain))
+        let is_built = self.bin.is_some() || self.versions.values().any(|version| version.bin.is_some());
+        let built_in_root =
+            (is_built && self.root.is_some()).then_some(("root", "it needs `command` in place of `bin`"));
+        (self.key_in_vain(is_client).or(self.source().mistake()).or(built_in_root).map(in_vain))
             .or(nothing_runs.then(|| (String::new(), Diagnostic::error(format!("expected {expected}, found none")))))
             .or_else(|| paths.find_map(relative))
             .or_else(|| self.versions.iter().find_map(in_version))

@@ -50,6 +50,7 @@ impl Runner for InProcess<'_> {
             // Only a bundle needs these. A log that grows in a listed directory must not make two reports differ.
             report.unread_files.clear();
             report.file_times.clear();
+            report.host_links.clear();
             name_originals(&mut report.reached_code);
         }
         Some((ran, began.elapsed()))

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::env;
+use std::fs::File;
+use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use builtin::Runner;
-use seedbed::program::scratch_directory;
+use seedbed::program::{Executable, scratch_directory};
 
 use super::go::WRITABLE;
 use super::suite::{Framework, ListedTest, Settings, Suite};
@@ -25,6 +27,7 @@ impl Framework for TestCommand {
         let path = settings.secret_env.get("PATH").or(settings.env.get("PATH"));
         let searched: Vec<PathBuf> = path.into_iter().flat_map(env::split_paths).collect();
         let program = find(&self.words[0], directory, &searched)?;
+        check_loadable(&program)?;
         let name = self.words.iter().map(|word| text::quoted(word)).collect::<Vec<_>>().join(" ");
         let project = directory.ancestors().find(|it| it.join(".git").exists() || it.join("go.mod").exists());
         let installed = [program.clone(), program.canonicalize()?].map(|file| installation(&file).to_owned());
@@ -60,6 +63,16 @@ fn find(command: &str, directory: &Path, searched: &[PathBuf]) -> Result<PathBuf
         let title = format!("expected a command after `--`, found `{command}`, which is not an executable file");
         BadInput::error(title, "specify a command in PATH, or a path such as `./run-tests`")
     })
+}
+
+/// Fails if a binary cannot run in the simulator. The shell that starts it would take it for a script.
+fn check_loadable(program: &Path) -> Result<()> {
+    let mut magic = [0; 4];
+    if File::open(program).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"\x7fELF" {
+        let executable = Executable::installed(program).named(&program.to_string_lossy());
+        executable.prepare().map_err(|error| BadInput::error("the command cannot be simulated", error.to_string()))?;
+    }
+    Ok(())
 }
 
 /// The directory that has a program and its libraries: the parent of a directory such as `bin`, or else its own.

@@ -291,7 +291,7 @@ fn in_a_cargo_workspace_a_command_needs_a_path() {
 
 #[test]
 fn a_flag_of_go_that_cannot_work_is_refused() {
-    assert_has(&dst("test -race ./...", 2), &["does not support the flag `-race`"]);
+    assert_has(&dst("test -msan ./...", 2), &["does not support the flag `-msan`"]);
     assert_has(
         &dst("test --lib -run x", 2),
         &["`--lib` is an argument of `cargo test`, but `-run` is an argument of `go test`"],

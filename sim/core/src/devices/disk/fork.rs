@@ -35,6 +35,6 @@ impl Disk {
             content.extents = original.extents.clone_to(&fork.space);
             content.apply_crash(survival);
         }
-        Disk { namespace: self.namespace.fork(&outcome.changes, &inodes), ..fork }
+        Disk { namespace: self.namespace.fork(&outcome.changes, &inodes), whiteouts: self.whiteouts.clone(), ..fork }
     }
 }

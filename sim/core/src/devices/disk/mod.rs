@@ -91,6 +91,8 @@ pub(crate) enum SyncKind {
 pub struct Disk {
     /// The timing and the faults of its operations.
     pub device: Device,
+    /// The paths that programs have removed from the read-only layer below the disk, without their first slash.
+    pub whiteouts: BTreeSet<String>,
     key: Key,
     /// The last sequence number: each write and each directory operation has one.
     sequence: u64,
@@ -126,6 +128,7 @@ impl Disk {
     pub(crate) fn new(seed: Seed, node: &str, config: DiskConfig) -> Disk {
         Disk {
             device: Device::new(seed.key(Purpose::Device, node), config),
+            whiteouts: BTreeSet::new(),
             key: seed.key(Purpose::Disk, node),
             sequence: 0,
             committed: 0,
@@ -352,6 +355,7 @@ impl Disk {
             *len = inode.content.borrow().durable_len.max(*len);
         }
         self.namespace = Namespace::new(self.space.model);
+        self.whiteouts.clear();
         self.space = Space::new(self.space.model, self.space.limit.get());
     }
 

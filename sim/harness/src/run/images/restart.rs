@@ -88,7 +88,7 @@ impl Run<'_> {
         let (mut opened, mut shown, mut known, mut digests) = (0, None, Vec::<Failure>::new(), XxHash3_128::new());
         // A replay makes all executions again, so it needs the files of each.
         let (mut read, mut unread) = (report.host_files.clone(), report.unread_files.clone());
-        let mut times = report.file_times.clone();
+        let (mut times, mut links) = (report.file_times.clone(), report.host_links.clone());
         while let Some(loss) = losses.get(opened).filter(|_| !has_failed(&report)) {
             on_image.inspect(|on_image| on_image());
             let restart = Some(Restart { loss, faults: &faults });
@@ -97,6 +97,7 @@ impl Run<'_> {
             read.append(&mut again.host_files);
             unread.append(&mut again.unread_files);
             times.append(&mut again.file_times);
+            links.append(&mut again.host_links);
             digests.write(again.digest.as_bytes());
             if has_failed(&again) {
                 (report, shown) = (again, restart);
@@ -118,6 +119,7 @@ impl Run<'_> {
             host_files: read,
             unread_files: unread,
             file_times: times,
+            host_links: links,
             ..report
         })
     }

@@ -10,7 +10,7 @@ use seedbed_core::base::wait_queue::{Events, OUT, WaitQueue};
 use zerocopy::IntoBytes;
 
 use super::interfaces::{ETHERNET_INDEX, LOOPBACK_INDEX};
-use super::{Envelope, OptionName, Received, Socket, SocketKind, Target};
+use super::{Envelope, OptionName, Received, Socket, SocketKind, Target, name_server};
 use crate::abi::errno::*;
 use crate::abi::socket::{Address, Control, bytes_at};
 use crate::abi::{Result, require};
@@ -62,10 +62,12 @@ impl InetSocket {
 
     /// As [`InetSocket::incoming`], for a peer. A UDP socket of IPv6 also takes a plain IPv4 address for that.
     fn destination(&self, address: &Address) -> Result<SocketAddr> {
-        match address {
-            Address::Inet(address @ SocketAddr::V4(_)) if self.is_udp() => Ok(*address),
-            address => self.incoming(address),
-        }
+        let destination = match address {
+            Address::Inet(address @ SocketAddr::V4(_)) if self.is_udp() => *address,
+            address => self.incoming(address)?,
+        };
+        name_server::start_for(destination);
+        Ok(destination)
     }
 
     /// An address as the caller sees it.

@@ -5,10 +5,12 @@
 //! | `inet` | TCP and UDP over IPv4 and IPv6, whose protocols are those of [`net`](seedbed_core::api::net) |
 //! | `unix` | Unix domain sockets |
 //! | `netlink` | the routing socket, which lists the interfaces |
+//! | `name_server` | the node's DNS server |
 //! | `interfaces` | the network interfaces of a node |
 
 pub(crate) mod inet;
 pub(crate) mod interfaces;
+pub(crate) mod name_server;
 pub(crate) mod netlink;
 pub(crate) mod unix;
 

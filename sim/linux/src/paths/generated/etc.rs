@@ -7,6 +7,10 @@ use seedbed_core::world;
 
 use super::Generated;
 use crate::abi::USER;
+use crate::fd::socket::name_server;
+
+/// It has the defaults of os-release(5), so that a run does not depend on the host's distribution.
+pub(super) const OS_RELEASE: &str = "etc/os-release";
 
 pub(super) const FILES: &[Generated] = &[
     ("etc/group", |_| format!("root:x:0:\nuser:x:{USER}:\nnogroup:x:65534:\n")),
@@ -15,13 +19,15 @@ pub(super) const FILES: &[Generated] = &[
     ("etc/hosts", |_| hosts()),
     ("etc/machine-id", |_| format!("{:032x}\n", node::this().ipv6().to_bits())),
     ("etc/nsswitch.conf", |_| {
-        ["passwd", "group", "hosts", "protocols", "services"].map(|database| format!("{database}: files\n")).concat()
+        "passwd: files\ngroup: files\nhosts: files dns\nprotocols: files\nservices: files\n".into()
     }),
+    (OS_RELEASE, |_| "NAME=Linux\nID=linux\nPRETTY_NAME=\"Linux\"\n".into()),
     ("etc/passwd", |_| {
         let user = format!("user:x:{USER}:{USER}::/home/user:/bin/sh");
         format!("root:x:0:0:root:/root:/bin/sh\n{user}\nnobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n")
     }),
     ("etc/protocols", |_| "ip 0 IP\nicmp 1 ICMP\ntcp 6 TCP\nudp 17 UDP\nipv6 41 IPv6\n".into()),
+    ("etc/resolv.conf", |_| format!("nameserver {}\n", name_server::ADDRESS.ip())),
     ("etc/services", |_| {
         let services =
             [("echo", 7), ("daytime", 13), ("ftp", 21), ("ssh", 22), ("domain", 53), ("http", 80), ("https", 443)];

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `etc` | the users, the hosts and the other databases of the C library |
 //! | `system` | what `/proc` and `/sys` say about the node |
+//! | `net` | the tables of sockets in `/proc/net` |
 //! | `process` | `/proc/PID` |
 
 mod etc;
+mod net;
 mod process;
 mod system;
 
@@ -21,7 +23,7 @@ use crate::fd::tmpfs::Tmpfs;
 use crate::host::declined::decline;
 use crate::monitor::assertions;
 use crate::process::Thread;
-pub(crate) use process::Comm;
+pub(crate) use process::Setting;
 pub(super) use process::owner_of;
 
 pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
@@ -59,37 +61,48 @@ pub(super) fn is_of_kernel(path: &str) -> bool {
     ["dev", "proc", "sys"].iter().any(|top| below(path, top).is_some())
 }
 
+fn files() -> impl Iterator<Item = &'static Generated> {
+    etc::FILES.iter().chain(system::FILES).chain(net::FILES)
+}
+
+/// Whether the simulator decides what is at a path. A root directory has its own description of the distribution.
+pub(super) fn has(thread: &Thread, path: &str) -> bool {
+    let is_of_root = path == etc::OS_RELEASE && thread.process.program().root_directory.is_some();
+    is_of_kernel(path) || path.starts_with("etc/") && !is_of_root && etc::FILES.iter().any(|(file, _)| *file == path)
+}
+
 /// The paths that are the same for each process.
 fn fixed_paths() -> impl Iterator<Item = &'static str> {
-    let files = etc::FILES.iter().chain(system::FILES).chain(&LINKS).map(|(path, _)| *path);
+    let files = files().chain(&LINKS).map(|(path, _)| *path);
     files.chain(DEVICES.iter().map(|(path, _)| *path)).chain([SHARED_MEMORY])
 }
 
-fn link_at(thread: &Thread, path: &str) -> Option<String> {
+pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {
+    if let Some(name) = below(path, SHARED_MEMORY) {
+        return Tmpfs::of_node().get(name).ok()?.target();
+    }
     let fixed = LINKS.iter().find(|(link, _)| *link == path).map(|(_, target)| target(thread));
     fixed.or_else(|| process::link_at(thread, path))
 }
 
 fn text_at(thread: &Thread, path: &str) -> Option<String> {
-    let fixed = etc::FILES.iter().chain(system::FILES).find(|(file, _)| *file == path).map(|(_, text)| text(thread));
+    let fixed = files().find(|(file, _)| *file == path).map(|(_, text)| text(thread));
     fixed.or_else(|| process::text_at(thread, path))
 }
 
 pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
-    if !is_of_kernel(path) && !path.starts_with("etc/") {
+    if !has(thread, path) {
         return None;
     }
     let directory = |status| Resolved::Directory(Directory::over_disk(path.to_owned(), status));
     Some(Ok(if let Some(text) = text_at(thread, path) {
         Resolved::File(ReadOnly::generated(path, text))
-    } else if !is_of_kernel(path) {
-        return None;
     } else if let Some((_, device)) = DEVICES.iter().find(|(device, _)| *device == path) {
         Resolved::Device(*device)
+    } else if let Some(name) = below(path, SHARED_MEMORY) {
+        if name.is_empty() { directory(metadata::of_tmpfs_root()) } else { Resolved::SharedMemory(name.to_owned()) }
     } else if let Some(target) = link_at(thread, path) {
         Resolved::Link { path: path.to_owned(), target }
-    } else if let Some(name) = below(path, SHARED_MEMORY).filter(|name| !name.contains('/')) {
-        if name.is_empty() { directory(metadata::of_tmpfs_root()) } else { Resolved::SharedMemory(name.to_owned()) }
     } else if !names(thread, path).is_empty() {
         directory(metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0))
     } else {
@@ -100,7 +113,7 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
 /// The error for a path of the kernel that the simulator lacks.
 fn missing(thread: &Thread, path: &str) -> seedbed_core::base::Errno {
     let own = below(path, &format!("proc/{}", thread.process.id));
-    let is_expected = PROBED.iter().chain([&SHARED_MEMORY]).any(|probed| below(path, probed).is_some());
+    let is_expected = PROBED.iter().any(|probed| below(path, probed).is_some());
     match own {
         _ if is_expected || descriptor_in(path).is_some() => ENOENT,
         Some(rest) => decline(format_args!("/proc/self/{rest}"), ENOENT),
@@ -115,27 +128,16 @@ fn missing(thread: &Thread, path: &str) -> seedbed_core::base::Errno {
 }
 
 pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
-    if directory == SHARED_MEMORY {
-        return Tmpfs::of_node().names();
+    if let Some(directory) = below(directory, SHARED_MEMORY) {
+        return Tmpfs::of_node().names(directory);
     }
     let fixed = fixed_paths().filter_map(|path| next_name(path, directory)).map(str::to_owned);
     fixed.chain(process::names(thread, directory)).collect()
 }
 
-/// The absolute path that results from following the first link in a path, if it has one. A link in the last
-/// component that leads to an open file or to the executable is never expanded, since those may have no path.
-pub(super) fn expand_link(thread: &Thread, path: &str, follows_last: bool) -> Option<String> {
-    if !is_of_kernel(path) {
-        return None;
-    }
-    let is_magic = descriptor_in(path).is_some() || path.ends_with("/exe");
-    let mut ends = path.match_indices('/').map(|(end, _)| end).chain((follows_last && !is_magic).then_some(path.len()));
-    ends.find_map(|end| {
-        let (link, rest) = path.split_at(end);
-        let target = link_at(thread, link)?;
-        let parent = if target.starts_with('/') { "" } else { link.rsplit_once('/')?.0 };
-        Some(format!("/{parent}/{target}{rest}"))
-    })
+/// Whether a path is a link to an open file or to the executable, which may have no path of their own.
+pub(crate) fn is_magic_link(path: &str) -> bool {
+    descriptor_in(path).is_some() || path.starts_with("proc/") && path.ends_with("/exe")
 }
 
 /// The descriptor in `proc/PID/fd/N`.

@@ -1,8 +1,11 @@
-//! `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). Init and zombies have none.
+//! `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). Init and zombies have only a few
+//! of the files.
 
+use std::cell::Cell;
 use std::fmt::Write;
 use std::path::Path;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
 use platform::loader::{Area, Backing, PAGE};
@@ -11,21 +14,21 @@ use seedbed_core::world;
 
 use super::{Generated, system};
 use crate::abi::Result;
-use crate::abi::errno::ESRCH;
+use crate::abi::errno::{EACCES, EINVAL, ESRCH};
 use crate::abi::signal::{SIGNALS, set_of};
 use crate::abi::time::ticks;
-use crate::abi::{Fd, RESIDENT, USER};
+use crate::abi::{Fd, INIT, RESIDENT, USER, require};
 use crate::fd::Object;
 use crate::fd::device::Device;
 use crate::fd::stream::StreamKind;
 use crate::fd::stream::{CallingThread, Pollable, Stream};
 use crate::paths::linker::PRELOADED;
 use crate::paths::{below, mounts};
-use crate::process::Thread;
-use crate::time::{UPTIME, cpu_time};
+use crate::process::{Process, Thread};
+use crate::time::cpu_time;
 
 const FILES: &[Generated] = &[
-    ("cgroup", |_| "0::/\n".into()),
+    ("cgroup", |_| CGROUP.into()),
     ("cmdline", |thread| {
         let bytes = thread.process.memory().space().map(|space| space.command_line()).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
@@ -39,10 +42,14 @@ const FILES: &[Generated] = &[
         (1..).zip(file_systems()).map(line).collect()
     }),
     ("mounts", |_| file_systems().map(|(path, kind)| format!("{kind} {path} {kind} rw,noatime 0 0\n")).concat()),
+    ("oom_score_adj", |thread| format!("{}\n", thread.process.oom_score_adjustment.get())),
     ("stat", stat),
     ("statm", |thread| format!("{} {} 0 0 0 0 0\n", size(thread) / PAGE, RESIDENT / PAGE)),
     ("status", status),
 ];
+
+/// All processes are in the root of the unified hierarchy.
+const CGROUP: &str = "0::/\n";
 
 const OTHER_NAMES: [&str; 5] = ["cwd", "exe", "fd", "root", "task"];
 
@@ -64,29 +71,110 @@ pub(crate) fn owner_of(thread: &Thread, path: &str) -> Option<Rc<Thread>> {
 }
 
 pub(super) fn text_at(thread: &Thread, path: &str) -> Option<String> {
-    let (subject, rest) = split(thread, path)?;
+    let Some((subject, rest)) = split(thread, path) else {
+        let (summary, rest) = Summary::at(thread, path)?;
+        return summary.text(rest);
+    };
     FILES.iter().find(|(name, _)| *name == rest).map(|(_, text)| text(&subject))
 }
 
-/// The file `comm` of a thread when it is open for writing. pthread_setname_np(3) names another thread with it.
-pub(crate) struct Comm(Weak<Thread>);
+/// What `/proc` says about a process without threads: init, or a zombie.
+struct Summary {
+    id: i32,
+    name: String,
+    state: &'static str,
+    /// Its parent, its group and its session.
+    relations: [i32; 3],
+    started: Duration,
+}
 
-impl Comm {
-    pub(crate) fn at(thread: &Thread, path: &str) -> Option<Comm> {
-        split(thread, path).filter(|(_, rest)| *rest == "comm").map(|(subject, _)| Comm(Rc::downgrade(&subject)))
+impl Summary {
+    const FILES: [&str; 5] = ["cgroup", "cmdline", "comm", "stat", "status"];
+
+    /// The process whose directory has a path, and the rest of the path.
+    fn at<'a>(thread: &Thread, path: &'a str) -> Option<(Summary, &'a str)> {
+        let rest = below(path, "proc")?;
+        let (id, rest) = rest.split_once('/').unwrap_or((rest, ""));
+        let summary = match id.parse().ok()? {
+            INIT => {
+                let started = Duration::ZERO;
+                Summary { id: INIT, name: "init".into(), state: "S (sleeping)", relations: [0, INIT, INIT], started }
+            }
+            id => {
+                let zombie = thread.process.table().get(id).ok().filter(|process| process.has_ended())?;
+                let relations = relations_of(&zombie);
+                Summary { id, name: zombie.name().to_string(), state: "Z (zombie)", relations, started: zombie.started }
+            }
+        };
+        Some((summary, rest))
+    }
+
+    fn text(&self, file: &str) -> Option<String> {
+        let Summary { id, name, state, relations: [parent, ..], .. } = self;
+        Some(match file {
+            "cgroup" => CGROUP.to_owned(),
+            "cmdline" if *id == INIT => "/sbin/init\0".to_owned(),
+            "cmdline" => String::new(),
+            "comm" => format!("{name}\n"),
+            "stat" => self.stat([0; _]),
+            "status" => format!("Name:\t{name}\nState:\t{state}\nTgid:\t{id}\nPid:\t{id}\nPPid:\t{parent}\n"),
+            _ => return None,
+        })
+    }
+
+    /// The line of proc_pid_stat(5) with further fields, whose indices are their numbers there.
+    fn stat(&self, mut fields: [i64; 53]) -> String {
+        [fields[4], fields[5], fields[6]] = self.relations.map(i64::from);
+        // It has no terminal, and so no foreground group.
+        fields[8] = -1;
+        fields[22] = ticks(self.started) as i64;
+        let fields: String = fields[4..].iter().map(|field| format!(" {field}")).collect();
+        format!("{} ({}) {:.1}{fields}\n", self.id, self.name, self.state)
     }
 }
 
-impl Pollable for Comm {}
+fn relations_of(process: &Process) -> [i32; 3] {
+    [&process.relations.parent, &process.relations.group, &process.relations.session].map(Cell::get)
+}
 
-impl Stream for Comm {
+/// A file of a thread that is open for writing.
+pub(crate) enum Setting {
+    /// `comm`, with which pthread_setname_np(3) names another thread.
+    Name(Weak<Thread>),
+    /// `oom_score_adj`. It is only stored, since no node runs out of memory.
+    OomScore(Weak<Thread>),
+}
+
+impl Setting {
+    pub(crate) fn at(thread: &Thread, path: &str) -> Option<Setting> {
+        match split(thread, path)? {
+            (subject, "comm") => Some(Setting::Name(Rc::downgrade(&subject))),
+            (subject, "oom_score_adj") => Some(Setting::OomScore(Rc::downgrade(&subject))),
+            _ => None,
+        }
+    }
+}
+
+impl Pollable for Setting {}
+
+impl Stream for Setting {
     fn kind(&self) -> StreamKind {
-        StreamKind::Anonymous("comm")
+        StreamKind::Anonymous("proc")
     }
 
     fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
-        let name = String::from_utf8_lossy(&bytes[..bytes.len().min(15)]);
-        self.0.upgrade().ok_or(ESRCH)?.name.replace(name.trim_end_matches('\0').to_owned());
+        let (Setting::Name(subject) | Setting::OomScore(subject)) = self;
+        let subject = subject.upgrade().ok_or(ESRCH)?;
+        if let Setting::Name(_) = self {
+            let name = String::from_utf8_lossy(&bytes[..bytes.len().min(15)]);
+            subject.name.replace(name.trim_end_matches('\0').to_owned());
+        } else {
+            let score: i32 = String::from_utf8_lossy(bytes).trim().parse().map_err(|_| EINVAL)?;
+            require((-1000..=1000).contains(&score), EINVAL)?;
+            // Only a privileged process can make itself a less likely victim.
+            require(score >= 0, EACCES)?;
+            subject.process.oom_score_adjustment.set(score);
+        }
         Ok(bytes.len())
     }
 }
@@ -103,9 +191,13 @@ pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {
 
 pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
     if directory == "proc" {
-        return thread.process.table().select(|it| !it.has_ended()).iter().map(|it| it.id.to_string()).collect();
+        let processes = thread.process.table().select(|_| true);
+        return processes.iter().map(|process| process.id).chain([INIT]).map(|id| id.to_string()).collect();
     }
-    let Some((owner, rest)) = split(thread, directory) else { return Vec::new() };
+    let Some((owner, rest)) = split(thread, directory) else {
+        let is_of_summary = Summary::at(thread, directory).is_some_and(|(_, rest)| rest.is_empty());
+        return Summary::FILES.iter().filter(|_| is_of_summary).map(|name| (*name).to_owned()).collect();
+    };
     let process = &owner.process;
     match rest {
         "" => FILES.iter().map(|(name, _)| name).chain(&OTHER_NAMES).map(|name| (*name).to_owned()).collect(),
@@ -209,19 +301,14 @@ fn stat(thread: &Thread) -> String {
     let (process, mut fields) = (&thread.process, [0; 53]);
     let steps = if thread.id == process.id { &process.clocks.steps } else { &thread.cpu.steps };
     let nice = i64::from(thread.scheduling.get().nice);
-    let relations = &process.relations;
-    [fields[4], fields[5], fields[6]] =
-        [&relations.parent, &relations.group, &relations.session].map(|id| id.get().into());
-    fields[8] = -1;
     fields[14] = ticks(cpu_time(steps.get())) as i64;
     [fields[18], fields[19], fields[20]] = [20 + nice, nice, process.thread_count() as i64];
-    fields[22] = ticks(std::time::Duration::from_nanos(UPTIME)) as i64;
     [fields[23], fields[24]] = [size(thread) as i64, (RESIDENT / PAGE) as i64];
     let stack =
         process.memory().space().and_then(|space| Some(space.areas().find(|it| it.1.backing == Backing::Stack)?.0.end));
     fields[28] = stack.map_or(0, |top| top - PAGE) as i64;
-    let fields: String = fields[4..].iter().map(|field| format!(" {field}")).collect();
-    format!("{} ({}) {:.1}{fields}\n", thread.id, thread.command_name(), state(thread))
+    let (name, relations) = (thread.command_name(), relations_of(process));
+    Summary { id: thread.id, name, state: state(thread), relations, started: process.started }.stat(fields)
 }
 
 fn status(thread: &Thread) -> String {
@@ -239,16 +326,25 @@ fn status(thread: &Thread) -> String {
         ("TracerPid", "0".to_owned()),
         ("Uid", ids.clone()),
         ("Gid", ids),
+        ("FDSize", (process.descriptors.borrow().files().count()).next_power_of_two().max(64).to_string()),
+        ("Groups", String::new()),
         ("VmPeak", size.clone()),
         ("VmSize", size),
         ("VmHWM", resident.clone()),
-        ("VmRSS", resident),
+        ("VmRSS", resident.clone()),
+        ("RssAnon", resident.clone()),
+        ("VmData", resident),
+        ("VmSwap", format!("{:>8} kB", 0)),
         ("Threads", process.thread_count().to_string()),
+        ("SigPnd", format!("{:016x}", thread.pending_signals() & !process.signals.pending_set())),
+        ("ShdPnd", format!("{:016x}", process.signals.pending_set())),
         ("SigBlk", format!("{:016x}", thread.blocked())),
         ("SigIgn", format!("{:016x}", signals(&|signal| process.signals.action(signal).handler == libc::SIG_IGN))),
         ("SigCgt", format!("{:016x}", signals(&|signal| process.signals.is_handled(signal)))),
         ("CapEff", format!("{:016x}", 0)),
         ("Cpus_allowed_list", system::cpu_list(thread)),
+        ("voluntary_ctxt_switches", "0".to_owned()),
+        ("nonvoluntary_ctxt_switches", "0".to_owned()),
     ];
     fields.map(|(name, value)| format!("{name}:\t{}\n", value.trim_end())).concat()
 }

@@ -123,6 +123,7 @@ impl Thread {
         match action.handler {
             _ if self.process.is_dying() => return Err(terminated()),
             _ if self.process.signals.is_ignored(signal) => {}
+            SIG_DFL if super::STOPPING.contains(&signal) => self.process.stop(signal),
             SIG_DFL if FATAL.contains(&signal) && !is_of_relative => {
                 return Err(self.first_cause(self.fatal(signal, 0)));
             }

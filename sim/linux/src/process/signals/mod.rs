@@ -28,9 +28,11 @@ use super::{Process, StateChange, Thread};
 use crate::abi::signal::{Action, SIGNALS, SigInfo, SignalSet, UNBLOCKABLE, set_of};
 use crate::fd::stream::announce;
 
-/// The signals that are ignored by default. A daemon has no terminal, so those of job control are among them.
-const HARMLESS: [i32; 7] =
-    [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
+/// The signals that are ignored by default.
+const HARMLESS: [i32; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
+
+/// The signals that stop a process by default.
+const STOPPING: [i32; 4] = [libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
 
 #[derive(Default)]
 pub(crate) struct OfProcess {
@@ -69,6 +71,11 @@ impl OfProcess {
         let mut actions = self.actions.borrow_mut();
         actions.retain(|_, action| action.handler == SIG_IGN);
         actions.values_mut().for_each(|action| *action = Action { handler: SIG_IGN, ..Action::DEFAULT });
+    }
+
+    /// The signals that are pending for the process as a whole.
+    pub(crate) fn pending_set(&self) -> SignalSet {
+        self.pending.set()
     }
 
     pub(crate) fn action(&self, signal: i32) -> Action {
@@ -121,29 +128,37 @@ impl Process {
     /// it is still to be queued.
     fn prepare_for<'a>(&self, info: SigInfo, mut receivers: impl Iterator<Item = &'a Thread>) -> bool {
         let signal = info.signal;
-        // A crash is left to its delivery, where the thread that has it is known.
-        let terminates = self.signals.action(signal).handler == SIG_DFL
-            && !HARMLESS.contains(&signal)
-            && !FATAL.contains(&signal)
-            && (signal == libc::SIGKILL || !self.is_stopped() && receivers.any(|thread| !thread.blocks(signal)));
-        match signal {
-            _ if self.has_ended() || self.is_dying() => return false,
-            libc::SIGSTOP => {
-                self.discard_signals(&|pending| pending.signal == libc::SIGCONT);
-                self.stop();
-            }
-            libc::SIGCONT if self.resume() => self.report(StateChange::Continued),
-            _ if terminates => {
-                self.signals.fatal.set(Some(info));
-                self.resume();
-                for thread in self.threads() {
-                    thread.signals.pending.add(SigInfo::from_kernel(libc::SIGKILL));
-                    thread.task.wake();
-                }
-            }
-            _ => {}
+        if self.has_ended() || self.is_dying() {
+            return false;
         }
-        signal != libc::SIGSTOP && !terminates
+        let is_default = self.signals.action(signal).handler == SIG_DFL;
+        let has_receiver = !self.is_stopped() && receivers.any(|thread| !thread.blocks(signal));
+        if STOPPING.contains(&signal) {
+            self.discard_signals(&|pending| pending.signal == libc::SIGCONT);
+            let stops = signal == libc::SIGSTOP || is_default && (has_receiver || self.is_stopped());
+            if stops {
+                self.stop(signal);
+            }
+            return !stops;
+        }
+        if signal == libc::SIGCONT {
+            self.discard_signals(&|pending| STOPPING.contains(&pending.signal));
+            if self.resume() {
+                self.report(StateChange::Continued);
+            }
+        }
+        // A crash is left to its delivery, where the thread that has it is known.
+        let is_fatal = is_default && !HARMLESS.contains(&signal) && !FATAL.contains(&signal);
+        let terminates = is_fatal && (signal == libc::SIGKILL || has_receiver);
+        if terminates {
+            self.signals.fatal.set(Some(info));
+            self.resume();
+            for thread in self.threads() {
+                thread.signals.pending.add(SigInfo::from_kernel(libc::SIGKILL));
+                thread.task.wake();
+            }
+        }
+        !terminates
     }
 
     /// Sends a signal to the process.

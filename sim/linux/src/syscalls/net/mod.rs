@@ -14,13 +14,12 @@ use libc::{
     AF_INET, AF_INET6, AF_NETLINK, AF_UNIX, O_NONBLOCK, O_RDWR, SOCK_DGRAM, SOCK_RAW, SOCK_SEQPACKET, SOCK_STREAM,
 };
 pub(super) use messages::{receive, send};
-use seedbed_core::api::fs::names;
 use seedbed_core::api::net::socket::{self as net, Family, Protocol};
 use seedbed_core::base::wait_queue::{IN, OUT};
 use seedbed_core::devices::disk::{Follow, path_from_bytes};
 
 use super::events::{DESCRIPTOR_FLAGS, open_pair};
-use super::namei::on_disk;
+use super::namei::create_node;
 use super::read_write::until_ready;
 use crate::abi::errno::*;
 use crate::abi::names::{FAMILY, SOCKET_TYPE};
@@ -151,10 +150,10 @@ pub(super) async fn bind(thread: &Thread, fd: Fd, at: Ptr<u8>, len: i32) -> Resu
     let Some(path) = path_in(socket, &address) else { return socket.bind(Target { address, inode: None }) };
 
     // The file outlives the socket, and is as durable as any other new name.
-    let dentry = on_disk(paths::changeable(thread, Fd::CWD, &path, EADDRINUSE)?)?;
-    require(dentry.entry()?.is_none(), EADDRINUSE)?;
+    let name = paths::new_name(thread, Fd::CWD, &path, EADDRINUSE)?;
+    require(paths::resolve(thread, Fd::CWD, &path, Follow::BeforeSlash)?.metadata().await.is_err(), EADDRINUSE)?;
     require(socket.name() == Address::Unix(UnixName::Unnamed), EINVAL)?;
-    let inode = names::mknod(&dentry, libc::S_IFSOCK | 0o777 & !thread.process.fs.umask.get()).await?;
+    let inode = create_node(name, libc::S_IFSOCK | 0o777 & !thread.process.fs.umask.get()).await?;
     socket.bind(Target { address, inode: Some(inode) })
 }
 

@@ -26,8 +26,8 @@ use crate::syscalls::read_write::optional_offset;
 use crate::syscalls::select::{Mask, Timeout};
 use crate::syscalls::stat::{named_file, open_file};
 use crate::syscalls::{
-    eventpoll, events, exec, exit, fcntl, fork, futex, ioctl, locks, mmap, namei, net, open, pid, read_write, readdir,
-    sched, select, shm, signal, splice, stat, sync, sys, time, timers,
+    eventpoll, events, exec, exit, fcntl, fork, futex, inotify, ioctl, locks, mmap, namei, net, open, openat2, pid,
+    read_write, readdir, sched, select, shm, signal, splice, stat, sync, sys, time, timers,
 };
 
 fn at(at: Fd, path: Ptr<u8>) -> PathArg {
@@ -96,8 +96,8 @@ table! {
         /// Leases, `F_SETSIG` and `F_NOTIFY` are declined. `O_ASYNC` signals only input events. Deadlocks between
         /// record locks are not detected.
         Partial fcntl(fd: Fd, operation: FcntlOperation, argument: Hex) => fcntl::fcntl(thread, fd, operation, argument).await;
-        /// The supported requests are the generic ones for all files, `SIOCOUTQ`, and those that read the settings of a
-        /// terminal or a network interface.
+        /// The supported requests are the generic ones for all files, `SIOCOUTQ`, those that read or change the
+        /// settings of a terminal, which have no effect, and those that describe a network interface.
         Partial ioctl(fd: Fd, request: IoctlRequest, argument: Ptr<i32>) => ioctl::ioctl(thread, fd, request, argument).await;
         Full flock(fd: Fd, operation: LockOperation) => locks::flock(thread, fd, operation).await;
         Full pipe(into: Out<[i32; 2]>) => events::pipe(thread, into, 0);
@@ -139,16 +139,20 @@ table! {
             => namei::renameat(thread, at(from_dir, from), at(to_dir, to), 0).await;
         Full renameat2(from_dir: Fd, from: Text, to_dir: Fd, to: Text, flags: RenameFlags)
             => namei::renameat(thread, at(from_dir, from), at(to_dir, to), flags).await;
-        /// A listing of the root directory contains only the entries on the disk, so it omits `dev`, `proc` and `sys`.
+        /// A listing of the root directory omits `dev`, `proc`, `sys` and the host's software, unless the program has a
+        /// root directory of its own.
         Partial getdents64(fd: Fd, into: Ptr<u8>, size: u32) => readdir::getdents(thread, fd, into, size);
         Full getcwd(into: OutBytes, size: usize) => readdir::getcwd(thread, into, size);
         Full chdir(path: Text) => readdir::chdir(thread, cwd(path));
         Full fchdir(fd: Fd) => readdir::fchdir(thread, fd);
         Full umask(mask: Mode) => Ok(thread.process.fs.umask.replace(mask & 0o777));
-        /// Fails with `ENOSYS`. Programs can fall back to `openat`, or to polling files for changes.
-        Declined openat2(_dir: Fd, _path: Text, _how: Hex, _size: usize) => fail(ENOSYS);
-        Declined inotify_init() => fail(ENOSYS);
-        Declined inotify_init1(_flags: DescriptorFlags) => fail(ENOSYS);
+        Full openat2(dir: Fd, path: Text, how: Ptr<[u64; 3]>, size: usize) => Box::pin(openat2::openat2(thread, at(dir, path), how, size)).await;
+        Full inotify_init() => inotify::init(thread, 0);
+        Full inotify_init1(flags: DescriptorFlags) => inotify::init(thread, flags);
+        /// Only system calls cause events, and faults do not. A file that is deleted while it is open is reported at once,
+        /// and has no further events.
+        Partial inotify_add_watch(fd: Fd, path: Text, mask: u32) => inotify::add_watch(thread, fd, cwd(path), mask).await;
+        Full inotify_rm_watch(fd: Fd, watch: i32) => inotify::rm_watch(thread, fd, watch);
         Full chroot(_path: Text) => fail(EPERM);
         Full mount(_source: Text, _target: Text) => fail(EPERM);
     }
@@ -167,12 +171,12 @@ table! {
         Full faccessat(dir: Fd, path: Text, wanted: Access) => stat::faccessat(thread, at(dir, path), wanted, 0).await;
         Full faccessat2(dir: Fd, path: Text, wanted: Access, flags: AtFlags)
             => stat::faccessat(thread, at(dir, path), wanted, flags).await;
-        Full chmod(path: Text, mode: Mode) => stat::chmod(named_file(thread, cwd(path), 0)?, mode).await;
+        Full chmod(path: Text, mode: Mode) => stat::chmod(thread, named_file(thread, cwd(path), 0)?, mode).await;
         /// Changes to the mode of an open pipe or socket are not stored.
-        Partial fchmod(fd: Fd, mode: Mode) => stat::chmod(open_file(thread, fd)?, mode).await;
-        Full fchmodat(dir: Fd, path: Text, mode: Mode) => stat::chmod(named_file(thread, at(dir, path), 0)?, mode).await;
+        Partial fchmod(fd: Fd, mode: Mode) => stat::chmod(thread, open_file(thread, fd)?, mode).await;
+        Full fchmodat(dir: Fd, path: Text, mode: Mode) => stat::chmod(thread, named_file(thread, at(dir, path), 0)?, mode).await;
         Full fchmodat2(dir: Fd, path: Text, mode: Mode, flags: AtFlags)
-            => stat::chmod(named_file(thread, at(dir, path), flags)?, mode).await;
+            => stat::chmod(thread, named_file(thread, at(dir, path), flags)?, mode).await;
         Full chown(path: Text, user: i32, group: i32) => stat::chown(named_file(thread, cwd(path), 0)?, user, group);
         Full lchown(path: Text, user: i32, group: i32) => stat::chown(named_file(thread, cwd(path), NOFOLLOW)?, user, group);
         Full fchown(fd: Fd, user: i32, group: i32) => stat::chown(open_file(thread, fd)?, user, group);
@@ -218,7 +222,6 @@ table! {
         Full socketpair(family: Family, kind: SocketType, protocol: i32, into: Out<[i32; 2]>)
             => net::socketpair(thread, family, kind, protocol, into);
         /// As in a container, ports below 1024 do not require privileges. Addresses outside the cluster are declined.
-        /// The path of a Unix socket must be on the disk, so it cannot be in `/dev/shm`.
         Partial bind(fd: Fd, address: InAddress, len: i32) => net::bind(thread, fd, address, len).await;
         Partial connect(fd: Fd, address: InAddress, len: i32) => net::connect(thread, fd, address, len).await;
         Full listen(fd: Fd, backlog: u32) => net::listen(thread, fd, backlog);
@@ -301,8 +304,8 @@ table! {
     }
 
     "Memory" {
-        /// Each process has 16 GiB of address space, and larger mappings share 16 TiB. A hint or fixed address must lie
-        /// within these ranges. Huge pages and `MAP_32BIT` are declined, and a `MAP_GROWSDOWN` mapping does not grow.
+        /// A hint or a fixed address must lie outside of the ranges that the simulator keeps for itself, and a mapping
+        /// can have at most 20 TiB. Huge pages are declined, and a `MAP_GROWSDOWN` mapping does not grow.
         Partial mmap(address: Hex, len: usize, protection: Protection, flags: MapFlags, fd: Fd, offset: u64)
             => mmap::mmap(thread, MapRequest { address, len, protection, flags }, fd, offset).await;
         Full munmap(address: Hex, len: usize) => mmap::munmap(thread, address, len);
@@ -340,14 +343,16 @@ table! {
         /// declined.
         Partial clone(flags: CloneFlags, stack: Hex, parent_tid: Ptr<i32>, child_tid: Ptr<i32>, tls: Hex)
             => fork::clone(thread, flags, stack, [parent_tid, child_tid], tls);
+        /// Fails with `ENOSYS`. Configure the program to use POSIX semaphores or futexes instead.
+        Declined semget(_key: i32, _count: i32, _flags: Mode) => fail(ENOSYS);
         /// Fails with `ENOSYS`. The C library tries these calls for each new thread.
         Probed clone3(_arguments: Hex, _size: usize) => fail(ENOSYS);
         Probed rseq(_area: Hex, _size: u32) => fail(ENOSYS);
-        /// A node can have at most 256 processes. Beyond that, the call fails with `EAGAIN`.
+        /// A node can have at most 512 processes. Beyond that, the call fails with `EAGAIN`.
         Full fork() => fork::fork(thread, 0);
         Full vfork() => fork::fork(thread, libc::CLONE_VM | libc::CLONE_VFORK);
         /// An executable on the node's disk must also be readable. It is copied when it starts, so writing to it does
-        /// not fail with `ETXTBSY`. The host's dynamic linker is used.
+        /// not fail with `ETXTBSY`.
         Partial execve(path: Text, args: Texts, env: Ptr<usize>)
             => Box::pin(exec::execveat(thread, cwd(path), [args, env], 0)).await;
         Partial execveat(dir: Fd, path: Text, args: Texts, env: Ptr<usize>, flags: AtFlags)
@@ -395,8 +400,8 @@ table! {
     }
 
     "Signals" {
-        /// Signals are delivered after a system call, at a preemption, or at a fault. Only `SIGSTOP` stops a process,
-        /// because there is no controlling terminal. The `SIGBUS` caused by a store to a full disk is never delivered
+        /// Signals are delivered after a system call, at a preemption, or at a fault. There is no controlling
+        /// terminal to send any. The `SIGBUS` caused by a store to a full disk is never delivered
         /// to a handler.
         Partial rt_sigaction(signal: Signal, new: In<Action>, old: Out<Action>, size: usize)
             => signal::sigaction(thread, signal, new, old, size);
@@ -449,13 +454,16 @@ table! {
         Full getgroups(size: i32, _into: Hex) => require(size >= 0, EINVAL);
         Full setgroups(_size: i32, _groups: Hex) => fail(EPERM);
         Full capget(header: Ptr<[i32; 2]>, into: Ptr<u8>) => sys::capget(thread, header, into);
+        Full capset(header: Ptr<[i32; 2]>, sets: Ptr<u8>) => sys::capset(thread, header, sets);
+        /// Any change is declined.
+        Partial personality(persona: u32) => sys::personality(persona);
         Full sethostname(_name: InBytes, _len: usize) => fail(EPERM);
         /// Thread names, subreapers and the parent-death signal are supported. The settings for core dumps, privileges
         /// and huge pages are stored but have no effect. Timer slack extends only sleeps that are shorter than the
         /// slack.
         Partial prctl(operation: PrctlOperation, argument: Hex) => sys::prctl(thread, operation, argument);
         /// The limits on file descriptors, file size, CPU time, address space, data size, threads and queued signals
-        /// are enforced. The stack of the main thread is always 8 MiB.
+        /// are enforced. The stack of the main thread has from 8 MiB to 1 GiB, as the limit was at the `execve`.
         Partial prlimit64(process: i32, resource: Resource, new: In<Rlimit>, old: Out<Rlimit>)
             => sys::prlimit(thread, process, resource, new, old);
         Partial setrlimit(resource: Resource, new: In<Rlimit>)

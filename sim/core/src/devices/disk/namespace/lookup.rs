@@ -109,6 +109,11 @@ impl Dentry {
         &self.name
     }
 
+    /// What the walk has left of the path after that name, beginning with a slash unless it is empty.
+    pub fn rest(&self) -> &str {
+        &self.tail
+    }
+
     /// The directory that has the name.
     pub fn parent(&self) -> DirNo {
         self.dir

@@ -149,6 +149,22 @@ impl Disk {
         Ok(inode.number)
     }
 
+    /// Makes a symbolic link with this target, or else a FIFO or a socket, as if it had always been there. `mode`
+    /// includes the type.
+    pub fn provide_special(&mut self, at: &Dentry, mode: u32, target: Option<&str>, time: i64) {
+        let inode = self.new_inode(mode, Caller { now: time, ..at.caller }, target);
+        inode.links.set(1);
+        self.namespace.provide(at, &Entry::File(inode));
+    }
+
+    /// Gives a file one more name, as if it had always had that.
+    pub fn provide_link(&mut self, original: &Dentry, at: &Dentry) -> io::Result<()> {
+        let inode = original.file()?;
+        inode.links.update(|links| links + 1);
+        self.namespace.provide(at, &Entry::File(inode.clone()));
+        Ok(())
+    }
+
     pub(crate) fn remove_file(&mut self, at: &Dentry) -> io::Result<()> {
         if !at.is_name() {
             return Err(error::is_a_directory());
@@ -266,7 +282,9 @@ impl Namespace {
 
     /// The changes without which an entry that moves into a directory could be orphaned, or be part of a cycle.
     fn before_move(&self, entry: &Entry, to_dir: DirNo) -> Vec<u64> {
-        let moves = self.changes.iter().filter(|(_, change)| directory(entry).is_some() && change.moves_directory());
+        // Only directories can form a cycle, so the rename of a file does not look at all other changes.
+        let changes = directory(entry).into_iter().flat_map(|_| self.changes.iter());
+        let moves = changes.filter(|(_, change)| change.moves_directory());
         // A durable directory holds a file wherever a crash leaves that directory.
         let is_needed = |dir: &DirNo| {
             directory(entry).is_some()

@@ -1,0 +1,213 @@
+//! inotify(7): queues of events about the files that a process watches. Watches are on inodes, as on Linux.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::{Rc, Weak};
+
+use libc::{IN_IGNORED, IN_ISDIR, IN_MASK_ADD, IN_MASK_CREATE, IN_ONESHOT, IN_Q_OVERFLOW};
+use seedbed_core::base::wait_queue::{Events, IN, WaitQueue};
+use seedbed_core::devices::disk::path_to_bytes;
+use zerocopy::IntoBytes;
+
+use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when};
+use crate::abi::errno::*;
+use crate::abi::{Result, require};
+
+/// The default of `/proc/sys/fs/inotify/max_queued_events`.
+const MAX_QUEUED: usize = 16_384;
+
+/// The size of `struct inotify_event` without its name. The name is padded to a multiple of that.
+const HEADER: usize = 16;
+
+/// The inotify instances of a node.
+#[derive(Default)]
+pub(crate) struct Instances {
+    all: RefCell<Vec<Weak<Inotify>>>,
+    /// The last number that has tied the two events of a rename together.
+    cookie: Cell<u32>,
+}
+
+seedbed_core::node_local! {
+    static INSTANCES: Rc<Instances> = Rc::default();
+}
+
+/// A file under one of its names.
+#[derive(Clone)]
+pub(crate) struct Subject {
+    pub inode: u64,
+    pub is_directory: bool,
+    /// The inode of its directory, and its name there.
+    pub entry: Option<(u64, String)>,
+}
+
+impl Instances {
+    pub(crate) fn of_node() -> Rc<Instances> {
+        INSTANCES.with(Rc::clone)
+    }
+
+    /// Whether no process of the node has created an instance, so that no call needs to report anything.
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all.borrow().is_empty()
+    }
+
+    pub(crate) fn create(&self) -> Rc<Inotify> {
+        let instance = Rc::<Inotify>::default();
+        self.all.borrow_mut().retain(|known| known.strong_count() > 0);
+        self.all.borrow_mut().push(Rc::downgrade(&instance));
+        instance
+    }
+
+    pub(crate) fn next_cookie(&self) -> u32 {
+        self.cookie.update(|cookie| cookie.wrapping_add(1));
+        self.cookie.get()
+    }
+
+    fn each(&self, act: impl Fn(&Inotify)) {
+        let all = Vec::from_iter(self.all.borrow().iter().filter_map(Weak::upgrade));
+        all.iter().for_each(|instance| act(instance));
+    }
+
+    /// Reports an event to the watchers of a file's directory, and then to those of the file.
+    pub(crate) fn notify(&self, subject: &Subject, mask: u32) {
+        self.notify_directory(subject, mask, 0);
+        self.notify_file(subject, mask | if subject.is_directory { IN_ISDIR } else { 0 });
+    }
+
+    /// Reports an event to the watchers of a file's directory.
+    pub(crate) fn notify_directory(&self, subject: &Subject, mask: u32, cookie: u32) {
+        let mask = mask | if subject.is_directory { IN_ISDIR } else { 0 };
+        if let Some((directory, name)) = &subject.entry {
+            self.each(|instance| instance.report(*directory, mask, cookie, name));
+        }
+    }
+
+    /// Reports an event to the watchers of a file itself.
+    pub(crate) fn notify_file(&self, subject: &Subject, mask: u32) {
+        self.each(|instance| instance.report(subject.inode, mask, 0, ""));
+    }
+
+    /// Reports that a file has lost its last name, and removes its watches.
+    pub(crate) fn notify_deletion(&self, subject: &Subject) {
+        self.notify_file(subject, libc::IN_DELETE_SELF);
+        self.each(|instance| instance.remove_watch_of(subject.inode));
+    }
+}
+
+/// Reports the closing of an open file when it is dropped together with that file.
+pub(crate) struct CloseNotice {
+    pub instances: Rc<Instances>,
+    pub subject: Subject,
+    /// `IN_CLOSE_WRITE` or `IN_CLOSE_NOWRITE`.
+    pub mask: u32,
+}
+
+impl Drop for CloseNotice {
+    fn drop(&mut self) {
+        self.instances.notify(&self.subject, self.mask);
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Watch {
+    descriptor: i32,
+    mask: u32,
+}
+
+/// One instance.
+#[derive(Default)]
+pub(crate) struct Inotify {
+    /// By their inodes.
+    watches: RefCell<BTreeMap<u64, Watch>>,
+    last_descriptor: Cell<i32>,
+    /// Each is a `struct inotify_event`.
+    unread: RefCell<VecDeque<Vec<u8>>>,
+    queue: WaitQueue,
+}
+
+impl Inotify {
+    /// inotify_add_watch(2). Returns the watch descriptor.
+    pub(crate) fn add_watch(&self, inode: u64, mask: u32) -> Result<i32> {
+        let mut watches = self.watches.borrow_mut();
+        require(mask & IN_MASK_CREATE == 0 || !watches.contains_key(&inode), EEXIST)?;
+        let watch = watches.entry(inode).or_insert_with(|| {
+            self.last_descriptor.update(|last| last + 1);
+            Watch { descriptor: self.last_descriptor.get(), mask: 0 }
+        });
+        watch.mask = mask | if mask & IN_MASK_ADD == 0 { 0 } else { watch.mask };
+        Ok(watch.descriptor)
+    }
+
+    /// inotify_rm_watch(2).
+    pub(crate) fn remove_watch(&self, descriptor: i32) -> Result<()> {
+        let inode =
+            self.watches.borrow().iter().find(|(_, watch)| watch.descriptor == descriptor).map(|(inode, _)| *inode);
+        inode.map(|inode| self.remove_watch_of(inode)).ok_or(EINVAL)
+    }
+
+    fn remove_watch_of(&self, inode: u64) {
+        let removed = self.watches.borrow_mut().remove(&inode);
+        removed.inspect(|watch| self.push(watch.descriptor, IN_IGNORED, 0, ""));
+    }
+
+    fn report(&self, inode: u64, mask: u32, cookie: u32, name: &str) {
+        let watch = self.watches.borrow().get(&inode).copied();
+        if let Some(watch) = watch.filter(|watch| watch.mask & mask & libc::IN_ALL_EVENTS != 0) {
+            self.push(watch.descriptor, mask, cookie, name);
+            if watch.mask & IN_ONESHOT != 0 {
+                self.remove_watch_of(inode);
+            }
+        }
+    }
+
+    fn push(&self, descriptor: i32, mask: u32, cookie: u32, name: &str) {
+        let mut unread = self.unread.borrow_mut();
+        let event = match unread.len() {
+            ..MAX_QUEUED => encode(descriptor, mask, cookie, name),
+            _ => encode(-1, IN_Q_OVERFLOW, 0, ""),
+        };
+        // Linux merges an event with the last unread one if the two are equal.
+        if unread.back() != Some(&event) {
+            unread.push_back(event);
+        }
+        drop(unread);
+        announce(&self.queue, IN);
+    }
+}
+
+fn encode(descriptor: i32, mask: u32, cookie: u32, name: &str) -> Vec<u8> {
+    let mut name = path_to_bytes(name);
+    if !name.is_empty() {
+        name.resize((name.len() + 1).next_multiple_of(HEADER), 0);
+    }
+    [[descriptor as u32, mask, cookie, name.len() as u32].as_bytes(), &name].concat()
+}
+
+impl Stream for Rc<Inotify> {
+    fn kind(&self) -> StreamKind {
+        StreamKind::Anonymous("inotify")
+    }
+
+    fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+        let (mut unread, end) = (self.unread.borrow_mut(), into.len() + limit);
+        require(unread.front().ok_or(EAGAIN)?.len() <= limit, EINVAL)?;
+        while let Some(event) = unread.pop_front_if(|event| into.len() + event.len() <= end) {
+            into.extend(event);
+        }
+        Ok(())
+    }
+}
+
+impl Pollable for Rc<Inotify> {
+    fn events(&self) -> Events {
+        when(!self.unread.borrow().is_empty(), IN)
+    }
+
+    fn wait_queue(&self) -> Option<&WaitQueue> {
+        Some(&self.queue)
+    }
+
+    fn readable_bytes(&self) -> Result {
+        Ok(self.unread.borrow().iter().map(Vec::len).sum())
+    }
+}

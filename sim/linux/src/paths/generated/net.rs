@@ -1,0 +1,75 @@
+//! The tables of sockets in `/proc/net`, in the formats of proc_pid_net(5), which ss(8), netstat(8) and lsof(8) read.
+//!
+//! They list the sockets that some process has open. A connection that is waiting to be accepted, or that only the
+//! kernel still holds, is left out.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::net::{IpAddr, SocketAddr};
+
+use libc::{AF_INET, AF_INET6, SOCK_DGRAM, SOCK_STREAM};
+
+use super::Generated;
+use crate::abi::USER;
+use crate::abi::socket::Address;
+use crate::fd::socket::Socket;
+use crate::fd::socket::inet::InetSocket;
+use crate::process::Thread;
+
+pub(super) const FILES: &[Generated] = &[
+    ("proc/net/tcp", |thread| table(thread, AF_INET, SOCK_STREAM)),
+    ("proc/net/tcp6", |thread| table(thread, AF_INET6, SOCK_STREAM)),
+    ("proc/net/udp", |thread| table(thread, AF_INET, SOCK_DGRAM)),
+    ("proc/net/udp6", |thread| table(thread, AF_INET6, SOCK_DGRAM)),
+];
+
+const HEADING: &str =
+    "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode";
+
+// From Linux's `tcp_states.h`. A UDP socket has one of these two.
+const ESTABLISHED: u8 = 1;
+const CLOSE: u8 = 7;
+
+fn table(thread: &Thread, family: i32, style: i32) -> String {
+    // Several processes may have one socket.
+    let mut rows = BTreeMap::new();
+    for process in thread.process.table().select(|_| true) {
+        for (_, file) in process.descriptors.borrow().files() {
+            let is_wanted = |socket: &&InetSocket| (socket.kind().family, socket.kind().style) == (family, style);
+            if let Some(row) = file.downcast::<InetSocket>().filter(is_wanted).and_then(row) {
+                rows.insert(file.anonymous_inode() + 1, row);
+            }
+        }
+    }
+    let mut text = format!("{HEADING}\n");
+    for (index, (inode, row)) in rows.into_iter().enumerate() {
+        _ = writeln!(text, "{index:4}: {row} 00:00000000 00000000 {USER:5}        0 {inode} 1 0000000000000000");
+    }
+    text
+}
+
+/// The addresses, the state and the queues of a socket. `None` if Linux would not list it, because it is in no use.
+fn row(socket: &InetSocket) -> Option<String> {
+    let Address::Inet(local) = socket.name() else { return None };
+    let peer = if let Ok(Address::Inet(peer)) = socket.peer() { Some(peer) } else { None };
+    let state = match socket.0.tcp_info() {
+        Ok(info) if info.state == CLOSE => return None,
+        Ok(info) => info.state,
+        Err(_) if local.port() == 0 => return None,
+        Err(_) => peer.map_or(CLOSE, |_| ESTABLISHED),
+    };
+    let local = hexadecimal(local);
+    let peer = peer.map_or_else(|| local.replace(|digit| digit != ':', "0"), hexadecimal);
+    let received = if socket.is_listening() { 0 } else { socket.0.readable_bytes() };
+    Some(format!("{local} {peer} {state:02X} {:08X}:{received:08X}", socket.unsent_bytes()))
+}
+
+/// Linux prints each 32-bit word of an address in the byte order of the processor.
+fn hexadecimal(address: SocketAddr) -> String {
+    let bytes = match address.ip() {
+        IpAddr::V4(ip) => ip.octets().to_vec(),
+        IpAddr::V6(ip) => ip.octets().to_vec(),
+    };
+    let words: String = bytes.as_chunks().0.iter().map(|word| format!("{:08X}", u32::from_ne_bytes(*word))).collect();
+    format!("{words}:{:04X}", address.port())
+}

@@ -1,0 +1,210 @@
+//! The calls of inotify(7), and the events that the other calls cause.
+//!
+//! No other handler knows of inotify. Once a node has an instance, each call is [observed](Observed) from outside: which
+//! files its arguments name before it, and whether it succeeds.
+
+use std::rc::Rc;
+
+use libc::{
+    IN_ACCESS, IN_ATTRIB, IN_CLOSE_NOWRITE, IN_CLOSE_WRITE, IN_CREATE, IN_DELETE, IN_DONT_FOLLOW, IN_MASK_ADD,
+    IN_MASK_CREATE, IN_MODIFY, IN_MOVE_SELF, IN_MOVED_FROM, IN_MOVED_TO, IN_ONLYDIR, IN_OPEN,
+};
+use seedbed_core::api::fs::Metadata;
+use seedbed_core::devices::disk::Follow;
+
+use super::events::DESCRIPTOR_FLAGS;
+use super::table::paths_in;
+use crate::abi::errno::*;
+use crate::abi::{Fd, Ptr, Result, Sysno, require};
+use crate::fd::Object;
+use crate::fd::inotify::{CloseNotice, Inotify, Subject};
+use crate::paths::copy_up::writable;
+use crate::paths::{self, PathArg, Resolved, caller};
+use crate::process::Thread;
+
+pub(super) fn init(thread: &Thread, flags: i32) -> Result<Fd> {
+    require(flags & !DESCRIPTOR_FLAGS == 0, EINVAL)?;
+    thread.process.install(Object::stream(thread.process.inotify.create()), flags | libc::O_RDONLY)
+}
+
+pub(super) async fn add_watch(thread: &Thread, fd: Fd, name: PathArg, mask: u32) -> Result<i32> {
+    require(mask != 0, EINVAL)?;
+    let file = thread.open_file(fd)?;
+    require(mask & (IN_MASK_ADD | IN_MASK_CREATE) != IN_MASK_ADD | IN_MASK_CREATE, EINVAL)?;
+    let instance: &Rc<Inotify> = file.downcast().ok_or(EINVAL)?;
+    let flags = if mask & IN_DONT_FOLLOW == 0 { 0 } else { libc::AT_SYMLINK_NOFOLLOW };
+    // A file of the lower layer would get another inode at its first change.
+    let status = writable(thread, name.existing(thread, flags)?)?.metadata().await?;
+    require(mask & IN_ONLYDIR == 0 || status.is_dir(), ENOTDIR)?;
+    caller().may(libc::R_OK, status.attributes)?;
+    instance.add_watch(status.inode, mask)
+}
+
+pub(super) fn rm_watch(thread: &Thread, fd: Fd, descriptor: i32) -> Result<()> {
+    thread.open_file(fd)?.downcast::<Rc<Inotify>>().ok_or(EINVAL)?.remove_watch(descriptor)
+}
+
+/// What a successful call does to the files that it names.
+#[derive(Clone, Copy)]
+enum Effect {
+    /// It opens one with these flags.
+    Open(i32),
+    /// It transfers data from the descriptor with the first index among its arguments, and to that with the second.
+    Transfer(Option<usize>, Option<usize>),
+    /// It causes this event on one file.
+    Change(u32),
+    /// It creates the last one.
+    Create,
+    Link,
+    Remove,
+    /// With the flags of renameat2(2).
+    Rename(u32),
+}
+
+impl Effect {
+    fn of(thread: &Thread, call: Sysno, args: [usize; 6]) -> Option<Effect> {
+        use Sysno::*;
+        Some(match call {
+            open => Effect::Open(args[1] as i32),
+            openat => Effect::Open(args[2] as i32),
+            openat2 => Effect::Open(thread.read(Ptr::new(args[2])).ok()?),
+            creat => Effect::Open(libc::O_CREAT | libc::O_TRUNC),
+            read | pread64 | readv | preadv | preadv2 | getdents64 => Effect::Transfer(Some(0), None),
+            write | pwrite64 | writev | pwritev | pwritev2 => Effect::Transfer(None, Some(0)),
+            sendfile => Effect::Transfer(Some(1), Some(0)),
+            splice | copy_file_range => Effect::Transfer(Some(0), Some(2)),
+            truncate | ftruncate | fallocate => Effect::Change(IN_MODIFY),
+            chmod | fchmod | fchmodat | fchmodat2 | utime | utimes | futimesat | utimensat => Effect::Change(IN_ATTRIB),
+            mkdir | mkdirat | mknod | mknodat | symlink | symlinkat => Effect::Create,
+            link | linkat => Effect::Link,
+            unlink | unlinkat | rmdir => Effect::Remove,
+            rename | renameat => Effect::Rename(0),
+            renameat2 => Effect::Rename(args[4] as u32),
+            _ => return None,
+        })
+    }
+}
+
+/// A call that may cause events.
+pub(crate) struct Observed {
+    effect: Effect,
+    args: [usize; 6],
+    /// The absolute paths that it names, each with what was there before the call.
+    named: Vec<(String, Option<Named>)>,
+}
+
+/// A file under one of its names, and the number of its names.
+type Named = (Subject, u32);
+
+/// What is at an absolute path now.
+fn look_up(thread: &Thread, path: &str, follow: Follow) -> Option<Named> {
+    let status_of = |resolved: Resolved| -> Option<Metadata> {
+        (!matches!(resolved, Resolved::Open(_))).then(|| resolved.metadata_of_name().ok())?
+    };
+    let resolved = paths::resolve(thread, Fd::CWD, path, follow).ok()?;
+    // A link may have led to another directory.
+    let path = if let Resolved::Disk(dentry) = &resolved { format!("/{}", dentry.path) } else { path.to_owned() };
+    let status = status_of(resolved)?;
+    let entry = path.rsplit_once('/').filter(|(_, name)| !name.is_empty()).and_then(|(parent, name)| {
+        let parent = paths::resolve(thread, Fd::CWD, &format!("{parent}/"), Follow::Always).ok()?;
+        Some((status_of(parent)?.inode, name.to_owned()))
+    });
+    Some((Subject { inode: status.inode, is_directory: status.is_dir(), entry }, status.links))
+}
+
+impl Observed {
+    /// Looks at a call before it is made. `None` if it causes no events.
+    pub(crate) fn before(thread: &Thread, call: Sysno, args: [usize; 6]) -> Option<Observed> {
+        let effect = Effect::of(thread, call, args).filter(|_| !thread.is_in_linker())?;
+        let follow =
+            if let Effect::Open(_) | Effect::Change(_) = effect { Follow::Always } else { Follow::BeforeSlash };
+        let paths = match effect {
+            Effect::Transfer(..) => Vec::new(),
+            // futimens(3) passes no path.
+            _ if call == Sysno::utimensat && args[1] == 0 => {
+                Vec::from_iter(paths::path_of_descriptor(thread, Fd(args[0] as i32)))
+            }
+            _ => paths_in(thread, call, args),
+        };
+        let named = paths.into_iter().map(|path| (path.clone(), look_up(thread, &path, follow))).collect();
+        Some(Observed { effect, args, named })
+    }
+
+    /// Reports the events of a call that has succeeded with this result, in the order in which Linux reports them.
+    pub(crate) fn report(self, thread: &Thread, result: usize) {
+        let instances = &thread.process.inotify;
+        let now = |path: &str| look_up(thread, path, Follow::BeforeSlash).map(|(subject, _)| subject);
+        match (self.effect, &self.named[..]) {
+            (Effect::Open(flags), [(_, before)]) if flags & libc::O_PATH == 0 => {
+                let Some(subject) = open_file(thread, Fd(result as i32)) else { return };
+                if before.is_none() {
+                    instances.notify_directory(&subject, IN_CREATE, 0);
+                }
+                instances.notify(&subject, IN_OPEN);
+                if before.is_some() && flags & libc::O_TRUNC != 0 {
+                    instances.notify(&subject, IN_MODIFY);
+                }
+            }
+            (Effect::Transfer(from, to), _) if result > 0 => {
+                for (index, mask) in [(from, IN_ACCESS), (to, IN_MODIFY)] {
+                    let subject = index.and_then(|index| open_file(thread, Fd(self.args[index] as i32)));
+                    subject.inspect(|subject| instances.notify(subject, mask));
+                }
+            }
+            (Effect::Change(mask), [(_, Some((subject, _)))]) => instances.notify(subject, mask),
+            (Effect::Create | Effect::Link, [.., (path, _)]) => {
+                let Some(subject) = now(path) else { return };
+                if let Effect::Link = self.effect {
+                    instances.notify_file(&subject, IN_ATTRIB);
+                }
+                instances.notify_directory(&subject, IN_CREATE, 0);
+            }
+            (Effect::Remove, [(_, Some(removed))]) => {
+                report_lost_name(thread, removed);
+                instances.notify_directory(&removed.0, IN_DELETE, 0);
+            }
+            (Effect::Rename(flags), [(from, Some((moved, _))), (to, replaced)]) => {
+                let is_exchange = flags & libc::RENAME_EXCHANGE != 0;
+                report_move(thread, moved, now(to), replaced.as_ref().filter(|_| !is_exchange));
+                if let Some((other, _)) = replaced.as_ref().filter(|_| is_exchange) {
+                    report_move(thread, other, now(from), None);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The file of a descriptor, unless it has no path. Its closing will be reported from now on.
+fn open_file(thread: &Thread, fd: Fd) -> Option<Subject> {
+    let file = thread.file(fd).ok()?;
+    let path = match &file.object {
+        Object::Memory(memory) => memory.path.clone(),
+        _ => paths::path_of_descriptor(thread, fd)?,
+    };
+    let (subject, _) = look_up(thread, &path, Follow::BeforeSlash)?;
+    let mask = if file.is_writable() { IN_CLOSE_WRITE } else { IN_CLOSE_NOWRITE };
+    let instances = thread.process.inotify.clone();
+    file.close_notice.get_or_init(|| CloseNotice { instances, subject: subject.clone(), mask });
+    Some(subject)
+}
+
+/// Linux reports the deletion of a file only once it is closed too. Here that does not wait.
+fn report_lost_name(thread: &Thread, (subject, links): &Named) {
+    if !subject.is_directory {
+        thread.process.inotify.notify_file(subject, IN_ATTRIB);
+    }
+    if subject.is_directory || *links == 1 {
+        thread.process.inotify.notify_deletion(subject);
+    }
+}
+
+fn report_move(thread: &Thread, from: &Subject, to: Option<Subject>, replaced: Option<&Named>) {
+    // A rename between two names of one file does nothing.
+    let Some(to) = to.filter(|_| replaced.is_none_or(|(other, _)| other.inode != from.inode)) else { return };
+    let (instances, cookie) = (&thread.process.inotify, thread.process.inotify.next_cookie());
+    instances.notify_directory(from, IN_MOVED_FROM, cookie);
+    instances.notify_directory(&to, IN_MOVED_TO, cookie);
+    replaced.inspect(|replaced| report_lost_name(thread, replaced));
+    instances.notify_file(&to, IN_MOVE_SELF);
+}
