@@ -62,7 +62,10 @@ fn signals_interrupt_calls() {
 fn arguments_and_variables_come_from_the_caller_alone() {
     let program = subject("environment").arg(7).env("A", 1).env("B", "x=y").env("A", 2);
     let line = run(&program, 1, Policy::Random).value.0.remove(0);
-    assert!(line.starts_with(r#"["subject", "environment", "7"]"#) && line.contains(r#"("B", "x=y"), ("A", "2")"#));
+    assert!(
+        line.starts_with(r#"["/opt/subject/subject", "environment", "7"]"#)
+            && line.contains(r#"("B", "x=y"), ("A", "2")"#)
+    );
     let names = Vec::from_iter(line.split("(\"").skip(1).filter_map(|variable| variable.split('"').next())).join(" ");
     assert_eq!(names, "ANTITHESIS_SDK_LOCAL_OUTPUT PATH B A GLIBC_TUNABLES GODEBUG JAVA_TOOL_OPTIONS OPENSSL_ia32cap");
 }
@@ -70,7 +73,7 @@ fn arguments_and_variables_come_from_the_caller_alone() {
 #[test]
 fn the_machine_is_the_node() {
     let expected =
-        ["a", "5 100", r#""/bin/subject" "/""#, "Some([10.0.0.1:1])", "Some([[::1]:1, 127.0.0.1:1])", "None"];
+        ["a", "5 100", r#""/opt/subject/subject" "/""#, "Some([10.0.0.1:1])", "Some([[::1]:1, 127.0.0.1:1])", "None"];
     assert_eq!(run(&subject("machine").cpus(5), 1, Policy::Random).value.0, expected);
 }
 

@@ -5,6 +5,7 @@ mod breakpoints;
 mod conformance;
 mod differential;
 mod failures;
+mod host;
 mod images;
 mod kernel;
 mod linux;

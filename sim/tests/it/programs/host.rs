@@ -1,0 +1,230 @@
+//! What a program sees of the host's files and of its processor, and the names that it can resolve.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::process::Command;
+
+use seedbed::program::DiskImage;
+
+use super::*;
+
+fn shell(line: &str) -> Program {
+    Program::new("/bin/sh").args(["-c", line])
+}
+
+fn lines(program: &Program) -> Vec<String> {
+    run(program, 1, Policy::Random).value.0
+}
+
+/// Creates files below a directory. A text that begins with `->` is the target of a symbolic link.
+fn create(directory: &Path, files: &[(&str, &str)]) {
+    for (path, text) in files {
+        let path = directory.join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        if let Some(target) = text.strip_prefix("->") {
+            symlink(target, path).unwrap();
+        } else {
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+    }
+}
+
+/// Compiles a program in C with further flags.
+fn compile(path: &Path, source: &str, flags: &[&str]) -> PathBuf {
+    let file = path.with_extension("c");
+    fs::write(&file, source).unwrap();
+    assert!(Command::new("cc").args(["-O1", "-w", "-o"]).args([path, &file]).args(flags).status().unwrap().success());
+    path.to_owned()
+}
+
+/// A root directory with the host's `sh` and a few commands, and the libraries that they need.
+fn root_with_commands(root: &Path) {
+    let copy = r#"cd "$0" && for command in sh cat ls mv rm sync; do
+        path=$(command -v $command) && install -D "$path" usr/bin/$command &&
+        for library in $(ldd "$path" | grep -o '/[^ ]*'); do install -D "$library" ".$library"; done; done"#;
+    assert!(Command::new("sh").args(["-c", copy]).arg(root).status().unwrap().success());
+    create(root, &[("bin", "->/usr/bin"), ("etc/app/one", "1\n"), ("etc/app/two", "2\n"), ("var/lib/app/kept", "3\n")]);
+}
+
+#[test]
+fn a_link_in_a_mount_is_a_link_and_its_target_is_visible() {
+    let host = tempfile::tempdir().unwrap();
+    let files = [
+        ("app/bin/start", "->../lib/start"),
+        ("app/lib/start", "#!/bin/sh\ncat \"$(dirname \"$(readlink -f \"$0\")\")/word\"\n"),
+        ("app/lib/word", "beside\n"),
+        ("app/settings", "->../outside/settings"),
+        ("app/logs", "->/tmp/no-such-logs"),
+        ("outside/settings", "outside\n"),
+        ("outside/secret", "hidden\n"),
+    ];
+    create(host.path(), &files);
+    let line = "/app/bin/start; readlink /app/settings; cat /app/settings; ls /outside; \
+                mkdir /tmp/no-such-logs; echo logged >/app/logs/a; cat /tmp/no-such-logs/a";
+    let expected = ["beside", "../outside/settings", "outside", "settings", "logged"];
+    assert_eq!(lines(&shell(line).mount(host.path().join("app"), "/app")), expected);
+}
+
+#[test]
+fn an_installed_executable_keeps_its_path_and_sees_its_installation_alone() {
+    let host = tempfile::tempdir().unwrap();
+    let script = "#!/bin/sh\necho $0; cat ${0%/*}/../share/word; test -e ${0%/*}/../../other || echo hidden\n";
+    create(host.path(), &[("prefix/bin/serve", script), ("prefix/share/word", "shared\n"), ("other", "")]);
+    let path = host.path().join("prefix/bin/serve");
+    assert_eq!(lines(&Program::new(&path)), [path.to_str().unwrap(), "shared", "hidden"]);
+    // Another program gets it only on request.
+    assert_eq!(lines(&shell("serve").install(path.to_str().unwrap()))[1], "shared");
+    assert_eq!(run(&shell(path.to_str().unwrap()), 1, Policy::Random).value.1, 127);
+}
+
+#[test]
+fn any_other_executable_is_at_the_same_path_wherever_it_was_built() {
+    let digests = [(); 2].map(|()| {
+        let host = tempfile::tempdir().unwrap();
+        create(host.path(), &[("tool", "#!/bin/sh\necho $0; cat ${0%/*}/word\n"), ("word", "beside\n")]);
+        let run = run(&Program::new(host.path().join("tool")), 1, Policy::Random);
+        assert_eq!(run.value.0, ["/opt/tool/tool", "beside"]);
+        run.digest
+    });
+    assert_eq!(digests[0], digests[1]);
+}
+
+#[test]
+fn a_root_directory_is_all_that_a_program_reads() {
+    let root = tempfile::tempdir().unwrap();
+    root_with_commands(root.path());
+    let line = "ls /etc/app; cat /etc/app/one /etc/hostname; /bin/ls /usr/bin; test -e /usr/share || echo hidden";
+    let expected = ["one", "two", "1", "a", "cat", "ls", "mv", "rm", "sh", "sync", "hidden"];
+    assert_eq!(lines(&Program::new("sh").args(["-c", line]).root(root.path())), expected);
+
+    let error = Executable::in_root(root.path(), "sed").prepare().unwrap_err().to_string();
+    assert!(error.contains("has no command `sed`"), "{error}");
+}
+
+#[test]
+fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
+    let root = tempfile::tempdir().unwrap();
+    root_with_commands(root.path());
+    let in_root = |line: &str| Program::new("sh").args(["-c", line]).root(root.path());
+    let change = "echo more >>/etc/app/one; rm /etc/app/two; mv /var/lib/app /var/lib/moved; echo new >/var/lib/new";
+    let look = "cat /etc/app/* /var/lib/*/kept; ls /var/lib";
+    let after_power_loss = |line: String, seed| {
+        let (change, look) = (in_root(&line), in_root(look));
+        let run = seedbed::simulate(seed, |sim| {
+            let node = sim.node("a", std::future::pending);
+            sim.wait(sim.spawn(node, output(change)), SECOND).unwrap();
+            sim.crash(node);
+            sim.boot(node);
+            sim.wait(sim.spawn(node, output(look)), SECOND).unwrap().0.join(" ")
+        });
+        run.unwrap().value
+    };
+    assert_eq!(after_power_loss(format!("{change}; sync"), 0), "1 more 3 moved new");
+    // Without a sync, some power loss undoes all changes, and none loses a file of the image that was only moved.
+    let states = Vec::from_iter((0..30).map(|seed| after_power_loss(change.to_owned(), seed)));
+    assert!(states.contains(&"1 2 3 app".to_owned()) && states.iter().all(|it| it.contains(" 3 ")), "{states:?}");
+    assert_eq!(fs::read_to_string(root.path().join("etc/app/one")).unwrap(), "1\n");
+}
+
+#[test]
+fn an_image_of_a_disk_keeps_links_and_removals() {
+    let prepare = shell("echo a >f; ln f hard; ln -s f soft; mkfifo fifo; rm /usr/bin/env");
+    let capture = async || {
+        output(prepare).await;
+        DiskImage::capture().await.unwrap()
+    };
+    let image = seedbed::simulate(0, |sim| sim.wait(sim.client("a", capture()), SECOND)).unwrap().value.unwrap();
+    let look = async move || {
+        image.restore().await.unwrap();
+        output(shell("echo b >>hard; cat soft; test -p fifo && echo fifo; test -e /usr/bin/env || echo gone")).await.0
+    };
+    let run = seedbed::simulate(0, |sim| sim.wait(sim.client("b", look()), SECOND)).unwrap();
+    assert_eq!(run.value.unwrap(), ["a", "b", "fifo", "gone"]);
+}
+
+#[test]
+fn the_name_server_knows_the_nodes() {
+    let source = r#"
+        #include <resolv.h>
+        #include <stdio.h>
+        int main(int count, char **names) {
+            for (int index = 1; index < count; index++) {
+                unsigned char reply[512];
+                res_init();
+                _res.options |= index == 2 ? RES_USEVC : 0;
+                int len = res_query(names[index], C_IN, index == 3 ? T_PTR : T_A, reply, sizeof reply);
+                printf("%d\n", len < 0 ? -1 : reply[len - (index == 3 ? 2 : 1)]);
+            }
+        }"#;
+    let host = tempfile::tempdir().unwrap();
+    let program = Program::new(compile(&host.path().join("query"), source, &["-lresolv"]));
+    // The last byte of an address over UDP and over TCP, the last letter of a name, and a name that no node has.
+    assert_eq!(lines(&program.args(["a", "A.", "1.0.0.10.in-addr.arpa", "b"])), ["1", "1", "97", "-1"]);
+}
+
+#[test]
+fn the_processor_has_one_number_and_its_random_numbers_come_from_the_seed() {
+    let source = r#"
+        #include <cpuid.h>
+        #include <stdio.h>
+        int main() {
+            unsigned eax, ebx, ecx, edx, limit = 9;
+            unsigned long random;
+            unsigned char is_valid;
+            __cpuid(1, eax, ebx, ecx, edx);
+            asm volatile("lsl %1, %0" : "+r"(limit) : "r"(0x7B));
+            asm volatile("rdrand %0; setc %1" : "=r"(random), "=q"(is_valid));
+            printf("%u %u %u\n%lu\n", ebx >> 24, limit, is_valid, random);
+        }"#;
+    let host = tempfile::tempdir().unwrap();
+    let program = Program::new(compile(&host.path().join("ask"), source, &[]));
+    let [first, again, other] = [1, 1, 2].map(|seed| run(&program, seed, Policy::Random).value.0);
+    assert!(first[0] == "0 0 1" && first == again && first != other, "{first:?} {again:?} {other:?}");
+}
+
+#[test]
+fn the_settings_of_the_terminal_can_be_changed() {
+    let line =
+        "stty -F /dev/stdout echo rows 30 && stty -F /dev/stdout size && stty -F /dev/stdout -a | grep -o ' echo '";
+    assert_eq!(lines(&shell(line).terminal(true)), ["30 0", " echo "]);
+}
+
+#[test]
+#[ignore = "needs the sanitizers of GCC: .ci/run programs_runtimes"]
+fn sanitizers_run_or_are_refused_by_name() {
+    let host = tempfile::tempdir().unwrap();
+    let source = "int main(int count) { return ((volatile char *)__builtin_calloc(8, 1))[count == 1 ? 0 : 8]; }";
+    let build = |name: &str| compile(&host.path().join(name), source, &["-O0", &format!("-fsanitize={name}")]);
+    let program = Program::new(build("address"));
+    assert_eq!([program.clone(), program.arg("overflow")].map(|it| run(&it, 1, Policy::Random).value.1), [0, 1]);
+    for (flag, name) in [("thread", "ThreadSanitizer"), ("leak", "LeakSanitizer")] {
+        let error = Executable::installed(build(flag)).prepare().unwrap_err().to_string();
+        assert!(error.contains(name), "{error}");
+    }
+}
+
+#[test]
+#[ignore = "needs musl: .ci/run programs_runtimes"]
+fn musl_is_simulated_like_any_other_c_library() {
+    let source = r#"
+        #include <netdb.h>
+        #include <pthread.h>
+        #include <stdio.h>
+        #include <unistd.h>
+        void *work(void *unused) { sleep(5); return fopen("made", "w"); }
+        int main() {
+            pthread_t thread;
+            pthread_create(&thread, 0, work, 0);
+            pthread_join(thread, 0);
+            printf("%d %d %d\n", access("made", F_OK), access("/etc/shadow", F_OK), !gethostbyname("no-such-node"));
+        }"#;
+    let host = tempfile::tempdir().unwrap();
+    fs::write(host.path().join("main.c"), source).unwrap();
+    let build = "musl-gcc -w main.c -o main && install -D /lib/ld-musl-x86_64.so.1 lib/ld-musl-x86_64.so.1";
+    assert!(Command::new("sh").args(["-c", build]).current_dir(&host).status().unwrap().success());
+    for program in [Program::new(host.path().join("main")), Program::new("/main").root(host.path())] {
+        assert_eq!(lines(&program), ["0 -1 1"]);
+    }
+}
