@@ -23,7 +23,7 @@ const RENAMED: [(&str, &str); 2] = [("count", "seeds"), ("timeout", "virtual-tim
 
 /// The beginnings of the flags that are refused, each with the reason and what to do.
 const REFUSED: [(&[&str], &str); 4] = [
-    (&["race", "msan", "asan"], "sanitizers do not work in the simulator; run them separately with `go test`"),
+    (&["msan", "asan"], "of the sanitizers, only `-race` is supported; run the others with `go test`"),
     (&["bench", "cpuprofile", "memprofile"], "computation takes no virtual time; use `go test` for measurements"),
     (&["cover", "fuzz"], "each run discards the files that it writes; use `go test` for this"),
     (&["json"], "use `--junit FILE` for a report that programs can read"),
@@ -60,6 +60,9 @@ pub(super) struct GoFlags {
     /// The maximum number of tests that run in parallel
     #[arg(long, value_name = "N")]
     parallel: Option<u16>,
+    /// Build with the race detector, so that a data race fails its test
+    #[arg(long)]
+    race: bool,
     /// Build with these tags
     #[arg(long, value_name = "TAGS")]
     tags: Option<String>,
@@ -74,7 +77,7 @@ pub(super) struct GoFlags {
 impl GoFlags {
     /// One of the flags, if any was given.
     pub(super) fn first(&self) -> Option<&'static str> {
-        let GoFlags { run, skip, list, verbose, short, failfast, shuffle, parallel, tags, vet, args } = self;
+        let GoFlags { run, skip, list, verbose, short, failfast, shuffle, parallel, race, tags, vet, args } = self;
         let given = [
             ("-run", run.is_some()),
             ("-skip", skip.is_some()),
@@ -84,6 +87,7 @@ impl GoFlags {
             ("-failfast", *failfast),
             ("-shuffle", shuffle.is_some()),
             ("-parallel", parallel.is_some()),
+            ("-race", *race),
             ("-tags", tags.is_some()),
             ("-vet", vet.is_some()),
             ("-args", !args.is_empty()),
@@ -94,7 +98,8 @@ impl GoFlags {
     /// What to do with these flags and packages.
     pub(super) fn plan(&self, packages: &[String], timeout: Option<Duration>) -> Plan {
         let word = |name: &str, value: Option<String>| value.map(|value| format!("-{name}={value}"));
-        let flags = [word("tags", self.tags.clone()), word("vet", self.vet.clone())];
+        let flags =
+            [self.race.then(|| "-race".to_owned()), word("tags", self.tags.clone()), word("vet", self.vet.clone())];
         let test_args = [
             self.short.then(|| "-test.short".to_owned()),
             word("test.shuffle", self.shuffle.clone()),
