@@ -54,23 +54,24 @@ pub(super) fn preset(name: &str) -> Option<String> {
 
 /// Adapts a preset, which has the paths of Debian, to an installation elsewhere in `PATH`, such as one of conda.
 ///
-/// A preset that needs this begins with a line such as `# Debian: postgres /usr/lib/postgresql/*/bin /usr/share/..`.
-/// It names the server's executable, its directory, and further directories of its package. These are replaced by the
-/// directory in which the executable is found, and by the parent of that.
+/// A preset that needs this begins with a line such as `# Debian: /usr/lib/postgresql/*/bin/postgres`. It has the path
+/// of the server's executable, and may go on with the names of compatible servers. The first of these in `PATH` replaces
+/// that path, and its directory replaces that of the other commands.
 fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     let Some((line, text)) = preset.strip_prefix("# Debian: ").and_then(|rest| rest.split_once('\n')) else {
         return preset.to_owned();
     };
-    let [executable, directory, others @ ..] = &line.split(' ').collect::<Vec<_>>()[..] else {
-        unreachable!("the line names an executable and its directory")
-    };
-    let found = search_path.iter().find_map(|directory| directory.join(executable).canonicalize().ok());
+    let mut words = line.split(' ');
+    let packaged = words.next().unwrap_or_default();
+    let (directory, name) = packaged.rsplit_once('/').expect("the line begins with a path");
+    let names = Vec::from_iter([name].into_iter().chain(words));
+    let mut candidates = search_path.iter().flat_map(|directory| names.iter().map(|name| directory.join(name)));
+    let found = candidates.find_map(|path| path.canonicalize().ok());
     let found = found.filter(|path| !path.starts_with("/usr") || path.starts_with("/usr/local"));
-    let Some((bin, prefix)) = found.as_deref().and_then(|path| Some((path.parent()?, path.parent()?.parent()?))) else {
+    let Some((server, bin)) = found.as_deref().and_then(|path| Some((path, path.parent()?))) else {
         return text.to_owned();
     };
-    let text = text.replace(directory, &bin.to_string_lossy());
-    others.iter().fold(text, |text, other| text.replace(other, &prefix.to_string_lossy()))
+    text.replace(packaged, &server.to_string_lossy()).replace(directory, &bin.to_string_lossy())
 }
 
 /// Lets the runs begin tomorrow, when a certificate that is made today is valid.
@@ -116,12 +117,15 @@ mod tests {
 
     #[test]
     fn a_preset_follows_the_installation_in_the_search_path() {
-        let preset = "# Debian: db /usr/lib/db/*/bin /usr/share/db\nrun /usr/lib/db/*/bin/db with /usr/share/db";
+        let preset = "# Debian: /usr/lib/db/*/bin/db fork\n/usr/lib/db/*/bin/db and /usr/lib/db/*/bin/admin";
         let directory = tempfile::tempdir().unwrap();
-        let prefix = directory.path().canonicalize().unwrap();
-        let search_path = [prefix.join("empty"), prefix.join("bin")];
-        assert_eq!(relocate(preset, &search_path), "run /usr/lib/db/*/bin/db with /usr/share/db");
-        fs::create_dir(&search_path[1]).and_then(|()| fs::write(search_path[1].join("db"), "")).unwrap();
-        assert_eq!(relocate(preset, &search_path), format!("run {0}/bin/db with {0}", prefix.display()));
+        let bin = directory.path().canonicalize().unwrap().join("bin");
+        let search_path = [directory.path().join("empty"), bin.clone()];
+        assert_eq!(relocate(preset, &search_path), "/usr/lib/db/*/bin/db and /usr/lib/db/*/bin/admin");
+        fs::create_dir(&bin).unwrap();
+        for name in ["fork", "db"] {
+            fs::write(bin.join(name), "").unwrap();
+            assert_eq!(relocate(preset, &search_path), format!("{0}/{name} and {0}/admin", bin.display()));
+        }
     }
 }
