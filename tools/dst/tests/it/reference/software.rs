@@ -20,11 +20,14 @@ const SECTIONS: [(&str, &[(&str, &str)]); 2] = [
             ("etcd", "etcd/cluster.toml"),
             ("HAProxy", "servers/haproxy.toml"),
             ("MariaDB", "servers/mariadb.toml"),
+            ("MariaDB Galera", "galera/cluster.toml"),
             ("memcached", "servers/memcached.toml"),
+            ("MySQL", "mysql/replica.toml"),
             ("NATS with JetStream", "nats/cluster.toml"),
             ("nginx", "nginx/workers.toml"),
             ("PostgreSQL", "postgres/recovery.toml"),
             ("Redis", "redis/replica.toml"),
+            ("Redis from a root directory", "root/redis.toml"),
             ("Redis with TLS", "servers/tls.toml"),
             ("SQLite", "sqlite/swarm.toml"),
             ("ZooKeeper", "zookeeper/cluster.toml"),
@@ -34,6 +37,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 2] = [
         "Languages and runtimes",
         &[
             ("C", "redis/replica.toml"),
+            ("C# on .NET", "aspnet/swarm.toml"),
             ("C++", "servers/mariadb.toml"),
             ("Erlang", "servers/erlang.toml"),
             ("Go", "go/swarm.toml"),
@@ -55,7 +59,7 @@ pub(super) fn generate() -> String {
         let packages = preset["system"]["packages"].as_array().unwrap().iter().filter_map(Value::as_str);
         [format!("`{name}`"), code_list(packages), description(&preset)]
     });
-    let mut page = format!("### Presets\n\n{}", table(["Preset", "Debian packages", "Description"], presets));
+    let mut page = format!("### Presets\n\n{}", table(["Preset", "Packages", "Description"], presets));
     for (heading, software) in SECTIONS {
         let row = |&(name, file): &(&str, &str)| [name.into(), format!("`{file}`"), description(&read(&example(file)))];
         let rows = table(["Software", "Scenario", "Description of the scenario"], software.iter().map(row));
