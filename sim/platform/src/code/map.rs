@@ -63,7 +63,7 @@ impl CodeMap {
     /// Fails if the file cannot be read, or if this platform runs no programs.
     pub fn read(path: &Path) -> io::Result<CodeMap> {
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
-        return crate::loader::MappedFile::open(path).map(|file| file.code_map());
+        return crate::elf::MappedFile::open(path).map(|file| file.code_map());
         #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
         return Err(io::Error::other(format!("`{}` can be read only on Linux with glibc", path.display())));
     }

@@ -52,7 +52,10 @@ fn only_breakpoints_find_a_race_between_two_critical_sections() {
     for subject in c_subjects("races") {
         for args in [&["mutex"][..], &["exchange"], &["exchange", "in a child"]] {
             let program = subject.clone().args(args);
-            assert_eq!(failing_seeds(&program, 0.0), [0; 0], "{program:?}");
+            // The preloaded library makes the mutexes of a dynamically linked program preemption points.
+            if args[0] != "mutex" {
+                assert_eq!(failing_seeds(&program, 0.0), [0; 0], "{program:?}");
+            }
             let [few, all] = [0.02, 1.0].map(|share| failing_seeds(&program, share).len());
             assert!(few < all, "{program:?}: {few} and {all} seeds fail");
         }

@@ -16,7 +16,7 @@ const TARGET: f64 = 0.97;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Exceptions {
-    /// They need a terminal or inotify.
+    /// They need a pseudoterminal.
     not_counted: Vec<Group>,
     failing: Vec<Group>,
     /// They would never return to the simulator, so they count as failed without being run.

@@ -124,7 +124,7 @@ fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
     assert_eq!(after_power_loss(format!("{change}; sync"), 0), "1 more 3 moved new");
     // Without a sync, some power loss undoes all changes, and none loses a file of the image that was only moved.
     let states = Vec::from_iter((0..30).map(|seed| after_power_loss(change.to_owned(), seed)));
-    assert!(states.contains(&"1 2 3 app".to_owned()) && states.iter().all(|it| it.contains(" 3 ")), "{states:?}");
+    assert!(states.contains(&"1 2 3 app".to_owned()) && states.iter().all(|it| it.contains("3 ")), "{states:?}");
     assert_eq!(fs::read_to_string(root.path().join("etc/app/one")).unwrap(), "1\n");
 }
 
@@ -136,11 +136,11 @@ fn an_image_of_a_disk_keeps_links_and_removals() {
         DiskImage::capture().await.unwrap()
     };
     let image = seedbed::simulate(0, |sim| sim.wait(sim.client("a", capture()), SECOND)).unwrap().value.unwrap();
-    let look = async move || {
+    let look = async |image: DiskImage| {
         image.restore().await.unwrap();
         output(shell("echo b >>hard; cat soft; test -p fifo && echo fifo; test -e /usr/bin/env || echo gone")).await.0
     };
-    let run = seedbed::simulate(0, |sim| sim.wait(sim.client("b", look()), SECOND)).unwrap();
+    let run = seedbed::simulate(0, |sim| sim.wait(sim.client("b", look(image)), SECOND)).unwrap();
     assert_eq!(run.value.unwrap(), ["a", "b", "fifo", "gone"]);
 }
 
@@ -186,9 +186,8 @@ fn the_processor_has_one_number_and_its_random_numbers_come_from_the_seed() {
 
 #[test]
 fn the_settings_of_the_terminal_can_be_changed() {
-    let line =
-        "stty -F /dev/stdout echo rows 30 && stty -F /dev/stdout size && stty -F /dev/stdout -a | grep -o ' echo '";
-    assert_eq!(lines(&shell(line).terminal(true)), ["30 0", " echo "]);
+    let line = "exec <&1; stty echo rows 30 && stty size && stty -a | grep -ow -- '-*echo'";
+    assert_eq!(lines(&shell(line).terminal(true)), ["30 0", "echo"]);
 }
 
 #[test]

@@ -103,10 +103,11 @@ fn what_is_not_simulated_gets_an_errno_and_the_trace_reads_like_strace() {
     for expected in [
         r#"thread 100 openat(AT_FDCWD, "conf/missing", O_RDONLY|O_CLOEXEC, 000) = -1 ENOENT (No such file or directory)"#,
         r#"thread 100 write(1, "Err(NotFound)\n", 14) = 14"#,
-        "thread 100 inotify_init1(0) = -1 ENOSYS (Invalid system call number)",
     ] {
         assert!(calls.iter().any(|call| call == expected), "{expected} is not in {calls:#?}");
     }
+    let declined = calls.iter().find(|call| call.starts_with("thread 100 io_setup(")).unwrap();
+    assert!(declined.ends_with(") = -1 ENOSYS (Invalid system call number)"), "{declined}");
 }
 
 /// A program may die of its own calls, but the simulator must not panic, neither in a call nor when it shows one.

@@ -55,7 +55,7 @@ fn a_given_script_is_executable_and_the_disk_hides_a_command() {
 fn a_node_has_a_limit_of_processes() {
     let line =
         "(n=2; while :; do sleep 99 >/dev/null & n=$((n + 1)); echo $n >count; done) 2>error; read n <count; echo $n";
-    assert_eq!(lines(shell(line)), ["256"]);
+    assert_eq!(lines(shell(line)), ["512"]);
 }
 
 const WITH_WORKER: &str = "echo up; (sleep 2; echo worker) & sleep 1000; echo woken; sleep 2000";

@@ -393,19 +393,16 @@ fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
 #[test]
 fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
     let server = CACHE.replace("\"cache\"", "\"declined\"");
-    assert_has(&start_error(&format!("{server}{REDIS}")), &["inotify_init1", "issued after 2026-01-01, set `date`"]);
+    assert_has(&start_error(&format!("{server}{REDIS}")), &["io_setup", "issued after 2026-01-01, set `date`"]);
     // As a client, the same program has no start to fail in.
     let client = server.replace("roles.server", "roles.client");
     let scenario = format!("{client}history.model = 'none'\n");
     let ended = on(&scenario, "replay FILE 1").expect(Exit::BugFound);
     let (list, hint) = ("programs made requests that the simulator declined", "issued after 2026-01-01, set `date`");
-    assert_has(
-        &ended.out,
-        &[list, "\n  inotify_init1\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999", hint],
-    );
+    assert_has(&ended.out, &[list, "\n  io_setup\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999", hint]);
     assert!(!ended.out.contains("io_uring"), "libuv tries that for each loop: {}", ended.out);
     assert_has(&on(&scenario, "explain FILE 1 --text").out, &[list, hint]);
-    assert_eq!(on(&scenario, "replay FILE 1 --json").last()["declined"][0], "inotify_init1");
+    assert_eq!(on(&scenario, "replay FILE 1 --json").last()["declined"][0], "io_setup");
 }
 
 #[test]

@@ -63,7 +63,7 @@ fn a_difference_between_two_runs_of_a_program_names_the_instructions_that_cannot
     let source =
         r#"int printf(const char *, ...); int main() { long n; asm("rdrand %0" : "=r"(n)); printf("%lx\n", n); }"#;
     fs::write(directory.path().join("client.c"), source).unwrap();
-    shell(&directory, "cc -fPIE -pie client.c -o client");
+    shell(&directory, "cc -fPIE -pie -fno-asynchronous-unwind-tables -s client.c -o client");
     let summary = dst(&directory, "sweep s.toml --seeds 1 --verify --json").end().expect(3).summary();
     assert!(summary["harness"][0]["what"].as_str().unwrap().contains("`rdrand` or `rdseed`"), "{summary}");
 }

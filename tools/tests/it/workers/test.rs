@@ -79,7 +79,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     for part in [
         "bad::aborts ... FAILED, 2 of 2 seeds",
         "did not panic as expected",
-        "for another reason\n\nnote: it requested features that are not simulated: inotify_init\n",
+        "for another reason\n\nnote: it requested features that are not simulated: io_setup\n",
         "thread 101 (bad::never_ends) waits",
         "exited with code 0 before it finished",
         "0 passed; 5 failed; 1 unknown; 0 ignored; 0 skipped",
@@ -197,9 +197,9 @@ fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
 #[test]
 fn what_is_not_simulated_is_unknown_and_nothing_is_no_pass() {
     let printed = dst("test watches_files --seeds 2", 4);
-    assert_has(&printed, &["UNKNOWN, 20 seeds failed after requests that are not simulated: inotify_init"]);
+    assert_has(&printed, &["UNKNOWN, 20 seeds failed after requests that are not simulated: io_setup"]);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["inotify_init() >= 0"]);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["io_setup() >= 0"]);
     assert_has(&dst("test good -- --exact", 2), &["expected a test to run, found none"]);
 }
 

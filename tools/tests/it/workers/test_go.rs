@@ -74,6 +74,20 @@ fn locks_count_as_work() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
+fn the_race_detector_fails_only_the_test_with_a_data_race() {
+    let module = Module::new();
+    let test = "package busy
+        import \"testing\"
+        func TestRace(*testing.T) { n, done := 0, make(chan int); go func() { n++; close(done) }(); n++; <-done }
+        func TestOrdered(*testing.T) { n, done := 0, make(chan int); go func() { n++; close(done) }(); <-done; n++ }";
+    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
+    let printed = run(module.command("test ./busy -race -count 3").env("CGO_ENABLED", "1").env("CC", "cc"), 1);
+    assert_has(&printed, &["FAIL: TestRace", "DATA RACE", "1 passed, 1 failed"]);
+    assert_has(&module.dst("test ./busy -count 3", 0), &["2 passed"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
 fn flags_select_as_those_of_go_do() {
     let module = Module::new();
     let listed = module.dst("test -list Ta|Bench -tags extra ./...", 0);

@@ -155,7 +155,14 @@ mod sharing {
 }
 
 unsafe extern "C" {
-    safe fn inotify_init() -> i32;
+    fn syscall(number: i64, ...) -> i64;
+}
+
+/// The simulator declines Linux AIO.
+fn io_setup() -> i64 {
+    const SYS_IO_SETUP: i64 = 206;
+    // SAFETY: the call stores its context in the variable.
+    unsafe { syscall(SYS_IO_SETUP, 1, &mut 0_u64) }
 }
 
 mod bad {
@@ -167,7 +174,7 @@ mod bad {
 
     #[test]
     fn fails_after_a_declined_call() {
-        _ = inotify_init();
+        _ = io_setup();
         panic!("for another reason");
     }
 
@@ -263,7 +270,7 @@ mod slow {
 mod unsupported {
     #[test]
     fn watches_files() {
-        assert!(super::inotify_init() >= 0);
+        assert!(super::io_setup() >= 0);
     }
 
     #[test]

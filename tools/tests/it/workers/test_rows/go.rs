@@ -7,7 +7,7 @@ use super::{Defect, Oddity, check, rows, write};
 const PRELUDE: &str = r#"
 package row
 
-import ("crypto/rand"; "fmt"; "log"; "os"; "os/exec"; "runtime"; "syscall"; "testing"; "time")
+import ("crypto/rand"; "fmt"; "log"; "os"; "os/exec"; "runtime"; "syscall"; "testing"; "time"; "unsafe")
 
 var _, _, _ = fmt.Print, log.Print, runtime.Goexit
 
@@ -17,7 +17,11 @@ func isSimulated() bool { name, _ := os.Hostname(); return name == "test-0" }
 func sometimes() bool { b := []byte{0}; rand.Read(b); return isSimulated() && b[0] < 85 }
 
 // The simulator declines this call.
-func declined() error { _, err := syscall.InotifyInit(); return err }
+func declined() error {
+    var context uintptr
+    if _, _, errno := syscall.Syscall(syscall.SYS_IO_SETUP, 1, uintptr(unsafe.Pointer(&context)), 0); errno != 0 { return errno }
+    return nil
+}
 
 func sleepForever() { time.Sleep(1000 * time.Hour) }
 
@@ -42,7 +46,7 @@ const DEFECTS: &[Defect] = &[
     ("fails_or_skips_after_a_declined_call", Fails("FAIL"),
         "declined(); if sometimes() { t.Skip() }; if isSimulated() { t.Fail() }"),
     ("fails_only_here_after_a_phrase", Fails("set `date`"), r#"if isSimulated() { t.Error("not yet valid") }"#),
-    ("needs_a_declined_call", Unknown("inotify_init"), "if declined() != nil { t.Fail() }"),
+    ("needs_a_declined_call", Unknown("io_setup"), "if declined() != nil { t.Fail() }"),
     ("has_a_subtest_that_fails", Fails("FAIL"), r#"t.Run("a", func(t *testing.T) { t.Parallel(); t.Fail() })"#),
     ("fails_in_its_cleanup", Fails("FAIL"), "t.Cleanup(t.Fail)"),
     ("fails_and_then_skips", Fails("FAIL"), "t.Fail(); t.Skip()"),

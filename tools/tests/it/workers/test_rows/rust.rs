@@ -14,10 +14,16 @@ use std::time::Duration;
 use std::{env, fs, thread};
 
 unsafe extern "C" {
-    /// The simulator declines this call.
-    safe fn inotify_init() -> i32;
+    fn syscall(number: i64, ...) -> i64;
     safe fn close(fd: i32) -> i32;
     safe fn signal(number: i32, handler: extern "C" fn(i32));
+}
+
+/// The simulator declines Linux AIO.
+fn io_setup() -> i64 {
+    const SYS_IO_SETUP: i64 = 206;
+    // SAFETY: the call stores its context in the variable.
+    unsafe { syscall(SYS_IO_SETUP, 1, &mut 0_u64) }
 }
 
 fn is_simulated() -> bool {
@@ -50,24 +56,24 @@ const SUMMARY: &str =
 const DEFECTS: &[Defect] = &[
     ("fails_at_times", Fails("on purpose"), r#"assert!(!sometimes(), "on purpose");"#),
     ("hangs_at_times", Fails("FAILED"), "if sometimes() { sleep_forever() }"),
-    ("hangs_mostly_after_a_declined_call", Fails("inotify_init"),
-        "inotify_init(); if is_simulated() && !sometimes() { sleep_forever() }"),
+    ("hangs_mostly_after_a_declined_call", Fails("io_setup"),
+        "io_setup(); if is_simulated() && !sometimes() { sleep_forever() }"),
     ("hangs_mostly_after_a_phrase", Fails("FAILED"),
         r#"println!("the lease is not yet valid"); if is_simulated() && !sometimes() { sleep_forever() }"#),
     ("hangs_mostly_after_a_hidden_file", Fails("FAILED"),
         r#"fs::metadata("/var/lib"); if is_simulated() && !sometimes() { sleep_forever() }"#),
     ("deadlocks_at_times_after_a_declined_call", Fails("is deadlocked"),
-        "inotify_init(); let lock = Mutex::new(()); let held = lock.lock(); if sometimes() { lock.lock(); }"),
-    ("fails_everywhere_after_a_declined_call", Fails("inotify_init"), "inotify_init(); panic!();"),
+        "io_setup(); let lock = Mutex::new(()); let held = lock.lock(); if sometimes() { lock.lock(); }"),
+    ("fails_everywhere_after_a_declined_call", Fails("io_setup"), "io_setup(); panic!();"),
     ("fails_only_here", Fails("the simulator may be the cause"), "assert!(!is_simulated());"),
     ("fails_only_here_after_a_phrase", Fails("set `date`"), r#"assert!(!is_simulated(), "not yet valid");"#),
-    ("fails_only_here_with_the_words_of_dns", Fails("DNS"),
+    ("fails_only_here_with_the_words_of_dns", Fails("can be resolved"),
         r#"assert!(!is_simulated(), "failed to lookup address information");"#),
     ("fails_with_and_without_an_excuse", Fails("FAILED"),
-        "if sometimes() { inotify_init(); } assert!(!is_simulated());"),
-    ("needs_a_declined_call", Unknown("inotify_init"), "assert!(inotify_init() >= 0);"),
+        "if sometimes() { io_setup(); } assert!(!is_simulated());"),
+    ("needs_a_declined_call", Unknown("io_setup"), "assert!(io_setup() >= 0);"),
     ("needs_a_hidden_file", Unknown("/var/lib"), r#"fs::metadata("/var/lib").unwrap();"#),
-    ("hangs_without_a_declined_call", Unknown("inotify_init"), "if inotify_init() < 0 { sleep_forever() }"),
+    ("hangs_without_a_declined_call", Unknown("io_setup"), "if io_setup() < 0 { sleep_forever() }"),
     ("exits_early", Fails("before it finished"), "process::exit(0);"),
     ("exits_early_at_times", Fails("before it finished"), "if sometimes() { process::exit(0) }"),
     ("exits_early_in_a_thread", Fails("before it finished"), "thread::spawn(|| process::exit(0)).join();"),
@@ -105,7 +111,7 @@ const ODDITIES: &[Oddity] = &[
     ("prints_a_long_line", r#"print!("{}", "x".repeat(200_000));"#),
     ("prints_a_phrase", r#"println!("the certificate is not yet valid");"#),
     ("closes_its_output", "close(1); close(2);"),
-    ("survives_a_declined_call", "inotify_init();"),
+    ("survives_a_declined_call", "io_setup();"),
     ("expects_its_panic", "#![should_panic]\npanic!();"),
     ("catches_a_panic", "std::panic::catch_unwind(|| panic!()).unwrap_err();"),
     ("has_a_thread_that_panics", "thread::spawn(|| panic!()).join().unwrap_err();"),

@@ -72,7 +72,7 @@ pub fn mounted(real: &str) {
         fs::remove_file("/etc/app/inner/settings"),
     ];
     println!("{:?}", changes.map(|result| result.unwrap_err().kind()));
-    println!("{:?}", [real, "/etc/app/../debian_version", "/lib", "/proc/1"].map(|path| fs::exists(path).unwrap()));
+    println!("{:?}", [real, "/etc/app/../debian_version", "/var/lib", "/proc/2"].map(|path| fs::exists(path).unwrap()));
     // Links lead into a mount and to a device, and `..` leads out.
     symlink("/etc/app/inner", "/in").and(symlink("dev/null", "/log")).and(fs::write("/own", "own")).unwrap();
     env::set_current_dir("/in").and(fs::write("/log", "lost")).unwrap();

@@ -99,7 +99,7 @@ pub fn declined() {
     let answers = unsafe {
         [
             result(libc::syscall(libc::SYS_io_uring_setup, 1, &mut [0u8; 120])),
-            result(libc::inotify_init1(0)),
+            result(libc::syscall(libc::SYS_io_setup, 1, 0)),
             result(libc::setxattr(c"/tmp".as_ptr(), c"user.a".as_ptr(), c"b".as_ptr().cast(), 1, 0)),
             result(libc::socket(libc::AF_BLUETOOTH, libc::SOCK_STREAM, 0)),
             result(libc::syscall(9999)),
