@@ -110,10 +110,11 @@ pub fn crash_images(node: NodeId, limit: usize) -> Option<Vec<CrashImage>> {
     world::with(|world| {
         let (disk, mut seen) = (&*world.disk_of(node), BTreeSet::new());
         // Exponentially many outcomes may be equal, such as those of the files in a directory that is lost.
-        let mut all = disk.states();
+        let crash_states = disk.crash_states();
+        let mut all = crash_states.all();
         let distinct = all.by_ref().take(limit.saturating_mul(100)).filter(|state| seen.insert(state.hash));
         let states: Vec<_> = distinct.take(limit.saturating_add(1)).collect();
-        let is_all = states.len() <= limit && all.next().is_none() && !disk.has_forgotten_states();
+        let is_all = states.len() <= limit && all.next().is_none() && !crash_states.is_incomplete();
         is_all.then(|| states.iter().map(|state| CrashImage::new(disk.image_of(state))).collect())
     })
 }

@@ -80,6 +80,11 @@ impl Content {
         self.shadows.values().filter(|shadow| shadow.dirty).map(|shadow| shadow.seq).chain(self.lengths.changed())
     }
 
+    /// Whether every crash leaves the file as it is cached.
+    pub(super) fn is_settled(&self) -> bool {
+        self.shadows.is_empty() && self.lengths.changed().is_none() && self.durable_len == self.len()
+    }
+
     /// Whether the file had more lengths, or one of its sectors more versions, than it remembers.
     pub(super) fn has_forgotten(&self) -> bool {
         self.lengths.has_forgotten() || self.shadows.values().any(Shadow::has_forgotten)

@@ -52,7 +52,7 @@ pub use model::FileSystem;
 pub(crate) use pages::Pages;
 pub use path::{path_from_bytes, path_to_bytes};
 pub(crate) use shadow::WriteStamp;
-pub use states::CrashState;
+pub use states::{CrashState, CrashStates};
 
 use crate::base::seed::{Draw, GOLDEN_RATIO, Key, Purpose, Seed, fold};
 use crate::trace::digest::hash_bytes;
@@ -115,6 +115,19 @@ struct Outcome {
     changes: BTreeSet<u64>,
     files: BTreeMap<u64, (Rc<Inode>, Survival)>,
     counts: Counts,
+}
+
+/// Draws one of the clean sectors of all files, whose bytes a block that was never written can show after a crash.
+fn stale_block(inodes: &BTreeMap<u64, Rc<Inode>>, draw: Draw) -> Option<Block> {
+    let contents = || inodes.values().map(|inode| inode.content.borrow());
+    let mut n = draw.below(contents().map(|content| content.clean_sectors()).sum());
+    for content in contents() {
+        match n.checked_sub(content.clean_sectors()) {
+            Some(rest) => n = rest,
+            None => return content.durable_block(content.clean_sector(n)),
+        }
+    }
+    None
 }
 
 /// Separates the draws of images from the draws of crashes.
@@ -292,22 +305,8 @@ impl Disk {
 
     fn outcome(&self, draws: &CrashDraws) -> Outcome {
         let inodes = self.namespace.inodes();
-        let sectors: Vec<u64> = inodes.values().map(|inode| inode.content.borrow().clean_sectors()).collect();
-        let stale = |draw: Draw| {
-            let mut n = draw.below(sectors.iter().sum());
-            for (inode, &sectors) in inodes.values().zip(&sectors) {
-                if n < sectors {
-                    let content = inode.content.borrow();
-                    return content.durable_block(content.clean_sector(n));
-                }
-                n -= sectors;
-            }
-            None::<Block>
-        };
-        let changes = self.namespace.survivors(|seq| {
-            let draw = draws.draw(draws::Subject::Name, seq, 0);
-            draws.keeps(seq, draw)
-        });
+        let stale = |draw| stale_block(&inodes, draw);
+        let changes = self.surviving_changes(draws);
         let mut counts = Counts { kept_dir_ops: changes.len() as u64, ..Counts::default() };
         counts.lost_dir_ops = self.namespace.unsynced().count() as u64 - counts.kept_dir_ops;
         // A choice about a file that is gone would only repeat states.
@@ -321,6 +320,11 @@ impl Disk {
             files.insert(number, (inode.clone(), survival));
         }
         Outcome { changes, files, counts }
+    }
+
+    /// The unsynced directory operations that survive.
+    fn surviving_changes(&self, draws: &CrashDraws) -> BTreeSet<u64> {
+        self.namespace.survivors(|seq| draws.keeps(seq, draws.draw(draws::Subject::Name, seq, 0)))
     }
 
     /// Loses power, with this outcome or a drawn one. Returns the effects, and a hash of the surviving data.
@@ -368,7 +372,7 @@ impl Disk {
         }
     }
 
-    /// The files in one of the [`Disk::states`].
+    /// The files in one of the [`Disk::crash_states`].
     pub(crate) fn image_of(&self, state: &CrashState) -> Tree<Pages> {
         self.files_after(&CrashDraws::chosen(state.choices.clone(), self.model))
     }

@@ -1,11 +1,14 @@
 //! The page cache of a file. Clones share their pages until they write them, and a hole takes no memory.
 
+use std::cell::Cell;
 use std::fs::File;
-use std::hash::{Hash, Hasher};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::rc::{Rc, Weak};
+
+use crate::base::seed::{GOLDEN_RATIO, fold};
+use crate::trace::digest::ValueHasher;
 
 /// The size of a page, and of a block of the file system, in bytes.
 pub(super) const PAGE: usize = 4096;
@@ -17,8 +20,32 @@ static HOLE: [u8; PAGE] = [0; PAGE];
 pub struct Pages {
     len: usize,
     /// Holes at the end are left out.
-    pages: Vec<Option<Rc<[u8; PAGE]>>>,
+    pages: Vec<Option<Rc<Page>>>,
     mirror: Mirror,
+}
+
+/// The bytes of a page, and their hash once it has been computed. All clones of a file share that.
+#[derive(Clone, Debug)]
+struct Page {
+    bytes: [u8; PAGE],
+    hash: Cell<Option<u64>>,
+}
+
+impl Page {
+    /// The bytes of a page that no clone has, for a change.
+    fn make_mut(page: &mut Rc<Page>) -> &mut [u8; PAGE] {
+        let page = Rc::make_mut(page);
+        page.hash.set(None);
+        &mut page.bytes
+    }
+
+    /// It is 0 for a page of zeros.
+    fn hash(&self) -> u64 {
+        let compute = || if self.bytes == HOLE { 0 } else { ValueHasher::hash(&self.bytes) };
+        let hash = self.hash.get().unwrap_or_else(compute);
+        self.hash.set(Some(hash));
+        hash
+    }
 }
 
 /// A file in the host's memory that follows each change of the bytes, as long as programs map it. A clone has none.
@@ -54,7 +81,7 @@ impl Pages {
     /// A range within one page, such as a part of a sector.
     #[inline]
     pub(crate) fn get(&self, range: Range<usize>) -> &[u8] {
-        let page = self.pages.get(range.start / PAGE).and_then(Option::as_deref).unwrap_or(&HOLE);
+        let page = self.pages.get(range.start / PAGE).and_then(Option::as_deref).map_or(&HOLE, |page| &page.bytes);
         &page[range.start % PAGE..][..range.len()]
     }
 
@@ -73,7 +100,8 @@ impl Pages {
             self.pages.resize(end.div_ceil(PAGE), None);
         }
         for part in split(offset..end) {
-            let page = Rc::make_mut(self.pages[part.start / PAGE].get_or_insert_with(|| Rc::new([0; PAGE])));
+            let zeros = || Rc::new(Page { bytes: HOLE, hash: Cell::new(None) });
+            let page = Page::make_mut(self.pages[part.start / PAGE].get_or_insert_with(zeros));
             page[part.start % PAGE..][..part.len()].copy_from_slice(&data[part.start - offset..part.end - offset]);
         }
     }
@@ -84,7 +112,7 @@ impl Pages {
         if len < self.len {
             self.pages.truncate(len.div_ceil(PAGE));
             if let Some(Some(last)) = self.pages.get_mut(len / PAGE) {
-                Rc::make_mut(last)[len % PAGE..].fill(0);
+                Page::make_mut(last)[len % PAGE..].fill(0);
             }
         }
         self.len = len;
@@ -98,7 +126,7 @@ impl Pages {
         let file = Rc::new(create()?);
         for (offset, page) in (0..).step_by(PAGE).zip(&self.pages) {
             if let Some(page) = page {
-                file.write_all_at(&**page, offset)?;
+                file.write_all_at(&page.bytes, offset)?;
             }
         }
         file.set_len(self.len as u64)?;
@@ -117,19 +145,19 @@ impl Pages {
         // Memory that is left untouched costs nothing.
         for (to, page) in bytes.chunks_mut(PAGE).zip(&self.pages) {
             if let Some(page) = page {
-                to.copy_from_slice(&page[..to.len()]);
+                to.copy_from_slice(&page.bytes[..to.len()]);
             }
         }
         bytes
     }
-}
 
-/// A hole and a page of zeros are equal.
-impl Hash for Pages {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        let pages = self.pages.iter().enumerate().filter_map(|(number, page)| Some((number, page.as_deref()?)));
-        pages.filter(|(_, page)| **page != HOLE).for_each(|page| page.hash(state));
-        self.len.hash(state);
+    /// A hash of the length and the bytes, in which a hole and a page of zeros are equal. It reads only the pages that
+    /// have changed since the last call.
+    pub(super) fn hash(&self) -> u64 {
+        let pages = (0..).zip(&self.pages).filter_map(|(number, page)| Some((number, page.as_deref()?.hash())));
+        let start = fold(self.len as u64 ^ GOLDEN_RATIO, GOLDEN_RATIO);
+        let add = |all, (number, hash): (u64, u64)| fold(fold(all ^ number, GOLDEN_RATIO) ^ hash, GOLDEN_RATIO);
+        pages.filter(|(_, hash)| *hash != 0).fold(start, add)
     }
 }
 
@@ -154,6 +182,9 @@ mod tests {
                     model[at..at + len].fill(byte);
                 }
                 pages.assert_invariants();
+                let mut at_once = Pages::default();
+                at_once.write(0, &model);
+                prop_assert_eq!(pages.hash(), at_once.hash());
                 clones.push((pages.clone(), model.clone()));
             }
             prop_assert!(clones.iter().all(|(pages, model)| pages.to_vec() == *model));

@@ -4,9 +4,13 @@
 //! names, for each length, and for each block of 4 KiB. [`Choices`] answers as an odometer does, so a choice that an
 //! earlier one made impossible is never asked for.
 
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
 use super::crash::survived;
 use super::draws::{CrashDraws, split};
-use super::{Disk, Outcome};
+use super::{Disk, Inode, stale_block};
 use crate::base::seed::Draw;
 use crate::trace::digest::ValueHasher;
 
@@ -48,41 +52,81 @@ pub struct CrashState {
     pub(super) choices: Choices,
 }
 
+/// The outcomes of a power loss of a disk as it is now.
+pub struct CrashStates<'a> {
+    disk: &'a Disk,
+    inodes: BTreeMap<u64, Rc<Inode>>,
+    /// The directories of the latest state. Their choices come first, so most states have those of the one before.
+    directories: RefCell<Option<Directories>>,
+}
+
+/// The names that some directory operations leave. The hash of a state is a sum over its names, so those whose files have
+/// only one outcome are added up once.
+struct Directories {
+    changes: BTreeSet<u64>,
+    /// The sum for directories and for files without unsynced changes.
+    settled: u64,
+    /// For each other file, by its number, the hashes of its names.
+    unsettled: BTreeMap<u64, Vec<u64>>,
+}
+
 impl Disk {
+    /// The outcomes of a power loss.
+    pub fn crash_states(&self) -> CrashStates<'_> {
+        CrashStates { disk: self, inodes: self.namespace.inodes(), directories: RefCell::default() }
+    }
+}
+
+impl CrashStates<'_> {
     /// Each combination of the blocks' versions, the lengths and the directory operations that the model allows. Equal
     /// states may come more than once.
-    pub fn states(&self) -> impl Iterator<Item = CrashState> {
-        self.states_from(Choices::default())
-    }
-
-    /// Whether the [`Disk::states`] lack some, since too many directory operations, of a length or of a sector were
-    /// unsynced.
-    pub fn has_forgotten_states(&self) -> bool {
-        self.namespace.has_merged()
-            || self.namespace.inodes().values().any(|inode| inode.content.borrow().has_forgotten())
-    }
-
-    /// One of the [`Disk::states`], for a disk that has too many.
-    pub fn drawn_state(&self, draw: Draw) -> CrashState {
-        self.states_from(Choices { draw: Some(draw), ..Choices::default() }).next().expect("there is a first state")
-    }
-
-    fn states_from(&self, first: Choices) -> impl Iterator<Item = CrashState> {
-        let mut next = Some(first);
-        std::iter::from_fn(move || {
-            let draws = CrashDraws::chosen(next.take()?, self.model);
-            let hash = self.hash(&self.outcome(&draws));
-            let choices = Choices { asked: 0, ..draws.choices.take() };
-            next = choices.clone().next();
-            Some(CrashState { hash, choices })
+    pub fn all(&self) -> impl Iterator<Item = CrashState> {
+        std::iter::successors(Some(self.state(Choices::default())), |state| {
+            state.choices.clone().next().map(|choices| self.state(choices))
         })
     }
 
-    fn hash(&self, outcome: &Outcome) -> u64 {
-        let entries = self.namespace.reachable_after(&outcome.changes).into_iter().map(|(dir, name, number)| {
-            let file = outcome.files.get(&number);
-            (dir, name, number, file.map(|(inode, survival)| survived(inode.content.borrow().bytes.clone(), survival)))
-        });
-        ValueHasher::hash(&entries.collect::<Vec<_>>())
+    /// Whether [`CrashStates::all`] lacks some, since too many directory operations, of a length or of a sector were
+    /// unsynced.
+    pub fn is_incomplete(&self) -> bool {
+        self.disk.namespace.has_merged() || self.inodes.values().any(|inode| inode.content.borrow().has_forgotten())
+    }
+
+    /// One of the states, for a disk that has too many.
+    pub fn drawn(&self, draw: Draw) -> CrashState {
+        self.state(Choices { draw: Some(draw), ..Choices::default() })
+    }
+
+    /// Asks for the same choices, in the same order, as a crash does.
+    fn state(&self, choices: Choices) -> CrashState {
+        let draws = CrashDraws::chosen(choices, self.disk.model);
+        let changes = self.disk.surviving_changes(&draws);
+        let mut latest = self.directories.borrow_mut();
+        latest.take_if(|directories| directories.changes != changes);
+        let Directories { settled, unsettled, .. } = latest.get_or_insert_with(|| self.directories(changes));
+        let mut hash = *settled;
+        for (number, names) in unsettled {
+            let content = self.inodes[number].content.borrow();
+            let survival =
+                content.survival(*number, self.disk.committed, &draws, &|draw| stale_block(&self.inodes, draw));
+            let bytes = survived(content.bytes.clone(), &survival).hash();
+            hash = names.iter().fold(hash, |sum, name| sum.wrapping_add(ValueHasher::hash(&(name, bytes))));
+        }
+        CrashState { hash, choices: Choices { asked: 0, ..draws.choices.take() } }
+    }
+
+    fn directories(&self, changes: BTreeSet<u64>) -> Directories {
+        let (mut settled, mut unsettled) = (0u64, BTreeMap::<u64, Vec<u64>>::new());
+        for entry @ (_, _, number) in &self.disk.namespace.reachable_after(&changes) {
+            let name = ValueHasher::hash(entry);
+            match self.inodes.get(number).map(|inode| inode.content.borrow()) {
+                Some(content) if !content.is_settled() => unsettled.entry(*number).or_default().push(name),
+                content => {
+                    let bytes = content.map_or(0, |content| content.bytes.hash());
+                    settled = settled.wrapping_add(ValueHasher::hash(&(name, bytes)));
+                }
+            }
+        }
+        Directories { changes, settled, unsettled }
     }
 }

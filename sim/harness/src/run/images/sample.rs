@@ -46,8 +46,9 @@ impl<T> Sample<T> {
             Some(((rank, ..), _)) if self.is_cut && self.kept.len() == self.bound => rank + 1,
             _ => self.bound,
         };
-        self.is_cut |= disk.has_forgotten_states();
-        let (mut all, mut new) = ((1..).zip(disk.states()), BTreeMap::new());
+        let states = disk.crash_states();
+        self.is_cut |= states.is_incomplete();
+        let (mut all, mut new) = ((1..).zip(states.all()), BTreeMap::new());
         let add = |new: &mut BTreeMap<_, _>, (number, state): (u64, CrashState)| {
             if !self.seen.contains(&(node, state.hash)) {
                 new.entry(state.hash).or_insert((number, state));
@@ -63,7 +64,7 @@ impl<T> Sample<T> {
             self.is_cut = true;
             // The first states differ only in the last blocks.
             for number in (next..).take(2 * room) {
-                add(&mut new, (number, disk.drawn_state(self.key.draw(point, number))));
+                add(&mut new, (number, states.drawn(self.key.draw(point, number))));
             }
         }
         let mut new: Vec<_> = new.into_values().collect();
