@@ -10,7 +10,7 @@
 //!
 //! | layer | modules | contents |
 //! |---|---|---|
-//! | 7 | `loader` | the interface: [loads executables](loader), and runs their threads up to the next system call |
+//! | 7 | `loader`, `snapshot` | the interface: [loads executables](loader), and runs their threads up to the next system call; [forks a run](snapshot) |
 //! | 6 | `exec`, `inspect` | what execve(2) does to a new address space; backtraces and goroutines |
 //! | 5 | `thread` | the registers of a thread, its traps, and its signal frames |
 //! | 4 | `patch` | sets and removes breakpoints, and makes the other changes to loaded code |
@@ -44,6 +44,7 @@ pub mod loader;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod patch;
 pub mod processor;
+pub mod snapshot;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod space;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

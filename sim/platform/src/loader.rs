@@ -15,7 +15,7 @@
 //! instructions can. So the interface is safe for programs that are not hostile, as `/proc/self/mem` is for files.
 
 pub use crate::arch::{Counters, Fault, check_platform, trap_system_calls};
-pub use crate::base::{Area, Backing, LoadError, OnFork, PAGE, is_denial, memory_file};
+pub use crate::base::{Area, Backing, LoadError, OnFork, PAGE, is_denial, mutable_memory_file};
 pub use crate::breakpoints::{Breakpoint, Functions, Selection, SiteFilter, has_prefix};
 pub use crate::elf::go::GOROOT;
 pub use crate::elf::{Frame, MappedFile, Sanitizer};

@@ -62,6 +62,10 @@ pub fn failure(how: ProcessEnd, text: String) -> Failure {
 /// Reports why the process is about to end. Without a receiver it writes to stderr, bypassing all locks and buffers.
 pub(crate) fn report(failure: Failure) {
     let _passthrough = Passthrough::begin();
+    // The run of a snapshot that dies is repeated from its start, and reports then.
+    if platform::snapshot::is_child() {
+        return;
+    }
     if let Some(receiver) = RECEIVER.get() {
         return receiver(failure);
     }

@@ -289,5 +289,5 @@ pub(crate) fn preloaded_library() -> Option<File> {
 /// An empty file in the host's memory.
 pub(crate) fn memory_file() -> io::Result<fs::File> {
     let _passthrough = Passthrough::begin();
-    platform::loader::memory_file()
+    platform::loader::mutable_memory_file()
 }

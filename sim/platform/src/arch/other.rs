@@ -22,6 +22,12 @@ pub(crate) const TICK: i32 = libc::SIGVTALRM;
 
 pub(crate) struct Ticks;
 
+impl Ticks {
+    pub(crate) fn restart(&self) -> Result<(), LoadError> {
+        check_platform()
+    }
+}
+
 pub(crate) unsafe fn prepare_thread(_: Option<i32>) -> Result<Ticks, LoadError> {
     check_platform().map(|()| Ticks)
 }

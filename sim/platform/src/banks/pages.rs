@@ -25,14 +25,18 @@ const PAGE_TABLE: usize = 2 << 20;
 pub(crate) struct Parking {
     taken: RefCell<RangeSet<usize>>,
     /// See proc_pid_pagemap(5).
-    pagemap: File,
+    pagemap: RefCell<File>,
+}
+
+fn open_pagemap() -> Result<File, LoadError> {
+    const PAGEMAP: &str = "/proc/self/pagemap";
+    File::open(PAGEMAP).map_err(|error| LoadError::denied(PAGEMAP, &error))
 }
 
 impl Parking {
     /// Checks that the host can switch banks. No other parking area may exist.
     pub(crate) fn new() -> Result<Parking, LoadError> {
-        const PAGEMAP: &str = "/proc/self/pagemap";
-        let pagemap = File::open(PAGEMAP).map_err(|error| LoadError::denied(PAGEMAP, &error))?;
+        let pagemap = RefCell::new(open_pagemap()?);
         let file = memory_file().map_err(|error| LoadError::denied("memfd_create", &error))?;
         let claim = |range: &Range<usize>| {
             let flags = MAP_PRIVATE | MAP_FIXED_NOREPLACE;
@@ -52,6 +56,11 @@ impl Parking {
         let needed = "mremap with MREMAP_DONTUNMAP (Linux 5.13) if they fork or choose their addresses";
         moved.map_err(|errno| LoadError::denied(needed, &io::Error::from_raw_os_error(errno)))?;
         Ok(Parking { taken: RefCell::default(), pagemap })
+    }
+
+    /// Opens the pagemap again in the child of a fork(2), whose inherited descriptor still shows the parent.
+    pub(crate) fn reopen_pagemap(&self) -> Result<(), LoadError> {
+        open_pagemap().map(|pagemap| drop(self.pagemap.replace(pagemap)))
     }
 
     /// The first address of a place for these pages. An unused page follows, so that Linux merges no parked mappings.
@@ -83,7 +92,8 @@ impl Parking {
         while address < from.end {
             let mut entries = vec![0u64; BATCH.min((from.end - address) / PAGE)];
             let offset = (address / PAGE * size_of::<u64>()) as u64;
-            self.pagemap.read_exact_at(entries.as_mut_bytes(), offset).expect("a process can read its own pagemap");
+            let read = self.pagemap.borrow().read_exact_at(entries.as_mut_bytes(), offset);
+            read.expect("a process can read its own pagemap");
             for run in entries.chunk_by(|one, next| is_private(one) == is_private(next)) {
                 let pages = address..address + run.len() * PAGE;
                 if is_private(&run[0]) {

@@ -1,13 +1,26 @@
 //! Files in the memory of the host: see memfd_create(2).
 
+use std::ffi::CStr;
 use std::fs::File;
 use std::io;
 use std::os::fd::FromRawFd;
 
-/// An empty file in the memory of the host, which ends with its last descriptor and mapping.
-pub fn memory_file() -> io::Result<File> {
+/// The name by which a [snapshot](crate::snapshot) finds the files that it must copy.
+pub(crate) const MUTABLE_NAME: &CStr = c"seedbed-mutable";
+
+/// An empty file in the memory of the host, which ends with its last descriptor and mapping. Programs may change it.
+pub fn mutable_memory_file() -> io::Result<File> {
+    create(MUTABLE_NAME)
+}
+
+/// The same for contents that no program changes, such as code.
+pub(crate) fn memory_file() -> io::Result<File> {
+    create(c"seedbed")
+}
+
+fn create(name: &CStr) -> io::Result<File> {
     // SAFETY: the name is a C string.
-    match unsafe { libc::memfd_create(c"seedbed".as_ptr(), libc::MFD_CLOEXEC) } {
+    match unsafe { libc::memfd_create(name.as_ptr(), libc::MFD_CLOEXEC) } {
         -1 => Err(io::Error::last_os_error()),
         // SAFETY: nothing else owns the new descriptor.
         descriptor => Ok(unsafe { File::from_raw_fd(descriptor) }),

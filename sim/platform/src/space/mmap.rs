@@ -26,7 +26,7 @@ pub enum Source<'a> {
     Zeros,
     /// A file of the host, which stores never change.
     Host(&'a Arc<MappedFile>, u64),
-    /// A [`memory_file`](crate::loader::memory_file), and its name in the list of [areas](AddressSpace::areas).
+    /// A [file in memory](crate::loader::mutable_memory_file), and its name in the list of [areas](AddressSpace::areas).
     Memory(&'a File, u64, &'a str),
 }
 

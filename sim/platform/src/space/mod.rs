@@ -39,7 +39,7 @@ pub use slot::SLOTS;
 use slot::Slot;
 pub(crate) use text::Text;
 pub use turn::SpaceId;
-pub(crate) use turn::Turn;
+pub(crate) use turn::{Turn, restore_after_fork};
 
 use crate::base::{Area, Backing, LoadError, PAGE, intersection};
 use crate::breakpoints::Selection;

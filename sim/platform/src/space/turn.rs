@@ -29,7 +29,7 @@ pub(crate) struct Turn {
     spaces: RefCell<BTreeMap<SpaceId, Rc<HostPages>>>,
     parking: OnceCell<Result<Rc<Parking>, LoadError>>,
     common_window: OnceCell<Rc<Window>>,
-    _ticks: arch::Ticks,
+    ticks: arch::Ticks,
     /// It comes last, so that it is released when all pages are unmapped.
     _lock: MutexGuard<'static, ()>,
 }
@@ -48,7 +48,7 @@ impl Turn {
             parking: OnceCell::new(),
             common_window: OnceCell::new(),
             // SAFETY: this thread holds the lock.
-            _ticks: unsafe { arch::prepare_thread(interrupt) }?,
+            ticks: unsafe { arch::prepare_thread(interrupt) }?,
             _lock: lock,
         });
         HELD.set(Rc::downgrade(&turn));
@@ -81,6 +81,15 @@ impl Turn {
         self.spaces.borrow_mut().remove(&id);
         CURRENT.set(SpaceId::NONE);
     }
+}
+
+/// Gives the thread of a run what the child of a fork(2) does not inherit, or would share with its parent.
+pub(crate) fn restore_after_fork() -> Result<(), LoadError> {
+    // Even without programs, the run's own raw calls are trapped.
+    arch::trap_system_calls();
+    let Some(turn) = HELD.with_borrow(Weak::upgrade) else { return Ok(()) };
+    turn.ticks.restart()?;
+    turn.parking.get().into_iter().flatten().try_for_each(|parking| parking.reopen_pagemap())
 }
 
 /// Tells an address space from all others of its thread, also from those that are gone.

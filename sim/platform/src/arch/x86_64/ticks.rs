@@ -1,6 +1,7 @@
 //! The timer that interrupts a program which does not return to the simulator by itself.
 
 use std::arch::naked_asm;
+use std::cell::Cell;
 use std::ffi::c_int;
 use std::io;
 use std::mem::offset_of;
@@ -17,7 +18,7 @@ pub(crate) const TICK: c_int = libc::SIGVTALRM;
 const INTERVAL: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 2_000_000 };
 
 /// A timer of the thread that has created it. Dropping it deletes it.
-pub(crate) struct Ticks(libc::timer_t);
+pub(crate) struct Ticks(Cell<libc::timer_t>);
 
 impl Ticks {
     /// Starts the timer of the calling thread, which must have the handler.
@@ -31,19 +32,27 @@ impl Ticks {
             if libc::timer_create(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut event, &raw mut timer) != 0 {
                 return Err(denied("timer_create"));
             }
-            let (ticks, setting) = (Ticks(timer), libc::itimerspec { it_interval: INTERVAL, it_value: INTERVAL });
+            let (ticks, setting) =
+                (Ticks(Cell::new(timer)), libc::itimerspec { it_interval: INTERVAL, it_value: INTERVAL });
             match libc::timer_settime(timer, 0, &raw const setting, std::ptr::null_mut()) {
                 0 => Ok(ticks),
                 _ => Err(denied("timer_settime")),
             }
         }
     }
+
+    /// Starts the timer again in the child of a fork(2), which has none.
+    pub(crate) fn restart(&self) -> Result<(), LoadError> {
+        // The old id must not be deleted, since the new timer may have the same one.
+        self.0.set(std::mem::ManuallyDrop::new(Ticks::start()?).0.get());
+        Ok(())
+    }
 }
 
 impl Drop for Ticks {
     fn drop(&mut self) {
         // SAFETY: the timer is this value's.
-        unsafe { libc::timer_delete(self.0) };
+        unsafe { libc::timer_delete(self.0.get()) };
     }
 }
 

@@ -1,0 +1,86 @@
+//! Gives a child its own copy of each file in the host's memory that programs can change.
+//!
+//! These files back shared memory and the mappings of simulated files, and fork(2) leaves them shared. They are found in
+//! `/proc/self`, because the kernel's lists cannot be out of date, and also have the mappings that are parked.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::mem::ManuallyDrop;
+use std::os::fd::{AsRawFd, FromRawFd, RawFd};
+use std::os::unix::fs::MetadataExt;
+
+use libc::{MAP_FAILED, MAP_FIXED, MAP_NORESERVE, MAP_SHARED, PROT_EXEC, PROT_READ, PROT_WRITE};
+
+use crate::base::{MUTABLE_NAME, mutable_memory_file};
+
+/// Replaces the descriptors and the mappings of these files by those of copies.
+#[allow(clippy::disallowed_methods, reason = "it concerns the host")]
+pub(super) fn unshare() -> io::Result<()> {
+    let name = format!("/memfd:{} (deleted)", MUTABLE_NAME.to_string_lossy());
+    let mut descriptors = Vec::new();
+    for entry in fs::read_dir("/proc/self/fd")? {
+        let entry = entry?;
+        if fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == name.as_str()) {
+            descriptors.push(entry.file_name().to_string_lossy().parse::<RawFd>().map_err(io::Error::other)?);
+        }
+    }
+
+    // The descriptor that now refers to the copy, by the inode of the original.
+    let mut copies = BTreeMap::new();
+    for descriptor in descriptors {
+        // SAFETY: the descriptor is open, no other thread could close it, and this value does not close it.
+        let original = ManuallyDrop::new(unsafe { File::from_raw_fd(descriptor) });
+        let inode = original.metadata()?.ino();
+        let copy = if copies.contains_key(&inode) { None } else { Some(sparse_copy(&original)?) };
+        let source = copy.as_ref().map_or_else(|| copies[&inode], File::as_raw_fd);
+        // SAFETY: the owner of the descriptor gets a file with the same contents in its place.
+        if unsafe { libc::dup3(source, descriptor, libc::O_CLOEXEC) } == -1 {
+            return Err(io::Error::last_os_error());
+        }
+        copies.entry(inode).or_insert(descriptor);
+    }
+
+    let maps = fs::read_to_string("/proc/self/maps")?;
+    let mut mappings = maps.lines().filter(|line| line.ends_with(&name));
+    mappings.try_for_each(|line| map_copy(line, &copies).ok_or_else(|| io::Error::other(line.to_owned())))
+}
+
+/// Copies a file without filling its holes, since programs reserve far more shared memory than they use.
+fn sparse_copy(original: &File) -> io::Result<File> {
+    let copy = mutable_memory_file()?;
+    copy.set_len(original.metadata()?.len())?;
+    let (from, to) = (original.as_raw_fd(), copy.as_raw_fd());
+    // SAFETY: the call takes numbers. It moves the offset that the parent has too, but nobody reads at that offset.
+    let seek = |offset, whence| unsafe { libc::lseek(from, offset, whence) };
+    let mut end = 0;
+    // The search for data fails with ENXIO after the last extent.
+    while let start @ 0.. = seek(end, libc::SEEK_DATA) {
+        end = seek(start, libc::SEEK_HOLE);
+        let (mut read, mut written) = (start, start);
+        while read < end {
+            // SAFETY: both offsets are valid during the call, which advances them.
+            if unsafe { libc::copy_file_range(from, &raw mut read, to, &raw mut written, (end - read) as usize, 0) } < 1
+            {
+                return Err(io::Error::last_os_error());
+            }
+        }
+    }
+    Ok(copy)
+}
+
+/// Maps a copy in place of the mapping that a line of proc_pid_maps(5) describes.
+///
+/// Returns `None` for a private mapping, whose changed pages would be lost, and for a file that is no longer open.
+fn map_copy(line: &str, copies: &BTreeMap<u64, RawFd>) -> Option<()> {
+    let [addresses, permissions, offset, _device, inode, ..] = Vec::from_iter(line.split(' '))[..] else { return None };
+    let hexadecimal = |digits| usize::from_str_radix(digits, 16).ok();
+    let (start, end) = addresses.split_once('-')?;
+    let (start, end, offset) = (hexadecimal(start)?, hexadecimal(end)?, hexadecimal(offset)?);
+    let descriptor = *copies.get(&inode.parse().ok()?).filter(|_| permissions.ends_with('s'))?;
+    let granted = permissions.bytes().zip([PROT_READ, PROT_WRITE, PROT_EXEC]).filter(|(letter, _)| *letter != b'-');
+    let (protection, flags) = (granted.map(|(_, bit)| bit).sum(), MAP_SHARED | MAP_FIXED | MAP_NORESERVE);
+    // SAFETY: only programs map these files, so the range holds no Rust value. Its contents stay the same.
+    let mapped = unsafe { libc::mmap(start as _, end - start, protection, flags, descriptor, offset as i64) };
+    (mapped != MAP_FAILED).then_some(())
+}
