@@ -64,7 +64,7 @@ impl Event {
     fn read(&self, line: &str) -> Option<Table> {
         let mut fields = Table::new();
         if let Some(pattern) = &self.line {
-            let captures = pattern.0.captures(line)?;
+            let captures = super::search::captures(&pattern.0, line)?;
             let value = |text: &str| text.parse().map_or_else(|_| text.into(), Value::Integer);
             fields
                 .extend(self.groups().filter_map(|name| Some((name.to_owned(), value(captures.name(name)?.as_str())))));

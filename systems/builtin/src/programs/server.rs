@@ -89,7 +89,7 @@ pub(super) async fn serve(params: Rc<Params>) {
         task::spawn(setup::after_starts(params.clone(), ready_lines));
     }
     let watcher = move |line: &str, _| {
-        let is_ready = matches!(&params.roles[&role].ready, Some(Ready::Line(pattern)) if pattern.0.is_match(line));
+        let is_ready = matches!(&params.roles[&role].ready, Some(Ready::Line(pattern)) if super::search::captures(&pattern.0, line).is_some());
         if is_ready || setup_time_left().is_some() {
             let mut starts = params.starts.borrow_mut();
             let start = starts.entry(this).or_default();

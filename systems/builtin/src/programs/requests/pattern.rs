@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
+use crate::programs::search;
 use crate::programs::template::{Scope, Template, Values};
 
 /// A regular expression that is searched for in a reply. It may contain placeholders, and `.` also matches a newline.
@@ -69,7 +70,7 @@ impl ReplyPattern {
     /// The first match. A pattern that the values of its placeholders make invalid matches nothing.
     pub(super) fn find(&self, text: &str, scope: Scope<'_>) -> Option<Match> {
         let regex = self.compile(scope).ok()?;
-        let captures = regex.captures(text)?;
+        let captures = search::captures(&regex, text)?;
         let group = |name: &str| (name.to_owned(), captures.name(name).map_or("", |found| found.as_str()).to_owned());
         let (whole, groups) = (captures.get(0)?, regex.capture_names().flatten().map(group).collect());
         Some(Match { start: whole.start(), end: whole.end(), groups })
