@@ -56,7 +56,8 @@ pub(super) fn preset(name: &str) -> Option<String> {
 ///
 /// A preset that needs this begins with a line such as `# Debian: /usr/lib/postgresql/*/bin/postgres`. It has the path
 /// of the server's executable, and may go on with the names of compatible servers. The first of these in `PATH` replaces
-/// that path, and its directory replaces that of the other commands.
+/// that path, and its directory replaces that of the other commands. Its installation replaces the directory before
+/// the `*`, which such a preset mounts, because only a shell can find the server.
 fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     let Some((line, text)) = preset.strip_prefix("# Debian: ").and_then(|rest| rest.split_once('\n')) else {
         return preset.to_owned();
@@ -71,7 +72,11 @@ fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     let Some((server, bin)) = found.as_deref().and_then(|path| Some((path, path.parent()?))) else {
         return text.to_owned();
     };
-    text.replace(packaged, &server.to_string_lossy()).replace(directory, &bin.to_string_lossy())
+    let text = text.replace(packaged, &server.to_string_lossy()).replace(directory, &bin.to_string_lossy());
+    match (directory.split_once("/*"), bin.parent()) {
+        (Some((releases, _)), Some(installation)) => text.replace(releases, &installation.to_string_lossy()),
+        _ => text,
+    }
 }
 
 /// Lets the runs begin tomorrow, when a certificate that is made today is valid.
@@ -117,15 +122,17 @@ mod tests {
 
     #[test]
     fn a_preset_follows_the_installation_in_the_search_path() {
-        let preset = "# Debian: /usr/lib/db/*/bin/db fork\n/usr/lib/db/*/bin/db and /usr/lib/db/*/bin/admin";
+        let preset =
+            "# Debian: /usr/lib/db/*/bin/db fork\n/usr/lib/db/*/bin/db and /usr/lib/db/*/bin/admin in /usr/lib/db";
         let directory = tempfile::tempdir().unwrap();
         let bin = directory.path().canonicalize().unwrap().join("bin");
         let search_path = [directory.path().join("empty"), bin.clone()];
-        assert_eq!(relocate(preset, &search_path), "/usr/lib/db/*/bin/db and /usr/lib/db/*/bin/admin");
+        assert_eq!(relocate(preset, &search_path), "/usr/lib/db/*/bin/db and /usr/lib/db/*/bin/admin in /usr/lib/db");
         fs::create_dir(&bin).unwrap();
         for name in ["fork", "db"] {
             fs::write(bin.join(name), "").unwrap();
-            assert_eq!(relocate(preset, &search_path), format!("{0}/{name} and {0}/admin", bin.display()));
+            let expected = format!("{0}/bin/{name} and {0}/bin/admin in {0}", bin.parent().unwrap().display());
+            assert_eq!(relocate(preset, &search_path), expected);
         }
     }
 }
