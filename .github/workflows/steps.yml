@@ -42,9 +42,16 @@ jobs:
           - programs_nats
           - programs_postgres
           - programs_nginx
+          - programs_mongodb
+          - programs_mysql
+          - programs_galera
+          - programs_dotnet
+          - programs_root
+          - programs_runtimes
           - programs_published
           - programs_controls
           - programs_bugs
+          - programs_snapshots
           - programs_overload
           - programs_assertions
           - programs_panics

@@ -195,6 +195,8 @@ pub use seedbed_harness::{
     Client, Cluster, DynSystem, Manifest, NoArgs, Outcome, Planned, Report, Reseed, RunError, RunOptions, Scenario,
     Stream, System, is_mostly_vacuous, main_begins, metric, run, scenario, system, testing, timeline, validate,
 };
+#[doc(hidden)]
+pub use seedbed_harness::{Snapshots, Usage};
 pub use seedbed_linux::program;
 
 #[doc(hidden)]

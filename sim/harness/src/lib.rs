@@ -23,6 +23,8 @@ pub mod testing;
 
 pub use run::report::{Outcome, Report};
 pub use run::reseed::{Reseed, Stream};
+#[doc(hidden)]
+pub use run::snapshots::{Snapshots, Usage};
 pub use run::timeline::{Planned, main_begins, timeline};
 pub use run::vacuous::is_mostly_vacuous;
 pub use run::{RunError, RunOptions, run, validate};

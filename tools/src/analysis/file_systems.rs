@@ -161,6 +161,7 @@ impl Inquiry<'_> {
             };
             found = more;
             // Other threads of a test program add to the CPU time, and other programs to the wall-clock time.
+            batch.end_idle_workers();
             let spent = cpu::used().saturating_sub(cpu_before).min(began.elapsed() * batch.jobs.min(2) as u32);
             // The number of trials that the budget allows, at the cost per trial so far.
             let affordable = (self.budget.div_duration_f64(spent) * stage.end as f64) as usize;

@@ -78,6 +78,7 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
     let failing = origin::failing(&subject, seed, &args.run, &batch)?;
     let limit = args.runs.unwrap_or(DEFAULT_RUNS);
     let (original, shrunk) = smallest(failing, &subject, &batch, limit, args.time)?;
+    batch.end_idle_workers();
     let cpu = cpu::used().saturating_sub(cpu_before);
     let output = Output { subject: &subject, original: &original, shrunk: &shrunk, cpu };
     // The search may have taken hours, so a result that cannot be written after all is printed instead.

@@ -1,7 +1,7 @@
 //! Runs a list of variants in parallel, and delivers the reports in order.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::thread;
 
 use anyhow::{Result, anyhow};
@@ -14,6 +14,7 @@ use crate::exec::pool::plan::Plan;
 use crate::exec::pool::schedule::{Job, Schedule};
 use crate::exec::pool::{self, Done, Pipeline};
 use crate::exec::worker::limits::Limits;
+use crate::exec::worker::process::IdleWorkers;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Runner, Workers};
@@ -30,13 +31,15 @@ pub(crate) struct Batch {
     pub stop: Stop,
     /// Receives the output of the runs, and the progress of searches.
     pub observer: Arc<dyn Observer>,
+    /// The workers that wait for the next list of runs.
+    pub idle: IdleWorkers,
 }
 
 impl Batch {
     /// A batch with one job per core, which signals do not interrupt.
     pub(crate) fn new(workers: Workers, limits: Limits, observer: Arc<dyn Observer>) -> Batch {
         let jobs = thread::available_parallelism().map_or(1, Into::into);
-        Batch { workers, limits, jobs, stop: Stop::default(), observer }
+        Batch { workers, limits, jobs, stop: Stop::default(), observer, idle: IdleWorkers::default() }
     }
 
     /// Lets Ctrl-C end the work early, unless the process is another program's.
@@ -50,7 +53,12 @@ impl Batch {
 
     /// The same batch for work after the end of this one. It reacts only to the next signal.
     pub(crate) fn renewed(&self) -> Batch {
-        Batch { stop: self.stop.renewed(), observer: self.observer.clone(), ..*self }
+        Batch { stop: self.stop.renewed(), observer: self.observer.clone(), idle: self.idle.clone(), ..*self }
+    }
+
+    /// Ends the idle workers. The CPU time of a worker counts as that of the command only once it has ended.
+    pub(crate) fn end_idle_workers(&self) {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// Prepares the runners of these tasks.
@@ -74,7 +82,7 @@ impl Batch {
         runs: &[Run],
         take: impl FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>,
     ) -> Result<()> {
-        let runners = self.runners(tasks)?;
+        let runners = self.runners(tasks)?.reusing(&self.idle);
         let stop = self.stop.renewed();
         let plan = Plan::of(runs.len() as u64);
         let mut consumer = ReportConsumer { take, broken: None };
@@ -93,7 +101,7 @@ impl Batch {
         tasks: &[Task<'_>],
         work: impl FnOnce(&mut dyn Runner) -> Result<T>,
     ) -> Result<T> {
-        let runners = self.runners(tasks)?;
+        let runners = self.runners(tasks)?.reusing(&self.idle);
         let stop = self.stop.renewed();
         work(&mut *runners.runner(&stop))
     }

@@ -221,6 +221,9 @@ pub(crate) struct ScenarioRow {
     pub virtual_ns: u64,
     /// The total real time of the runs.
     pub run_seconds: f64,
+    /// The part of it that went into setup phases which seeds could share.
+    #[serde(skip)]
+    pub setup_seconds: f64,
     /// The counters, summed over the runs.
     pub counters: Counters,
     /// The metrics of the system, in [a sample](Definition::measured_seeds) of the runs.
@@ -430,6 +433,7 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             virtual_seconds: seconds(virtual_ns),
             virtual_ns,
             run_seconds: took.as_secs_f64(),
+            setup_seconds: row.setup_cpu.as_secs_f64(),
             counters,
             metrics: metrics.into(),
             situations: saturation.situations,

@@ -129,6 +129,7 @@ impl<'a> Tally<'a> {
         row.counts.add_run(report.outcome);
         row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(&self.subjects[run.scenario], report));
         row.unmatched.add_run(&report.unmatched_replies);
+        row.setup_cpu += report.setup_cpu;
         row.virtual_ns += u128::from(report.virtual_ns);
         let is_out_of_time = |failure: &Failure| {
             matches!(failure.kind, death::TIMEOUT | FailureKind::Process(ProcessEnd::Hang { .. } | ProcessEnd::Locked))

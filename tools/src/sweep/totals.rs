@@ -207,6 +207,8 @@ pub(crate) struct Row {
     pub virtual_ns: u128,
     /// The total real time of the runs.
     pub took: Duration,
+    /// The part of it that went into setup phases which seeds could share.
+    pub setup_cpu: Duration,
     /// The metrics of the system.
     pub metrics: Metrics,
     /// The number of runs that the harness could not make.
@@ -231,6 +233,7 @@ impl Row {
         self.counts += other.counts;
         self.virtual_ns += other.virtual_ns;
         self.took += other.took;
+        self.setup_cpu += other.setup_cpu;
         self.metrics.add(&other.metrics);
         self.broken += other.broken;
         self.differing += other.differing;

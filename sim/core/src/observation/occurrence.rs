@@ -61,7 +61,7 @@ pub struct SeenCall {
 pub type OccurrenceListener = Rc<dyn Fn(NodeId, Occurrence<'_>)>;
 
 /// The occurrences that a run announces. Each kind has a cost, so none is announced by default.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Watch {
     /// Whether to announce the messages that are sent.
     pub sends: bool,
@@ -79,4 +79,33 @@ pub struct Watch {
     pub functions: Vec<String>,
     /// The prefixes of the functions whose first calls to announce.
     pub first_calls: Vec<String>,
+}
+
+impl Watch {
+    /// Also announces what another watch does.
+    pub fn add(&mut self, other: &Watch) {
+        fn unite<T: Clone + PartialEq>(all: &mut Vec<T>, more: &[T]) {
+            for item in more {
+                if !all.contains(item) {
+                    all.push(item.clone());
+                }
+            }
+        }
+        let Watch { sends, deliveries, message_fields, replies, syscalls, paths, functions, first_calls } = other;
+        self.sends |= sends;
+        self.deliveries |= deliveries;
+        self.message_fields |= message_fields;
+        self.replies |= replies;
+        self.paths |= paths;
+        unite(&mut self.syscalls, syscalls);
+        unite(&mut self.functions, functions);
+        unite(&mut self.first_calls, first_calls);
+    }
+
+    /// Whether it announces all that another watch does.
+    pub fn covers(&self, other: &Watch) -> bool {
+        let mut both = self.clone();
+        both.add(other);
+        both == *self
+    }
 }

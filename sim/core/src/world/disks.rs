@@ -43,10 +43,15 @@ impl World {
 
     /// Prepares a disk for a power loss or an image. Returns whether anything can be lost.
     pub fn before_power_loss(&mut self, node: NodeId) -> bool {
+        self.sync_if_lossless(node);
+        !self.disk_of(node).is_clean()
+    }
+
+    /// Makes all data of a node durable if power losses are to lose nothing.
+    pub fn sync_if_lossless(&mut self, node: NodeId) {
         if self.disks.is_lossless {
             self.disk_of(node).sync_all();
         }
-        !self.disk_of(node).is_clean()
     }
 
     /// Applies a power loss to the node's disk.

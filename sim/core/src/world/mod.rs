@@ -77,9 +77,10 @@ pub(crate) use interception::{announce_sends, announce_write};
 pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
 pub use nodes::{RoleMain, RunningProgram, programs, server_processes};
-pub use occurrences::{announce_occurrence, stop_watching_messages, watch};
+pub use occurrences::{announce_occurrence, listen_to_occurrences, stop_watching_messages, watch};
 pub use outputs::Outputs;
 pub use panics::guarded;
+pub use platform::snapshot;
 pub use runaway::Traffic;
 
 use crate::base::seed::Seed;

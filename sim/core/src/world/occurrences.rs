@@ -4,9 +4,9 @@ use super::{try_with, with};
 use crate::base::{NodeId, content};
 use crate::observation::occurrence::{Occurrence, OccurrenceListener, Watch};
 
-/// Begins to announce occurrences. It must be called before any node boots, since the types of messages are noted when
+/// Prepares the announcement of occurrences. It must be called before any node boots, since the types of messages are noted when
 /// they are encoded, and breakpoints are set when a program is loaded.
-pub fn watch(watch: Watch, listener: OccurrenceListener) {
+pub fn watch(watch: Watch) {
     if watch.sends || watch.deliveries {
         content::begin_types();
         with(|world| world.interception = Some(Box::default()));
@@ -14,7 +14,17 @@ pub fn watch(watch: Watch, listener: OccurrenceListener) {
     if watch.message_fields {
         content::begin_descriptions();
     }
-    with(|world| (world.listeners.watch, world.listeners.occurrences) = (watch, Some(listener)));
+    with(|world| world.listeners.watch = watch);
+}
+
+/// Begins to announce occurrences. The run may have prepared for more of them than this listener needs.
+pub fn listen_to_occurrences(needed: Watch, listener: Option<OccurrenceListener>) {
+    with(|world| {
+        assert!(world.listeners.watch.covers(&needed), "the run has not prepared for these occurrences");
+        // The programs that are yet to be loaded must get the breakpoints of those that are running.
+        let Watch { functions, first_calls, .. } = std::mem::take(&mut world.listeners.watch);
+        (world.listeners.watch, world.listeners.occurrences) = (Watch { functions, first_calls, ..needed }, listener);
+    });
 }
 
 /// Stops announcing messages, which are the only occurrences with a noticeable cost.

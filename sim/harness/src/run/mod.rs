@@ -10,7 +10,8 @@
 //! | `report` | [`Report`] | adds digest and frozen scenario |
 //!
 //! A run that restarts a node on its crash images goes through these stages once more for each image. A run in
-//! which a server does not `start` tries further seeds, to tell a bug from an error in the scenario.
+//! which a server does not `start` tries further seeds, to tell a bug from an error in the scenario. In a worker,
+//! `snapshots` save runs of programs the part that they have in common with an earlier one.
 
 mod availability;
 mod clients;
@@ -23,24 +24,27 @@ mod phases;
 mod prepare;
 pub(crate) mod report;
 pub(crate) mod reseed;
+pub(crate) mod snapshots;
 mod start;
 pub(crate) mod timeline;
 pub(crate) mod vacuous;
 mod warnings;
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use images::restart::{Noted, Restart};
+use images::restart::{Noted, Restart, Strike};
 use prepare::Run;
 use report::Report;
 use reseed::Reseed;
 use seedbed_core::api::history;
-use seedbed_core::base::Phase;
 use seedbed_core::boundary::{self, HarnessError};
 use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::trace::Recorder;
 use seedbed_core::world::{self, Config};
 use seedbed_linux::program::{CodeMeter, ExecutableError};
+
+use snapshots::{Beginning, Origin, Snapshots};
 
 use crate::scenario::{self, Scenario, ScenarioError};
 use crate::system::{self, DynSystem};
@@ -78,6 +82,9 @@ pub struct RunOptions {
     /// watchdog can distinguish a long series of these from a hang. It may be called inside the simulator, and must not
     /// perform I/O.
     pub on_image: Option<fn()>,
+    /// Lets runs of programs continue from forks of this process, which does not change their reports.
+    #[doc(hidden)]
+    pub snapshots: Option<Arc<Snapshots>>,
     #[doc(hidden)]
     pub non_exhaustive: (),
 }
@@ -98,6 +105,10 @@ pub enum RunError {
     /// The harness itself failed.
     #[error(transparent)]
     Harness(#[from] HarnessError),
+    /// The worker's parent no longer needs the run.
+    #[doc(hidden)]
+    #[error("the run was cancelled")]
+    Cancelled,
 }
 
 impl From<ScenarioError> for RunError {
@@ -120,9 +131,13 @@ pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunO
     run.plan.disk.model = options.model.unwrap_or(run.plan.disk.model);
     run.code_meter.clone_from(&options.code_meter);
     let on_execution = options.on_image;
-    let mut report = match run.plan.images.as_ref().is_some_and(|images| images.of.is_none()) {
-        true => run.restart_on_images(options)?,
-        false => run.execute(None, None, options)?.0,
+    let mut report = match options.snapshots.as_ref().filter(|_| run.can_fork(&options)) {
+        _ if run.plan.images.as_ref().is_some_and(|images| images.of.is_none()) => run.restart_on_images(options)?,
+        None => run.execute(Execution::default(), options)?.0,
+        Some(snapshots) => match snapshots.begin(&run, &options)? {
+            Beginning::Continued(report) => *report,
+            Beginning::Booted(snapshot) => run.execute(Execution { snapshot, ..Execution::default() }, options)?.0,
+        },
     };
     report.reached_code = run.code_meter.as_deref().map(CodeMeter::reached).unwrap_or_default();
     // A frozen scenario records a bug, so its trial has succeeded before.
@@ -130,7 +145,7 @@ pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunO
     if report.has_skipped_trial && is_suspect && run.plan.frozen.is_none() {
         on_execution.inspect(|on_execution| on_execution());
         run.requires_trial = true;
-        run.execute(Some(Phase::Main), None, RunOptions::default())?;
+        run.execute(Execution::of_setup(), RunOptions::default())?;
     }
     match report.start_error.take() {
         Some(error) if run.never_starts(on_execution)? => Err(scenario.system_error(&run.plan, &error.into()).into()),
@@ -138,14 +153,28 @@ pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunO
     }
 }
 
+/// How one execution of a run differs from the whole run.
+#[derive(Default)]
+struct Execution<'a> {
+    /// Whether it ends at the beginning of the main phase.
+    is_only_setup: bool,
+    /// The crash images on which it restarts a node.
+    restart: Option<Restart<'a>>,
+    /// The snapshot that it leaves.
+    snapshot: Option<Origin>,
+}
+
+impl Execution<'_> {
+    fn of_setup() -> Self {
+        Execution { is_only_setup: true, ..Execution::default() }
+    }
+}
+
 impl Run<'_> {
-    /// Executes the run once, up to the beginning of the phase `end` if there is one.
-    fn execute(
-        &self,
-        end: Option<Phase>,
-        restart: Option<Restart<'_>>,
-        options: RunOptions,
-    ) -> Result<(Report, Noted), RunError> {
+    /// Executes the run once.
+    fn execute(&self, execution: Execution<'_>, options: RunOptions) -> Result<(Report, Noted), RunError> {
+        let Execution { is_only_setup, restart, snapshot } = execution;
+        let snapshots = options.snapshots;
         let RunOptions { checks, recorder, freeze, history, on_history, coverage, reseed, on_image, .. } = options;
         self.description.executables.iter().try_for_each(|executable| executable.prepare().map(drop))?;
         let _held = self.before()?;
@@ -156,7 +185,12 @@ impl Run<'_> {
             if self.requires_trial {
                 system::setup::require_trial();
             }
-            let mut ended = self.prepare(reseed, coverage, restart.map(|restart| restart.loss))?.execute(end)?;
+            let watch = snapshot.as_ref().map(Origin::watch).unwrap_or_default();
+            if let (Some(snapshots), Some(origin)) = (&snapshots, snapshot) {
+                snapshots::take_at(snapshots.clone(), origin);
+            }
+            let strike: Option<Strike> = restart.as_ref().map(|restart| restart.strike.clone());
+            let mut ended = self.prepare(reseed, coverage, strike, watch)?.execute(is_only_setup)?;
             ended.open_images(on_image);
             let noted = ended.note_images();
             if let Some(sink) = on_history {
@@ -166,8 +200,11 @@ impl Run<'_> {
             let frozen = freeze.then(|| judged.freeze(restart.map(|restart| restart.faults)));
             let history = history.then(|| judged.ended.history());
             let start_error = judged.start_error();
-            let mut report = Report { frozen, history, start_error, ..judged.report() };
-            restart.inspect(|restart| restart.loss.name_in(&mut report));
+            let loss = judged.ended.prepared.loss().cloned();
+            let setup_cpu = snapshots.map_or(Duration::ZERO, |_| judged.ended.prepared.setup_cpu);
+            let mut report = Report { frozen, history, start_error, setup_cpu, ..judged.report() };
+            loss.inspect(|loss| loss.name_in(&mut report));
+            snapshots::end_if_child(&report);
             Ok((report, noted))
         })?
     }

@@ -23,7 +23,7 @@ use super::clients::{Clients, Running};
 use super::images::PowerLoss;
 use super::liveness::{await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
-use super::warnings;
+use super::{snapshots, warnings};
 use crate::scenario::{self, ScenarioError, When};
 use crate::system;
 
@@ -50,9 +50,15 @@ impl Ended<'_> {
 }
 
 impl<'a> Prepared<'a> {
-    /// Runs the phases, up to the beginning of `end` if that is the main phase.
-    pub(super) fn execute(self, end: Option<Phase>) -> Result<Ended<'a>, ScenarioError> {
-        let healed_ns = self.phases(end)?;
+    /// Runs the phases, or only the first one.
+    pub(super) fn execute(mut self, is_only_setup: bool) -> Result<Ended<'a>, ScenarioError> {
+        let healed_ns = match self.set_up()? {
+            Some(clients) if !is_only_setup => {
+                self.reach_main_phase()?;
+                self.later_phases(&clients)?
+            }
+            _ => None,
+        };
         if let Some(problem) = system::setup::take_refusal() {
             return Err(self.run.refusal(problem));
         }
@@ -73,9 +79,9 @@ impl<'a> Prepared<'a> {
         if problems.is_empty() { Ok(()) } else { Err(self.run.scenario.error(problems)) }
     }
 
-    /// Returns the time of the heal, if the run gets there.
-    fn phases(&self, end: Option<Phase>) -> Result<Option<u64>, ScenarioError> {
-        let (table, injector) = (&self.run.plan.run, &self.injector);
+    /// Runs the setup phase, and returns the clients unless the run has failed.
+    fn set_up(&self) -> Result<Option<Clients>, ScenarioError> {
+        let table = &self.run.plan.run;
         world::begin_phase(Phase::Setup);
         system::setup::set_setup_end(Some(world::now() + table.setup.nanos()));
         let clients = self.boot()?;
@@ -91,15 +97,32 @@ impl<'a> Prepared<'a> {
         system::setup::set_setup_end(None);
         record_phase("main", Payload::Phase(Phase::Main));
         world::with(|world| world.history.end_setup());
-        if end == Some(Phase::Main) {
-            return Ok(None);
+        Ok(Some(clients))
+    }
+
+    /// Up to here, the run may be the same as others. This is where they part.
+    fn reach_main_phase(&mut self) -> Result<(), ScenarioError> {
+        if let Some(request) = snapshots::at_main_phase() {
+            self.continue_as(&request)?;
         }
+        if self.run.shares_setup() {
+            self.injector.leave_shared_setup();
+        } else if self.run.description.allows_snapshots && self.run.plan.frozen.is_none() {
+            let _passthrough = world::Passthrough::begin();
+            self.setup_cpu = world::snapshot::cpu_time_of_thread().unwrap_or_default();
+        }
+        Ok(())
+    }
+
+    /// Runs the main phase and the quiet one. Returns the time of the heal, if the run gets there.
+    fn later_phases(&self, clients: &Clients) -> Result<Option<u64>, ScenarioError> {
+        let (table, injector) = (&self.run.plan.run, &self.injector);
         world::begin_phase(Phase::Main);
         system::faults::begin_main(self.has_background_faults());
         injector.begin_main(table.main.nanos());
         let main = clients.start(Phase::Main, self)?;
         self.main(world::now() + table.main.nanos());
-        if world::has_failed() {
+        if world::has_failed() || self.points.as_ref().is_some_and(|points| points.is_only_for_forks()) {
             return Ok(None);
         }
 
@@ -114,7 +137,7 @@ impl<'a> Prepared<'a> {
         self.loss().inspect(|loss| loss.reboot());
         let healed = world::now();
         system::faults::begin_quiet(healed + table.quiet.nanos());
-        self.quiet(&clients, &main, healed)?;
+        self.quiet(clients, &main, healed)?;
         self.end_lines();
         if let Some(points) = self.points.as_ref().filter(|points| points.check().is_some()) {
             points.visit_all();

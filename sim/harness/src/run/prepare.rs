@@ -3,20 +3,24 @@
 use std::any::Any;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use seedbed_core::base::Diagnostic;
 use seedbed_core::base::seed::Seed;
 use seedbed_core::fault::Fault;
 use seedbed_core::kernel::{CpuModel, PreemptionPlan};
 use seedbed_core::observation::coverage::Coverage;
+use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::trace::Recorder;
-use seedbed_core::world::{self, Config, World};
+use seedbed_core::world::{self, Config, Passthrough, World};
 use seedbed_linux::program::CodeMeter;
 
+use super::images::restart::Strike;
 use super::images::{Points, PowerLoss};
-use super::injector::Injector;
+use super::injector::{Injector, watch_of};
 use super::interim::Interim;
 use super::reseed::Reseed;
+use super::snapshots::Request;
 use crate::metric::Measures;
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::{self, Plan, Scenario, ScenarioError};
@@ -49,12 +53,29 @@ pub(super) struct Prepared<'a> {
     pub points: Option<Rc<Points>>,
     /// The enabled failpoints, sorted.
     pub buggify: Vec<String>,
+    /// See [`Report::setup_cpu`](super::report::Report::setup_cpu).
+    pub setup_cpu: Duration,
 }
 
 impl Prepared<'_> {
     /// The power loss that ends the main phase, if this execution restarts a node on a crash image.
     pub(super) fn loss(&self) -> Option<&PowerLoss> {
         self.points.as_ref()?.loss()
+    }
+
+    /// Goes on as another run with the same setup. Only the child of a snapshot does that, which ends with this run.
+    pub(super) fn continue_as(&mut self, request: &Request) -> Result<(), ScenarioError> {
+        // Runs are usually planned outside of the simulator, where a system may look at the host.
+        let passthrough = Passthrough::begin();
+        let scenario = Box::leak(Box::new(Scenario::parse(&request.path, &request.scenario)?));
+        let mut run = Run::new(self.run.system, scenario, request.seed, self.run.planted.clone())?;
+        drop(passthrough);
+        // An option of the run may have replaced the file system.
+        run.plan.disk = self.run.plan.disk;
+        run.check(self.instance.as_ref(), &self.nodes)?;
+        self.injector.plan(&run.plan, Seed(run.seed));
+        self.run = Box::leak(Box::new(run));
+        Ok(())
     }
 }
 
@@ -74,6 +95,16 @@ impl<'a> Run<'a> {
         Ok(Run { system, description, scenario, plan, seed, planted, requires_trial: false, code_meter: None })
     }
 
+    /// Whether other seeds have the same setup.
+    pub(super) fn shares_setup(&self) -> bool {
+        self.plan.run.seeds_per_setup > 1
+    }
+
+    /// The seed of the world until the main phase begins.
+    pub(super) fn setup_seed(&self) -> u64 {
+        scenario::setup_seed(self.seed, self.plan.run.seeds_per_setup)
+    }
+
     /// The error for a problem in `[system]` that only this run has revealed.
     pub(super) fn refusal(&self, problem: Diagnostic) -> ScenarioError {
         let problem = Diagnostic { title: format!("{} (seed {})", problem.title, self.seed), ..problem };
@@ -90,7 +121,7 @@ impl<'a> Run<'a> {
     pub(super) fn world(&self, checks: Vec<String>, recorder: Option<Recorder>) -> Config {
         let table = &self.plan.run;
         Config {
-            seed: Seed(self.seed),
+            seed: Seed(self.setup_seed()),
             date: table.date,
             policy: table.schedule,
             cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
@@ -110,12 +141,14 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Populates the world that this thread has entered. `loss` is where the execution is to lose power.
+    /// Populates the world that this thread has entered. `strike` is where the execution is to lose power. The run
+    /// prepares for the occurrences of `watch`, in addition to those of its triggers.
     pub(super) fn prepare(
         &self,
         reseed: Option<Reseed>,
         coverage: bool,
-        loss: Option<&PowerLoss>,
+        strike: Option<Strike>,
+        mut watch: Watch,
     ) -> Result<Prepared<'_>, ScenarioError> {
         let Run { system, scenario, plan, .. } = self;
         let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
@@ -139,8 +172,11 @@ impl<'a> Run<'a> {
         instance.install_invariants();
         let measures = instance.install_measures();
         let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
-        let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, loss);
-        Ok(Prepared { run: self, instance, nodes, measures, injector, interim: Interim::new(), points, buggify })
+        watch.add(&watch_of(&plan.faults));
+        world::watch(watch);
+        let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
+        let (interim, setup_cpu) = (Interim::new(), Duration::ZERO);
+        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, buggify, setup_cpu })
     }
 
     fn enable_buggify(&self, world: &mut World) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use seedbed_core::api::history;
 use seedbed_core::api::probe::MissedProbe;
@@ -96,6 +97,11 @@ pub struct Report {
     /// is not serialized, because it does not depend on this run alone.
     #[serde(skip)]
     pub reached_code: ReachedCode,
+    /// The CPU time of the setup phase, if other seeds could share that but do not. It is neither deterministic nor
+    /// serialized, and is zero unless the run was made with [snapshots](crate::RunOptions::snapshots).
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub setup_cpu: Duration,
     /// Likely errors in the system that do not fail the run. The texts are the same for all seeds.
     pub warnings: Vec<String>,
     /// Values that the scenario drew, by key path.
@@ -135,7 +141,7 @@ pub struct Report {
     /// The host's processor, if the run had programs. Programs may select their code by the processor's features.
     pub processor: Option<String>,
     /// What programs requested but were denied, although a real host might provide it. This includes calls such as
-    /// `inotify_init1` and, for a program with an [overlay](seedbed_linux::program::Program::overlay), paths outside
+    /// `io_uring_setup` and, for a program with an [overlay](seedbed_linux::program::Program::overlay), paths outside
     /// the overlay. The feature probes that common runtimes make at every start are omitted.
     #[serde(default)]
     pub declined: BTreeSet<String>,
@@ -188,6 +194,7 @@ impl Report {
             missed_probes: Vec::new(),
             coverage: None,
             reached_code: ReachedCode::default(),
+            setup_cpu: Duration::ZERO,
             warnings: Vec::new(),
             draws: Vec::new(),
             settings: BTreeSet::new(),
@@ -268,6 +275,7 @@ impl Judged<'_> {
             missed_probes,
             coverage,
             reached_code: ReachedCode::default(),
+            setup_cpu: Duration::ZERO,
             warnings,
             draws: run.plan.draws.clone(),
             settings: run.plan.names_of_settings(),

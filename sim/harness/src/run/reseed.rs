@@ -72,6 +72,9 @@ impl FromStr for Stream {
 }
 
 impl Reseed {
+    /// The number with which a run leaves a setup that it shares with other seeds.
+    pub(super) const AFTER_SHARED_SETUP: u64 = u64::MAX;
+
     /// The seed of the new draws.
     pub(super) fn seed(self, original: Seed) -> Seed {
         Seed(original.key(Purpose::Reseed, "").draw(0, self.number).0)

@@ -7,7 +7,7 @@ use seedbed_core::base::{Diagnostic, Failure, FailureKind, OPERATOR, Phase};
 
 use super::judge::Judged;
 use super::prepare::Run;
-use super::{RunError, RunOptions};
+use super::{Execution, RunError, RunOptions};
 use crate::system::setup;
 
 /// The number of seeds with which the start must fail. These are always the first ones, so that a long sweep does not
@@ -53,10 +53,13 @@ impl Run<'_> {
         if self.plan.frozen.is_some() {
             return Ok(false);
         }
-        for seed in (0..SEEDS).filter(|seed| *seed != self.seed) {
+        // Seeds that share their setup would all start alike.
+        let seeds = (0..SEEDS).map(|nth| nth.saturating_mul(self.plan.run.seeds_per_setup));
+        for seed in seeds.filter(|seed| *seed != self.setup_seed()) {
             on_seed.inspect(|on_seed| on_seed());
             let other = Run::new(self.system, self.scenario, seed, self.planted.clone())?;
-            let (report, _) = other.execute(other.has_setup().then_some(Phase::Main), None, RunOptions::default())?;
+            let execution = Execution { is_only_setup: other.has_setup(), ..Execution::default() };
+            let (report, _) = other.execute(execution, RunOptions::default())?;
             if report.start_error.is_none() {
                 return Ok(false);
             }

@@ -51,7 +51,7 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
     let record = move |record: Record| drop(sender.send((record.payload, record.at_ns)));
     let recorder = Some(Recorder::new(Box::new(record)).only([Kind::Phase]));
     let run = Run::new(system, scenario, seed, Vec::new())?;
-    run.execute(Some(Phase::Main), None, RunOptions { recorder, ..RunOptions::default() })?;
+    run.execute(super::Execution::of_setup(), RunOptions { recorder, ..RunOptions::default() })?;
     Ok(phases.try_iter().find(|(phase, _)| *phase == Payload::Phase(Phase::Main)).map(|(_, at)| at))
 }
 

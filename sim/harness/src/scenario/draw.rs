@@ -23,6 +23,8 @@ use crate::document::{self, Table, Value};
 pub(super) enum Choices {
     /// The seed.
     Seed(u64),
+    /// The seed, and for the draws that the setup phase reads the [first seed with that setup](setup_seed).
+    Shared { seed: u64, setup: u64 },
     /// The n-th validation pass: every `one_of` gives its n-th alternative, every range one of its ends, and every
     /// entry with a `chance` is enabled.
     Pass(usize),
@@ -54,10 +56,36 @@ impl Corner {
 const LOW: Draw = Draw(0);
 const HIGH: Draw = Draw(u64::MAX);
 
+/// The first of the consecutive seeds that share the setup phase of a seed.
+pub(crate) fn setup_seed(seed: u64, seeds_per_setup: u64) -> u64 {
+    seed - seed % seeds_per_setup.max(1)
+}
+
+/// Whether the setup phase reads the value of the draw with this key path.
+fn is_of_setup(path: &str) -> bool {
+    let mut keys = path.split(['.', '[', '#', '/']);
+    match keys.next() {
+        Some("system" | "network" | "disk" | "expect") => true,
+        Some("run") => !matches!(keys.next(), Some("main" | "quiet" | "max_down" | "restart_budget")),
+        _ => false,
+    }
+}
+
 impl Choices {
+    /// These choices for a scenario in which so many seeds share their setup.
+    pub(super) fn sharing(self, seeds_per_setup: u64) -> Choices {
+        match self {
+            Choices::Seed(seed) if seeds_per_setup > 1 => {
+                Choices::Shared { seed, setup: setup_seed(seed, seeds_per_setup) }
+            }
+            other => other,
+        }
+    }
+
     pub(super) fn draw(self, path: &str) -> Draw {
         match self {
             Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, &former_path(path)).draw(0, 0),
+            Choices::Shared { seed, setup } => Choices::Seed(if is_of_setup(path) { setup } else { seed }).draw(path),
             Choices::Pass(n) => [LOW, HIGH][n % 2],
             Choices::Corner(seed) => match Corner::of(seed) {
                 Corner::Lowest => LOW,
@@ -75,13 +103,15 @@ impl Choices {
             Choices::Corner(seed) if matches!(Corner::of(seed), Corner::Densest | Corner::Mixed) => {
                 Choices::Seed(seed).index(path, len)
             }
-            Choices::Seed(_) | Choices::Corner(_) => self.draw(path).below(len as u64) as usize,
+            Choices::Seed(_) | Choices::Shared { .. } | Choices::Corner(_) => {
+                self.draw(path).below(len as u64) as usize
+            }
         }
     }
 
     pub(super) fn enables_all_entries(self) -> bool {
         match self {
-            Choices::Seed(_) => false,
+            Choices::Seed(_) | Choices::Shared { .. } => false,
             Choices::Pass(_) => true,
             Choices::Corner(seed) => Corner::of(seed) != Corner::Mixed,
         }

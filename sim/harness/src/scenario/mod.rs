@@ -36,6 +36,7 @@ pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions, unknown_function};
 pub use counters::is_minimum_a_guarantee;
 pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT};
+pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
 pub(crate) use freeze::freeze;

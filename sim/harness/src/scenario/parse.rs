@@ -93,7 +93,14 @@ impl Draft {
             };
         }
         let mut tree = Table::clone(&self.tree);
+        let seeds_per_setup = locate::value_at(&self.tree, &["run", "seeds_per_setup"]);
+        let written = seeds_per_setup.and_then(|value| document::from_value(value).ok());
+        let choices = choices.sharing(written.unwrap_or(1));
         let mut draws = draw::resolve(&mut tree, choices);
+        if let Some(drawn) = seeds_per_setup.filter(|value| value.get_ref().as_table().is_some()) {
+            let problem = Diagnostic::error("expected a number for `seeds_per_setup`, found a table");
+            draws.problems.push(problem.at(drawn.span()).help("it decides the other draws, so it cannot be drawn"));
+        }
         let mut recovery = Recovery::default();
         recovery.remove_draws(&mut tree, draws.problems);
         let mut phases = entries::phases(&tree);

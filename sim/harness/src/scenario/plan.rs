@@ -196,6 +196,11 @@ pub struct RunTable {
     /// The liveness bound. After all faults are healed, the system must make progress and the final workloads must
     /// finish within this time.
     pub quiet: Time,
+    /// The number of consecutive seeds that share one setup phase, with the same parameters of the system. They differ
+    /// from the main phase on. A sweep then boots servers that start slowly only once for all of these seeds.
+    #[schemars(range(min = 1))]
+    #[serde(skip_serializing_if = "is_one")]
+    pub seeds_per_setup: u64,
     /// The date and time on the wall clocks when the run begins.
     pub date: Date,
     /// The policy that orders runnable tasks.
@@ -219,6 +224,10 @@ pub struct RunTable {
     pub spin_loops: Vec<String>,
     /// The fault budget: how many nodes of one group may be down at the same time.
     pub max_down: MaxDown,
+    /// The number of times that faults may take a node down in one run, after which such faults are skipped. It bounds
+    /// the cost of a run whose servers start slowly. By default there is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_budget: Option<u64>,
     /// Whether to skip faults that would destroy the last copy of data that the system declares as protected.
     pub protect: bool,
     /// What happens when the system's code panics. A panic on a client or an operator always fails the run.
@@ -233,6 +242,10 @@ pub struct RunTable {
     pub event_budget: u64,
 }
 
+fn is_one(number: &u64) -> bool {
+    *number == 1
+}
+
 fn is_zero(share: &f64) -> bool {
     *share == 0.0
 }
@@ -244,6 +257,7 @@ impl Default for RunTable {
             setup: Time::from_nanos(10_000_000_000),
             main: Time::from_nanos(6_000_000_000),
             quiet: Time::from_nanos(15_000_000_000),
+            seeds_per_setup: 1,
             date: Date::default(),
             schedule: Policy::default(),
             cpu_poll: Time::new(cpu.poll),
@@ -252,6 +266,7 @@ impl Default for RunTable {
             preemptions: None,
             spin_loops: Vec::new(),
             max_down: MaxDown::default(),
+            restart_budget: None,
             protect: true,
             panics: Panics::default(),
             zones: 3,

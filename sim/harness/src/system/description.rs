@@ -26,6 +26,9 @@ pub struct Description {
     /// The executables that its nodes run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub executables: Vec<Executable>,
+    /// Whether its runs may continue from [snapshots](crate::Manifest::allow_snapshots).
+    #[serde(skip)]
+    pub(crate) allows_snapshots: bool,
     /// The files and directories on the host that its programs mount or copy, as the system specifies them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mounts: Vec<PathBuf>,

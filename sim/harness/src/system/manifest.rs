@@ -158,6 +158,16 @@ impl<S: System> Manifest<S> {
         self
     }
 
+    /// Lets the workers of `dst` boot the system once for several runs, which continue from forks of the process.
+    ///
+    /// The system's own code must then behave the same whatever was planned on its thread before. In particular it must
+    /// not depend on the order of a `HashMap`, whose keys come from a counter of the thread.
+    #[doc(hidden)]
+    pub fn allow_snapshots(&mut self) -> &mut Self {
+        self.shared.description.allows_snapshots = true;
+        self
+    }
+
     /// Declares a file or a directory on the host that programs [mount](seedbed_linux::program::Program::mount). If it
     /// does not exist, the tools report an error before the first run.
     pub fn mount(&mut self, path: impl Into<PathBuf>) -> &mut Self {

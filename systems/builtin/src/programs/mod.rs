@@ -3,7 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `params`, `role`, `template`, `mistakes` | the keys of `[system]`, their placeholders and their validation |
-//! | `output`, `folds` | lines become events; the selectors, invariants and metrics over them |
+//! | `output`, `search`, `folds` | lines become events; the search for patterns; the selectors, invariants and metrics over events |
 //! | `requests` | a command, a message or an HTTP request, and the patterns for its reply |
 //! | `setup` | disks, steps and actions, and the wait for the servers |
 //! | `server`, `clients` | what runs on the nodes |
@@ -17,6 +17,7 @@ mod output;
 mod params;
 mod requests;
 mod role;
+mod search;
 mod server;
 mod setup;
 mod template;
@@ -269,6 +270,7 @@ impl System for Programs {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name(NAME, "Unmodified executables that the scenario specifies").invariant::<complaints::Complaints>();
+        m.allow_snapshots();
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {

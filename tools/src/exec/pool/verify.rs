@@ -18,8 +18,8 @@ use crate::exec::worker::{Run, RunResult, Runner, death};
 const CONTEXT_LINES: usize = 3;
 
 /// The cause of a difference that the simulator cannot prevent.
-const UNTRAPPED: &str = "a program may use the instructions `rdrand` or `rdseed`, as C++'s \
-                         std::random_device does; they cannot be trapped";
+const UNTRAPPED: &str = "a program may use the instructions `rdrand` or `rdseed` in code that it generates or that has \
+                         no unwind table, where they cannot be trapped";
 
 /// The cause of a difference that only a sweep with `--coverage` has.
 const MEASURED: &str = "a program that reads its own machine code sees the breakpoints of --coverage; sweep without it";
@@ -100,6 +100,7 @@ pub(super) fn compare(
 ) -> RunResult {
     // Only the first runner may measure code, and what it has reached includes its earlier runs.
     let reached_code = one.report_mut().map(|report| std::mem::take(&mut report.reached_code)).unwrap_or_default();
+    let setup_cpu = one.report_mut().map(|report| std::mem::take(&mut report.setup_cpu)).unwrap_or_default();
     let is_measured = !reached_code.executables.is_empty();
     let mut result = match (one, other) {
         (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
@@ -115,7 +116,7 @@ pub(super) fn compare(
         (RunResult::Ended(_), ran) | (ran, _) => ran,
     };
     if let Some(report) = result.report_mut() {
-        report.reached_code = reached_code;
+        (report.reached_code, report.setup_cpu) = (reached_code, setup_cpu);
     }
     result
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use seedbed::program::{CodeMeter, Executables, ReachedCode};
 use seedbed::trace::{Kind, Record, Recorder};
-use seedbed::{Report, RunOptions};
+use seedbed::{Report, RunOptions, Snapshots};
 use twox_hash::XxHash3_64;
 
 use super::line::TraceLine;
@@ -23,12 +23,14 @@ pub(crate) struct InProcess<'a> {
     kept: Vec<TraceLine>,
     /// One meter serves all runs, so that each block of code costs one trap.
     code_meter: Option<Arc<CodeMeter>>,
+    /// Only a worker has them, since no other process can fork safely.
+    pub(super) snapshots: Option<Arc<Snapshots>>,
 }
 
 impl<'a> InProcess<'a> {
     /// A runner for one side of a comparison. No trace is kept yet.
     pub(crate) fn on(side: Side, tasks: &'a [Task<'a>]) -> InProcess<'a> {
-        InProcess { tasks, kept: Vec::new(), code_meter: (side == Side::Measuring).then(Arc::default) }
+        InProcess { tasks, kept: Vec::new(), code_meter: (side == Side::Measuring).then(Arc::default), snapshots: None }
     }
 }
 
@@ -44,7 +46,8 @@ fn name_originals(code: &mut ReachedCode) {
 impl Runner for InProcess<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         let began = Instant::now();
-        let options = RunOptions { coverage: true, code_meter: self.code_meter.clone(), ..RunOptions::default() };
+        let (code_meter, snapshots) = (self.code_meter.clone(), self.snapshots.clone());
+        let options = RunOptions { coverage: true, code_meter, snapshots, ..RunOptions::default() };
         let mut ran = task::run(&self.tasks[run.scenario], run.seed, options);
         if let RunResult::Ended(report) = &mut ran {
             // Only a bundle needs these. A log that grows in a listed directory must not make two reports differ.
@@ -76,7 +79,7 @@ impl Runner for InProcess<'_> {
     }
 
     fn freeze(&mut self, run: Run) -> Result<Box<Report>, String> {
-        let options = RunOptions { freeze: true, ..RunOptions::default() };
+        let options = RunOptions { freeze: true, snapshots: self.snapshots.clone(), ..RunOptions::default() };
         task::run(&self.tasks[run.scenario], run.seed, options).into_report().map_err(|error| format!("{error:#}"))
     }
 

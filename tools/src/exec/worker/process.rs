@@ -1,12 +1,14 @@
 //! The parent's handle of a worker process: start, requests, timeouts and cleanup.
 
 use std::io::{self, ErrorKind};
+use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus};
-use std::sync::Arc;
+use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,6 +16,7 @@ use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use seedbed::Failure;
 use seedbed::program::Executables;
+use twox_hash::XxHash3_64;
 
 use super::Side;
 use super::changes::Watched;
@@ -30,6 +33,8 @@ pub(crate) const COMMAND: &str = "worker";
 
 /// How long a worker may take until it is ready.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a worker may take to read new tasks, or to exit when it is asked to.
+const PATIENCE: Duration = Duration::from_secs(1);
 /// The interval at which a waiting parent checks for a stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// If one poll takes longer, the process was suspended: Slurm does that to all processes of a task that it preempts.
@@ -61,6 +66,10 @@ pub(crate) struct Launch {
     program: PathBuf,
     /// The encoded setup request of each side.
     setups: [Vec<u8>; 3],
+    /// The encoded request that follows it.
+    tasks: Vec<u8>,
+    /// Where workers are taken from and left, if they outlive their runners.
+    pub(super) idle: Option<IdleWorkers>,
     shown: Arc<Shown>,
     pub(super) files: Watched,
     /// How much CPU time a run may take.
@@ -92,13 +101,19 @@ impl Launch {
         };
         let setup = |side| {
             let executables = Executables::provided();
-            let tasks = tasks.iter().map(text).collect();
-            let setup = Setup { memory, timeout, side, executables, variables: builtin::variables(), tasks };
-            frame(&Request::Setup(setup)).context("too many scenarios or mounted files for one sweep")
+            let setup = Setup { memory, timeout, side, executables, variables: builtin::variables() };
+            frame(&Request::Setup(setup)).context("too many mounted files for one sweep")
         };
         let setups = [setup(Side::First)?, setup(Side::Measuring)?, setup(Side::Second)?];
         let files = Watched::new(&Executables::provided());
-        Ok(Launch { program, setups, shown: Shown::new(observer), files, timeout, memory })
+        let tasks =
+            frame(&Request::Tasks(tasks.iter().map(text).collect())).context("too many scenarios for one sweep")?;
+        Ok(Launch { program, setups, tasks, idle: None, shown: Shown::new(observer), files, timeout, memory })
+    }
+
+    /// Takes workers from this list before it starts any.
+    pub(super) fn reusing(self, idle: &IdleWorkers) -> Launch {
+        Launch { idle: Some(idle.clone()), ..self }
     }
 
     /// The real time for which a worker may be blocked.
@@ -107,8 +122,16 @@ impl Launch {
     }
 }
 
+/// The workers that earlier lists of runs have left. They still have their snapshots and the results of cached steps.
+pub(crate) type IdleWorkers = Arc<Mutex<Vec<WorkerProcess>>>;
+
 /// A running worker, which is killed on drop.
 pub(crate) struct WorkerProcess {
+    /// The number of its runs, and the duration of the longest.
+    pub(super) made: u64,
+    pub(super) longest: Duration,
+    /// A hash of the setup that it was started with.
+    setup: u64,
     child: Child,
     stream: UnixStream,
     inbox: Inbox,
@@ -132,18 +155,22 @@ pub(crate) enum Received {
 }
 
 impl WorkerProcess {
-    /// Starts a worker and waits until it is ready. `None` if the sweep ended meanwhile.
+    /// Takes an idle worker or starts one, and waits until it is ready. `None` if the sweep ended meanwhile.
     ///
     /// # Errors
     ///
     /// If the worker does not start, exits, or sends an unexpected reply.
     pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<WorkerProcess>, String> {
+        let setup = &launch.setups[side as usize];
+        let idle = launch.idle.as_ref().and_then(|idle| idle.lock().unwrap_or_else(PoisonError::into_inner).pop());
+        if let Some(mut process) = idle.filter(|process| process.setup == XxHash3_64::oneshot(setup))
+            && process.replace_tasks(launch)
+        {
+            return Ok(Some(process));
+        }
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
         let mut process = spawn(launch, side).map_err(failed)?;
-        // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
-        let setup = launch.setups[side as usize].clone();
-        let mut stream = process.stream.try_clone().map_err(failed)?;
-        thread::spawn(move || io::Write::write_all(&mut stream, &setup));
+        process.send_in_background([&setup[..], &launch.tasks].concat()).map_err(failed)?;
         let why = match process.receive(START_TIMEOUT, stop) {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),
             Received::Stopped => return Ok(None),
@@ -158,6 +185,29 @@ impl WorkerProcess {
             }
         };
         Err(format!("a worker process failed to start: {why}"))
+    }
+
+    /// Such a write can block: the tasks may exceed the socket's buffer, and the worker may never read.
+    fn send_in_background(&self, bytes: Vec<u8>) -> io::Result<()> {
+        let mut stream = self.stream.try_clone()?;
+        thread::spawn(move || io::Write::write_all(&mut stream, &bytes));
+        Ok(())
+    }
+
+    /// Gives an idle worker new tasks, and returns whether it has become ready for them. It may first have to finish a
+    /// run that was asked for speculatively. If that takes unusually long, a new worker is cheaper.
+    fn replace_tasks(&mut self, launch: &Launch) -> bool {
+        let deadline = Instant::now() + PATIENCE + 2 * self.longest;
+        let mut is_usable = self.send_in_background(launch.tasks.clone()).is_ok();
+        while is_usable && Instant::now() < deadline {
+            is_usable = match self.inbox.next() {
+                Ok(Some(Reply::Ready)) => return true,
+                Ok(Some(reply)) => matches!(reply, Reply::Alive | Reply::Ran { is_last: false, .. }),
+                Ok(None) => !matches!(self.inbox.fill(&self.stream), Ok(0)),
+                Err(_) => false,
+            };
+        }
+        false
     }
 
     /// Sends a request. If the worker is gone, [`WorkerProcess::receive`] reports that.
@@ -244,11 +294,44 @@ impl WorkerProcess {
 
 impl Drop for WorkerProcess {
     fn drop(&mut self) {
+        // Only the worker can reap its snapshot, whose CPU time would otherwise be missing from that of the command.
+        if has_children(self.child.id()) && !self.has_exited() && self.stream.shutdown(Shutdown::Write).is_ok() {
+            let deadline = Instant::now() + PATIENCE;
+            while !self.has_exited() && Instant::now() < deadline {
+                thread::sleep(Duration::from_millis(1));
+            }
+        }
         // Reaping the worker adds its CPU time to this process, and completes its output.
         let _ = self.child.kill();
         let _ = self.child.wait();
         self.output.wait();
     }
+}
+
+/// Whether the main thread of a process has children, according to proc_tid_children(5).
+fn has_children(pid: u32) -> bool {
+    std::fs::read(format!("/proc/{pid}/task/{pid}/children")).is_ok_and(|list| !list.is_empty())
+}
+
+/// Starts a process from a thread that never ends. Linux sends a worker its parent-death signal as soon as the *thread*
+/// that has started it exits, and an idle worker outlives the threads of its runner.
+fn spawn_from_lasting_thread(command: Command) -> io::Result<Child> {
+    type Order = (Command, Sender<io::Result<Child>>);
+    static ORDERS: LazyLock<Sender<Order>> = LazyLock::new(|| {
+        let (sender, orders) = mpsc::channel::<Order>();
+        thread::spawn(move || {
+            for (mut command, reply) in orders {
+                let child = command.spawn();
+                // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
+                drop(command);
+                _ = reply.send(child);
+            }
+        });
+        sender
+    });
+    let (reply, child) = mpsc::channel();
+    ORDERS.send((command, reply)).expect("the thread never ends");
+    child.recv().expect("the thread answers each order")
 }
 
 fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
@@ -263,11 +346,10 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
     }
     // Ctrl-C must reach only the sweep, which then ends its workers.
     command.process_group(0);
-    let child = command.spawn()?;
-    // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
-    drop(command);
+    let child = spawn_from_lasting_thread(command)?;
     // The second side only repeats runs whose output the first has shown.
     let shown = if side == Side::Second { launch.shown.muted() } else { launch.shown.clone() };
     let output = Output::read(pipe, shown);
-    Ok(WorkerProcess { child, stream, inbox: Inbox::default(), output, fatal: None })
+    let (setup, longest) = (XxHash3_64::oneshot(&launch.setups[side as usize]), Duration::ZERO);
+    Ok(WorkerProcess { made: 0, longest, setup, child, stream, inbox: Inbox::default(), output, fatal: None })
 }

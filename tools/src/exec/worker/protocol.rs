@@ -39,8 +39,6 @@ pub(crate) struct Setup {
     pub executables: Executables,
     /// The variables that scenarios may pass on to their programs. The worker's own environment may differ.
     pub variables: BTreeMap<String, String>,
-    /// The scenarios to run.
-    pub tasks: Vec<TaskText>,
 }
 
 /// A task, as text.
@@ -63,8 +61,11 @@ pub(crate) struct TaskText {
 /// A request of the parent.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// The first request; the reply is `Ready`.
+    /// The first request, which has no reply.
     Setup(Setup),
+    /// The scenarios to run from now on; the reply is `Ready`. The runs that were asked for before are no longer needed,
+    /// and may have no reply.
+    Tasks(Vec<TaskText>),
     /// Make a run; the reply is `RunResult`.
     Run {
         /// The task, by its index.
@@ -111,7 +112,7 @@ pub(crate) enum Request {
 /// A reply of the worker.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Reply {
-    /// The setup is complete.
+    /// The tasks have been read.
     Ready,
     /// The run is not blocked. This is not the reply to the request.
     Alive,
@@ -143,8 +144,8 @@ pub(crate) enum Reply {
 /// The outcome of a run that the worker survived.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum End {
-    /// With a report, and its `reached_code`, which is not serialized with it.
-    Report(Box<Report>, ReachedCode),
+    /// With a report, and its `reached_code` and `setup_cpu`, which are not serialized with it.
+    Report(Box<Report>, ReachedCode, Duration),
     /// The scenario is wrong.
     BadScenario(Vec<Diagnostic>),
     /// The harness failed.

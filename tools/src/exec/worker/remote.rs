@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::ExitStatus;
+use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -48,7 +49,6 @@ pub(crate) struct Remote<'a> {
     since: Instant,
     /// The duration of the last run.
     last: Duration,
-    made: u64,
     /// Whether the worker is to be replaced before the next run.
     needs_replacement: bool,
     /// Whether the oldest is made a second time.
@@ -68,7 +68,6 @@ impl<'a> Remote<'a> {
             asked: VecDeque::new(),
             since: Instant::now(),
             last: Duration::ZERO,
-            made: 0,
             needs_replacement: false,
             is_retry: false,
             protocol_errors: 0,
@@ -109,9 +108,9 @@ impl<'a> Remote<'a> {
         self.since = Instant::now();
         self.last = took;
         self.is_retry = false;
-        self.needs_replacement = self.made + 1 >= MAX_RUNS
+        self.needs_replacement = self.made() + 1 >= MAX_RUNS
             || self.needs_replacement
-            || self.made.is_multiple_of(MEASURE_EVERY) && self.has_grown();
+            || self.made().is_multiple_of(MEASURE_EVERY) && self.has_grown();
         Some((ran, took))
     }
 
@@ -124,9 +123,9 @@ impl<'a> Remote<'a> {
         }
     }
 
-    /// Whether earlier runs may have used up the memory of the current one.
-    fn may_have_leaked(&self) -> bool {
-        self.made > 0 && !self.is_retry
+    /// The number of runs that the current worker has made.
+    fn made(&self) -> u64 {
+        self.process.as_ref().map_or(0, |process| process.made)
     }
 
     fn died(&self, run: Run, failure: Failure) -> RunResult {
@@ -135,7 +134,7 @@ impl<'a> Remote<'a> {
 
     /// The result of a run whose worker has ended, or `None` if the run deserves another try in a fresh worker: a
     /// signal from outside may not come again, and earlier runs may have leaked memory.
-    fn ended(&self, run: Run, status: ExitStatus, words: LastWords) -> Option<RunResult> {
+    fn ended(&self, run: Run, status: ExitStatus, words: LastWords, may_have_leaked: bool) -> Option<RunResult> {
         if let Some((signal, cause)) = death::signal_from_outside(status) {
             let why = format!("two worker processes in a row were killed by {signal}; {cause}");
             let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
@@ -144,7 +143,7 @@ impl<'a> Remote<'a> {
         }
         let failure = death::failure(Death::Ended(status), words);
         if failure.kind == death::OUT_OF_MEMORY {
-            if self.may_have_leaked() {
+            if may_have_leaked {
                 return None;
             }
             if let Some(limit) = limits::limit_of_host() {
@@ -170,15 +169,18 @@ impl<'a> Remote<'a> {
             return (!self.stop.is_interrupted_soon()).then_some((RunResult::NoWorker(why), Duration::ZERO));
         }
         let since = self.since;
+        // Earlier runs may have used up the memory of this one.
+        let may_have_leaked = self.made() > 0 && !self.is_retry;
         let received = self.process.as_mut()?.receive(self.launch.blocked_limit(), self.stop);
         let ran = match received {
             Received::Reply(Reply::Ran { seed, took_ns, end, is_last }) if seed == run.seed => {
-                if is_last {
-                    self.process = None;
+                let took = Duration::from_nanos(took_ns);
+                self.process.take_if(|_| is_last);
+                if let Some(process) = &mut self.process {
+                    (process.made, process.longest) = (process.made + 1, process.longest.max(took));
                 }
-                self.made += 1;
                 self.protocol_errors = 0;
-                return Some((self.ran(run, end), Duration::from_nanos(took_ns)));
+                return Some((self.ran(run, end), took));
             }
             Received::Stopped => return None,
             Received::Closed => match self.process.take()?.end() {
@@ -186,7 +188,7 @@ impl<'a> Remote<'a> {
                     return None;
                 }
                 Ok((status, words)) => {
-                    let Some(ran) = self.ended(run, status, words) else {
+                    let Some(ran) = self.ended(run, status, words, may_have_leaked) else {
                         self.is_retry = true;
                         return self.wait(run);
                     };
@@ -194,7 +196,7 @@ impl<'a> Remote<'a> {
                 }
                 Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
             },
-            Received::Reply(Reply::Overran(Overrun::Memory, _)) if self.may_have_leaked() => {
+            Received::Reply(Reply::Overran(Overrun::Memory, _)) if may_have_leaked => {
                 (self.process, self.is_retry) = (None, true);
                 return self.wait(run);
             }
@@ -226,7 +228,6 @@ impl<'a> Remote<'a> {
                 let Some(process) = &mut self.process else { break };
                 process.send(&Request::Run { task: run.scenario, seed: run.seed });
             }
-            self.made = 0;
             self.needs_replacement = false;
             self.since = Instant::now();
         }
@@ -235,8 +236,8 @@ impl<'a> Remote<'a> {
 
     fn ran(&self, run: Run, end: End) -> RunResult {
         match end {
-            End::Report(mut report, reached_code) => {
-                report.reached_code = reached_code;
+            End::Report(mut report, reached_code, setup_cpu) => {
+                (report.reached_code, report.setup_cpu) = (reached_code, setup_cpu);
                 RunResult::Ended(report)
             }
             End::Broken(why) => RunResult::Broken(why),
@@ -308,6 +309,14 @@ impl<'a> Remote<'a> {
         };
         self.process = None;
         Err(why)
+    }
+}
+
+impl Drop for Remote<'_> {
+    fn drop(&mut self) {
+        if let Some(idle) = self.launch.idle.as_ref().filter(|_| !self.needs_replacement) {
+            idle.lock().unwrap_or_else(PoisonError::into_inner).extend(self.process.take());
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use super::in_process::InProcess;
 use super::limits::Limits;
-use super::process::Launch;
+use super::process::{IdleWorkers, Launch};
 use super::remote::Remote;
 use super::task::Task;
 use super::{Runner, Side, Workers};
@@ -44,6 +44,12 @@ impl<'a> Runners<'a> {
             Workers::Threads => None,
         };
         Ok(Runners { tasks, launch })
+    }
+
+    /// Lets the runners take their workers from a list, and leave them there. They must only be asked for runs and
+    /// traces, because a worker that was started for those cannot write files.
+    pub(crate) fn reusing(self, idle: &IdleWorkers) -> Runners<'a> {
+        Runners { launch: self.launch.map(|launch| launch.reusing(idle)), ..self }
     }
 
     /// A new runner in a worker process, if processes are used.

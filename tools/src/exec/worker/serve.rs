@@ -1,7 +1,8 @@
 //! The worker: `dst worker`, a process that makes runs for a sweep.
 //!
 //! One thread reads requests, and another thread executes them. When the parent is gone, the reader ends the process,
-//! even during a run. A third thread is the [watchdog](super::watchdog).
+//! even during a run. A third thread is the [watchdog](super::watchdog). A worker may have further processes, which are
+//! its [snapshots](Snapshots).
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -17,14 +18,15 @@ use std::{process, thread};
 use anyhow::{Context, Result, anyhow};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use seedbed::boundary::Profile;
-use seedbed::{Report, Scenario};
+use seedbed::{Report, Scenario, Snapshots, Usage};
 
 use super::in_process::InProcess;
+use super::limits::memory_in_use;
 use super::output::MARK;
 use super::process::NAME_HANG;
 use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
 use super::task::Task;
-use super::watchdog::Watchdog;
+use super::watchdog::{self, Watchdog};
 use super::{Run, RunResult, Runner, Side};
 use crate::base::exit::{BadInput, Exit};
 use crate::catalog::registry::Registry;
@@ -50,17 +52,17 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
     seedbed::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that locates a hang")?;
-    let requests = read_requests(stream.try_clone()?);
-    let Ok(Request::Setup(setup)) = requests.recv() else {
+    let mut inbox = Inbox::default();
+    let Some(Request::Setup(setup)) = next_request(&mut inbox, &stream) else {
         return Err(anyhow!("the worker got a request before its setup"));
     };
-    let tasks = match tasks(&setup, registry) {
-        Ok(tasks) => tasks,
-        Err(error) => {
-            send(&stream, &Reply::Cannot(format!("{error:#}")))?;
-            return Err(error);
-        }
-    };
+    let snapshots = Arc::new(supervised_snapshots(&setup));
+    let mut requests = read_requests(inbox, stream.try_clone()?, snapshots.clone()).into_iter().peekable();
+    setup.executables.clone().provide();
+    builtin::provide_variables(setup.variables.clone());
+    // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
+    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
+    setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
     if setup.side == Side::Second {
         perturb_process();
     }
@@ -76,28 +78,47 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     let watchdog = Watchdog::start(setup.timeout, setup.memory, move |overrun| {
         notify(overrun.map_or(Reply::Alive, |overrun| Reply::Overran(overrun, Profile::current())))
     })?;
-    send(&*stream.lock().unwrap_or_else(PoisonError::into_inner), &Reply::Ready)?;
-    let mut runner = InProcess::on(setup.side, &tasks);
-    let mut requests = requests.into_iter().peekable();
-    #[cfg(target_os = "linux")]
-    if !setup.executables.paths.is_empty() {
-        super::confinement::confine(requests.peek().and_then(output_of));
-    }
-    for request in requests {
-        let is_plain = matches!(request, Request::Run { .. } | Request::WritePartial { .. });
-        watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDED }));
-        let reply = answer(request, &mut runner, &tasks, writers);
-        watchdog.end();
+    let reply = |reply: &Reply| {
         let stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Err(error) = send(&*stream, &reply) {
-            // Too large for a frame: nothing was written yet.
-            send(&*stream, &too_large(&reply, &error.to_string()))?;
+        // If it is too large for a frame, nothing has been written yet.
+        send(&*stream, reply).or_else(|error| send(&*stream, &too_large(reply, &error.to_string())))
+    };
+    let mut is_confined = setup.executables.paths.is_empty();
+    while let Some(Request::Tasks(texts)) = requests.next() {
+        snapshots.set_cancelled(false);
+        let tasks = tasks(&texts, registry).inspect_err(|error| _ = reply(&Reply::Cannot(format!("{error:#}"))))?;
+        reply(&Reply::Ready)?;
+        if !std::mem::replace(&mut is_confined, true) {
+            #[cfg(target_os = "linux")]
+            super::confinement::confine(requests.peek().and_then(output_of));
         }
-        if matches!(reply, Reply::Ran { is_last: true, .. }) {
-            break;
+        // The second side boots each run, so that a comparison also shows that a snapshot has not changed it.
+        let mut runner = InProcess::on(setup.side, &tasks);
+        runner.snapshots = (setup.side != Side::Second).then(|| snapshots.clone());
+        while let Some(request) = requests.next_if(|request| !matches!(request, Request::Tasks(_))) {
+            if snapshots.is_cancelled() {
+                continue;
+            }
+            let is_plain = matches!(request, Request::Run { .. } | Request::WritePartial { .. });
+            watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDED }));
+            let answer = answer(request, &mut runner, &tasks, writers);
+            watchdog.end();
+            reply(&answer)?;
+            if matches!(answer, Reply::Ran { is_last: true, .. }) {
+                return Ok(Exit::Passed);
+            }
         }
     }
     Ok(Exit::Passed)
+}
+
+/// Snapshots whose children have the limits of a run. A run that exceeds one there is repeated in the worker itself,
+/// where the watchdog finds out why.
+fn supervised_snapshots(&Setup { timeout, memory, .. }: &Setup) -> Snapshots {
+    Snapshots::new(move |Usage { pid, cpu }| {
+        watchdog::restart_account();
+        cpu < timeout && memory.is_none_or(|limit| memory_in_use(pid) <= Some(limit))
+    })
 }
 
 /// The directory to which a request writes. Such a request is the only one of its worker.
@@ -136,26 +157,37 @@ fn connection() -> Result<UnixStream> {
     Ok(stream)
 }
 
-/// Reads requests on a separate thread, which ends the process at EOF.
-fn read_requests(stream: UnixStream) -> Receiver<Request> {
+/// Waits for a request. `None` if the parent is gone.
+fn next_request(inbox: &mut Inbox, stream: &UnixStream) -> Option<Request> {
+    loop {
+        if let Some(request) = inbox.next().ok()? {
+            return Some(request);
+        }
+        inbox.fill(stream).ok().filter(|read| *read > 0)?;
+    }
+}
+
+/// Reads the requests after the setup on a separate thread, which ends the process at EOF.
+fn read_requests(mut inbox: Inbox, stream: UnixStream, snapshots: Arc<Snapshots>) -> Receiver<Request> {
     let (sender, requests) = mpsc::channel();
     thread::spawn(move || {
-        let mut inbox = Inbox::default();
-        while let Ok(1..) = inbox.fill(&stream) {
-            while let Ok(Some(request)) = inbox.next() {
-                if sender.send(request).is_err() {
-                    return;
-                }
+        while let Some(request) = next_request(&mut inbox, &stream) {
+            if matches!(request, Request::Tasks(_)) {
+                snapshots.set_cancelled(true);
+            }
+            if sender.send(request).is_err() {
+                return;
             }
         }
+        // The current run must not boot anew when its snapshot is gone.
+        snapshots.set_cancelled(true);
+        snapshots.clear();
         process::exit(0);
     });
     requests
 }
 
-fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
-    setup.executables.clone().provide();
-    builtin::provide_variables(setup.variables.clone());
+fn tasks<'a>(texts: &[TaskText], registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
     let task = |text: &TaskText| {
         let scenario = Scenario::parse(&text.path, &text.scenario)?;
         let entry = registry.of(scenario.draft()).context("the worker does not have the parent's systems")?;
@@ -168,15 +200,12 @@ fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>>
             lossless: text.lossless,
         })
     };
-    // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
-    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
-    setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
-    setup.tasks.iter().map(task).collect()
+    texts.iter().map(task).collect()
 }
 
 fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writers: &Writers) -> Reply {
     match request {
-        Request::Setup(_) => Reply::Cannot("the worker is already set up".to_owned()),
+        Request::Setup(_) | Request::Tasks(_) => Reply::Cannot("the worker is already set up".to_owned()),
         Request::Run { task, seed } => {
             mark();
             let made = runner.run(Run { scenario: task, seed });
@@ -216,7 +245,8 @@ fn end(ran: RunResult) -> End {
     match ran {
         RunResult::Ended(mut report) => {
             let reached_code = std::mem::take(&mut report.reached_code);
-            End::Report(report, reached_code)
+            let setup_cpu = report.setup_cpu;
+            End::Report(report, reached_code, setup_cpu)
         }
         RunResult::BadScenario(error) => End::BadScenario(error.diagnostics().to_vec()),
         RunResult::NoWorker(why) => End::Denied(why),

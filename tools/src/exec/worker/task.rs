@@ -67,7 +67,7 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
         reseed,
         model: task.model,
         lossless: task.lossless,
-        on_image: Some(watchdog::begin_image),
+        on_image: Some(watchdog::restart_account),
         ..options
     };
     match catch_unwind(AssertUnwindSafe(|| seedbed::run(task.system, &task.scenario, seed, options))) {

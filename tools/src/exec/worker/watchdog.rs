@@ -29,11 +29,12 @@ const MAX_INTERVAL: Duration = Duration::from_millis(100);
 /// The time that a run uses between two reports that it is not blocked.
 const REPORT_EVERY: Duration = Duration::from_millis(20);
 
-static HAS_NEW_IMAGE: AtomicBool = AtomicBool::new(false);
+static HAS_NEW_ACCOUNT: AtomicBool = AtomicBool::new(false);
 
-/// Notes that the run goes on to another crash image, which gets a whole limit of its own.
-pub(super) fn begin_image() {
-    HAS_NEW_IMAGE.store(true, Ordering::Relaxed);
+/// Gives the run a whole limit again, because it goes on to another crash image, or waits for a child that has limits
+/// of its own.
+pub(super) fn restart_account() {
+    HAS_NEW_ACCOUNT.store(true, Ordering::Relaxed);
 }
 
 /// Why a run was ended: its memory, or what it was doing when its time was over.
@@ -135,8 +136,10 @@ impl Watchdog {
             let time = if activity == Activity::Locked { interval } else { cpu - before };
             let overrun = if memory.is_some_and(|limit| memory_in_use(std::process::id()) > Some(limit)) {
                 Some(Overrun::Memory)
-            } else if HAS_NEW_IMAGE.swap(false, Ordering::Relaxed) || !account.is_open {
+            } else if HAS_NEW_ACCOUNT.swap(false, Ordering::Relaxed) || !account.is_open {
                 *account = Account { limit: account.limit, is_open: true, ..Account::default() };
+                // A run that waits for a child uses no CPU time here, but is not blocked.
+                unreported += interval;
                 None
             } else {
                 account.charge(time, activity)

@@ -44,9 +44,9 @@ use seedbed_tools::{Console, Exit};
 use serde_json::Value;
 
 /// What a command wrote, and how it ended.
-struct Ended {
+pub(crate) struct Ended {
     exit: Exit,
-    out: String,
+    pub out: String,
     err: String,
 }
 
@@ -87,7 +87,7 @@ impl Buffer {
 }
 
 /// `dst("sweep directory --seeds 7")`
-fn dst(line: &str) -> Ended {
+pub(crate) fn dst(line: &str) -> Ended {
     // As in a real `dst`, the handler of `--break-at` must precede the loader's. Otherwise it would pass the signal on.
     static TRAP: std::sync::Once = std::sync::Once::new();
     let flag = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));

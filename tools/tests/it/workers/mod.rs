@@ -11,6 +11,8 @@ mod deaths;
 mod determinism;
 mod endings;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod forks;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod host;
 mod interruption;
 mod kept;

@@ -4,7 +4,7 @@
 //! a crash point. A check learns of acknowledgements from its events. Without a check, the node's messages and the
 //! clients' results count as acknowledgements.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
 use seedbed_core::base::NodeId;
@@ -14,6 +14,7 @@ use seedbed_core::fault::Fault;
 use seedbed_core::trace::{self, FaultClass, Kind, Payload};
 use seedbed_core::world::{self, Outputs};
 
+use super::restart::{Forks, Strike};
 use super::sample::Sample;
 use super::{Enumeration, Leaves, PowerLoss};
 use crate::run::injector::Injector;
@@ -34,8 +35,8 @@ enum Task {
     Check(Snapshot<toml::Table>),
     /// It notes the images for later executions.
     Note,
-    /// It loses power at one of them.
-    Strike(PowerLoss),
+    /// It loses power at one of them, or lets a child do so at each of several.
+    Strike(Strike),
 }
 
 /// The points and images of an execution so far.
@@ -52,6 +53,8 @@ pub(in crate::run) struct Points {
     /// The number of events that the check has seen.
     events: Cell<u64>,
     has_struck: Cell<bool>,
+    /// The power loss for which this process was forked.
+    forked_for: OnceCell<PowerLoss>,
     drawn: RefCell<Vec<Image>>,
     states: Option<RefCell<Sample<Image>>>,
 }
@@ -64,7 +67,7 @@ impl Run<'_> {
         nodes: &[NodeSpec],
         injector: Rc<Injector>,
         reseed: Option<Reseed>,
-        loss: Option<&PowerLoss>,
+        strike: Option<Strike>,
     ) -> Option<Rc<Points>> {
         let table = self.plan.images.clone()?;
         let (role, task) = match &table.of {
@@ -72,7 +75,7 @@ impl Run<'_> {
             Some(check) => {
                 (self.description.image_checks.get(check), Task::Check(instance.install_image_check(check)?))
             }
-            None => (table.role.as_ref(), loss.cloned().map_or(Task::Note, Task::Strike)),
+            None => (table.role.as_ref(), strike.map_or(Task::Note, Task::Strike)),
         };
         let key = |name| Seed(self.seed).key(Purpose::Images, name);
         let reseed = reseed.filter(|reseed| reseed.changes(Stream::Disk));
@@ -87,6 +90,7 @@ impl Run<'_> {
             changes: Cell::new(key("run").draw(0, 0).below(table.every)),
             events: Cell::new(0),
             has_struck: Cell::new(false),
+            forked_for: OnceCell::new(),
             drawn: RefCell::default(),
             states: table.states.map(|bound| RefCell::new(Sample::new(bound as usize, key("states")))),
             table,
@@ -125,7 +129,7 @@ impl Points {
         }
     }
 
-    /// Runs the main phase of a scenario that restarts its nodes. Returns whether the power was lost, which ends it.
+    /// Runs the main phase of a scenario that restarts its nodes. Returns whether a power loss has ended it.
     pub(in crate::run) fn run_main(self: &Rc<Self>, ends: u64) -> bool {
         self.follow_changes();
         world::with(|world| world.halts.outputs = self.states.is_some().then(|| Outputs::of(self.nodes.clone())));
@@ -133,11 +137,11 @@ impl Points {
             if world::with(|world| world.halts.outputs.as_mut().is_some_and(Outputs::take_due)) {
                 self.visit_all();
             }
-            self.has_struck.get()
+            self.has_struck.get() || self.forks().is_some_and(Forks::is_done)
         });
         self.visit_all();
         world::with(|world| (world.listeners.disk, world.halts.outputs) = (None, None));
-        self.has_struck.get()
+        self.has_struck.get() || self.is_only_for_forks()
     }
 
     /// A point for the states of each node that is up.
@@ -155,13 +159,22 @@ impl Points {
         if !draws && self.states.is_none() {
             return;
         }
-        let can_lose = world::with(|world| world.before_power_loss(node));
-        if let Task::Strike(loss) = &self.task {
-            if (loss.point, loss.node, loss.at_ns) == (point, node, at_ns) {
-                self.strike(loss);
+        world::with(|world| world.sync_if_lossless(node));
+        let is_here = |loss: &PowerLoss| (loss.point, loss.node, loss.at_ns) == (point, node, at_ns);
+        match &self.task {
+            Task::Strike(_) if self.has_struck.get() => return,
+            Task::Strike(Strike::At(loss)) if is_here(loss) => return self.strike(loss),
+            Task::Strike(Strike::At(_)) => return,
+            Task::Strike(Strike::InChildren(forks)) => {
+                match forks.fork_while(is_here) {
+                    Some(loss) => self.strike(self.forked_for.get_or_init(|| loss)),
+                    None => world::with(|world| world.kernel.halted |= forks.is_done()),
+                }
+                return;
             }
-            return;
+            Task::Check(_) | Task::Note => {}
         }
+        let can_lose = world::with(|world| world.before_power_loss(node));
         // A restart is a fault like any other, so it spares the last copy in memory.
         if matches!(self.task, Task::Note) && self.injector.protects_from(&Fault::Crash(vec![node])).is_some() {
             return;
@@ -224,12 +237,26 @@ impl Points {
 
     /// The power loss that this execution tests.
     pub(in crate::run) fn loss(&self) -> Option<&PowerLoss> {
-        if let Task::Strike(loss) = &self.task { Some(loss) } else { None }
+        if let Task::Strike(Strike::At(loss)) = &self.task { Some(loss) } else { self.forked_for.get() }
+    }
+
+    fn forks(&self) -> Option<&Forks> {
+        if let Task::Strike(Strike::InChildren(forks)) = &self.task { Some(forks) } else { None }
+    }
+
+    /// Whether this process is the parent of the ones that lose power, and so needs no phase after the main one.
+    pub(in crate::run) fn is_only_for_forks(&self) -> bool {
+        self.forks().is_some() && self.forked_for.get().is_none()
     }
 
     /// Whether the execution has reached its power loss.
     pub(in crate::run) fn has_struck(&self) -> bool {
         self.has_struck.get()
+    }
+
+    /// Whether this is the first execution of a run that restarts its nodes on images.
+    pub(super) fn is_noting(&self) -> bool {
+        matches!(self.task, Task::Note)
     }
 
     /// The name of the check that opens the images, if there is one.

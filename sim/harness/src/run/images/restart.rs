@@ -1,20 +1,28 @@
 //! Images without a check: the node is restarted on each, and the final workload runs against it.
 //!
-//! A running program cannot be copied, but a run is deterministic. So its first execution notes the images, and each
-//! image gets an execution of its own, which is the same up to its point.
+//! Which images a run has is known only at its end. So its first execution notes them, and each image gets an execution
+//! of its own, which is the same up to its point. With [snapshots](crate::run::snapshots), that common part is executed
+//! once: a second execution forks at each point, and the child loses power.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use seedbed_core::base::{Failure, FailureKind};
-use seedbed_core::world;
+use seedbed_core::world::snapshot::{Forked, fork};
+use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
 
 use super::{Enumeration, PowerLoss, count};
 use crate::run::phases::Ended;
 use crate::run::prepare::Run;
 use crate::run::report::Report;
-use crate::run::{RunError, RunOptions};
+use crate::run::snapshots::{self, Snapshots};
+use crate::run::{Execution, RunError, RunOptions};
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::KNOWN;
 use crate::system::faults;
+
+/// A fork and the page faults after it take a millisecond or two, as an execution with so many events does.
+const EVENTS_PER_FORK: u64 = 2000;
 
 /// What the first execution has noted.
 #[derive(Default)]
@@ -25,18 +33,71 @@ pub(in crate::run) struct Noted {
 }
 
 /// An execution that loses power.
-#[derive(Clone, Copy)]
 pub(in crate::run) struct Restart<'a> {
-    pub loss: &'a PowerLoss,
+    pub strike: Strike,
     /// The faults of the first execution. A frozen file needs them all, or it would have other images.
     pub faults: &'a [FrozenFault],
+}
+
+/// Where an execution loses power.
+#[derive(Clone)]
+pub(in crate::run) enum Strike {
+    At(PowerLoss),
+    InChildren(Arc<Forks>),
+}
+
+/// The power losses of a run, in its order, with the reports of the children that have suffered them so far.
+pub(in crate::run) struct Forks {
+    losses: Vec<PowerLoss>,
+    snapshots: Arc<Snapshots>,
+    /// An entry is `None` if its child has died or exceeded a limit.
+    reports: Mutex<Vec<Option<Box<Report>>>>,
+}
+
+impl Forks {
+    fn reports(&self) -> MutexGuard<'_, Vec<Option<Box<Report>>>> {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The next power loss. After a child without a report, each further one would probably take its whole limit too.
+    fn next(&self) -> Option<&PowerLoss> {
+        let reports = self.reports();
+        let has_passed = reports.last().is_none_or(|last| last.as_deref().is_some_and(|it| !has_failed(it)));
+        self.losses.get(reports.len()).filter(|_| has_passed)
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.next().is_none()
+    }
+
+    /// Forks a child for each of the next power losses that belong to the current point, and waits for its report. In a
+    /// child, it returns that child's power loss.
+    pub(super) fn fork_while(&self, is_here: impl Fn(&PowerLoss) -> bool) -> Option<PowerLoss> {
+        while let Some(loss) = self.next().filter(|loss| is_here(loss)) {
+            let _passthrough = Passthrough::begin();
+            let report = match fork() {
+                Ok(Forked::InChild(parent)) => {
+                    snapshots::become_continuation(parent);
+                    return Some(loss.clone());
+                }
+                Ok(Forked::InParent(child)) => self.snapshots.await_report(&child),
+                Err(_) => None,
+            };
+            self.reports().push(report);
+        }
+        None
+    }
+}
+
+fn has_failed(report: &Report) -> bool {
+    report.violations().next().is_some()
 }
 
 impl Ended<'_> {
     /// Takes the notes of a first execution. Its expectations see the counters that it will have if all images pass.
     pub(in crate::run) fn note_images(&mut self) -> Noted {
         let points = self.prepared.points.as_ref();
-        let Some(points) = points.filter(|points| points.check().is_none() && points.loss().is_none()) else {
+        let Some(points) = points.filter(|points| points.is_noting()) else {
             return Noted::default();
         };
         let (images, enumeration) = points.take(self.finished.healed_ns.is_some());
@@ -80,8 +141,7 @@ impl Run<'_> {
     pub(in crate::run) fn restart_on_images(&self, options: RunOptions) -> Result<Report, RunError> {
         let &RunOptions { ref checks, coverage, reseed, lossless, on_image, .. } = &options;
         let plain = || RunOptions { checks: checks.clone(), coverage, reseed, lossless, ..RunOptions::default() };
-        let (mut report, Noted { losses, mut enumeration, faults }) = self.execute(None, None, plain())?;
-        let has_failed = |report: &Report| report.violations().next().is_some();
+        let (mut report, Noted { losses, mut enumeration, faults }) = self.execute(Execution::default(), plain())?;
         if let Some(enumeration) = enumeration.as_mut().filter(|_| has_failed(&report)) {
             enumeration.states = None;
         }
@@ -89,10 +149,27 @@ impl Run<'_> {
         // A replay makes all executions again, so it needs the files of each.
         let (mut read, mut unread) = (report.host_files.clone(), report.unread_files.clone());
         let (mut times, mut links) = (report.file_times.clone(), report.host_links.clone());
+        let striking =
+            |strike| Execution { restart: Some(Restart { strike, faults: &faults }), ..Execution::default() };
+        let mut forked = Vec::new().into_iter();
+        // The code that a child reaches would not be counted.
+        let is_long = report.events > EVENTS_PER_FORK || !self.description.executables.is_empty();
+        let is_worthwhile = is_long && losses.len() > 1 && !has_failed(&report) && self.code_meter.is_none();
+        if let Some(snapshots) = options.snapshots.clone().filter(|_| is_worthwhile) {
+            on_image.inspect(|on_image| on_image());
+            let forks = Arc::new(Forks { losses: losses.clone(), snapshots, reports: Mutex::default() });
+            self.execute(striking(Strike::InChildren(forks.clone())), plain())?;
+            if forks.snapshots.is_cancelled() {
+                return Err(RunError::Cancelled);
+            }
+            forked = std::mem::take(&mut *forks.reports()).into_iter();
+        }
         while let Some(loss) = losses.get(opened).filter(|_| !has_failed(&report)) {
             on_image.inspect(|on_image| on_image());
-            let restart = Some(Restart { loss, faults: &faults });
-            let (mut again, _) = self.execute(None, restart, plain())?;
+            let mut again = match forked.next().flatten() {
+                Some(report) => *report,
+                None => self.execute(striking(Strike::At(loss.clone())), plain())?.0,
+            };
             opened += 1;
             read.append(&mut again.host_files);
             unread.append(&mut again.unread_files);
@@ -100,14 +177,14 @@ impl Run<'_> {
             links.append(&mut again.host_links);
             digests.write(again.digest.as_bytes());
             if has_failed(&again) {
-                (report, shown) = (again, restart);
+                (report, shown) = (again, Some(Strike::At(loss.clone())));
             } else {
                 add_new(&mut known, again.known);
             }
         }
         // Only now is it known which execution to show.
         if options.recorder.is_some() || options.freeze || options.history || options.on_history.is_some() {
-            (report, _) = self.execute(None, shown, options)?;
+            (report, _) = self.execute(shown.map(striking).unwrap_or_default(), options)?;
         }
         count(losses[..opened].iter(), enumeration, &mut report.counters);
         report.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));

@@ -17,6 +17,12 @@ impl Injector {
         if let Some(why) = is_permanent.then(|| self.leaves_no_majority(fault)).flatten() {
             return Some(why);
         }
+        let restarts = || self.state.borrow().injected.iter().map(|it| it.fault.takes_down().len() as u64).sum::<u64>();
+        if let Some(budget) =
+            self.restart_budget.get().filter(|budget| !fault.takes_down().is_empty() && restarts() >= *budget)
+        {
+            return Some(format!("faults have used up the restart_budget of {budget}"));
+        }
         let nodes = &self.roster.nodes;
         let mut by_group: Map<&str, (NodeId, usize)> = Map::new();
         // A node that is stopping, or whose journal aborts, counts as down already.
@@ -27,7 +33,7 @@ impl Injector {
         for (group, (first, more)) in by_group {
             let of_group = (0..nodes.len()).filter(|&index| nodes[index].group == group);
             let (down, all) = (of_group.clone().filter(|&index| !is_up(id(index))).count(), of_group.count());
-            let Some(allowed) = self.max_down.of(&nodes[first.index()]).allows(all) else { continue };
+            let Some(allowed) = self.max_down.borrow().of(&nodes[first.index()]).allows(all) else { continue };
             if down + more > allowed {
                 return Some(format!("{down} of {all} {group} nodes are down and max_down allows {allowed}"));
             }

@@ -152,7 +152,7 @@ impl Injector {
         // The `for` of a rule may be meant for its other alternatives.
         let lasts = lasts.filter(|_| !fault.is_momentary());
         let is_permanent = lasts == Some(FOREVER_NS);
-        if !self.frozen
+        if !self.frozen.get()
             && let Some(why) = self.over_budget(&fault, is_permanent)
         {
             world::with(|world| {

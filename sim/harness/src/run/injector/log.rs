@@ -31,7 +31,7 @@ impl Injector {
     fn original<'n>(&self, name: &'n str) -> &'n str {
         let numbered = |(rule, number): &(&str, &str)| !rule.is_empty() && number.bytes().all(|b| b.is_ascii_digit());
         match name.rsplit_once('-').filter(numbered) {
-            Some((rule, _)) if self.frozen => rule,
+            Some((rule, _)) if self.frozen.get() => rule,
             _ => name,
         }
     }
@@ -85,7 +85,7 @@ impl Injector {
         };
         let each = state.injected.iter().enumerate().map(|(i, injected)| FrozenFault {
             // In a frozen file the names are unique already.
-            name: if self.frozen { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
+            name: if self.frozen.get() { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
             fault: with_defaults(injected.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
             exact: injected.exact,
             when: injected.when.clone(),

@@ -22,6 +22,7 @@ use std::rc::Rc;
 
 use agenda::{Due, State};
 use fire::Point;
+pub(super) use occurrences::watch_of;
 pub(crate) use rule::Rule;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::seed::{Purpose, Seed};
@@ -30,6 +31,7 @@ use seedbed_core::kernel::Stop;
 use seedbed_core::world::{self, Crash};
 
 use crate::run::reseed::{Reseed, Stream};
+use crate::run::snapshots;
 use crate::scenario::Plan;
 use crate::scenario::max_down::MaxDown;
 use crate::scenario::roster::Roster;
@@ -46,11 +48,13 @@ pub(super) struct Injector {
     roster: Roster,
     selectors: Vec<NamedSelector>,
     protected: Vec<Protections>,
-    max_down: MaxDown,
-    frozen: bool,
-    seed: Seed,
-    /// The pending reseeding.
+    max_down: RefCell<MaxDown>,
+    restart_budget: Cell<Option<u64>>,
+    frozen: Cell<bool>,
+    seed: Cell<Seed>,
+    /// The pending reseeding, and the one that has been performed.
     reseed: Cell<Option<Reseed>>,
+    reseeded: Cell<Option<Reseed>>,
     /// Overrides of parameters, by fault and node, oldest first.
     parameters: RefCell<Vec<(u32, NodeId, toml::Table)>>,
     state: RefCell<State>,
@@ -69,24 +73,52 @@ impl Injector {
             protected: if plan.run.protect { instance.install_protected() } else { Vec::new() },
             instance,
             roster: Roster::new(nodes, plan.run.zones),
-            max_down: plan.run.max_down.clone(),
-            frozen: plan.frozen.is_some(),
-            seed,
+            max_down: RefCell::default(),
+            restart_budget: Cell::new(None),
+            frozen: Cell::new(false),
+            seed: Cell::new(seed),
             reseed: Cell::new(reseed),
+            reseeded: Cell::new(None),
             parameters: RefCell::default(),
-            state: RefCell::new(State { rules: Rule::all(&plan.faults, seed), ..State::default() }),
+            state: RefCell::default(),
         });
-        injector.listen();
-        injector.watch();
+        injector.plan(plan, seed);
         injector
     }
 
-    fn reseed(&self, reseed: Reseed) {
-        self.reseed.set(None);
+    /// Takes the rules of a plan. They have no effect before the main phase, so they can be replaced until then.
+    pub(super) fn plan(&self, plan: &Plan, seed: Seed) {
+        self.max_down.replace(plan.run.max_down.clone());
+        self.restart_budget.set(plan.run.restart_budget);
+        self.frozen.set(plan.frozen.is_some());
+        self.seed.set(seed);
+        self.state.borrow_mut().rules = Rule::all(&plan.faults, seed);
+    }
+
+    /// Gives the world draws of the run's own seed, in place of those that it has shared with other seeds.
+    pub(super) fn leave_shared_setup(&self) {
+        let own = Reseed { at_ns: world::now(), number: Reseed::AFTER_SHARED_SETUP, only: None };
+        // A reseeding in the setup phase must last.
+        for reseed in [own].into_iter().chain(self.reseeded.get()) {
+            self.reseed_world(reseed);
+        }
+    }
+
+    fn reseed_world(&self, reseed: Reseed) {
         let clients = self.instance.client_role();
-        world::with(|world| reseed.apply(world, self.seed, clients.as_deref()));
+        world::with(|world| reseed.apply(world, self.seed.get(), clients.as_deref()));
+    }
+
+    /// Performs the pending reseeding, if it is due.
+    fn reseed(&self, now: u64) {
+        let is_due = |reseed: &Reseed| reseed.at_ns <= now;
+        let Some(due) = self.reseed.get().filter(is_due) else { return };
+        self.reseed.set(Some(snapshots::at_reseeding(due)));
+        let Some(reseed) = self.reseed.get().filter(is_due) else { return };
+        self.reseeded.set(self.reseed.take());
+        self.reseed_world(reseed);
         if reseed.changes(Stream::Faults) {
-            let seed = reseed.seed(self.seed);
+            let seed = reseed.seed(self.seed.get());
             for rule in &mut self.state.borrow_mut().rules {
                 rule.key = seed.key(Purpose::Nemesis, &rule.name);
             }
@@ -94,7 +126,9 @@ impl Injector {
     }
 
     /// Starts the main phase, which lasts `main` nanoseconds: times in the file count from now.
-    pub(super) fn begin_main(&self, main: u64) {
+    pub(super) fn begin_main(self: &Rc<Self>, main: u64) {
+        self.listen();
+        self.watch();
         let now = world::now();
         let mut state = self.state.borrow_mut();
         state.in_main = true;
@@ -153,9 +187,7 @@ impl Injector {
                 world.kernel.halted = false;
                 world.kernel.now
             });
-            if let Some(reseed) = self.reseed.get().filter(|reseed| reseed.at_ns <= now) {
-                self.reseed(reseed);
-            }
+            self.reseed(now);
             self.run_due(now);
             if world::with(|world| world.kernel.halted) {
                 continue;

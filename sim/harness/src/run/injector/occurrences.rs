@@ -11,14 +11,15 @@ use seedbed_core::base::collections::Map;
 use seedbed_core::base::data::Data;
 use seedbed_core::base::message_type::{MessageType, SEPARATOR};
 use seedbed_core::base::{NodeId, glob_matches};
-use seedbed_core::observation::occurrence::{Occurrence, SeenCall, SeenMessage, Watch};
+use seedbed_core::observation::occurrence::{Occurrence, OccurrenceListener, SeenCall, SeenMessage, Watch};
 use seedbed_core::world;
 use seedbed_linux::program::{function_has_prefix, prefix_in, system_calls_named};
-use toml::{Table, Value};
+use toml::{Spanned, Table, Value};
 
 use super::fire::Point;
 use super::triggers::{Match, same};
 use super::{Injector, Rule};
+use crate::scenario::FaultRule;
 use crate::scenario::when::{Awaited, MessagePattern, PATH, When};
 
 /// What a rule keeps in order to match occurrences.
@@ -32,39 +33,45 @@ pub(super) struct Matcher {
     recent: (u64, Vec<Match>),
 }
 
-impl Injector {
-    /// Asks the world for the occurrences that the rules wait for.
-    pub(super) fn watch(self: &Rc<Self>) {
-        let (mut watch, mut watching) = (Watch::default(), Vec::new());
-        for (index, rule) in self.state.borrow_mut().rules.iter_mut().enumerate() {
-            let Some(when) = rule.rule.when.as_ref().map(|when| when.get_ref()) else { continue };
-            match when.awaited().next().expect("a trigger waits for something") {
-                Awaited::Event(_) | Awaited::Op(_) => continue,
-                Awaited::Reply(_) => watch.replies = true,
-                Awaited::Sent(_) => watch.sends = true,
-                Awaited::Delivered(_) => watch.deliveries = true,
-                Awaited::SyscallEntry(name) | Awaited::SyscallExit(name) => {
-                    rule.matcher.calls = system_calls_named(name);
-                    watch.syscalls.extend(&rule.matcher.calls);
-                    watch.paths |= !when.fields.is_empty();
-                }
-                Awaited::Function(name) => match prefix_in(name) {
-                    Some(prefix) => watch.first_calls.push(prefix.to_owned()),
-                    None if watch.functions.iter().any(|known| known == name) => {}
-                    None => watch.functions.push(name.to_owned()),
-                },
+/// The occurrences that these rules wait for.
+pub(in crate::run) fn watch_of<'a>(rules: impl IntoIterator<Item = &'a FaultRule>) -> Watch {
+    let mut all = Watch::default();
+    for when in rules.into_iter().filter_map(|rule| rule.when.as_ref()).map(Spanned::get_ref) {
+        let has_fields = !when.fields.is_empty();
+        let mut watch = Watch { message_fields: when.message().is_some() && has_fields, ..Watch::default() };
+        match when.awaited().next().expect("a trigger waits for something") {
+            Awaited::Event(_) | Awaited::Op(_) => {}
+            Awaited::Reply(_) => watch.replies = true,
+            Awaited::Sent(_) => watch.sends = true,
+            Awaited::Delivered(_) => watch.deliveries = true,
+            Awaited::SyscallEntry(name) | Awaited::SyscallExit(name) => {
+                (watch.syscalls, watch.paths) = (system_calls_named(name), has_fields);
             }
-            watch.message_fields |= when.message().is_some() && !when.fields.is_empty();
-            watching.push(index);
+            Awaited::Function(name) => match prefix_in(name) {
+                Some(prefix) => watch.first_calls.push(prefix.to_owned()),
+                None => watch.functions.push(name.to_owned()),
+            },
         }
-        if watching.is_empty() {
-            return;
+        all.add(&watch);
+    }
+    all
+}
+
+impl Injector {
+    /// Subscribes to the occurrences that the rules wait for.
+    pub(super) fn watch(self: &Rc<Self>) {
+        let (mut all, mut watching) = (Watch::default(), Vec::new());
+        for (index, rule) in self.state.borrow_mut().rules.iter_mut().enumerate() {
+            let watch = watch_of([&rule.rule]);
+            watching.extend((watch != Watch::default()).then_some(index));
+            all.add(&watch);
+            rule.matcher.calls = watch.syscalls;
         }
-        let injector = Rc::downgrade(self);
+        let (injector, is_watching) = (Rc::downgrade(self), !watching.is_empty());
         let listener = move |node: NodeId, occurrence: Occurrence<'_>| {
             injector.upgrade().inspect(|injector| injector.occurred(&watching, node, occurrence));
         };
-        world::watch(watch, Rc::new(listener));
+        world::listen_to_occurrences(all, is_watching.then(|| Rc::new(listener) as OccurrenceListener));
     }
 
     fn occurred(&self, watching: &[usize], node: NodeId, occurrence: Occurrence<'_>) {

@@ -180,6 +180,7 @@ impl Rules<'_> {
             self.report("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");
         }
         for (key, budget, expected) in [
+            ("seeds_per_setup", run.seeds_per_setup, "expected at least 1 seed"),
             ("check_budget", run.check_budget, "expected at least 1 step"),
             ("event_budget", run.event_budget, "expected at least 1 event"),
         ] {

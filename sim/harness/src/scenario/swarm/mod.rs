@@ -91,7 +91,8 @@ impl<'a> Generator<'a> {
         self.validate(&subject)?;
 
         let episode = self.choose_episode(&subject);
-        let args = episode.map(|episode| episode.args(&subject)).unwrap_or_default();
+        let mut args = subject.template()["args"].as_table().expect("the template has [args]").clone();
+        args.extend(episode.into_iter().flat_map(|episode| episode.args(&subject)));
         self.add_workloads(&subject, &schemas.workloads, &args, phases)?;
         let has_images = episode.is_none() && self.add_images(&subject)?;
         self.add_run(&subject)?;

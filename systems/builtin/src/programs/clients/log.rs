@@ -30,6 +30,8 @@ pub(in crate::programs) struct Log {
     pub(super) values: RefCell<ValueFormat>,
     pub(super) keys: RefCell<Keys>,
     pub(super) burst: Cell<Burst>,
+    /// The virtual time at which the next operation would begin if all had kept to the maximum rate.
+    pub(super) next_due_ns: Cell<u64>,
     pub(super) versions: RefCell<Versions>,
     pub(super) watches: RefCell<Watches>,
     pub(super) service: RefCell<Service>,
@@ -51,6 +53,7 @@ impl Log {
             values: RefCell::new(values),
             keys: RefCell::new(keys),
             burst: Cell::default(),
+            next_due_ns: Cell::default(),
             versions: RefCell::default(),
             watches: RefCell::default(),
             service: RefCell::default(),

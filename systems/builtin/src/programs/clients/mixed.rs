@@ -63,7 +63,13 @@ pub(in crate::programs) struct Mixed {
     timeout_factor: u32,
     /// The maximum number of operations per client, or 0 for no limit.
     ops: u64,
+    /// The number of operations per second that all clients together may keep up, or 0 for no limit. They may be ahead
+    /// of this rate by four seconds, so short bursts keep their density.
+    max_rate: u64,
 }
+
+/// How far the clients may be ahead of `max_rate`.
+const MAX_LEAD: Duration = Duration::from_secs(4);
 
 impl Default for Mixed {
     fn default() -> Mixed {
@@ -81,6 +87,7 @@ impl Default for Mixed {
             idle: Time::from_millis(500),
             timeout_factor: 1,
             ops: 0,
+            max_rate: 0,
         }
     }
 }
@@ -115,6 +122,18 @@ impl Mixed {
             } else {
                 return client.log.burst.set(Burst { left: burst.left - 1, ..burst });
             }
+        }
+    }
+
+    /// Waits until `max_rate` allows another operation. This is a token bucket, in the form of the generic cell rate
+    /// algorithm (ITU-T I.371).
+    async fn await_budget(&self, client: &Performer<'_>) {
+        let Some(interval_ns) = 1_000_000_000_u64.checked_div(self.max_rate) else { return };
+        let now = history::now_ns();
+        let due = client.log.next_due_ns.get().max(now);
+        client.log.next_due_ns.set(due + interval_ns);
+        if let Some(early_by) = Duration::from_nanos(due - now).checked_sub(MAX_LEAD) {
+            time::sleep(early_by).await;
         }
     }
 
@@ -187,6 +206,7 @@ pub(in crate::programs) async fn run(cx: Client<Params>, args: Mixed) {
             time::sleep(rand::duration(Duration::ZERO, limit.min(MAX_BACKOFF))).await;
         }
         args.pause(&client).await;
+        args.await_budget(&client).await;
     }
 }
 

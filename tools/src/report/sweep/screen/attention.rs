@@ -12,6 +12,9 @@ const MAX_ITEMS: usize = 2;
 /// The most bytes of an item.
 const ITEM_BYTES: usize = 1000;
 
+/// Sharing a setup costs variety, so it is not suggested unless a sweep has spent this long on the setups of a scenario.
+const SLOW_SETUPS_SECONDS: f64 = 20.0;
+
 /// Findings of one kind.
 struct Topic {
     /// What the number of items counts, in the singular.
@@ -41,7 +44,7 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
 }
 
-fn topics(summary: &Summary) -> [Topic; 10] {
+fn topics(summary: &Summary) -> [Topic; 11] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
@@ -66,6 +69,14 @@ fn topics(summary: &Summary) -> [Topic; 10] {
         let unmet = summary.not_yet.iter().filter(|unmet| unmet.too_short == too_short);
         unmet.map(|unmet| format!("{}: {}", unmet.scenario, unmet.explanation)).collect()
     };
+    let slow_setups = rows().filter(|row| row.setup_seconds > (row.run_seconds / 2.0).max(SLOW_SETUPS_SECONDS));
+    let slow_setups = slow_setups.map(|row| {
+        let percent = (100.0 * row.setup_seconds / row.run_seconds).min(100.0);
+        format!(
+            "{}: the setup takes {percent:.0}% of the time; to share it, set `seeds_per_setup = 20` in [run]",
+            row.path
+        )
+    });
     let never = summary.never.iter().map(|never| format!("{}! {}  {}", never.kind, never.name, never.at));
     let saturated = rows().filter(|row| row.saturation.is_some_and(|saturation| saturation.new_seeds == 0));
     let saturated = saturated.map(|row| row.path.clone());
@@ -78,6 +89,7 @@ fn topics(summary: &Summary) -> [Topic; 10] {
         topic("scenario", "with declared or known failures, which count as passed", declared.collect()),
         topic("expectation", "of [expect.sweep] not enforced: the sweep is too short", not_yet(true)),
         topic("expectation", "of [expect.sweep] not met so far, and not enforced", not_yet(false)),
+        topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),
         Topic { most: 0, ..topic("probe", "never held in any run", never.collect()) },
         Topic {
             most: 0,

@@ -1,0 +1,167 @@
+//! Snapshots, with which a cluster of programs is booted once for many runs.
+//!
+//! A snapshot is a [fork](seedbed_core::world::snapshot) of the worker's process, which waits in the middle of a run. For
+//! each later run that begins in the same way, it forks once more, and that child goes on as the later run.
+//!
+//! | the runs have in common | the snapshot waits | they differ in |
+//! |---|---|---|
+//! | all that their setup reads | at the beginning of the main phase | faults, workloads and the length of that phase |
+//! | the scenario and the seed | just before the [reseeding](super::reseed) | the moment and the seed of that |
+//!
+//! **A snapshot is only a cache.** Each child has the report of the same run from its start. So if anything goes wrong,
+//! from a failed fork to a child that hangs, the run is simply made from its start, which also diagnoses it.
+//!
+//! This file has the worker's side. `origin` says which runs begin in the same way, and `process` has the code that runs
+//! on the thread of a run. Crash images [fork](super::images::restart) too, but keep no process between runs.
+
+mod origin;
+mod process;
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use origin::Moment;
+pub(super) use origin::Origin;
+pub(super) use process::{at_main_phase, at_reseeding, become_continuation, end_if_child, take_at};
+use seedbed_core::world::snapshot::Child;
+pub use seedbed_core::world::snapshot::Usage;
+use serde::{Deserialize, Serialize};
+
+use super::prepare::Run;
+use super::report::Report;
+use super::reseed::Reseed;
+use super::{RunError, RunOptions};
+
+/// The number of setups that a worker remembers having made. The shrinker tries that many candidates at a time.
+const REMEMBERED: usize = 16;
+
+/// The snapshot of a process that makes one run at a time. It is meant for the workers of `dst`, and must not be used in
+/// a process whose other threads make runs, or hold locks that a run needs.
+pub struct Snapshots {
+    may_continue: Box<dyn Fn(Usage) -> bool + Send + Sync>,
+    is_cancelled: AtomicBool,
+    kept: Mutex<Option<Snapshot>>,
+    /// The keys of the latest runs that began without a snapshot.
+    seen: Mutex<VecDeque<u128>>,
+}
+
+/// A process that waits in a run.
+#[derive(Clone)]
+struct Snapshot {
+    origin: Origin,
+    process: Arc<Child>,
+}
+
+/// The run as which a snapshot is to go on.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub path: String,
+    pub scenario: String,
+    pub seed: u64,
+    pub reseed: Option<Reseed>,
+}
+
+/// What a snapshot or a continuation tells its parent.
+#[derive(Serialize, Deserialize)]
+enum Reply {
+    /// The process with this id makes the run.
+    Forked(u32),
+    /// The run has ended. The flag is a field of the report that is not serialized with it.
+    Ended { report: Box<Report>, has_skipped_trial: bool },
+    /// The run must be made from its start.
+    Failed,
+}
+
+/// How a run begins.
+pub(super) enum Beginning {
+    /// It has been made from a snapshot.
+    Continued(Box<Report>),
+    /// It must be made from its start, and may leave a snapshot with this origin on its way.
+    Booted(Option<Origin>),
+}
+
+impl Snapshots {
+    /// Begins without a snapshot. While a child makes a run, `may_continue` is asked twenty times a second. If it returns
+    /// false, the child is killed, and the run is made from its start.
+    pub fn new(may_continue: impl Fn(Usage) -> bool + Send + Sync + 'static) -> Snapshots {
+        let (is_cancelled, kept, seen) = Default::default();
+        Snapshots { may_continue: Box::new(may_continue), is_cancelled, kept, seen }
+    }
+
+    /// While this is set, a run that a child makes ends with [`RunError::Cancelled`]. The snapshot stays.
+    pub fn set_cancelled(&self, is_cancelled: bool) {
+        self.is_cancelled.store(is_cancelled, Ordering::Relaxed);
+    }
+
+    /// Whether runs are [cancelled](Snapshots::set_cancelled).
+    pub fn is_cancelled(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
+    }
+
+    /// Ends the process of the snapshot, and adds its CPU time to that of this process's children.
+    pub fn clear(&self) {
+        let kept = lock(&self.kept).take();
+        kept.inspect(|snapshot| snapshot.process.end());
+    }
+
+    /// Makes a run from the snapshot, if that fits.
+    pub(super) fn begin(&self, run: &Run<'_>, options: &RunOptions) -> Result<Beginning, RunError> {
+        let Some(origin) = Origin::of(run, options) else { return Ok(Beginning::Booted(None)) };
+        let fitting = lock(&self.kept).clone().filter(|snapshot| snapshot.origin.leads_to(&origin));
+        if let Some(Snapshot { process, .. }) = fitting {
+            let (path, scenario) = (run.scenario.path().to_owned(), run.scenario.source().to_owned());
+            process.send(&encode(&Request { path, scenario, seed: run.seed, reseed: options.reseed }));
+            if let (Moment::Reseeding(_), Some(snapshot)) = (&origin.moment, &mut *lock(&self.kept)) {
+                // The snapshot itself runs on to a later moment.
+                snapshot.origin = origin.clone();
+            }
+            match self.await_report(&process) {
+                Some(report) => return Ok(Beginning::Continued(report)),
+                None if self.is_cancelled() => return Err(RunError::Cancelled),
+                None => {}
+            }
+        }
+
+        // Most runs of a sweep have a setup of their own, and a snapshot of it would replace one that may be of use.
+        let mut seen = lock(&self.seen);
+        let is_repeated = seen.contains(&origin.key);
+        seen.push_front(origin.key);
+        seen.truncate(REMEMBERED);
+        let is_worthwhile = is_repeated || options.reseed.is_some() || run.shares_setup();
+        Ok(Beginning::Booted(is_worthwhile.then(|| origin.for_all_seeds_of(run))))
+    }
+
+    /// Waits for the report of a child, or of the child that it forks.
+    pub(super) fn await_report(&self, child: &Child) -> Option<Box<Report>> {
+        let mut working = child.pid();
+        loop {
+            let reply = child.receive(working, &|usage| !self.is_cancelled() && (self.may_continue)(usage))?;
+            match bincode::deserialize(&reply).ok()? {
+                Reply::Forked(pid) => working = pid,
+                Reply::Ended { report, has_skipped_trial } => {
+                    return Some(Box::new(Report { has_skipped_trial, ..*report }));
+                }
+                Reply::Failed => return None,
+            }
+        }
+    }
+}
+
+impl Run<'_> {
+    /// Whether a child of this process could make the run. What a caller wants to see of its course stays in the child,
+    /// and so would the code that it reaches.
+    pub(super) fn can_fork(&self, options: &RunOptions) -> bool {
+        let RunOptions { recorder, freeze, history, on_history, code_meter, .. } = options;
+        let is_watched = recorder.is_some() || *freeze || *history || on_history.is_some() || code_meter.is_some();
+        self.description.allows_snapshots && !is_watched
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn encode(message: &impl Serialize) -> Vec<u8> {
+    bincode::serialize(message).expect("a message has no value that bincode refuses")
+}

@@ -1,0 +1,106 @@
+//! Which runs begin in the same way.
+
+use seedbed_core::base::Phase;
+use seedbed_core::observation::occurrence::Watch;
+use twox_hash::XxHash3_128;
+
+use crate::run::RunOptions;
+use crate::run::injector::watch_of;
+use crate::run::prepare::Run;
+use crate::scenario::{Plan, RunTable};
+
+/// The most seeds of a shared setup whose triggers are looked up in advance. A later seed that needs further ones
+/// replaces the snapshot.
+const MAX_LOOKAHEAD: u64 = 64;
+
+/// The beginning of a run, up to the moment of a snapshot.
+#[derive(Clone)]
+pub(in crate::run) struct Origin {
+    /// A hash of all that the run has read by then.
+    pub(super) key: u128,
+    pub(super) moment: Moment,
+}
+
+#[derive(Clone)]
+pub(super) enum Moment {
+    /// The main phase is about to begin. The run has prepared for triggers that wait for these occurrences.
+    MainPhase(Watch),
+    /// The run is about to be reseeded at this virtual time.
+    Reseeding(u64),
+}
+
+impl Origin {
+    /// The beginning that a run could share. A run with crash images has none, since those depend on all of its plan.
+    pub(super) fn of(run: &Run<'_>, options: &RunOptions) -> Option<Origin> {
+        if run.plan.images.is_some() {
+            return None;
+        }
+        let RunOptions { checks, coverage, lossless, reseed, .. } = options;
+        let mut key =
+            format!("{:?} {}", (checks, coverage, lossless, &run.planted, run.setup_seed()), setup_of(&run.plan));
+        let moment = match reseed {
+            Some(reseed) => {
+                key += &format!("{:?}", (run.scenario.path(), run.scenario.source(), run.seed));
+                Moment::Reseeding(reseed.at_ns)
+            }
+            None => Moment::MainPhase(watch_of(&run.plan.faults)),
+        };
+        Some(Origin { key: XxHash3_128::oneshot(key.as_bytes()), moment })
+    }
+
+    /// Whether a snapshot with this origin can go on as a run with another.
+    pub(super) fn leads_to(&self, other: &Origin) -> bool {
+        self.key == other.key
+            && match (&self.moment, &other.moment) {
+                (Moment::MainPhase(prepared), Moment::MainPhase(needed)) => prepared.covers(needed),
+                (Moment::Reseeding(now), Moment::Reseeding(then)) => now <= then,
+                _ => false,
+            }
+    }
+
+    /// Also prepares for the triggers of the later seeds that share the setup of a run.
+    pub(super) fn for_all_seeds_of(mut self, run: &Run<'_>) -> Origin {
+        if let Moment::MainPhase(watch) = &mut self.moment {
+            let end = run.setup_seed().saturating_add(run.plan.run.seeds_per_setup);
+            let seeds = (run.seed..end).skip(1).take(MAX_LOOKAHEAD as usize);
+            let plans = seeds.filter_map(|seed| run.scenario.plan_for(run.system, &run.description, seed).ok());
+            plans.for_each(|plan| watch.add(&watch_of(&plan.faults)));
+        }
+        self
+    }
+
+    /// The occurrences that the run must prepare for, beside those of its own triggers.
+    pub(in crate::run) fn watch(&self) -> Watch {
+        match &self.moment {
+            Moment::MainPhase(watch) => watch.clone(),
+            Moment::Reseeding(_) => Watch::default(),
+        }
+    }
+}
+
+/// The parts of a plan that a run reads before its main phase, as text.
+fn setup_of(plan: &Plan) -> String {
+    // The pattern names all fields, so that a new one is not forgotten.
+    let Plan {
+        system,
+        run,
+        network,
+        disk,
+        workloads,
+        expect,
+        frozen,
+        faults: _,
+        images: _,
+        description: _,
+        swarm: _,
+        replay: _,
+        draws: _,
+        phases: _,
+    } = plan;
+    let RunTable { main, quiet, max_down, restart_budget, .. } = RunTable::default();
+    let run = RunTable { main, quiet, max_down, restart_budget, ..run.clone() };
+    let workloads = Vec::from_iter(workloads.iter().filter(|workload| workload.phase == Phase::Setup));
+    let failpoints = frozen.as_ref().map(|frozen| &frozen.buggify).filter(|names| run.buggify || !names.is_empty());
+    let parts = (system, &run, network, disk, workloads, expect.harmless_signatures(), failpoints);
+    serde_json::to_string(&parts).expect("what was read from TOML can be written as JSON")
+}

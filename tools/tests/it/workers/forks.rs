@@ -1,0 +1,200 @@
+//! Runs that continue from a snapshot have the results of runs from their start, whatever happens to the snapshot.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::Duration;
+use std::{fs, thread};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::test::run;
+use super::{Ended, Sweep, children, dst, is_alive};
+
+const STORE: &str = include_str!("store.c");
+
+const SCENARIO: &str = r#"
+[system]
+name = "programs"
+roles.server = { command = "STORE", args = ["MODE"], ready.port = 80 }
+
+[system.roles.client]
+count = { draw = [2, 5] }
+connect.port = 80
+operations.put = { send = "{key} {value}\n", ok = "ok;" }
+operations.get = { send = "{key}\n", ok = ";" }
+
+[disk]
+model = "ext4"
+
+[run]
+max_down = "all"
+"#;
+
+const SHARED: &str = "seeds_per_setup = 8\n";
+const CRASH: &str = "main = '2s'\n[[fault]]\nat = { draw = ['500ms', '1s'] }\nfor = '10ms'\ndo.crash = 'server'\n";
+
+/// A directory with `store.toml`. `rest` continues its table `[run]`.
+fn store(mode: &str, rest: &str) -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("store.c"), STORE).unwrap();
+    run(Command::new("cc").args(["store.c", "-o", "store"]).current_dir(&directory), 0);
+    let scenario = SCENARIO.replace("STORE", directory.path().join("store").to_str().unwrap()).replace("MODE", mode);
+    fs::write(directory.path().join("store.toml"), scenario + rest).unwrap();
+    directory
+}
+
+/// The processes below a command, by generation: its workers, their snapshots, and the children of those.
+fn generations(command: &Sweep) -> [BTreeSet<i32>; 3] {
+    let below = |parents: &BTreeSet<i32>| parents.iter().flat_map(|parent| children(*parent)).collect();
+    let workers = children(command.pid().as_raw());
+    let snapshots = below(&workers);
+    let continuations = below(&snapshots);
+    [workers, snapshots, continuations]
+}
+
+/// Shows the processes of a command to `look` until it has ended, and then requires that none is left.
+fn watch(mut command: Sweep, mut look: impl FnMut(&Sweep, &[BTreeSet<i32>; 3])) -> Ended {
+    while is_alive(command.pid().as_raw()) {
+        let all = generations(&command);
+        look(&command, &all);
+        command.workers.extend(all.into_iter().flatten());
+        thread::sleep(Duration::from_millis(1));
+    }
+    command.end()
+}
+
+/// Runs a command, and returns how many processes of each generation were seen.
+fn count_processes(directory: &TempDir, line: &str) -> (Ended, [usize; 3]) {
+    let mut seen: [BTreeSet<i32>; 3] = Default::default();
+    let ended = watch(dst(directory, line), |_, all| seen.iter_mut().zip(all).for_each(|(seen, now)| seen.extend(now)));
+    (ended, seen.map(|generation| generation.len()))
+}
+
+/// The output of a command in this process, which takes no snapshots.
+fn without_snapshots(directory: &TempDir, line: &str) -> String {
+    let path = directory.path().join("store.toml");
+    crate::dst::dst(&line.replace("store.toml", path.to_str().unwrap())).out
+}
+
+#[test]
+fn seeds_that_share_a_setup_boot_once_and_equal_their_runs_from_the_start() {
+    let directory = store("sync", &format!("{SHARED}[swarm]\ndisk_errors = false\nfull_disks = false\n"));
+    let (ended, [_, snapshots, continuations]) = count_processes(&directory, "sweep . --seeds 16 --jobs 1 --verify");
+    ended.expect(0);
+    assert!((2..=4).contains(&snapshots) && continuations > 0, "{snapshots} {continuations}");
+}
+
+#[test]
+fn seeds_that_share_a_setup_differ_from_the_main_phase_on() {
+    let directory = store("sync", &format!("{SHARED}{CRASH}"));
+    let replay = |seed| {
+        let lines = dst(&directory, &format!("replay store.toml {seed} --json --kind phase")).end().expect(0).json();
+        let main = lines.iter().find(|line| line["text"] == "main").expect("a main phase")["at_ns"].clone();
+        let report = lines.last().unwrap();
+        ((main, report["draws"]["system.roles.client.count"].clone()), report["faults"].clone())
+    };
+    let [first, last, next] = [8, 15, 16].map(replay);
+    assert!(first.0 == last.0 && first.1 != last.1 && last.0 != next.0, "{first:?} {last:?} {next:?}");
+}
+
+#[test]
+fn processes_and_memory_do_not_grow_over_a_thousand_runs_from_one_snapshot() {
+    let directory = store("sync", "seeds_per_setup = 1000\nmain = '100ms'\n");
+    let resident_pages = |pid: &i32| -> Option<u64> {
+        fs::read_to_string(format!("/proc/{pid}/statm"))
+            .ok()?
+            .split(' ')
+            .nth(1)?
+            .parse()
+            .ok()
+            .filter(|pages| *pages > 0)
+    };
+    let mut sizes = Vec::new();
+    let ended = watch(dst(&directory, "sweep . --seeds 1000 --jobs 1 --json"), |_, [_, snapshots, continuations]| {
+        assert!(snapshots.len() <= 1 && continuations.len() <= 1, "{snapshots:?} {continuations:?}");
+        sizes.extend(snapshots.iter().filter(|_| !continuations.is_empty()).filter_map(resident_pages));
+    });
+    assert_eq!(ended.summary()["runs"], 1000);
+    let (early, last) = (sizes[sizes.len() / 10], sizes[sizes.len() - 1]);
+    assert!(last <= early + 64, "the snapshot has grown from {early} to {last} pages");
+}
+
+#[test]
+fn a_run_whose_snapshot_is_killed_is_made_from_its_start() {
+    let directory = store("lazy", &format!("{SHARED}{CRASH}"));
+    let line = "sweep . --seeds 16 --jobs 1 --json";
+    let results = |ended: Ended| (ended.summary()["counters"].clone(), ended.json().split_last().unwrap().1.to_vec());
+    let expected = results(dst(&directory, line).end().expect(1));
+    for generation in [1, 2] {
+        let mut killed = 0;
+        let ended = watch(dst(&directory, line), |_, all| {
+            killed += all[generation].iter().filter(|pid| kill(Pid::from_raw(**pid), Signal::SIGKILL).is_ok()).count();
+        });
+        assert!(killed > 0);
+        assert_eq!(results(ended.expect(1)), expected);
+    }
+}
+
+#[test]
+fn the_limits_hold_for_the_children_of_a_snapshot() {
+    // The first seed has no fault and leaves a snapshot. The second one restarts the server.
+    for (mode, limit, signature) in [("hang", "--timeout 1s", "process:hang"), ("grow", "--memory 256MiB", "memory")] {
+        let directory = store(mode, &format!("{SHARED}{CRASH}enabled = {{ chance = 0.5 }}\n"));
+        let has_fault = |seed: &u64| {
+            without_snapshots(&directory, &format!("check --plan store.toml --seed {seed}")).contains("crash")
+        };
+        let calm = (0..).find(|seed| seed % 8 < 7 && !has_fault(seed) && has_fault(&(seed + 1))).unwrap();
+        let line = format!("sweep . --seeds {calm}..{} --jobs 1 --json {limit}", calm + 2);
+        let (ended, [.., continuations]) = count_processes(&directory, &line);
+        let summary = ended.summary();
+        assert!(continuations == 1 && summary["passed"] == 1, "{continuations} {summary}");
+        assert!(summary["failures"][0]["signature"].as_str().unwrap().contains(signature), "{summary}");
+    }
+}
+
+#[test]
+fn no_child_outlives_a_sweep_that_is_killed() {
+    let directory = store(
+        "sync",
+        &format!("{SHARED}main = '1h'\n[[workload]]\nname = 'mixed'\nargs.think = {{ one_of = ['1h', '1ms'] }}\n"),
+    );
+    let ended = watch(dst(&directory, "sweep . --seeds 100 --jobs 2 --timeout 1h"), |sweep, [.., continuations]| {
+        if !continuations.is_empty() {
+            sweep.signal(Signal::SIGKILL);
+        }
+    });
+    assert_eq!(ended.status.code(), None);
+}
+
+#[test]
+fn crash_images_from_forks_equal_those_from_the_start() {
+    for (mode, code) in [("sync", 0), ("lazy", 1)] {
+        let directory = store(mode, "main = '300ms'\n[images]\nrole = 'server'\ncount = 0\nstates = 12\n");
+        let (ended, [_, forks, _]) = count_processes(&directory, "sweep . --seeds 3 --jobs 1 --verify --json");
+        let summary: Value = ended.expect(code).summary();
+        assert!(forks > 0 && summary["nondeterministic"] == 0, "{forks} {summary}");
+    }
+}
+
+#[test]
+fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
+    let directory = store("lazy", CRASH);
+    let seed = dst(&directory, "sweep . --seeds 8 --json").end().expect(1).summary()["failures"][0]["seed"].clone();
+    let path = directory.path().join("store.toml");
+    let small = directory.path().join("small.toml");
+    for line in [
+        format!("explain {} {seed} --likelihood --moments 4 --tries 4 --text --jobs 1", path.display()),
+        format!("shrink {} {seed} --shrink-runs 40 --jobs 1 --output {}", path.display(), small.display()),
+    ] {
+        let (ended, [workers, _, continuations]) = count_processes(&directory, &line);
+        assert!(workers <= 6 && continuations > 0, "{line}: {workers} {continuations}");
+        let result =
+            |out: String| fs::read_to_string(&small).inspect(|_| fs::remove_file(&small).unwrap()).unwrap_or(out);
+        let found = result(ended.out);
+        assert!(found.len() > 200);
+        assert_eq!(found, result(crate::dst::dst(&line).out));
+    }
+}
