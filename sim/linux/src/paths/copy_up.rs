@@ -55,7 +55,8 @@ pub(super) fn hide_original(thread: &Thread, path: &str) {
 
 /// Copies the entries of a directory that is about to be removed or moved, down to a depth.
 pub(crate) fn copy_entries(thread: &Thread, dir: DirNo, depth: usize) -> Result<()> {
-    let path = world::with(|world| world.disk().namespace().path_of(dir)).filter(|_| depth > 0);
+    // The root can be neither removed nor moved, and has all of the layer below it.
+    let path = world::with(|world| world.disk().namespace().path_of(dir)).filter(|_| depth > 0 && dir != ROOT);
     let Some(path) = path else { return Ok(()) };
     for name in lower::names(&thread.process.tree, &path) {
         let path = normalize(&format!("{path}/{name}"));
