@@ -57,7 +57,8 @@ pub(super) fn preset(name: &str) -> Option<String> {
 /// A preset that needs this begins with a line such as `# Debian: /usr/lib/postgresql/*/bin/postgres`. It has the path
 /// of the server's executable, and may go on with the names of compatible servers. The first of these in `PATH` replaces
 /// that path, and its directory replaces that of the other commands. Its installation replaces the directory before
-/// the `*`, which such a preset mounts, because only a shell can find the server.
+/// the `*`, which such a preset mounts, because only a shell can find the server. A comment that begins with `# For NAME: `
+/// takes effect if the server has that name.
 fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     let Some((line, text)) = preset.strip_prefix("# Debian: ").and_then(|rest| rest.split_once('\n')) else {
         return preset.to_owned();
@@ -73,6 +74,7 @@ fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
         return text.to_owned();
     };
     let text = text.replace(packaged, &server.to_string_lossy()).replace(directory, &bin.to_string_lossy());
+    let text = text.replace(&format!("# For {}: ", server.file_name().unwrap_or_default().display()), "");
     match (directory.split_once("/*"), bin.parent()) {
         (Some((releases, _)), Some(installation)) => text.replace(releases, &installation.to_string_lossy()),
         _ => text,
@@ -129,6 +131,9 @@ mod tests {
         let search_path = [directory.path().join("empty"), bin.clone()];
         assert_eq!(relocate(preset, &search_path), "/usr/lib/db/*/bin/db and /usr/lib/db/*/bin/admin in /usr/lib/db");
         fs::create_dir(&bin).unwrap();
+        fs::write(bin.join("fork"), "").unwrap();
+        let special = "# Debian: /usr/bin/db fork\n# For fork: a\n# For other: b";
+        assert_eq!(relocate(special, &search_path), "a\n# For other: b");
         for name in ["fork", "db"] {
             fs::write(bin.join(name), "").unwrap();
             let expected = format!("{0}/bin/{name} and {0}/bin/admin in {0}", bin.parent().unwrap().display());
