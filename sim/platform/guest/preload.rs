@@ -1,6 +1,6 @@
 //! The library that each dynamically linked program preloads. It replaces frequent functions of the C library that are
-//! exactly one system call, and takes them to the gate. That is an optimisation: a trap costs forty times as much. It also
-//! makes the locks of the C library take steps, so that a loop around one of them lets other threads run.
+//! exactly one system call, and takes them to the gate. That is an optimisation: a trap costs forty times as much. It
+//! also makes the locks of the C library take steps, so that a loop around one of them lets other threads run.
 
 #![no_std]
 #![allow(dead_code)]

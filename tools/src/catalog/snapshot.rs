@@ -134,8 +134,8 @@ impl Snapshot {
         SYSTEM_LINKS.into_iter().for_each(|path| self.list(path.into()));
     }
 
-    /// Notes what a path is, without its contents. The dynamic linker follows the links of the host, so a link to a file
-    /// is listed as both.
+    /// Notes what a path is, without its contents. The dynamic linker follows the links of the host, so a link to a
+    /// file is listed as both.
     fn list(&mut self, path: PathBuf) {
         let target = fs::read_link(&path).ok().filter(|target| target.to_str().is_some());
         if let Ok(file) = fs::metadata(&path) {

@@ -4,8 +4,8 @@ use super::{try_with, with};
 use crate::base::{NodeId, content};
 use crate::observation::occurrence::{Occurrence, OccurrenceListener, Watch};
 
-/// Prepares the announcement of occurrences. It must be called before any node boots, since the types of messages are noted when
-/// they are encoded, and breakpoints are set when a program is loaded.
+/// Prepares the announcement of occurrences. It must be called before any node boots, since the types of messages are
+/// noted when they are encoded, and breakpoints are set when a program is loaded.
 pub fn watch(watch: Watch) {
     if watch.sends || watch.deliveries {
         content::begin_types();

@@ -129,8 +129,8 @@ async fn run(thread: &Thread) {
 /// Handles one round of a loop that does nothing but `pause`.
 ///
 /// Computation takes no virtual time, so a runtime that times such a loop would make it longer and longer, without end.
-/// A round therefore takes time if the thread has just read a clock. Any other loop is a backoff that nobody measures, and
-/// is not worth a trap in each round.
+/// A round therefore takes time if the thread has just read a clock. Any other loop is a backoff that nobody measures,
+/// and is not worth a trap in each round.
 fn delay(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
     if slices.is_timing {
         thread.context().skip_pause();

@@ -42,7 +42,8 @@ impl ReadOnly {
         Ok(ReadOnly { path: path.trim_start_matches('/').to_owned(), metadata, contents: Contents::Host(file) })
     }
 
-    /// A file of the host that a program sees at this path. Its status must not depend on contents that the program never reads.
+    /// A file of the host that a program sees at this path. Its status must not depend on contents that the program
+    /// never reads.
     pub(crate) fn of_host(path: &str, file: files::File, mode: u32, modified: i64) -> ReadOnly {
         let metadata = metadata::at_path(path, S_IFREG | mode, file.len, modified);
         ReadOnly { path: path.to_owned(), metadata, contents: Contents::Host(file) }

@@ -10,8 +10,8 @@ use crate::abi::errno::ENOENT;
 use crate::host::files::{Entry, Found, to_text};
 use crate::process::Thread;
 
-/// Copies what the layer has at a normalized path without links, with the directories above it, as far as the disk lacks
-/// them. Returns the name on the disk.
+/// Copies what the layer has at a normalized path without links, with the directories above it, as far as the disk
+/// lacks them. Returns the name on the disk.
 pub(super) fn copy(thread: &Thread, path: &str) -> Result<Dentry> {
     loop {
         let at = walk_disk(ROOT, path, Follow::Never)?;

@@ -107,8 +107,8 @@ impl Thread {
         clock.now() + clocks.lead()
     }
 
-    /// The processor's time-stamp counter, which runs at 1 GHz. Unlike the clocks it also advances during a probe, since
-    /// no two readings are equal on a real processor, and programs divide by their difference.
+    /// The processor's time-stamp counter, which runs at 1 GHz. Unlike the clocks it also advances during a probe,
+    /// since no two readings are equal on a real processor, and programs divide by their difference.
     pub(crate) fn time_stamp_counter(&self) -> u64 {
         if self.is_in_linker() {
             return 0;

@@ -64,7 +64,8 @@ impl VirtualMemory {
         let mut space = self.space.borrow_mut();
         let space = space.as_mut().expect("a process ends after its threads");
         let result = {
-            // A file of the host may have to be opened: one that is mapped, or `/proc/self/pagemap` for a fixed address.
+            // A file of the host may have to be opened: one that is mapped, or `/proc/self/pagemap` for a fixed
+            // address.
             let _passthrough = Passthrough::begin();
             change(space)
         };

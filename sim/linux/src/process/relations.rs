@@ -210,8 +210,8 @@ impl Thread {
         children
     }
 
-    /// Gives its children to another thread of its process, because it ends. They get their parent-death signal although
-    /// the process lives on, which surprises the programs that start children from a pool of threads.
+    /// Gives its children to another thread of its process, because it ends. They get their parent-death signal
+    /// although the process lives on, which surprises the programs that start children from a pool of threads.
     pub(super) fn hand_over_children(&self, heir: i32) {
         for child in self.children() {
             child.relations.parent_thread.set(heir);

@@ -88,8 +88,8 @@ impl Program {
         self
     }
 
-    /// Puts a directory of the host below the node's disk, at the same absolute path, as the host's `/usr` is. The program
-    /// can change the files in it: each is then copied to the disk, so the host's files never change.
+    /// Puts a directory of the host below the node's disk, at the same absolute path, as the host's `/usr` is. The
+    /// program can change the files in it: each is then copied to the disk, so the host's files never change.
     ///
     /// Files have mode 644 or 755 and their real modification times. A copy is durable immediately.
     pub fn overlay(mut self, directory: impl Into<PathBuf>) -> Program {
@@ -97,11 +97,11 @@ impl Program {
         self
     }
 
-    /// Takes the whole root file system from a directory of the host, such as an exported container image. It lies below
-    /// the node's disk like an [overlay](Program::overlay).
+    /// Takes the whole root file system from a directory of the host, such as an exported container image. It lies
+    /// below the node's disk like an [overlay](Program::overlay).
     ///
-    /// The executable, its dynamic linker and its libraries come from that directory, and so does every command that the
-    /// program starts. Apart from [mounts](Program::mount), nothing else of the host is read. If `directory` is
+    /// The executable, its dynamic linker and its libraries come from that directory, and so does every command that
+    /// the program starts. Apart from [mounts](Program::mount), nothing else of the host is read. If `directory` is
     /// relative, it is resolved like that of a mount.
     ///
     /// ```

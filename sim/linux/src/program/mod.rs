@@ -57,9 +57,9 @@
 //! these variables, but replaces the last one.
 //!
 //! The instructions `cpuid`, `rdpid`, `lsl`, `rdrand` and `rdseed` are emulated in executables and libraries. The
-//! processor's number is therefore always 0, and its random numbers, which C++'s `std::random_device` returns, come from
-//! the seed. Generated code and functions without an unwind table are out of reach. A sweep with `--verify` detects a
-//! program that depends on these instructions there.
+//! processor's number is therefore always 0, and its random numbers, which C++'s `std::random_device` returns, come
+//! from the seed. Generated code and functions without an unwind table are out of reach. A sweep with `--verify`
+//! detects a program that depends on these instructions there.
 //!
 //! Two readings of `rdtsc` always differ, and a loop that only counts `pause` instructions takes virtual time. So a
 //! runtime that calibrates its timer or its spin waits gets a plausible result.
@@ -71,8 +71,8 @@
 //! fork. Only the addresses of the simulator itself are not available, which are mainly those from 0x5540_0000_0000 on.
 //!
 //! Go's race detector and AddressSanitizer therefore work, the latter without its check for leaks. ThreadSanitizer,
-//! MemorySanitizer and LeakSanitizer need the simulator's addresses or `ptrace`, and a program that was built with one of
-//! them is refused.
+//! MemorySanitizer and LeakSanitizer need the simulator's addresses or `ptrace`, and a program that was built with one
+//! of them is refused.
 //!
 //! # The node
 //!
@@ -88,10 +88,10 @@
 //! | `/etc` | `hosts`, which lists all nodes, `hostname`, `passwd`, `group`, `nsswitch.conf`, `resolv.conf`, `services` and a few more |
 //! | `/proc`, `/sys` | the information that runtimes and tools read about processes, sockets, the processors, the memory and the control group |
 //!
-//! The *installation* of an executable is the directory above its `bin`, `sbin`, `libexec` or `lib`, or its directory in
-//! `/opt`. Such an executable keeps its real path. Any other, such as the result of a build, is at `/opt/NAME/NAME` with
-//! the files beside it, so that a run does not depend on where it was built. Symbolic links of the host are links on the
-//! node too, and their targets are visible.
+//! The *installation* of an executable is the directory above its `bin`, `sbin`, `libexec` or `lib`, or its directory
+//! in `/opt`. Such an executable keeps its real path. Any other, such as the result of a build, is at `/opt/NAME/NAME`
+//! with the files beside it, so that a run does not depend on where it was built. Symbolic links of the host are links
+//! on the node too, and their targets are visible.
 //!
 //! Each node has a name server at 127.0.0.53. It resolves the name of a node to its IPv4 address, the name of a role to
 //! the addresses of all its nodes, and an address to its name.

@@ -1,7 +1,7 @@
 //! The calls of inotify(7), and the events that the other calls cause.
 //!
-//! No other handler knows of inotify. Once a node has an instance, each call is [observed](Observed) from outside: which
-//! files its arguments name before it, and whether it succeeds.
+//! No other handler knows of inotify. Once a node has an instance, each call is [observed](Observed) from outside:
+//! which files its arguments name before it, and whether it succeeds.
 
 use std::rc::Rc;
 

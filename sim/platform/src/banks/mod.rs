@@ -1,7 +1,7 @@
 //! Bank switching: several processes of a run use the same addresses of this process, one at a time.
 //!
-//! Most programs have only their slots, and never come here. But the child of fork(2) needs the addresses of its parent,
-//! and any process may ask for [common](crate::base::COMMON) ones, as each executable does that is not
+//! Most programs have only their slots, and never come here. But the child of fork(2) needs the addresses of its
+//! parent, and any process may ask for [common](crate::base::COMMON) ones, as each executable does that is not
 //! position-independent. Such a range of addresses is a [`Window`], and the mappings that one process has there are its
 //! [`Bank`]. Before a process runs, or the simulator touches its memory, its banks are shown. The mappings of other
 //! processes that are in its way are then *parked* at other addresses. So a system call crosses nothing, and only a
@@ -15,8 +15,8 @@
 //! 1. One thread uses all windows. These types are not `Send`, and they are created under the lock of a
 //!    [`Turn`](crate::space::Turn).
 //! 2. No Rust value and no reference lies in a window or in the parking area, so moving their pages invalidates
-//!    nothing. The simulator reaches a program only through [`Memory`](crate::space::Memory), which shows the right banks
-//!    first.
+//!    nothing. The simulator reaches a program only through [`Memory`](crate::space::Memory), which shows the right
+//!    banks first.
 //! 3. A window has all segments of the bank that was last shown. Any other segment there lies outside of the addresses
 //!    that this bank has claimed. All remaining segments are parked.
 //! 4. The segments of a bank are sorted, lie within its claims, and do not overlap. A mapping is changed only while it

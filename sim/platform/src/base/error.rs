@@ -26,7 +26,8 @@ impl LoadError {
     }
 }
 
-/// Whether an error of an [`AddressSpace`](crate::loader::AddressSpace) is due to the host. No argument of a program causes one of these.
+/// Whether an error of an [`AddressSpace`](crate::loader::AddressSpace) is due to the host. No argument of a program
+/// causes one of these.
 pub fn is_denial(errno: i32) -> bool {
     use libc::{EACCES, EADDRINUSE, EAGAIN, EMFILE, ENFILE, ENOSYS, EPERM, ESTALE};
     [EPERM, EACCES, ENOSYS, EAGAIN, ENFILE, EMFILE, ESTALE, EADDRINUSE].contains(&errno)

@@ -1,4 +1,5 @@
-//! The instructions of a file that the simulator emulates, because the processor would show a run something of the host.
+//! The instructions of a file that the simulator emulates, because the processor would show a run something of the
+//! host.
 //!
 //! None of them can be made to fault on every host, so they get breakpoints. Decoding all code of every library would
 //! take seconds. So the code is searched for their bytes, and only the functions that have those are decoded. Code

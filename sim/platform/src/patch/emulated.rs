@@ -22,8 +22,8 @@ impl AddressSpace {
         all.get(all.binary_search_by_key(&stated, |emulated| emulated.instruction.ip()).ok()?)
     }
 
-    /// Removes the breakpoint of a [`Trap::Delay`](crate::loader::Trap::Delay), so that its loop runs at full speed from
-    /// now on. That also holds for the processes that share this code.
+    /// Removes the breakpoint of a [`Trap::Delay`](crate::loader::Trap::Delay), so that its loop runs at full speed
+    /// from now on. That also holds for the processes that share this code.
     pub fn release_delay_loop(&self, address: usize) {
         let pause = self.emulated_at(address).filter(|emulated| emulated.kind == Emulation::Delay);
         self.restore(address, pause.expect("a thread has stopped in a delay loop").first_byte);

@@ -1,7 +1,7 @@
 //! Gives a child its own copy of each file in the host's memory that programs can change.
 //!
-//! These files back shared memory and the mappings of simulated files, and fork(2) leaves them shared. They are found in
-//! `/proc/self`, because the kernel's lists cannot be out of date, and also have the mappings that are parked.
+//! These files back shared memory and the mappings of simulated files, and fork(2) leaves them shared. They are found
+//! in `/proc/self`, because the kernel's lists cannot be out of date, and also have the mappings that are parked.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

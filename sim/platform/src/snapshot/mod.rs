@@ -8,8 +8,8 @@
 //! 1. **The child has only the run's thread.** The other threads of the parent may have held locks at the moment of the
 //!    fork. The C library releases its own, and the run must need no others. The child has nobody to return to, so it
 //!    must end with [`Parent::exit`].
-//! 2. **The child regains what fork(2) does not inherit**: Syscall User Dispatch, the timer that finds spin loops, and a
-//!    descriptor of its own pagemap.
+//! 2. **The child regains what fork(2) does not inherit**: Syscall User Dispatch, the timer that finds spin loops, and
+//!    a descriptor of its own pagemap.
 //! 3. **The two share no memory that a program can change.** The child copies each file in the host's memory, and maps
 //!    the copy in place of the original. The parent waits for that. If a mapping cannot be replaced, the fork fails.
 //! 4. **The child has no effect on the host**, apart from the messages that it sends to its parent. A run writes no

@@ -116,7 +116,8 @@ impl AddressSpace {
         self.slot.turn.parking_error()
     }
 
-    /// Changes the mappings of a claimed range on the host and in the list of areas, so that no other process sees that.
+    /// Changes the mappings of a claimed range on the host and in the list of areas, so that no other process sees
+    /// that.
     pub(super) fn change<T>(&mut self, range: &Range<usize>, change: impl FnOnce(&mut AddressSpace) -> T) -> T {
         let Some(bank) = self.pages.bank_at(range.start).cloned() else { return change(self) };
         self.enter();

@@ -26,7 +26,8 @@ pub enum Source<'a> {
     Zeros,
     /// A file of the host, which stores never change.
     Host(&'a Arc<MappedFile>, u64),
-    /// A [file in memory](crate::loader::mutable_memory_file), and its name in the list of [areas](AddressSpace::areas).
+    /// A [file in memory](crate::loader::mutable_memory_file), and its name in the list of
+    /// [areas](AddressSpace::areas).
     Memory(&'a File, u64, &'a str),
 }
 
@@ -55,8 +56,8 @@ impl MapRequest {
 }
 
 impl AddressSpace {
-    /// Maps pages, and sets no breakpoints in them. With `one_shots`, which are those of the source, the pages come from
-    /// their copy.
+    /// Maps pages, and sets no breakpoints in them. With `one_shots`, which are those of the source, the pages come
+    /// from their copy.
     pub(crate) fn map(
         &mut self,
         request: MapRequest,

@@ -10,8 +10,8 @@ use crate::base::{Area, Backing, COMMON, FIXED, PAGE, contains, is_common};
 /// Where Linux puts a mapping with `MAP_32BIT`: the second GiB.
 const LOW: Range<usize> = 1 << 30..FIXED.end;
 
-/// Where the search for a mapping begins that does not fit into its slot. Neighbouring slots begin at different ones, so
-/// that up to six nodes can each reserve 8 TiB without being in each other's way. The first leaves the lowest TiB to
+/// Where the search for a mapping begins that does not fit into its slot. Neighbouring slots begin at different ones,
+/// so that up to six nodes can each reserve 8 TiB without being in each other's way. The first leaves the lowest TiB to
 /// the runtimes that ask for it.
 const OVERFLOW_STARTS: [usize; 6] =
     [0x0100_0000_0000, 0x0A00_0000_0000, 0x1600_0000_0000, 0x2000_0000_0000, 0x2C00_0000_0000, 0x3600_0000_0000];

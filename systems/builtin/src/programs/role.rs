@@ -31,7 +31,8 @@ pub(super) struct Role {
     /// The directory of the Cargo workspace that contains `bin`. The default is the working directory.
     workspace: Option<String>,
     /// A directory on the host from which the role's nodes take their whole root file system, such as an exported
-    /// container image. The node's disk is the writable layer above it. All commands on these nodes are looked up there.
+    /// container image. The node's disk is the writable layer above it. All commands on these nodes are looked up
+    /// there.
     pub root: Option<String>,
     /// The program's command-line arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

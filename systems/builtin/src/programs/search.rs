@@ -1,7 +1,7 @@
 //! Searches for regular expressions in the output of programs.
 //!
-//! `regex-lite` tries a pattern at each byte, which took up to a tenth of a run of a server that logs much. Most patterns
-//! begin with a literal, so the search starts where that first occurs, and most lines need none.
+//! `regex-lite` tries a pattern at each byte, which took up to a tenth of a run of a server that logs much. Most
+//! patterns begin with a literal, so the search starts where that first occurs, and most lines need none.
 
 use regex_lite::{Captures, Regex};
 

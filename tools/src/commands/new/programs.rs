@@ -55,10 +55,10 @@ pub(super) fn preset(name: &str) -> Option<String> {
 /// Adapts a preset, which has the paths of Debian, to an installation elsewhere in `PATH`, such as one of conda.
 ///
 /// A preset that needs this begins with a line such as `# Debian: /usr/lib/postgresql/*/bin/postgres`. It has the path
-/// of the server's executable, and may go on with the names of compatible servers. The first of these in `PATH` replaces
-/// that path, and its directory replaces that of the other commands. Its installation replaces the directory before
-/// the `*`, which such a preset mounts, because only a shell can find the server. A comment that begins with `# For NAME: `
-/// takes effect if the server has that name.
+/// of the server's executable, and may go on with the names of compatible servers. The first of these in `PATH`
+/// replaces that path, and its directory replaces that of the other commands. Its installation replaces the directory
+/// before the `*`, which such a preset mounts, because only a shell can find the server. A comment that begins with
+/// `# For NAME: ` takes effect if the server has that name.
 fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     let Some((line, text)) = preset.strip_prefix("# Debian: ").and_then(|rest| rest.split_once('\n')) else {
         return preset.to_owned();

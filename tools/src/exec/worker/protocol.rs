@@ -63,8 +63,8 @@ pub(crate) struct TaskText {
 pub(crate) enum Request {
     /// The first request, which has no reply.
     Setup(Setup),
-    /// The scenarios to run from now on; the reply is `Ready`. The runs that were asked for before are no longer needed,
-    /// and may have no reply.
+    /// The scenarios to run from now on; the reply is `Ready`. The runs that were asked for before are no longer
+    /// needed, and may have no reply.
     Tasks(Vec<TaskText>),
     /// Make a run; the reply is `RunResult`.
     Run {

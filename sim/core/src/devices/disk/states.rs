@@ -60,8 +60,8 @@ pub struct CrashStates<'a> {
     directories: RefCell<Option<Directories>>,
 }
 
-/// The names that some directory operations leave. The hash of a state is a sum over its names, so those whose files have
-/// only one outcome are added up once.
+/// The names that some directory operations leave. The hash of a state is a sum over its names, so those whose files
+/// have only one outcome are added up once.
 struct Directories {
     changes: BTreeSet<u64>,
     /// The sum for directories and for files without unsynced changes.

@@ -1,7 +1,7 @@
 //! Snapshots, with which a cluster of programs is booted once for many runs.
 //!
-//! A snapshot is a [fork](seedbed_core::world::snapshot) of the worker's process, which waits in the middle of a run. For
-//! each later run that begins in the same way, it forks once more, and that child goes on as the later run.
+//! A snapshot is a [fork](seedbed_core::world::snapshot) of the worker's process, which waits in the middle of a run.
+//! For each later run that begins in the same way, it forks once more, and that child goes on as the later run.
 //!
 //! | the runs have in common | the snapshot waits | they differ in |
 //! |---|---|---|
@@ -11,8 +11,8 @@
 //! **A snapshot is only a cache.** Each child has the report of the same run from its start. So if anything goes wrong,
 //! from a failed fork to a child that hangs, the run is simply made from its start, which also diagnoses it.
 //!
-//! This file has the worker's side. `origin` says which runs begin in the same way, and `process` has the code that runs
-//! on the thread of a run. Crash images [fork](super::images::restart) too, but keep no process between runs.
+//! This file has the worker's side. `origin` says which runs begin in the same way, and `process` has the code that
+//! runs on the thread of a run. Crash images [fork](super::images::restart) too, but keep no process between runs.
 
 mod origin;
 mod process;
@@ -36,8 +36,8 @@ use super::{RunError, RunOptions};
 /// The number of setups that a worker remembers having made. The shrinker tries that many candidates at a time.
 const REMEMBERED: usize = 16;
 
-/// The snapshot of a process that makes one run at a time. It is meant for the workers of `dst`, and must not be used in
-/// a process whose other threads make runs, or hold locks that a run needs.
+/// The snapshot of a process that makes one run at a time. It is meant for the workers of `dst`, and must not be used
+/// in a process whose other threads make runs, or hold locks that a run needs.
 pub struct Snapshots {
     may_continue: Box<dyn Fn(Usage) -> bool + Send + Sync>,
     is_cancelled: AtomicBool,
@@ -82,8 +82,8 @@ pub(super) enum Beginning {
 }
 
 impl Snapshots {
-    /// Begins without a snapshot. While a child makes a run, `may_continue` is asked twenty times a second. If it returns
-    /// false, the child is killed, and the run is made from its start.
+    /// Begins without a snapshot. While a child makes a run, `may_continue` is asked twenty times a second. If it
+    /// returns false, the child is killed, and the run is made from its start.
     pub fn new(may_continue: impl Fn(Usage) -> bool + Send + Sync + 'static) -> Snapshots {
         let (is_cancelled, kept, seen) = Default::default();
         Snapshots { may_continue: Box::new(may_continue), is_cancelled, kept, seen }

@@ -26,7 +26,8 @@ enum Role {
 }
 
 thread_local! {
-    /// Each run has a thread of its own. If that ends in a child, as after an error, dropping the role ends the process.
+    /// Each run has a thread of its own. If that ends in a child, as after an error, dropping the role ends the
+    /// process.
     static ROLE: RefCell<Role> = RefCell::default();
 }
 

@@ -1,7 +1,7 @@
 //! The name server that `/etc/resolv.conf` names (RFC 1035). It knows the nodes and their roles.
 //!
-//! As with systemd-resolved or Docker, each node has its own on loopback, so no fault of the network affects it. It is a
-//! task of the node, and starts when a program first sends to it.
+//! As with systemd-resolved or Docker, each node has its own on loopback, so no fault of the network affects it. It is
+//! a task of the node, and starts when a program first sends to it.
 
 use std::cell::Cell;
 use std::future::poll_fn;

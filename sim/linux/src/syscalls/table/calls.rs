@@ -149,8 +149,8 @@ table! {
         Full openat2(dir: Fd, path: Text, how: Ptr<[u64; 3]>, size: usize) => Box::pin(openat2::openat2(thread, at(dir, path), how, size)).await;
         Full inotify_init() => inotify::init(thread, 0);
         Full inotify_init1(flags: DescriptorFlags) => inotify::init(thread, flags);
-        /// Only system calls cause events, and faults do not. A file that is deleted while it is open is reported at once,
-        /// and has no further events.
+        /// Only system calls cause events, and faults do not. A file that is deleted while it is open is reported at
+        /// once, and has no further events.
         Partial inotify_add_watch(fd: Fd, path: Text, mask: u32) => inotify::add_watch(thread, fd, cwd(path), mask).await;
         Full inotify_rm_watch(fd: Fd, watch: i32) => inotify::rm_watch(thread, fd, watch);
         Full chroot(_path: Text) => fail(EPERM);

@@ -177,8 +177,8 @@ unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, co
 unsafe extern "C" fn save(signal: c_int, information: *const siginfo_t, context: *const ucontext_t) {
     /// The offset of `_fpx_sw_bytes.extended_size` in the saved vector registers.
     const EXTENDED_SIZE: usize = 468;
-    // SAFETY: the suspended simulator has lent the registers to the switch. The frame ends with the vector registers, and
-    // states their size.
+    // SAFETY: the suspended simulator has lent the registers to the switch. The frame ends with the vector registers,
+    // and states their size.
     unsafe {
         let thread = &mut *(HOST.registers as *mut Registers);
         let vectors = (*context).uc_mcontext.fpregs;

@@ -12,7 +12,8 @@ const MAX_ITEMS: usize = 2;
 /// The most bytes of an item.
 const ITEM_BYTES: usize = 1000;
 
-/// Sharing a setup costs variety, so it is not suggested unless a sweep has spent this long on the setups of a scenario.
+/// Sharing a setup costs variety, so it is not suggested unless a sweep has spent this long on the setups of a
+/// scenario.
 const SLOW_SETUPS_SECONDS: f64 = 20.0;
 
 /// Findings of one kind.
