@@ -16,8 +16,8 @@
 
 pub use crate::arch::{Counters, Fault, check_platform, trap_system_calls};
 pub use crate::base::{Area, Backing, LoadError, OnFork, PAGE, is_denial, mutable_memory_file};
-pub use crate::breakpoints::{Breakpoint, Functions, Selection, SiteFilter, has_prefix};
-pub use crate::elf::go::GOROOT;
+pub use crate::breakpoints::{Access, AccessFilter, Breakpoint, Functions, Selection, SiteFilter, has_prefix};
+pub use crate::elf::go::{GOROOT, TestEvent, is_generated};
 pub use crate::elf::{Frame, MappedFile, Sanitizer};
 pub use crate::exec::{Exec, MAX_ARGUMENTS, STACK};
 pub use crate::inspect::{Goroutine, GoroutineStatus};

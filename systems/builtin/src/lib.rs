@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 pub use test::output::{OutputPart, OutputParts};
 pub use test::runner::Runner;
 pub use test::variables::{provide_variables, variables};
-pub use test::{is_test_failure, is_test_timeout, name_of_tests};
+pub use test::{is_test_failure, is_test_leak, is_test_timeout, name_of_tests};
 
 /// The name of the system whose scenarios `dst test` writes.
 pub const TEST: &str = test::NAME;

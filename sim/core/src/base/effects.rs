@@ -116,6 +116,8 @@ effects! {
     stalled => "cpu.stalled",
     /// Threads that the fault `preempt` has suspended.
     preempted => "cpu.preempted",
+    /// Threads that the key `stall` has suspended.
+    threads_stalled => "cpu.threads_stalled",
     /// Failpoints that fired.
     buggified => "buggify.fired",
     /// Faults that the budget did not allow.

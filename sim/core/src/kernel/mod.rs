@@ -23,6 +23,7 @@ mod preemptions;
 mod queue;
 mod schedule;
 mod step;
+mod strategy;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -31,7 +32,7 @@ mod waker;
 
 pub use policy::Policy;
 pub use policy::Slice;
-pub use preemptions::{ListedPreemption, PreemptionPlan, Preemptions};
+pub use preemptions::{ListedPreemption, Preempted, PreemptionPlan, Preemptions, Site};
 pub(crate) use queue::TimerId;
 pub use schedule::CpuModel;
 pub(crate) use schedule::LIVELOCK_POLLS;

@@ -12,8 +12,8 @@ use crate::base::seed::{Draw, Key};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Policy {
-    /// Runs tasks with random priorities, and delays one wake-up in eight. Threads are preempted at random and stall
-    /// for up to 2 ms, at a rate that depends on the seed. This is the default, and is intended for finding bugs.
+    /// Runs tasks with random priorities, and delays one wake-up in eight. Threads are preempted at random for up to
+    /// 2 ms, or 8 ms at breakpoints, at a rate that depends on the seed. This is the default, and is intended for finding bugs.
     #[default]
     Random,
     /// Runs tasks in the order in which they become ready, and charges no CPU time. This policy produces traces that
@@ -22,7 +22,8 @@ pub enum Policy {
     /// Uses probabilistic concurrency testing (Burckhardt et al., ASPLOS 2010), which finds bugs that require one
     /// thread to fall far behind. Each task keeps a random priority, and the task with the highest priority runs. At
     /// rare change points, that task drops below all others and stalls for up to 8 ms. Because the length of a run is
-    /// not known in advance, the seed determines the rate of change points instead of their number.
+    /// not known in advance, the seed determines the rate of change points instead of their number. With breakpoints it
+    /// guesses that length, and draws one to three change points within it.
     Pct,
 }
 
@@ -117,6 +118,15 @@ impl Scheduler {
                 }
                 Slice { steps, stall: log_uniform(draw.again(), 16, 23) }
             }
+        }
+    }
+
+    /// Under PCT, gives a thread a priority below all initial ones. The order among such threads is random.
+    pub(super) fn preempt_at_site(&self, task: &mut Task) {
+        if self.policy == Policy::Pct {
+            task.slices = task.slices.saturating_add(1);
+            let draw = self.key.draw(task.entity, SLICES | u64::from(task.slices));
+            task.lowered = Some(LOWERED + draw.below(LOWERED.into()) as u32);
         }
     }
 

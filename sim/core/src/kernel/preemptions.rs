@@ -5,8 +5,8 @@
 //! other parts of the run. So the preemptions of a run can be written as a list, from which the shrinker removes those
 //! that a failure does not need.
 //!
-//! A race is a matter of one or two ill-timed preemptions, and rarely executed code is the least tested. So the chance
-//! of a preemption falls with the number of hits, as in LiteRace (Marino et al., PLDI 2009, section 3.4).
+//! The seed draws the preemptions of a run by a [`Strategy`]. In addition it may choose one hit for a *stall*, which is
+//! a preemption that lasts much longer than the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Poll, Waker};
@@ -14,12 +14,13 @@ use std::task::{Poll, Waker};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::policy::{Policy, log_uniform};
+use super::policy::Policy;
+use super::strategy::{Hit, Strategy};
 use crate::base::seed::{Draw, Key, Probability, Purpose, Seed};
 use crate::base::{NodeId, Time};
 use crate::trace::digest::hash_bytes;
 
-/// The threads of a node are preempted for at most this long in total, plus this fraction of the time that has passed.
+/// The time during which a node has a preempted thread is at most this, plus this fraction of the time that has passed.
 /// More would break the timing that correct programs may expect of a busy host.
 const FREE_NS: u64 = 32_000_000;
 const SHARE_DIVISOR: u64 = 8;
@@ -27,8 +28,11 @@ const SHARE_DIVISOR: u64 = 8;
 /// A run with more preemptions does not list them.
 const MAX_LISTED: usize = 1 << 16;
 
-/// The entity of the draws that hold for a whole run.
-const RUN: u64 = 0;
+/// The most loads and stores of one executable that get a breakpoint, on average. Each costs CPU time in every process.
+const MAX_ACCESSES: f64 = 512.0;
+
+/// The entity of the draws for the stall of a run. No hash of a site is that small.
+const STALL: u64 = 2;
 
 /// One preemption of a thread in a program, as written by `dst shrink`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -51,10 +55,41 @@ pub struct ListedPreemption {
 pub struct PreemptionPlan {
     /// The share of the synchronizing instructions that get a breakpoint, from 0 to 1.
     pub breakpoints: f64,
+    /// The share of the plain loads and stores that get one, from 0 to 1.
+    pub memory_breakpoints: f64,
+    /// How long one thread is stalled, or zero.
+    pub stall: Time,
     /// The only preemptions of the run. Without a list, the seed draws them.
     pub preemptions: Option<Vec<ListedPreemption>>,
     /// The names of instructions in spin loops, which get a breakpoint in any case.
     pub spin_loops: Vec<String>,
+}
+
+/// A place at which a thread can be preempted.
+#[derive(Clone, Copy)]
+pub struct Site<'a> {
+    /// The name of the instruction or the system call.
+    pub name: &'a str,
+    /// Whether it is in Go's libraries. A small test has far more hits there than in its own code, so the rare
+    /// decisions, which are stalls and change points, leave these hits out.
+    pub is_in_go_library: bool,
+}
+
+/// A preemption that begins now.
+#[derive(Clone, Copy)]
+pub struct Preempted {
+    /// Its length in nanoseconds.
+    pub lasts: u64,
+    /// Whether it is the stall that the seed has drawn.
+    pub is_stall: bool,
+}
+
+/// The time during which a node has had a preempted thread.
+#[derive(Clone, Copy, Default)]
+struct Spent {
+    total_ns: u64,
+    /// The end of its latest preemption.
+    until_ns: u64,
 }
 
 /// The active faults of the kind `preempt`, by their nodes and ids. Each has the waker of its thread, once it has one.
@@ -92,6 +127,7 @@ pub struct Preemptions {
     /// The preemptions that faults ask for. They are not listed, since the faults are.
     pub forced: Forced,
     policy: Policy,
+    strategy: Strategy,
     /// The keys that choose the breakpoints and the preemptions. Only the second can be reseeded.
     breakpoints: Key,
     key: Key,
@@ -99,8 +135,8 @@ pub struct Preemptions {
     hits: BTreeMap<(NodeId, u64), u64>,
     /// The listed preemptions that are still to come, by the hash of their site and by their hit.
     due: BTreeMap<(u64, u64), Vec<ListedPreemption>>,
-    /// The sum of the preemptions of each node, in nanoseconds.
-    spent: BTreeMap<NodeId, u64>,
+    spent: BTreeMap<NodeId, Spent>,
+    has_stalled: bool,
     happened: Vec<ListedPreemption>,
 }
 
@@ -112,18 +148,26 @@ impl Preemptions {
         }
         let [breakpoints, key] = ["breakpoints", "preemptions"].map(|name| seed.key(Purpose::Schedule, name));
         let (forced, hits, spent) = Default::default();
-        Preemptions { plan, forced, policy, breakpoints, key, hits, due, spent, happened: Vec::new() }
+        let strategy = Strategy::draw(policy, key);
+        let (has_stalled, happened) = Default::default();
+        Preemptions { plan, forced, policy, strategy, breakpoints, key, hits, due, spent, has_stalled, happened }
     }
 
     /// Draws all further preemptions from another seed.
     pub fn reseed(&mut self, seed: Seed) {
         self.key = seed.key(Purpose::Schedule, "preemptions");
+        self.strategy = Strategy::draw(self.policy, self.key);
     }
 
     /// Whether threads are preempted at sites. Otherwise they are preempted after a drawn number of steps.
     #[inline]
     pub fn are_at_sites(&self) -> bool {
-        self.plan.breakpoints > 0.0 || self.plan.preemptions.is_some()
+        self.plan.breakpoints > 0.0 || self.plan.memory_breakpoints > 0.0 || self.plan.preemptions.is_some()
+    }
+
+    /// Whether [`Preemptions::hit`] can ever preempt a thread.
+    pub fn need_hits(&self) -> bool {
+        self.are_at_sites() || self.plan.stall.nanos() > 0
     }
 
     /// Tells by its name whether a synchronizing instruction gets a breakpoint. The choice is the same on all nodes.
@@ -137,38 +181,59 @@ impl Preemptions {
         }
     }
 
-    /// Counts a hit of a site at the time `now`. Returns the nanoseconds for which the thread is preempted, if it is.
-    pub fn hit(&mut self, node: NodeId, node_name: &str, name: &str, now: u64) -> Option<u64> {
-        let site = hash_bytes(name.as_bytes());
-        let hit = *self.hits.entry((node, site)).and_modify(|hits| *hits += 1).or_insert(1);
-        let lasts = if self.plan.preemptions.is_some() {
-            let due = self.due.get_mut(&(site, hit))?;
-            due.swap_remove(due.iter().position(|listed| listed.on == node_name)?).lasts.nanos()
-        } else {
-            let lasts = self.draw(site, self.key.draw(site ^ hash_bytes(node_name.as_bytes()), hit), hit)?;
-            let spent = self.spent.entry(node).or_default();
-            *spent = Some(*spent + lasts).filter(|sum| *sum <= FREE_NS + now / SHARE_DIVISOR)?;
-            lasts
-        };
-        if self.happened.len() <= MAX_LISTED {
-            let (on, at) = (node_name.to_owned(), name.to_owned());
-            self.happened.push(ListedPreemption { on, at, hit, lasts: Time::from_nanos(lasts) });
-        }
-        Some(lasts)
+    /// Tells whether a plain load or store gets a breakpoint, given its address and the number of all of them.
+    pub fn choice_of_accesses(&self) -> impl Fn(u64, usize) -> bool + use<> {
+        let (key, share) = (self.breakpoints, self.plan.memory_breakpoints);
+        move |address, count| key.draw(address, 1).unit() < share.min(MAX_ACCESSES / count as f64)
     }
 
-    /// Decides on one hit. Each run favours some sites, at which more of the hits are preempted.
-    fn draw(&self, site: u64, draw: Draw, hit: u64) -> Option<u64> {
-        // The bounds of its length in nanoseconds, as powers of two.
-        let (shortest, longest) = match self.policy {
-            Policy::Fifo => return None,
-            Policy::Random => (9, 21),
-            Policy::Pct => (13, 23),
+    /// Counts a hit of a site at the time `now`, and decides whether the thread with this id is preempted there.
+    pub fn hit(&mut self, node: NodeId, node_name: &str, thread: i32, site: Site<'_>, now: u64) -> Option<Preempted> {
+        let hash = hash_bytes(site.name.as_bytes());
+        let hit = *self.hits.entry((node, hash)).and_modify(|hits| *hits += 1).or_insert(1);
+        let draw = self.key.draw(hash ^ hash_bytes(node_name.as_bytes()), hit);
+        let is_stall = self.plan.preemptions.is_none() && !site.is_in_go_library && self.stalls(draw, hit);
+        let lasts = if self.plan.preemptions.is_some() {
+            let due = self.due.get_mut(&(hash, hit))?;
+            due.swap_remove(due.iter().position(|listed| listed.on == node_name)?).lasts.nanos()
+        } else if is_stall {
+            self.has_stalled = true;
+            self.plan.stall.nanos()
+        } else {
+            let hit =
+                Hit { thread: (node, thread), site: hash, is_in_go_library: site.is_in_go_library, number: hit, draw };
+            let lasts = self.strategy.decide(self.key, hit).filter(|_| self.are_at_sites())?;
+            self.spend(node, now, lasts)?
         };
-        // About half of the first `favour / 16` hits are preempted, and the chance falls as 1/n after them.
-        let favour = log_uniform(self.key.draw(site, 0), 0, self.key.draw(RUN, 0).between(6, 18));
-        let is_preempted = draw.below(hit.saturating_mul(16).saturating_add(2 * favour)) < favour;
-        is_preempted.then(|| log_uniform(draw.again(), shortest, longest).next_multiple_of(1_000))
+        if self.happened.len() <= MAX_LISTED {
+            let (on, at) = (node_name.to_owned(), site.name.to_owned());
+            self.happened.push(ListedPreemption { on, at, hit, lasts: Time::from_nanos(lasts) });
+        }
+        Some(Preempted { lasts, is_stall })
+    }
+
+    /// Whether the stall of the run is at this hit. That does not depend on the length of the stall, so a search for the
+    /// shortest one can keep the seed.
+    fn stalls(&self, draw: Draw, hit: u64) -> bool {
+        if self.has_stalled || self.plan.stall.nanos() == 0 {
+            return false;
+        }
+        // A small test needs a high chance for each hit, and a large one a low chance, or else it would always stall
+        // at its start. Taking the lesser of two draws favours the small tests, which have few hits to choose from.
+        let rarity = 1 << self.key.draw(STALL, 0).between(1, 13).min(self.key.draw(STALL, 1).between(1, 13));
+        draw.again().again().below(hit.saturating_mul(rarity)) == 0
+    }
+
+    /// Charges a preemption to its node, and returns its length, unless the node has had its share. Preemptions that
+    /// overlap count once, since they delay no thread further.
+    fn spend(&mut self, node: NodeId, now: u64, lasts: u64) -> Option<u64> {
+        let spent = self.spent.entry(node).or_default();
+        let until_ns = spent.until_ns.max(now + lasts);
+        let total_ns = spent.total_ns + (until_ns - spent.until_ns.max(now));
+        (total_ns <= FREE_NS + now / SHARE_DIVISOR).then(|| {
+            *spent = Spent { total_ns, until_ns };
+            lasts
+        })
     }
 
     /// The preemptions of the run in their order, or none if there were too many to list.

@@ -141,6 +141,13 @@ impl Kernel {
         self.tasks.get_mut(self.current.task).map_or(Slice::LONGEST, |task| self.scheduler.slice(task))
     }
 
+    /// Notes that the running task, which is a thread, is preempted at a site. Under PCT that is a change point.
+    pub fn preempt_at_site(&mut self) {
+        if let Some(task) = self.tasks.get_mut(self.current.task) {
+            self.scheduler.preempt_at_site(task);
+        }
+    }
+
     /// Whether the running thread must yield to a ready task.
     #[inline]
     pub fn is_outranked(&self) -> bool {

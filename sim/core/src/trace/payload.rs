@@ -197,27 +197,33 @@ pub struct Task {
 pub struct Goroutines {
     /// The number of goroutines.
     pub count: usize,
-    /// The number by which Go identifies the goroutine, if the group has only one and the number is known.
+    /// The number by which Go identifies the goroutine, if the group has only one.
     pub id: Option<u64>,
-    /// `runnable`, `running`, `syscall` or `waiting`, if the state is known. A goroutine that has been woken is
-    /// `runnable`, although it is still in the function in which it waited.
-    pub state: Option<&'static str>,
+    /// `runnable`, `running`, `syscall` or `waiting`. A goroutine that has been woken is `runnable`, although it is
+    /// still in the function in which it waited.
+    pub state: &'static str,
     /// The standard library function that the goroutines are in, if any, such as `time.Sleep`.
     pub call: Option<String>,
     /// The program's own frames, innermost first: `at raft/raft.go:12 in raft.(*Raft).ticker`.
     pub frames: Vec<String>,
+    /// The `go` statement that has started them, in the form of a frame, if it is in the program's own code.
+    pub created: Option<String>,
 }
 
 impl Goroutines {
     /// Returns a summary of the group, such as `3 goroutines [waiting] in time.Sleep` or `goroutine 7 [running]`.
     pub fn title(&self) -> String {
         let call = self.call.as_ref().map_or(String::new(), |call| format!(" in {call}"));
-        let state = self.state.map_or(String::new(), |state| format!(" [{state}]"));
-        match (self.id, self.count) {
-            (Some(id), _) => format!("goroutine {id}{state}{call}"),
-            (None, 1) => format!("1 goroutine{state}{call}"),
-            (None, count) => format!("{count} goroutines{state}{call}"),
+        let state = self.state;
+        match self.id {
+            Some(id) => format!("goroutine {id} [{state}]{call}"),
+            None => format!("{} goroutines [{state}]{call}", self.count),
         }
+    }
+
+    /// Returns the frames, followed by the place at which the goroutines were created.
+    pub fn lines(&self) -> Vec<String> {
+        self.frames.iter().cloned().chain(self.created.iter().map(|place| format!("created {place}"))).collect()
     }
 }
 

@@ -225,6 +225,12 @@ pub struct Halts {
 }
 
 impl World {
+    /// The number of events and of hits of breakpoints so far. It measures the CPU time of a run with programs in the
+    /// same way on every host, at about 4 µs for each unit, but lacks computation.
+    pub fn work(&self) -> u64 {
+        self.kernel.digest.events() + self.host.breakpoint_hits
+    }
+
     #[inline(never)]
     fn new(config: Config) -> Box<World> {
         let disks = Disks::new(&config);

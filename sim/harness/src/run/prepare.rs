@@ -127,6 +127,8 @@ impl<'a> Run<'a> {
             cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
             preemptions: PreemptionPlan {
                 breakpoints: table.breakpoints,
+                memory_breakpoints: table.memory_breakpoints,
+                stall: table.stall,
                 preemptions: table.preemptions.clone(),
                 spin_loops: table.spin_loops.clone(),
             },

@@ -214,6 +214,14 @@ pub struct RunTable {
     #[schemars(range(min = 0, max = 1))]
     #[serde(skip_serializing_if = "is_zero")]
     pub breakpoints: f64,
+    /// The fraction of the plain loads and stores in a program's own code at which a thread can be preempted, from 0 to
+    /// 1. The seed selects them, and selects at most about 512 in each executable.
+    #[schemars(range(min = 0, max = 1))]
+    #[serde(skip_serializing_if = "is_zero")]
+    pub memory_breakpoints: f64,
+    /// How long one thread of a program is suspended, at a moment that the seed chooses. A short run may have none.
+    #[serde(skip_serializing_if = "is_no_time")]
+    pub stall: Time,
     /// An explicit list of thread preemptions in programs, as `dst shrink` writes it. If it is set, no others occur.
     /// Otherwise the seed draws them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -250,6 +258,10 @@ fn is_zero(share: &f64) -> bool {
     *share == 0.0
 }
 
+fn is_no_time(time: &Time) -> bool {
+    time.nanos() == 0
+}
+
 impl Default for RunTable {
     fn default() -> Self {
         let cpu = seedbed_core::kernel::CpuModel::default();
@@ -263,6 +275,8 @@ impl Default for RunTable {
             cpu_poll: Time::new(cpu.poll),
             wake_jitter: Time::new(cpu.wake_jitter),
             breakpoints: 0.0,
+            memory_breakpoints: 0.0,
+            stall: Time::from_nanos(0),
             preemptions: None,
             spin_loops: Vec::new(),
             max_down: MaxDown::default(),

@@ -142,6 +142,8 @@ impl Linter<'_, '_> {
         let run = &self.plan.run;
         let keys = [
             ("breakpoints", run.breakpoints > 0.0),
+            ("memory_breakpoints", run.memory_breakpoints > 0.0),
+            ("stall", run.stall.nanos() > 0),
             ("preemptions", run.preemptions.is_some()),
             ("spin_loops", !run.spin_loops.is_empty()),
         ];

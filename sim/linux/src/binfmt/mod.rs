@@ -12,7 +12,9 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use platform::loader::{AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Sanitizer, Selection, SiteFilter};
+use platform::loader::{
+    AccessFilter, AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Sanitizer, Selection, SiteFilter,
+};
 pub(crate) use script::MAX_SCRIPTS;
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
@@ -33,10 +35,10 @@ const SLOTS_PER_NODE: usize = 4;
 /// The index in the random stream of the main thread from which `AT_RANDOM` is drawn. No thread draws that far.
 const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
 
-/// The settings without which AddressSanitizer refuses to run: its library is not the first, because ours is preloaded,
-/// and its check for leaks needs ptrace(2). Those of the program follow, and so can override them.
+/// AddressSanitizer's check for leaks needs ptrace(2), so it is off. The settings of the program follow ours, and so can
+/// override them.
 const ASAN_OPTIONS: &[u8] = b"ASAN_OPTIONS=";
-const ASAN_DEFAULTS: &[u8] = b"verify_asan_link_order=0:detect_leaks=0:";
+const ASAN_DEFAULTS: &[u8] = b"detect_leaks=0:";
 
 /// Gives a program the files of the host that it sees. With a root directory, its executable is looked up there.
 pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
@@ -142,7 +144,12 @@ fn breakpoints() -> Selection {
     world::with(|world| {
         let preemptions = &world.preemptions;
         let choice = || Box::new(preemptions.choice_of_breakpoints()) as SiteFilter;
+        let listed = preemptions.plan.preemptions.iter().flatten();
+        let named = Vec::from_iter(listed.map(|preemption| preemption.at.clone()));
+        let has_accesses = preemptions.plan.memory_breakpoints > 0.0 || !named.is_empty();
+        let accesses = || AccessFilter { is_chosen: Box::new(preemptions.choice_of_accesses()), named };
         Selection {
+            accesses: has_accesses.then(accesses),
             synchronization: preemptions.are_at_sites().then(choice),
             spin_loops: preemptions.plan.spin_loops.clone(),
             functions,

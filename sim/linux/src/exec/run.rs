@@ -5,9 +5,9 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
-use platform::loader::{Breakpoint, Counters, Fault, Trap};
+use platform::loader::{Breakpoint, Counters, Fault, TestEvent, Trap};
 use seedbed_core::api::task;
-use seedbed_core::kernel::{CALL_STEPS, Slice};
+use seedbed_core::kernel::{CALL_STEPS, Site, Slice};
 use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::trace::Kind;
 use seedbed_core::trace::digest::Tag;
@@ -21,7 +21,7 @@ use super::{occurrences, preempt};
 use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
 use crate::host::declined::decline;
-use crate::monitor::{failures, goroutines, runtimes};
+use crate::monitor::{deadlocks, failures, goroutines, leaks, runtimes};
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::memory::VirtualMemory;
 use crate::process::{Sequel, Thread};
@@ -120,6 +120,9 @@ async fn run(thread: &Thread) {
                 slices.spend(thread, CALL_STEPS);
             }
         }
+        if let Some(test) = &thread.process.tree.test {
+            deadlocks::watch(&thread.process, test);
+        }
         if thread.cpu.budget.get() <= 0 && !task.has_exited() {
             slices.renew(thread).await;
         }
@@ -167,22 +170,43 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
 }
 
 async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
-    world::with(|world| world.host.breakpoint_hits += 1);
     let instruction = thread.context().instruction();
     let breakpoint = memory.space().and_then(|space| space.breakpoint_at(instruction).cloned());
+    let charge = |slices: &mut Slices| {
+        world::with(|world| world.host.breakpoint_hits += 1);
+        slices.spend(thread, CALL_STEPS);
+    };
     match breakpoint.expect("the thread has stopped at a breakpoint") {
-        Breakpoint::Synchronization(site) => {
-            slices.spend(thread, CALL_STEPS);
-            slices.hit(thread, &site);
+        Breakpoint::Synchronization { name, is_in_go_library } => {
+            charge(slices);
+            slices.hit(thread, Site { name: &name, is_in_go_library });
         }
-        Breakpoint::SpinLoop => slices.spend(thread, CALL_STEPS),
-        Breakpoint::TestFailure => goroutines::record(&thread.process),
+        Breakpoint::Access(access) => {
+            if memory.space().is_some_and(|space| space.pass_access(instruction, &access)) {
+                charge(slices);
+                slices.hit(thread, Site { name: &access.name, is_in_go_library: false });
+            }
+        }
+        Breakpoint::SpinLoop => charge(slices),
+        Breakpoint::Test(event) => follow_test(thread, event),
         // It costs no steps, so that the run is the same without it.
         Breakpoint::Function(names) => {
             for name in names {
                 occurrences::announce(thread, Occurrence::Function(&name), slices).await;
             }
         }
+    }
+}
+
+/// Tells the monitor about a moment of a Go test executable. One in a child process is only a helper of the test.
+fn follow_test(thread: &Thread, event: TestEvent) {
+    let process = &thread.process;
+    match (event, process.tree.test.as_ref().filter(|_| process.is_main())) {
+        (TestEvent::Failure, _) => goroutines::record(process),
+        (TestEvent::Start, Some(test)) => leaks::begin_tests(process, test),
+        (TestEvent::Exit, Some(test)) => leaks::end_tests(thread, test),
+        (TestEvent::Timeout, Some(_)) => deadlocks::check_at_timeout(process),
+        (_, None) => {}
     }
 }
 
@@ -264,14 +288,16 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     if next == AfterCall::Preempted {
         preempt::await_end(thread).await;
     }
-    if slices.are_at_sites && is_site(call) {
-        slices.hit(thread, call.name());
+    if slices.counts_hits && is_site(call) {
+        let is_in_go_library = thread.process.exe().file.contents.is_go();
+        slices.hit(thread, Site { name: call.name(), is_in_go_library });
     }
     // Another thread must not take the signal that has interrupted this call.
     if let Err(signal) = thread.deliver_signals() {
         return failures::end_by_signal(thread, *signal).await;
     }
-    if next == AfterCall::Yield && !thread.task.has_exited() {
+    let has_child = slices.are_at_sites && matches!(call, Sysno::clone | Sysno::fork);
+    if (next == AfterCall::Yield || has_child) && !thread.task.has_exited() {
         task::yield_now().await;
         slices.resume();
     }

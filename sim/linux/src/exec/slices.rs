@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use seedbed_core::api::time;
 use seedbed_core::base::Time;
-use seedbed_core::kernel::{CALL_STEPS, Slice};
+use seedbed_core::kernel::{CALL_STEPS, Preempted, Site, Slice};
 use seedbed_core::world;
 
 use super::polling::{CallEffect, Probe, Verdict};
@@ -48,6 +48,13 @@ const SLEEP_STEPS: std::ops::RangeInclusive<u64> = 1024..=Slice::LONGEST.steps a
 
 const MAX_SLOWDOWN: u64 = 16;
 
+/// No policy draws a longer preemption, so anything longer is a stall.
+const LONGEST_PREEMPTION_NS: u64 = 10_000_000;
+
+/// A stall ends early once the other threads have done this much work, which takes about 0.2 s of CPU time. A second
+/// beside a thread that never waits would take forty times as long.
+const MAX_WORK_IN_STALL: u64 = 50_000;
+
 /// What a thread has done since it last waited.
 #[derive(Default)]
 struct Burst {
@@ -67,6 +74,8 @@ struct Burst {
 pub(super) struct Slices {
     /// Whether the run preempts threads at sites.
     pub are_at_sites: bool,
+    /// Whether it does that, or stalls a thread at one.
+    pub counts_hits: bool,
     /// Whether the thread has read a clock since its last other system call.
     pub is_timing: bool,
     /// The number of polls of the kernel when the thread was last seen running. If that has changed, it has waited.
@@ -82,22 +91,28 @@ pub(super) struct Slices {
 
 impl Slices {
     pub(super) fn new() -> Slices {
-        Slices { are_at_sites: world::with(|world| world.preemptions.are_at_sites()), ..Slices::default() }
+        let (are_at_sites, counts_hits) =
+            world::with(|world| (world.preemptions.are_at_sites(), world.preemptions.need_hits()));
+        Slices { are_at_sites, counts_hits, ..Slices::default() }
     }
 
     /// Counts the hit of a site, and ends the slice if the thread is to be preempted there.
-    pub(super) fn hit(&mut self, thread: &Thread, site: &str) {
+    pub(super) fn hit(&mut self, thread: &Thread, site: Site<'_>) {
         if thread.cpu.is_probed.get() || thread.task.has_exited() || is_alone(thread) {
             return;
         }
-        let stall = world::with(|world| {
+        let preempted = world::with(|world| {
             let node = &world.nodes[world.kernel.here().index()];
-            world.preemptions.hit(node.id, &node.name, site, world.kernel.now)
+            let Preempted { lasts, is_stall } =
+                world.preemptions.hit(node.id, &node.name, thread.id, site, world.kernel.now)?;
+            world.effects.threads_stalled += u64::from(is_stall);
+            world.kernel.preempt_at_site();
+            Some(lasts)
         });
-        if let Some(stall) = stall {
-            self.stall = stall;
+        if let Some(lasts) = preempted {
+            self.stall = lasts;
             thread.cpu.end_slice();
-            backtraces::record_preemption(thread, Time::from_nanos(stall), Some(site));
+            backtraces::record_preemption(thread, Time::from_nanos(lasts), Some(site.name));
         }
     }
 
@@ -209,6 +224,9 @@ impl Slices {
         self.burst.progress = process.tree.progress.get();
         self.burst.time += cpu_time(if is_polling { 0 } else { steps * slowdown });
         let away = world::with(|world| world.kernel.time_of_steps(steps * slowdown)).saturating_add(self.stall);
+        if self.stall > LONGEST_PREEMPTION_NS {
+            return stall(Duration::from_nanos(away)).await;
+        }
         let steps_before = process.clocks.steps.get();
         time::sleep(Duration::from_nanos(away)).await;
         let have_others_run = process.clocks.steps.get() != steps_before;
@@ -225,6 +243,16 @@ impl Slices {
         let waits_for_timer = |other: &Thread| other.call.number.get().is_some() && other.call.has_deadline.get();
         let has_timer = |it: &Process| it.timers.any_is_running() || it.threads().iter().any(|it| waits_for_timer(it));
         self.burst.stuck > limit && !process.tree.processes().iter().any(|process| has_timer(process))
+    }
+}
+
+/// Waits until a stall is over.
+async fn stall(duration: Duration) {
+    let work = || world::with(|world| world.work());
+    let (began, work_before) = (time::now(), work());
+    while time::now() < began + duration && work() - work_before < MAX_WORK_IN_STALL {
+        let interval = ((time::now() - began) / 2).max(Duration::from_millis(1));
+        time::sleep_until((time::now() + interval).min(began + duration)).await;
     }
 }
 

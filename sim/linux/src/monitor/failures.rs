@@ -109,16 +109,6 @@ pub(crate) fn fail_linking(process: &Process) {
     }
 }
 
-/// Fails the run if nothing can ever wake a thread of the process.
-pub(crate) fn check_for_deadlock(process: &Process) {
-    if process.is_deadlocked() {
-        let threads = describe_threads(process);
-        let text = format!("is deadlocked: all threads are waiting for each other without a timeout{threads}");
-        let (program, node) = (process.name().to_string(), node::this().name().to_string());
-        fail_run(process, FailureKind::ProgramDeadlock { program, node }, &text);
-    }
-}
-
 /// Ends a process by a signal. A crash fails the node, unless it is that of a child in a program that handles its
 /// failures itself.
 #[cold]

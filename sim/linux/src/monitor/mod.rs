@@ -4,22 +4,29 @@
 //! |---|---|
 //! | `backtraces` | where the threads of a program are, and what they are doing |
 //! | `failures` | how a program fails its node or the run |
+//! | `deadlocks` | the deadlocks of a process, and of a test |
+//! | `leaks` | the goroutines that a test leaves blocked |
 //! | `goroutines` | the stacks of the goroutines of a Go program |
 //! | `panics` | how the panic of a Rust program is noticed |
 //! | `runtimes` | how a panic of Go and an uncaught exception of Java are noticed |
+//! | `sanitizers` | the reports of Go's race detector and of the other sanitizers |
 //! | `assertions` | the lines of Antithesis' SDK |
 
 pub(crate) mod assertions;
 pub(crate) mod backtraces;
+pub(crate) mod deadlocks;
 pub(crate) mod failures;
 pub(crate) mod goroutines;
+pub(crate) mod leaks;
 mod panics;
 pub(crate) mod runtimes;
+mod sanitizers;
 
 use std::fmt::Write;
 use std::rc::Rc;
+use std::time::Duration;
 
-use seedbed_core::base::NodeId;
+use seedbed_core::base::{NodeId, Time};
 use seedbed_core::world::RunningProgram;
 
 use crate::abi::signal::{SigInfo, set_of};
@@ -31,6 +38,13 @@ use crate::process::{Process, ProcessTree, Thread};
 
 /// The most processes, threads and connections that a failure lists.
 const MAX_LISTED: usize = 16;
+
+/// A duration for the text of a failure, rounded down to two significant digits.
+fn rounded(duration: Duration) -> String {
+    let nanos = Time::new(duration).nanos();
+    let unit = 10u64.pow(nanos.max(1).ilog10().saturating_sub(1));
+    format!("{:#}", Time::from_nanos(nanos - nanos % unit))
+}
 
 impl CallingThread for Thread {
     fn append_random(&self, len: usize, into: &mut Vec<u8>) {
@@ -44,6 +58,7 @@ impl CallingThread for Thread {
     fn print(&self, bytes: &[u8], print: &dyn Fn()) {
         runtimes::collect(self, bytes);
         panics::print(self, bytes, print);
+        sanitizers::read(self, bytes);
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the dynamic linker of glibc sees. It loads a library from the node if the node has one, and otherwise from
 //! anywhere on the host. With a root directory, it sees what the program sees.
 
+use platform::loader::Sanitizer;
 use seedbed_core::devices::disk::{Entry, Follow};
 
 use super::generated::OWN_EXECUTABLE;
@@ -21,7 +22,11 @@ const PRELOAD_LIST: &str = "/etc/ld.so.preload";
 
 pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
     let preloaded = || files::preloaded_library().ok_or(ENOENT);
+    let has_address_sanitizer = || thread.process.exe().file.contents.sanitizer() == Some(Sanitizer::Address);
     match path {
+        // AddressSanitizer replaces many of the same functions. Ours would hide its checks, and call into it by names
+        // that it cannot pass on to the C library.
+        PRELOAD_LIST if has_address_sanitizer() => return Err(ENOENT),
         PRELOAD_LIST => return preloaded().map(|_| Resolved::File(ReadOnly::generated(&path[1..], PRELOADED))),
         PRELOADED => return Ok(Resolved::File(ReadOnly::library(path, preloaded()?)?)),
         // With the host's copy, no assertion would reach the simulator.

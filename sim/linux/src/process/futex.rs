@@ -62,6 +62,14 @@ impl Waiters {
         self.0.borrow().iter().any(|waiter| waiter.thread == thread.id)
     }
 
+    /// The address of the futex for which a thread waits without a timeout, unless other processes share that.
+    pub(crate) fn awaited_by(&self, thread: &Thread) -> Option<usize> {
+        match self.0.borrow().iter().find(|waiter| waiter.thread == thread.id && !waiter.has_timeout)?.key {
+            Key::Private(_, address) => Some(address),
+            Key::File { .. } => None,
+        }
+    }
+
     pub(crate) fn has_waiter_for(&self, key: Key) -> bool {
         self.0.borrow().iter().any(|waiter| waiter.key == key)
     }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `spawn` | the settings with which a program is started |
 //! | `tree`, `table` | the processes of one program, and those of a node |
+//! | `test` | the state of a program that is a test |
 //! | `lifecycle` | what fork(2), execve(2) and the end of a process do to its state |
 //! | `relations`, `pidfd` | parents, children, process groups and zombies; descriptors of processes |
 //! | `thread` | a thread and its parts |
@@ -24,6 +25,7 @@ mod relations;
 pub(crate) mod signals;
 mod spawn;
 mod table;
+pub(crate) mod test;
 mod thread;
 mod tree;
 

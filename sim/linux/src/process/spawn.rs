@@ -34,6 +34,9 @@ pub(crate) struct Spawn {
     pub cpus: usize,
     /// How long its threads may spin without any progress before that is a livelock.
     pub livelock: Option<Duration>,
+    /// Whether it is a test, and the work for which that may stay blocked while other threads run.
+    pub is_test: bool,
+    pub patience: Option<u64>,
     /// Texts in its last output, each with the name that it adds to the signature of an exit.
     pub causes: Vec<(String, String)>,
     /// Whether it is the node's server.

@@ -126,6 +126,8 @@ pub(crate) struct UnfinishedLines {
     pub output: Cell<String>,
     /// The report of a runtime that the thread has died.
     pub report: RefCell<String>,
+    /// The report of a sanitizer.
+    pub sanitizer_report: RefCell<String>,
     pub assertion: Cell<Vec<u8>>,
 }
 

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
+use super::test::TestState;
 use super::{ExitStatus, Process, Spawn};
 use crate::abi::INIT;
 use crate::abi::signal::{SigInfo, SignalSet};
@@ -27,6 +28,8 @@ pub(crate) struct ProcessTree {
     pub progress: Cell<u64>,
     /// What lies below the disk: normalized paths, each with the file or directory of the host that is there.
     pub lower: RefCell<Vec<(String, PathBuf)>>,
+    /// Present if the program is a test.
+    pub test: Option<TestState>,
     /// The processes that have not ended, oldest first.
     pub(super) members: RefCell<Vec<Weak<Process>>>,
 }
@@ -35,6 +38,7 @@ impl ProcessTree {
     pub(crate) fn new(program: Spawn) -> Rc<ProcessTree> {
         Rc::new(ProcessTree {
             console: Rc::new(Console::new(program.stdout_use())),
+            test: program.is_test.then(TestState::default),
             program,
             input: RefCell::default(),
             output: RefCell::default(),

@@ -164,6 +164,16 @@ impl Program {
         self
     }
 
+    /// Watches the program as a test, for deadlocks and for [leaked goroutines](Child::leak).
+    ///
+    /// A Go test that is blocked when it reaches its timeout fails the run with `deadlock:NAME`. With `patience`, so does
+    /// any test that stays blocked while the run has that many events and hits of breakpoints, and no thread or goroutine
+    /// begins or ends. Such a test may only be waiting for a long job, so confirm that verdict with a higher limit.
+    pub fn as_test(mut self, patience: Option<u64>) -> Program {
+        (self.0.is_test, self.0.patience) = (true, patience);
+        self
+    }
+
     /// Gives a name to one reason for which a server exits. If the server's last lines of output contain `text`, the
     /// signature of the failure becomes `program:NAME:exit-CODE:CAUSE`. A scenario can then expect this particular exit
     /// without accepting other exits with the same code.
@@ -352,10 +362,22 @@ impl Child {
     /// Waits for the program to terminate, and returns its exit code, or 128 plus the signal number if a signal
     /// terminated it. This method is cancel-safe.
     pub async fn wait(&mut self) -> i32 {
-        match self.process().await.ended().await {
+        let process = self.process().await;
+        match process.ended().await {
+            // On a host, nothing would have happened after the tests.
+            _ if process.tree.test.as_ref().is_some_and(|test| test.has_ended.get()) => 0,
             ExitStatus::Exited(code) => code.into(),
             ExitStatus::Signaled(signal) => 128 + signal,
         }
+    }
+
+    /// Describes the goroutines that a [Go test](Program::as_test) has left blocked, as a predicate with their stacks.
+    /// Returns `None` if there are none, or if the program has not terminated yet.
+    ///
+    /// To find them, a test executable that has passed lives on for up to 87 s of virtual time. That is shorter if its
+    /// goroutines end, or if they keep running.
+    pub fn leak(&self) -> Option<String> {
+        self.0.as_ref()?.tree.test.as_ref()?.leak.borrow().clone()
     }
 
     /// Returns whether it was the main thread that called `exit`. Returns `None` if no thread did, or if the thread

@@ -25,6 +25,8 @@ enum Source {
     Tests(PathBuf, Vec<String>),
     /// The `go` command, and the import path of a package.
     GoTests(GoCommand, String),
+    /// The `go` command. The name is the path of a helper of tests.
+    GoHelper(GoCommand),
     /// A name to search for, or a path.
     Installed(PathBuf),
     /// A root directory, and the same within that.
@@ -93,6 +95,13 @@ impl Executable {
         Executable { name: import_path.to_owned(), source: Source::GoTests(go, import_path.to_owned()) }
     }
 
+    /// A [helper](super::GoPackage::helpers) of Go tests, which is named after its absolute path. It is built from the
+    /// Go file with the same stem, as a plugin if the path ends in `.so`. The result goes to a scratch directory, so a
+    /// test must [mount](super::Program::mount) it at that path.
+    pub fn go_helper(go: GoCommand, path: &str) -> Executable {
+        Executable { name: path.to_owned(), source: Source::GoHelper(go) }
+    }
+
     /// An existing executable, given as a path or as a name to look up in `PATH`. The executable is named after its
     /// file.
     pub fn installed(path: impl Into<PathBuf>) -> Executable {
@@ -155,6 +164,7 @@ impl Executable {
                 found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
             }
             Source::GoTests(go, import_path) => go.build(import_path)?,
+            Source::GoHelper(go) => return go.build_helper(Path::new(&self.name)),
             Source::InRoot(root, command) => {
                 return check(Spawn { path: command.clone(), root_directory: Some(root.clone()), ..Spawn::default() });
             }

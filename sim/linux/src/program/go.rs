@@ -8,8 +8,8 @@ use std::{fs, io};
 use seedbed_core::trace::digest::hash_bytes;
 use serde::{Deserialize, Serialize};
 
-use super::ExecutableError;
 use super::tool::output;
+use super::{ExecutableError, go_helpers};
 
 /// The variables that decide what the `go` command builds. `PATH` decides which release that is.
 const VARIABLES: [&str; 8] =
@@ -38,10 +38,29 @@ pub struct GoPackage {
     /// no test files.
     #[serde(skip)]
     pub tests: Option<Vec<String>>,
+    /// The paths at which its tests expect commands or plugins that are built from single Go files of the module, as
+    /// in the labs of MIT 6.5840. See [`Executable::go_helper`](super::Executable::go_helper).
+    #[serde(skip)]
+    pub helpers: Vec<PathBuf>,
     #[serde(rename = "Match")]
     patterns: Vec<String>,
     for_test: Option<String>,
     go_files: Vec<PathBuf>,
+    deps: Vec<String>,
+}
+
+impl GoPackage {
+    /// The helpers that are named in its sources, or in those of the packages of its module that its tests import.
+    /// `main` is the package that Go generates for these tests.
+    fn find_helpers(&self, main: &GoPackage) -> Option<Vec<PathBuf>> {
+        let root = self.root.as_ref()?;
+        let module = self.import_path.strip_suffix(self.dir.strip_prefix(root).ok()?.to_str()?)?.trim_end_matches('/');
+        // A package that is compiled again for a test has the name of that test after a space.
+        let within_module =
+            |dep: &String| Some(root.join(dep.split(' ').next()?.strip_prefix(module)?.strip_prefix('/')?));
+        let packages = main.deps.iter().filter_map(within_module).chain([self.dir.clone()]);
+        Some(go_helpers::find(root, &Vec::from_iter(packages)))
+    }
 }
 
 impl GoCommand {
@@ -78,7 +97,7 @@ impl GoCommand {
     /// Fails if a pattern is invalid or a package cannot be loaded.
     pub fn packages(&self, patterns: &[String]) -> Result<Vec<GoPackage>, ExecutableError> {
         let failed = |why: String| ExecutableError(format!("cannot list the Go packages: {why}"));
-        let flags = self.flags.iter().filter(|flag| !flag.starts_with("-vet="));
+        let flags = self.build_flags();
         let listed = output(self.command().args(["list", "-test", "-json"]).args(flags).args(patterns), "");
         let listed = listed.map_err(failed)?;
         let all: Result<Vec<GoPackage>, _> = serde_json::Deserializer::from_str(&listed).into_iter().collect();
@@ -87,7 +106,8 @@ impl GoCommand {
             let main = all.iter().find(|main| main.import_path.strip_suffix(".test") == Some(&package.import_path));
             let source = main.and_then(|main| main.go_files.first()).map(fs::read_to_string).transpose();
             let source = source.map_err(|error| failed(error.to_string()))?;
-            Ok(GoPackage { tests: source.as_deref().map(tests_of_main), ..package.clone() })
+            let helpers = main.and_then(|main| package.find_helpers(main)).unwrap_or_default();
+            Ok(GoPackage { tests: source.as_deref().map(tests_of_main), helpers, ..package.clone() })
         };
         all.iter().filter(|it| !it.patterns.is_empty() && it.for_test.is_none()).map(with_tests).collect()
     }
@@ -95,10 +115,7 @@ impl GoCommand {
     /// Builds the tests of a package below the [`scratch_directory`], and returns the path of their executable.
     pub(super) fn build(&self, import_path: &str) -> Result<PathBuf, ExecutableError> {
         let failed = |why: String| ExecutableError(format!("cannot build the tests of `{import_path}`: {why}"));
-        // Builds with other flags or another release may be in use at the same time.
-        let version = hash_bytes(format!("{:?}", (&self.flags, &self.env)).as_bytes()) as u32;
-        let scratch = scratch_directory(&self.directory).map_err(|error| failed(error.to_string()))?;
-        let path = scratch.join(format!("build-{version:08x}/{import_path}.test"));
+        let path = self.output_path(&format!("{import_path}.test")).map_err(|error| failed(error.to_string()))?;
         let mut go = self.command();
         go.args(["test", "-c", "-o"]).arg(&path).args(&self.flags);
         match import_path.strip_prefix("_/") {
@@ -107,6 +124,30 @@ impl GoCommand {
         };
         output(&mut go, "").map_err(failed)?;
         Ok(path)
+    }
+
+    /// Builds a [helper](GoPackage::helpers) below the [`scratch_directory`], and returns the path of the result.
+    pub(super) fn build_helper(&self, helper: &Path) -> Result<PathBuf, ExecutableError> {
+        let source = helper.with_extension("go");
+        let failed = |why: String| ExecutableError(format!("cannot build `{}`: {why}", source.display()));
+        let name = format!("helpers/{}", helper.file_name().unwrap_or_default().display());
+        let path = self.output_path(&name).map_err(|error| failed(error.to_string()))?;
+        let mut go = self.command();
+        go.args(["build", "-o"]).arg(&path).args(self.build_flags());
+        go.args(helper.extension().map(|_| "-buildmode=plugin")).arg(&source);
+        output(&mut go, "").map_err(failed)?;
+        Ok(path)
+    }
+
+    /// Where a file with this name is built. Builds with other flags or another release may be in use at the same time.
+    fn output_path(&self, name: &str) -> io::Result<PathBuf> {
+        let version = hash_bytes(format!("{:?}", (&self.flags, &self.env)).as_bytes()) as u32;
+        Ok(scratch_directory(&self.directory)?.join(format!("build-{version:08x}/{name}")))
+    }
+
+    /// The flags without the one that only `go test` knows.
+    fn build_flags(&self) -> impl Iterator<Item = &String> {
+        self.flags.iter().filter(|flag| !flag.starts_with("-vet="))
     }
 
     fn command(&self) -> Command {

@@ -151,7 +151,7 @@
 //! channel operation. These *counted atomics* expose races whose window contains no system call. For any other
 //! executable, *breakpoints* on atomic instructions have the same effect; enable them with `breakpoints` in a
 //! scenario's `[run]` table. The [`Policy`](seedbed_core::kernel::Policy) and the seed determine where a thread is
-//! preempted. Weak memory orderings and data races on plain memory are not explored.
+//! preempted. The key `memory_breakpoints` adds plain loads and stores. Weak memory orderings are not explored.
 //!
 //! A system call or a breakpoint costs the same virtual time as a poll, and a counted atomic costs one sixteenth of
 //! that. All other code takes no time. The accumulated time passes when the thread is preempted; if the thread blocks
@@ -177,14 +177,15 @@
 //! | `program:NAME:panic:FILE` | a thread [panicked](#panics); the identity adds `:LINE` | the message, the backtrace and the last output |
 //! | `program:NAME:fatal:MESSAGE`, `exception:CLASS` | [a fatal error in Go, or an uncaught exception in Java](#go-and-the-jvm) | the message and the stack |
 //! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | the program was terminated by a signal | the backtrace and the last output |
+//! | `program:NAME:race:FILE`, `sanitizer:KIND` | Go's race detector or another sanitizer reported an error; the identity adds the lines | the report |
 //! | `always:MESSAGE` | an [assertion](#assertions) failed | its location and details |
 //! | `program:NAME:bad-assertion` | the program wrote an invalid line to the assertion file | the line, and what is wrong with it |
 //! | `program:NAME:cannot-load` | the file is neither an x86-64 executable nor a script | how to fix the problem |
-//! | `deadlock:NAME` | the program is a single process whose threads are all waiting for each other | each thread, its futex and its backtrace |
+//! | `deadlock:NAME` | the program is a single process whose threads are all waiting for each other, or [a test](Program::as_test) that stays blocked | each thread, what it waits for, and its backtrace |
 //! | `livelock:NAME` | the program spun without progress for the time set by [`Program::livelock_after`] | each thread and its backtrace |
 //! | `process:hang` | a thread is counting in a loop without system calls, counted atomics or breakpoints | the location of the loop |
 //!
-//! The first four are node failures, which `panics = "restart"` turns into restarts. [`Program::restart_on_exit`] does
+//! The first five are node failures, which `panics = "restart"` turns into restarts. [`Program::restart_on_exit`] does
 //! the same for exits only. A liveness failure also lists the threads and connections of the programs.
 //!
 //! A deadlock appears as a liveness failure if it involves only some of the threads, or if the program has a handler
@@ -260,6 +261,7 @@ mod command;
 mod debugger;
 mod executable;
 mod go;
+mod go_helpers;
 mod image;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod test_target;

@@ -10,7 +10,8 @@ use super::time::Usage;
 use crate::abi::errno::*;
 use crate::abi::signal::SigInfo;
 use crate::abi::{Fd, Ptr, Result, require};
-use crate::monitor::failures::{check_for_deadlock, fail_linking};
+use crate::monitor::deadlocks;
+use crate::monitor::failures::fail_linking;
 use crate::process::futex::ANY_BITS;
 use crate::process::pidfd::PidFd;
 use crate::process::{ExitStatus, Process, StateChange, Thread};
@@ -30,7 +31,7 @@ pub(super) async fn exit(thread: &Thread, code: i32) -> Result<()> {
     if thread.write(word, 0).is_ok() {
         thread.process.futexes.wake(thread.shared_futex(word), 1, ANY_BITS);
     }
-    check_for_deadlock(&thread.process);
+    deadlocks::check(&thread.process);
     Ok(())
 }
 
@@ -41,7 +42,7 @@ pub(super) async fn exit_group(thread: &Thread, code: i32) -> Result<()> {
     // A signal handler, which has its signal blocked, may run in any thread.
     thread.process.exiting_thread.set((thread.blocked() == 0).then_some(thread.id));
     thread.end_process(ExitStatus::Exited(code as u8)).await;
-    thread.process.tree.processes().first().inspect(|oldest| check_for_deadlock(oldest));
+    thread.process.tree.processes().first().inspect(|oldest| deadlocks::check(oldest));
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use libc::{
     CLONE_CHILD_CLEARTID, CLONE_CHILD_SETTID, CLONE_FILES, CLONE_FS, CLONE_PARENT_SETTID, CLONE_PIDFD, CLONE_SETTLS,
     CLONE_SIGHAND, CLONE_THREAD, CLONE_VFORK, CLONE_VM, CSIGNAL,
 };
+use seedbed_core::world;
 
 use crate::abi::errno::*;
 use crate::abi::signal::SIGNALS;
@@ -64,8 +65,11 @@ pub(super) fn clone(
         child.inherit_alternate_stack(thread);
     }
     thread.call.sequel.set(Some(Sequel::Child(child)));
-    // Either thread may run next, and the slice may be that of a thread which was alone.
-    thread.cpu.end_slice();
+    // The slice may be that of a thread which was alone. With sites all slices are that long, and the loop of the thread
+    // only yields, so that the priorities decide whether the child runs first.
+    if !world::with(|world| world.preemptions.are_at_sites()) {
+        thread.cpu.end_slice();
+    }
     Ok(id)
 }
 

@@ -6,7 +6,7 @@ use crate::abi::errno::*;
 use crate::abi::time::Timespec;
 use crate::abi::{Ptr, Result, names, require};
 use crate::host::declined::decline;
-use crate::monitor::failures::check_for_deadlock;
+use crate::monitor::deadlocks;
 use crate::process::Thread;
 use crate::process::futex::{ANY_BITS, Key, Waiter};
 use crate::time::{Clock, Deadline};
@@ -79,7 +79,7 @@ async fn wait(thread: &Thread, key: Key, bits: u32, deadline: Option<Deadline>) 
     let waker = thread.task.waker.borrow().clone();
     process.futexes.add(Waiter { key, bits, process: process.id, thread: thread.id, has_timeout, waker });
     if !has_timeout {
-        check_for_deadlock(process);
+        deadlocks::check(process);
     }
     let result = thread.wait(deadline, &mut |_| (!process.futexes.has(thread)).then_some(Ok(0))).await;
     if result != Ok(Some(0)) {

@@ -13,6 +13,7 @@ use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHead
 use object::read::elf::{FileHeader, ProgramHeader};
 
 use super::Frame;
+use super::accesses::Accesses;
 use super::emulated::{self, Emulated};
 use super::functions::Entry;
 use super::go::Sites;
@@ -39,6 +40,7 @@ pub struct MappedFile {
     pub(crate) entries: Mutex<BTreeMap<String, Vec<Entry>>>,
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
+    accesses: OnceLock<Accesses>,
     emulated: OnceLock<Vec<Emulated>>,
     sanitizer: OnceLock<Option<Sanitizer>>,
 }
@@ -129,6 +131,7 @@ impl MappedFile {
             entries: Mutex::default(),
             go_sites: OnceLock::new(),
             synchronization_sites: OnceLock::new(),
+            accesses: OnceLock::new(),
             emulated: OnceLock::new(),
             sanitizer: OnceLock::new(),
         };
@@ -150,6 +153,16 @@ impl MappedFile {
         self.synchronization_sites.get_or_init(|| sites::synchronizing(self))
     }
 
+    /// The plain loads and stores of its own code. The first call decodes that code.
+    pub(crate) fn accesses(&self) -> &Accesses {
+        self.accesses.get_or_init(|| Accesses::of(self))
+    }
+
+    /// Whether it is a Go executable of a known release.
+    pub fn is_go(&self) -> bool {
+        self.go_sites().is_some()
+    }
+
     /// The instructions that the simulator emulates, in the order of their addresses.
     pub(crate) fn emulated(&self) -> &[Emulated] {
         self.emulated.get_or_init(|| emulated::find(self))
@@ -164,7 +177,7 @@ impl MappedFile {
     fn check_sanitizer(&self) -> Result<(), LoadError> {
         const LAYOUT: &str = "needs its program at addresses that the simulator itself has";
         let (name, why, flag) = match self.sanitizer() {
-            None | Some(Sanitizer::Address) => return Ok(()),
+            None | Some(Sanitizer::Address | Sanitizer::Undefined | Sanitizer::GoRace) => return Ok(()),
             Some(Sanitizer::Thread) => ("ThreadSanitizer", LAYOUT, "thread"),
             Some(Sanitizer::Memory) => ("MemorySanitizer", LAYOUT, "memory"),
             Some(Sanitizer::Leak) => ("LeakSanitizer", "needs ptrace(2)", "leak"),

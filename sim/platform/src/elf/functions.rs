@@ -78,6 +78,12 @@ impl MappedFile {
         known.entry(wanted.to_owned()).or_insert_with(search).clone()
     }
 
+    /// Whether it has not been stripped.
+    pub(super) fn has_symbol_table(&self) -> bool {
+        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+        sections.iter().any(|section| section.sh_type(Le) == SHT_SYMTAB)
+    }
+
     /// The addresses of each entry of `.eh_frame`.
     fn unwound_ranges(&self) -> Option<Vec<Range<u64>>> {
         let sections = self.elf().ok()?.header.sections(Le, self.bytes()).ok()?;

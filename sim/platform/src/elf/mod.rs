@@ -5,11 +5,13 @@
 //! | `file` | a [`MappedFile`] of the host, and its ELF headers |
 //! | `functions` | the functions of a file, and their instructions |
 //! | `sites` | the instructions at which threads synchronize |
-//! | `emulated` | those that the simulator emulates |
+//! | `accesses` | the plain loads and stores of a program's own code |
+//! | `emulated` | the instructions that the simulator emulates |
 //! | `sanitizer` | the sanitizer with which an executable was built |
 //! | `debug` | the function and the source line of an address |
 //! | `go` | the tables of a Go executable |
 
+mod accesses;
 mod debug;
 pub(crate) mod emulated;
 mod file;

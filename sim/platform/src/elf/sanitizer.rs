@@ -1,4 +1,4 @@
-//! The sanitizers of GCC and Clang, which need addresses and features of their own.
+//! The sanitizers of GCC, Clang and Go, which need addresses and features of their own.
 
 use object::LittleEndian as Le;
 use object::elf::SHT_DYNSYM;
@@ -17,6 +17,10 @@ pub enum Sanitizer {
     Memory,
     /// `-fsanitize=leak`, without AddressSanitizer.
     Leak,
+    /// `-fsanitize=undefined`, without any of the others.
+    Undefined,
+    /// Go's `-race`. It has the functions of ThreadSanitizer, but other addresses.
+    GoRace,
 }
 
 /// The function that initialises each runtime. That of AddressSanitizer contains LeakSanitizer, so it comes first.
@@ -27,13 +31,17 @@ const INITIALISERS: [(&[u8], Sanitizer); 4] = [
     (b"__lsan_init", Sanitizer::Leak),
 ];
 
+/// UndefinedBehaviorSanitizer has no such function, but one with this prefix for each kind of error.
+const UNDEFINED: &[u8] = b"__ubsan_handle_";
+
 pub(super) fn find(file: &MappedFile) -> Option<Sanitizer> {
+    if file.go_sites().is_some_and(|sites| sites.has_race_detector) {
+        return Some(Sanitizer::GoRace);
+    }
     let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
     let symbols = sections.symbols(Le, file.bytes(), SHT_DYNSYM).ok()?;
     let names = symbols.iter().filter_map(|symbol| symbols.symbol_name(Le, symbol).ok());
-    let names = Vec::from_iter(names.filter(|name| name.ends_with(b"san_init")));
-    // Go's race detector has the functions of ThreadSanitizer, but other addresses.
-    let is_go_race_detector = |sanitizer| sanitizer == Sanitizer::Thread && file.go_sites().is_some();
-    let (_, sanitizer) = INITIALISERS.into_iter().find(|(name, _)| names.contains(name))?;
-    (!is_go_race_detector(sanitizer)).then_some(sanitizer)
+    let names = Vec::from_iter(names.filter(|name| name.ends_with(b"san_init") || name.starts_with(UNDEFINED)));
+    let initialised = INITIALISERS.into_iter().find(|(name, _)| names.contains(name)).map(|(_, sanitizer)| sanitizer);
+    initialised.or(names.iter().any(|name| name.starts_with(UNDEFINED)).then_some(Sanitizer::Undefined))
 }

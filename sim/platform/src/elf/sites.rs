@@ -4,7 +4,7 @@ use iced_x86::{Instruction, Mnemonic, OpKind};
 
 use super::MappedFile;
 use super::functions::Function;
-use super::go::CHECKSUMMED;
+use super::go::{CHECKSUMMED, FunctionTable};
 
 /// The packages of Go whose own atomic operations are left out. Those of the runtime are far more frequent than a
 /// program's.
@@ -28,10 +28,12 @@ pub(crate) struct Site {
     /// The address that the file states.
     pub address: u64,
     pub name: Box<str>,
+    /// Whether it belongs to Go's standard library or to a dependency. In other languages that is unknown.
+    pub is_in_go_library: bool,
 }
 
 /// Whether an instruction is an atomic update of memory. An exchange is one even without the prefix `lock`.
-fn is_atomic(instruction: &Instruction) -> bool {
+pub(super) fn is_atomic(instruction: &Instruction) -> bool {
     instruction.has_lock_prefix()
         || instruction.mnemonic() == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory
 }
@@ -47,21 +49,23 @@ pub(crate) fn synchronizing(file: &MappedFile) -> Vec<Site> {
     let calls_operation =
         |it: &Instruction| it.mnemonic() == Mnemonic::Call && operations.contains(&it.near_branch_target());
 
+    let own = FunctionTable::of(file).map(|table| table.own_functions());
     let mut sites = Vec::new();
     for function in functions.iter().filter(|function| !(function.is_go && is_named(function, &is_omitted))) {
         let code = function.pure_code().unwrap_or_default();
         let addresses = code.iter().filter(|it| is_atomic(it) || calls_operation(it)).map(Instruction::ip);
-        sites.extend(addresses.map(|address| Site { address, name: function.name_of(address).into() }));
+        let is_in_go_library = own.as_ref().is_some_and(|own| !own.contains(&function.addresses.start));
+        let site = |address| Site { address, name: function.name_of(address).into(), is_in_go_library };
+        sites.extend(addresses.map(site));
     }
     sites
 }
 
-/// The instructions with one of these names. A name that points into the middle of an instruction has none.
-pub(crate) fn named(file: &MappedFile, names: &[String]) -> Vec<Site> {
+/// The addresses of the instructions with these names. A name that points into the middle of an instruction has none.
+pub(crate) fn named(file: &MappedFile, names: &[String]) -> Vec<u64> {
     let functions = if names.is_empty() { Vec::new() } else { file.functions() };
     let find = |function: &Function<'_>, name: &String| {
-        let address = function.address_of(name)?;
-        function.instructions().any(|it| it.ip() == address).then(|| Site { address, name: name.as_str().into() })
+        function.address_of(name).filter(|address| function.instructions().any(|it| it.ip() == *address))
     };
     functions.iter().flat_map(|function| names.iter().filter_map(|name| find(function, name))).collect()
 }

@@ -1,8 +1,8 @@
 //! The goroutines of a process and their stacks, which are read from its memory without help from its runtime.
 
-use iced_x86::{Instruction, Mnemonic};
+use std::time::Duration;
 
-use crate::arch::registers::R14;
+use crate::arch::registers::{R14, RAX, RIP};
 use crate::elf::Frame;
 use crate::elf::go::FunctionTable;
 use crate::space::AddressSpace;
@@ -17,8 +17,8 @@ const SAVED_INSTRUCTION: usize = 8;
 /// The most goroutines that are read.
 const MAX_GOROUTINES: usize = 100_000;
 
-/// The function in which a goroutine that has ended was last seen. Its `g` stays in the list until it is used again.
-const ENDED: &str = "runtime.goexit1";
+/// The words of a `g` after `atomicstatus` within which `gopc` lies.
+const CREATOR_WITHIN: usize = 32;
 
 /// The bit of `atomicstatus` that is set while the garbage collector scans the stack.
 const SCANNED: u32 = 0x1000;
@@ -26,10 +26,12 @@ const SCANNED: u32 = 0x1000;
 /// A goroutine of a process.
 #[derive(Clone, Debug)]
 pub struct Goroutine {
-    /// Its number and its state, unless the layout of the runtime's structures is unknown.
-    pub status: Option<GoroutineStatus>,
+    /// Its number and its state.
+    pub status: GoroutineStatus,
     /// Its frames, innermost first.
     pub frames: Vec<Frame>,
+    /// The `go` statement that has started it. The main goroutine has none.
+    pub created_at: Option<Frame>,
 }
 
 /// What Go prints in the first line of a goroutine's traceback.
@@ -39,6 +41,9 @@ pub struct GoroutineStatus {
     pub id: u64,
     /// `runnable`, `running`, `syscall` or `waiting`.
     pub state: &'static str,
+    /// A reading of the monotonic clock, in nanoseconds, since which it has not run, if one is known: see
+    /// [`AddressSpace::mark_waiting_goroutines`].
+    pub waiting_since: Option<u64>,
 }
 
 impl AddressSpace {
@@ -57,11 +62,47 @@ impl AddressSpace {
             let has_begun = table.function_at(saved)?.addresses.start != saved;
             Some(Context::new(g[SAVED_INSTRUCTION] - usize::from(has_begun), g[SAVED_STACK], 0))
         };
-        let all = self.all_goroutines().unwrap_or_default().into_iter();
-        let (addresses, contexts): (Vec<_>, Vec<_>) = all.filter_map(|g| Some((g, context_of(g)?))).unzip();
-        let stacks = addresses.into_iter().zip(self.backtraces(&Vec::from_iter(&contexts)));
-        let alive = stacks.filter(|(_, frames)| frames.first().is_some_and(|frame| frame.function != ENDED));
-        alive.map(|(g, frames)| Goroutine { status: self.status_at(g), frames }).collect()
+        let readable = self.living_goroutines().filter_map(|(g, status)| Some(((g, status), context_of(g)?)));
+        let (goroutines, contexts): (Vec<_>, Vec<_>) = readable.unzip();
+        let stacks = goroutines.into_iter().zip(self.backtraces(&Vec::from_iter(&contexts)));
+        let goroutine = |((g, status), frames)| Goroutine { status, frames, created_at: self.creator_of(g, &table) };
+        stacks.map(goroutine).collect()
+    }
+
+    /// The numbers and the states of the goroutines. This is much cheaper than [`AddressSpace::goroutines`].
+    pub fn goroutine_statuses(&self) -> Vec<GoroutineStatus> {
+        self.living_goroutines().map(|(_, status)| status).collect()
+    }
+
+    /// Notes this reading of the monotonic clock in each goroutine that waits, unless it has an earlier one.
+    ///
+    /// Go's garbage collector does the same for the line `[chan receive, 5 minutes]` of a traceback, and the scheduler
+    /// clears the field whenever it runs the goroutine. The runtime has no other use for it.
+    pub fn mark_waiting_goroutines(&self, now_ns: u64) {
+        /// The offset of `waitsince` from `atomicstatus`, in bytes.
+        const WAITING_SINCE: usize = 24;
+        let Some(offset) = self.status_offset() else { return };
+        for (g, status) in self.living_goroutines() {
+            if status.state == "waiting" && status.waiting_since.is_none() {
+                // The field has just been read.
+                _ = self.memory().write(g + offset + WAITING_SINCE, now_ns);
+            }
+        }
+    }
+
+    /// Turns a call of `os.Exit(0)` by the main goroutine into one of `time.Sleep`, so that the other goroutines go on.
+    /// The thread must be at the [first instruction](crate::loader::TestEvent::Exit) of that function. Returns false,
+    /// and changes nothing, for any other goroutine or exit code.
+    ///
+    /// Both functions take one integer, so the runtime sees an ordinary call. The caller must end the process before
+    /// the sleep is over.
+    pub fn sleep_instead_of_exit(&self, thread: &mut Context, duration: Duration) -> bool {
+        let sleep = self.texts.first().and_then(|text| text.loaded_address(text.file.go_sites()?.sleep?));
+        let is_successful_exit = thread.registers.general[RAX] == 0 && self.running_goroutine(thread) == Some(1);
+        let Some(sleep) = sleep.filter(|_| is_successful_exit) else { return false };
+        thread.registers.general[RAX] = duration.as_nanos() as usize;
+        thread.registers.general[RIP] = sleep;
+        true
     }
 
     /// The number of the goroutine that a thread is running. `None` if the executable is not a Go program, or the
@@ -74,11 +115,17 @@ impl AddressSpace {
         ((stack[STACK_LOW]..stack[STACK_HIGH]).contains(&thread.stack()) && status.id > 0).then_some(status.id)
     }
 
-    /// Reads the `g` at an address, in which `stackLock` and `goid` follow `atomicstatus`.
+    fn status_offset(&self) -> Option<usize> {
+        self.texts.first()?.file.go_sites()?.status_offset
+    }
+
+    /// Reads the `g` at an address, in which `stackLock`, `goid`, `schedlink` and `waitsince` follow `atomicstatus`.
+    /// `None` if its goroutine has ended; the `g` then stays in the runtime's list until it is used again.
     fn status_at(&self, g: usize) -> Option<GoroutineStatus> {
-        let offset = self.texts.first()?.file.go_sites()?.status_offset?;
-        let [status, id]: [u64; 2] = self.memory().read(g.checked_add(offset)?).ok()?;
+        let [status, id, _, since]: [u64; 4] = self.memory().read(g.checked_add(self.status_offset()?)?).ok()?;
         let state = match status as u32 & !SCANNED {
+            // `_Gidle`, `_Gdead` and `_Gdeadextra`.
+            0 | 6 | 11 => return None,
             // `_Grunnable` and `_Gpreempted`.
             1 | 9 => "runnable",
             // `_Grunning` and `_Gcopystack`.
@@ -86,16 +133,34 @@ impl AddressSpace {
             3 => "syscall",
             _ => "waiting",
         };
-        Some(GoroutineStatus { id, state })
+        Some(GoroutineStatus { id, state, waiting_since: Some(since).filter(|it| *it != 0 && state == "waiting") })
     }
 
-    /// The contents of the slice `runtime.allgs`. A stripped file has no symbol for it, but the pointer and the length
-    /// of that slice are the only variables that `runtime.forEachG` loads.
+    /// The `go` statement of the `g` at an address. The offset of its field `gopc` differs between releases, but the
+    /// next fields are always `ancestors`, which is nil, and `startpc`, which is the beginning of a function.
+    fn creator_of(&self, g: usize, table: &FunctionTable<'_>) -> Option<Frame> {
+        let fields: [usize; CREATOR_WITHIN] = self.memory().read(g + self.status_offset()?).ok()?;
+        let function_at = |address| {
+            let (_, stated) = self.locate(address)?;
+            Some((table.function_at(stated)?, stated))
+        };
+        fields.windows(3).find_map(|fields| {
+            let &[return_address, 0, start] = fields else { return None };
+            function_at(start).filter(|(function, stated)| function.addresses.start == *stated)?;
+            let (creator, call) = function_at(return_address.checked_sub(1)?)?;
+            table.frames(&creator, call, true).into_iter().next()
+        })
+    }
+
+    /// The address of the `g` of each goroutine that has not ended, with its status.
+    fn living_goroutines(&self) -> impl Iterator<Item = (usize, GoroutineStatus)> {
+        self.all_goroutines().into_iter().flatten().filter_map(|g| Some((g, self.status_at(g)?)))
+    }
+
+    /// The contents of the slice `runtime.allgs`.
     fn all_goroutines(&self) -> Option<Vec<usize>> {
         let text = self.texts.first()?;
-        let function = text.file.functions().into_iter().find(|it| it.symbol == Some(b"runtime.forEachG"))?;
-        let is_load = |it: &Instruction| it.mnemonic() == Mnemonic::Mov && it.is_ip_rel_memory_operand();
-        let slice = function.instructions().filter(is_load).map(|load| load.ip_rel_memory_address()).min()?;
+        let slice = text.file.go_sites()?.all_goroutines?;
         let (_, stated) = self.locate(text.range.start)?;
         let address = text.range.start.wrapping_add(slice.wrapping_sub(stated) as usize);
         let [first, len]: [usize; 2] = self.memory().read(address).ok()?;

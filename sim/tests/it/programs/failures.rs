@@ -4,7 +4,7 @@ use seedbed::Failure;
 
 use super::*;
 
-fn failure_of(program: Program) -> Failure {
+pub(super) fn failure_of(program: Program) -> Failure {
     let run = printed(1, |sim| {
         serve(sim, program);
         sim.run_for(20 * SECOND);

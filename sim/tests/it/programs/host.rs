@@ -194,10 +194,21 @@ fn the_settings_of_the_terminal_can_be_changed() {
 #[ignore = "needs the sanitizers of GCC: .ci/run programs_runtimes"]
 fn sanitizers_run_or_are_refused_by_name() {
     let host = tempfile::tempdir().unwrap();
-    let source = "int main(int count) { return ((volatile char *)__builtin_calloc(8, 1))[count == 1 ? 0 : 8]; }";
+    // AddressSanitizer replaces the functions for mutexes, and so does our preloaded library.
+    let source = "#include <pthread.h>
+        int main(int count) {
+            static pthread_mutex_t mutex;
+            pthread_mutex_lock(&mutex);
+            return ((volatile char *)__builtin_calloc(8, 1))[count == 2 ? 8 : 0] << 11 * count;
+        }";
     let build = |name: &str| compile(&host.path().join(name), source, &["-O0", &format!("-fsanitize={name}")]);
     let program = Program::new(build("address"));
-    assert_eq!([program.clone(), program.arg("overflow")].map(|it| run(&it, 1, Policy::Random).value.1), [0, 1]);
+    assert_eq!(run(&program, 1, Policy::Random).value.1, 0);
+    let signature = |program| super::failures::failure_of(program).signature;
+    assert_eq!(signature(program.arg("overflow")), "program:address:sanitizer:heap-buffer-overflow");
+    let program = Program::new(build("undefined"));
+    assert_eq!(run(&program, 1, Policy::Random).value.1, 0);
+    assert_eq!(signature(program.args(["shift"; 2])), "program:undefined:sanitizer:undefined-behavior");
     for (flag, name) in [("thread", "ThreadSanitizer"), ("leak", "LeakSanitizer")] {
         let error = Executable::installed(build(flag)).prepare().unwrap_err().to_string();
         assert!(error.contains(name), "{error}");

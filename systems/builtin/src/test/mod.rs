@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use seedbed::check::{Invariant, Violation};
 use seedbed::event::{self, On};
 use seedbed::history::{self, Op};
-use seedbed::program::{Executable, GoCommand, Program};
+use seedbed::program::{Executable, Executables, GoCommand, Program};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Client, Cluster, FailureKind, Manifest, NoArgs, Phase, System};
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,7 @@ pub(crate) const NAME: &str = "test";
 /// The subjects of the violations that other code asks about.
 const FAILED: &str = "failed";
 const TIMED_OUT: &str = "timeout";
+const LEAKED: &str = "leak";
 
 /// Whether the runner of a test has reported an ordinary failure, as opposed to a panic or a timeout.
 pub fn is_test_failure(kind: &FailureKind) -> bool {
@@ -35,6 +36,11 @@ pub fn is_test_failure(kind: &FailureKind) -> bool {
 /// Whether the runner of a test has ended it at its own time limit.
 pub fn is_test_timeout(kind: &FailureKind) -> bool {
     matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == TIMED_OUT)
+}
+
+/// Whether a test has passed, but has left goroutines blocked.
+pub fn is_test_leak(kind: &FailureKind) -> bool {
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == LEAKED)
 }
 
 /// The name in reports of the tests that one run has.
@@ -56,6 +62,7 @@ pub(crate) struct Test {
     project: String,
     flags: Vec<String>,
     target: String,
+    helpers: Vec<String>,
     env: BTreeMap<String, String>,
 }
 
@@ -72,6 +79,10 @@ pub(crate) struct Params {
     flags: Vec<String>,
     /// The Cargo target as `PACKAGE/KIND/NAME`, the import path of the Go package, or the name of the command.
     target: String,
+    /// The absolute paths of the commands and plugins that a Go test starts. Each is built from the Go file with the
+    /// same stem, and the test sees the result at this path.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    helpers: Vec<String>,
     /// The names of the tests that the arguments select. There are several with `--together`.
     tests: Vec<String>,
     /// The arguments of the executable, which select the test. For a command, this is the whole command line.
@@ -88,6 +99,10 @@ pub(crate) struct Params {
     /// Additional environment variables, whose values are taken from the environment of `dst` and masked in its output.
     #[serde(default)]
     pass_env: Vec<String>,
+    /// The number of events and hits of breakpoints for which the test may stay blocked while other threads run, before
+    /// that counts as a deadlock. By default only its timeout ends such a test.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    patience: Option<u64>,
 }
 
 impl System for Test {
@@ -101,11 +116,15 @@ impl System for Test {
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
-        let Test { runner, project, flags, target, env } = self;
+        let Test { runner, project, flags, target, helpers, env } = self;
+        let go = GoCommand::new(project, flags, env.clone());
+        for helper in helpers {
+            m.executable(Executable::go_helper(go.clone(), helper));
+        }
         if !target.is_empty() {
             m.executable(match runner {
                 Runner::Cargo => Executable::cargo_test(project, flags, target),
-                Runner::Go => Executable::go_test(GoCommand::new(project, flags, env.clone()), target),
+                Runner::Go => Executable::go_test(go, target),
                 // It starts the command as a shell would, by the name and the PATH that the user has given.
                 Runner::Command => Executable::installed("/usr/bin/env").named(target),
             });
@@ -113,9 +132,11 @@ impl System for Test {
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
-        let Params { runner, project, flags, target, env, .. } = params.clone();
-        if *self != (Test { runner, project, flags, target, env }) {
-            cluster.refuse(Diagnostic::error("`runner`, `project`, `flags`, `target` and `env` cannot be drawn"));
+        let Params { runner, project, flags, target, helpers, env, .. } = params.clone();
+        if *self != (Test { runner, project, flags, target, helpers, env }) {
+            cluster.refuse(Diagnostic::error(
+                "`runner`, `project`, `flags`, `target`, `helpers` and `env` cannot be drawn",
+            ));
         }
         if let Some(name) = params.pass_env.iter().find(|name| variables::get(name).is_none()) {
             cluster.refuse(Diagnostic::error(format!(
@@ -137,9 +158,11 @@ impl Op for Run {
 }
 
 fn program(params: &Params) -> Program {
-    let Params { target, args, directory, cpus, overlays, env, pass_env, .. } = params;
-    let program = Program::new(target).args(args).current_dir(directory).cpus(*cpus);
+    let Params { target, helpers, args, directory, cpus, overlays, env, pass_env, patience, .. } = params;
+    let program = Program::new(target).args(args).current_dir(directory).cpus(*cpus).as_test(*patience);
     let program = overlays.iter().fold(program.allow_panics().livelock_after(LIVELOCK), Program::overlay);
+    let built = Executables::provided().paths;
+    let program = helpers.iter().fold(program, |program, helper| program.mount(&built[helper], helper));
     let program = env.iter().fold(program, |program, (name, value)| program.env(name, value));
     pass_env.iter().fold(program, |program, name| {
         program.secret_env(name, &variables::get(name).expect("`build` has found the variable"))
@@ -161,7 +184,10 @@ async fn run(cx: Client<Params>, _: NoArgs) {
     let code = child.wait().await;
     let (judge, excerpt) = &*seen.borrow();
     let failed = match judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() }) {
-        Verdict::Passed => return call.ok(code),
+        Verdict::Passed => match child.leak() {
+            Some(leak) => Failed(LEAKED, format!("the test {leak}")),
+            None => return call.ok(code),
+        },
         // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
         Verdict::Skipped(why) => {
             call.note_error(why);

@@ -58,6 +58,9 @@ pub(crate) struct TestArgs {
     /// only PATH, HOME, USER and the variables that Cargo or Go sets
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
+    /// Fail a test that leaks goroutines, or that fails only if a thread stalls; by default these are warnings
+    #[arg(long)]
+    strict: bool,
     /// Continue with the remaining targets after a target fails
     #[arg(long)]
     no_fail_fast: bool,
@@ -158,7 +161,8 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     let plan = &args.plan(&directory)?;
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console);
-    let trial = &Trial { registry, batch, seeds: args.seeds.clone(), wants_output: plan.shows_output, cases: 1 };
+    let (seeds, wants_output) = (args.seeds.clone(), plan.shows_output);
+    let trial = &Trial { registry, batch, seeds, wants_output, is_strict: args.strict, cases: 1 };
     let mut all = Vec::new();
     let exit = args.settings(directory, plan.time_limit).and_then(|settings| {
         builtin::provide_variables(settings.secret_env.clone());

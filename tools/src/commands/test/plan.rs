@@ -72,6 +72,10 @@ impl Execution<'_> {
                 if plan.stop == Stop::AfterSuite { "; use --no-fail-fast to continue after a failure" } else { "" };
             console.say(&format!("note: {} did not run{help}\n", count(left as u64, "target")));
         }
+        if all.iter().flat_map(|results| &results.tests).any(|test| !test.warnings.is_empty()) && !self.trial.is_strict
+        {
+            console.say("note: warnings do not affect the exit code; --strict makes them failures\n");
+        }
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");
         }
@@ -91,7 +95,7 @@ impl Execution<'_> {
         console.print_verbatim(&plan.style.header(suite))?;
         let (framework, cases) = (&*plan.framework, if is_together { 1 } else { suite.tests.len() });
         let trial = trial.shared_by(cases);
-        let run = |tests: &[String]| trial.run(Case { framework, settings, suite, tests, spin_loops: &[] });
+        let run = |tests: &[String]| trial.run(Case::new(framework, settings, suite, tests));
         let try_alone = |ListedTest { name, left_out }: &ListedTest| match left_out {
             None => run(slice::from_ref(name)),
             Some(LeftOut::Ignored) => Ok(Tried::new(name, TestStatus::Ignored)),

@@ -2,7 +2,7 @@
 
 use owo_colors::OwoColorize;
 
-use super::{Counts, Results, Style, describe, output};
+use super::{Counts, Results, Style, describe, describe_warnings, output};
 use crate::base::text::count;
 use crate::sweep::test::suite::Suite;
 use crate::sweep::test::trial::{TestStatus, Tried};
@@ -24,13 +24,15 @@ impl Style for GoStyle {
 
     fn line(&self, test: &Tried) -> String {
         let (status, details) = match &test.status {
+            TestStatus::Passed if !test.warnings.is_empty() => ("WARN".yellow().to_string(), String::new()),
             TestStatus::Passed | TestStatus::Ignored if !self.is_verbose => return String::new(),
             TestStatus::Passed => ("PASS".green().to_string(), String::new()),
             TestStatus::Ignored | TestStatus::NoHarness => ("SKIP".yellow().to_string(), String::new()),
             TestStatus::Unknown(why) => ("UNKNOWN".yellow().to_string(), why.clone()),
             TestStatus::Failed(failed) => ("FAIL".red().to_string(), describe(test, failed)),
         };
-        let name = &test.name;
+        let (name, warnings) = (&test.name, describe_warnings(test));
+        let details = Vec::from_iter([details, warnings].into_iter().filter(|it| !it.is_empty())).join("\n");
         let begun = if self.is_verbose { format!("=== RUN   {name}\n{}", without_result(test)) } else { String::new() };
         let details: String = details.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect();
         let (seconds, seeds) = (test.took.as_secs_f64(), count(test.runs as u64, "seed"));
@@ -52,7 +54,8 @@ impl Style for GoStyle {
             _ => "FAIL".red().to_string(),
         };
         let counts = [(passed, "passed"), (failed, "failed"), (unknown, "unknown"), (ignored + skipped, "skipped")];
-        let counts: Vec<_> = counts.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{n} {what}")).collect();
+        let counts = counts.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{n} {what}"));
+        let counts = Vec::from_iter(counts.chain(results.warnings()));
         let seconds = results.took().as_secs_f64();
         format!("{status}\t{target}\t{seconds:.3}s\t{} ({})\n", counts.join(", "), results.effort())
     }

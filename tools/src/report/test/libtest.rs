@@ -2,7 +2,7 @@
 
 use owo_colors::OwoColorize;
 
-use super::{Counts, NO_HARNESS, Results, Style, describe, output, share};
+use super::{Counts, NO_HARNESS, Results, Style, describe, describe_warnings, output, share};
 use crate::base::text::count;
 use crate::sweep::test::suite::{LeftOut, Suite};
 use crate::sweep::test::trial::{TestStatus, Tried};
@@ -26,6 +26,7 @@ impl Style for LibtestStyle {
 
     fn line(&self, test: &Tried) -> String {
         let status = match &test.status {
+            TestStatus::Passed if !test.warnings.is_empty() => format!("ok, with {}", "warnings".yellow()),
             TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
             TestStatus::Passed => "ok".green().to_string(),
             TestStatus::Ignored => "ignored".yellow().to_string(),
@@ -44,15 +45,24 @@ impl Style for LibtestStyle {
             _ => "FAILED".red().to_string(),
         };
         let unknown = if unknown > 0 { format!("{unknown} unknown; ") } else { String::new() };
+        let warned = results.warnings().map_or(String::new(), |warnings| format!("{warnings}; "));
         format!(
-            "{}\ntest result: {status}. {passed} passed; {failed} failed; {unknown}{ignored} ignored; {skipped} \
-             skipped; {} filtered out; finished in {:.2}s ({})\n\n",
+            "{}{}\ntest result: {status}. {passed} passed; {failed} failed; {unknown}{warned}{ignored} ignored; \
+             {skipped} skipped; {} filtered out; finished in {:.2}s ({})\n\n",
+            warnings(results),
             failures(results),
             results.filtered_out,
             results.took().as_secs_f64(),
             results.effort()
         )
     }
+}
+
+/// The description of each warning.
+fn warnings(results: &Results) -> String {
+    let warned = results.tests.iter().filter(|test| !test.warnings.is_empty());
+    let all = String::from_iter(warned.map(|test| format!("\n---- {} ----\n{}", test.name, describe_warnings(test))));
+    if all.is_empty() { all } else { format!("\nwarnings:\n{all}") }
 }
 
 /// The description of each failure, and then the names of the failed tests.

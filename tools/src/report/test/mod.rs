@@ -10,8 +10,10 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 
 use crate::base::text::{self, count};
 use crate::report::sweep::junit;
+use crate::sweep::test::blame::Failed;
+use crate::sweep::test::findings::failure_of;
 use crate::sweep::test::suite::Suite;
-use crate::sweep::test::trial::{Failed, TestStatus, Tried, declined, failure_of};
+use crate::sweep::test::trial::{TestStatus, Tried, declined};
 pub(crate) use go::GoStyle;
 pub(crate) use libtest::LibtestStyle;
 
@@ -72,6 +74,11 @@ fn share(test: &Tried, failed: &Failed) -> String {
 fn describe(test: &Tried, failed: &Failed) -> String {
     let Failed { report, replay, .. } = failed;
     let mut notes = String::new();
+    if let Some(stall) = failed.shortest_stall {
+        let stalled = report.preemptions.iter().find(|preemption| preemption.lasts == stall);
+        let place = stalled.map_or(String::new(), |preemption| format!(" at {}", preemption.at));
+        notes += &format!("note: it fails only if a thread stalls for {stall}{place}, as it may on a busy host\n");
+    }
     if failed.needs_link {
         notes += "note: it fails only if TCP on loopback is delayed and split, which --plain-loopback disables\n";
     }
@@ -88,7 +95,7 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     if failed.passes_on_host {
         notes += "note: no seed passed, but one run on the host passed, so the simulator may be the cause\n";
     }
-    if !report.preemptions.is_empty() {
+    if report.preemptions.len() > 1 && failed.shortest_stall.is_none() && failed.count < test.runs {
         notes += "note: `shrink` in place of `replay` finds the preemptions that the failure needs\n";
     }
     if !report.declined.is_empty() {
@@ -100,14 +107,26 @@ fn describe(test: &Tried, failed: &Failed) -> String {
         notes += &format!("note: the values of --env are not saved, so a replay needs {names} in its environment\n");
     }
     let explanation = failure_of(report).explanation.trim_start_matches("test-0: ");
+    let verb = if builtin::is_test_leak(&failure_of(report).kind) { "leaked" } else { "failed" };
     format!(
-        "seed {}: {explanation}\n\n{notes}{} failed; to repeat this one:\n  {replay}\n",
+        "seed {}: {explanation}\n\n{notes}{} {verb}; to repeat this one:\n  {replay}\n",
         report.seed,
         share(test, failed)
     )
 }
 
+/// The descriptions of the warnings of a test, with an empty line between two.
+fn describe_warnings(test: &Tried) -> String {
+    Vec::from_iter(test.warnings.iter().map(|warning| describe(test, warning))).join("\n")
+}
+
 impl Results {
+    /// The number of warnings, to follow the counts of the tests; nothing if there is none.
+    fn warnings(&self) -> Option<String> {
+        let warnings: usize = self.tests.iter().map(|test| test.warnings.len()).sum();
+        (warnings > 0).then(|| count(warnings as u64, "warning"))
+    }
+
     fn took(&self) -> Duration {
         self.tests.iter().map(|test| test.took).sum()
     }
@@ -143,7 +162,11 @@ pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<St
                 junit::failed(NonSuccessKind::Failure, signature, &share(test, it), &describe(test, it))
             }
         };
-        TestCase::new(junit::clean(&test.name), status).set_time(test.took).clone()
+        let mut case = TestCase::new(junit::clean(&test.name), status);
+        if !test.warnings.is_empty() {
+            case.set_system_err(junit::clean(&describe_warnings(test)));
+        }
+        case.set_time(test.took).clone()
     };
     let cases = all.iter().flat_map(|results| results.tests.iter().map(|test| (&*results.target, case(test))));
     let error = error.map(|error| junit::failed(NonSuccessKind::Error, "incomplete", &format!("{error:#}"), ""));

@@ -41,6 +41,7 @@ impl Cargo {
             runner: Runner::Cargo,
             flags: self.flags.clone(),
             directory: PathBuf::from(target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str)),
+            helpers: Vec::new(),
             scenarios: target.target_directory.join("dst-test").join(&target.name),
             overlays: vec![target.workspace, target.target_directory],
             name: target.name,

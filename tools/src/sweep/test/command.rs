@@ -42,6 +42,7 @@ impl Framework for TestCommand {
             directory: directory.clone(),
             env: BTreeMap::from([("PWD".to_owned(), directory.display().to_string())]),
             overlays: own.collect(),
+            helpers: Vec::new(),
             scenarios: scratch_directory(directory).map_err(|error| BadInput::error(error.to_string(), WRITABLE))?,
             tests: vec![ListedTest { name, left_out: None }],
             filtered_out: 0,

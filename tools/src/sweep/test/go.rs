@@ -33,7 +33,7 @@ impl Go {
     }
 
     fn suite(&self, package: GoPackage, go: &GoCommand, go_root: &Path, directory: &Path) -> Result<Suite> {
-        let GoPackage { import_path, dir, root, tests, .. } = package;
+        let GoPackage { import_path, dir, root, tests, helpers, .. } = package;
         if import_path == "command-line-arguments" {
             return Err(BadInput::error("expected packages, found Go files", "select tests with `-run REGEXP`"));
         }
@@ -49,6 +49,7 @@ impl Go {
             env,
             scenarios: scratch.join(dir.strip_prefix(directory).unwrap_or(Path::new(&import_path))),
             overlays: root.into_iter().chain([go_root.to_owned(), scratch]).collect(),
+            helpers,
             name: import_path,
             directory: dir,
             tests: selected.into_iter().map(|name| ListedTest { name, left_out: None }).collect(),

@@ -6,11 +6,15 @@
 //! | `cargo`, `go`, `command` | the frameworks |
 //! | `go_pattern` | the patterns of Go's `-run` and `-skip` |
 //! | `trial` | the runs of one test, and its verdict |
+//! | `findings` | what the runs of one test have shown so far |
+//! | `blame` | from a failing run to a report that the user can replay |
 //! | `culprits` | the search for those tests of a binary that fail together |
 
+pub(crate) mod blame;
 pub(crate) mod cargo;
 pub(crate) mod command;
 mod culprits;
+pub(crate) mod findings;
 pub(crate) mod go;
 pub(crate) mod go_pattern;
 pub(crate) mod suite;

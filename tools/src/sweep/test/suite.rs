@@ -16,7 +16,7 @@ use crate::base::supervisor;
 
 /// What the seeds vary. None of it is a fault: a correct test meets all of it on a busy host.
 const VARIATION: &str = r#"
-schedule = { one_of = ["random", "pct"] }
+schedule = { one_of = ["random", "random", "pct"] }
 wake_jitter = { one_of = ["20us", "100us", "1ms"] }
 main = "1us"
 event_budget = 1_000_000_000
@@ -28,6 +28,12 @@ write = { one_of = [{ constant = "0ns" }, { uniform = ["1us", "100us"] }] }
 order = "fifo"
 latency = { uniform = ["5us", "200us"] }
 "#;
+
+/// The length of the stall that a third of the seeds draw. A loaded CI machine suspends a thread for that long.
+pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
+
+/// The work for which a test may at first stay blocked beside running threads: nearly a second of CPU time.
+pub(super) const PATIENCE: u64 = 200_000;
 
 /// The directories of the host that a test sees, beside its own.
 const SYSTEM_DIRECTORIES: [&str; 2] = ["/etc", "/usr"];
@@ -88,6 +94,8 @@ pub(crate) struct Suite {
     pub env: BTreeMap<String, String>,
     /// Further directories of the host that the tests see.
     pub overlays: Vec<PathBuf>,
+    /// The [helpers](seedbed::program::GoPackage::helpers) of Go tests.
+    pub helpers: Vec<PathBuf>,
     /// The directory for the scenarios of failed tests.
     pub scenarios: PathBuf,
     pub tests: Vec<ListedTest>,
@@ -104,9 +112,31 @@ pub(crate) struct Case<'a> {
     pub tests: &'a [String],
     /// The instructions at which earlier runs have hung, and which now get breakpoints.
     pub spin_loops: &'a [String],
+    /// The work after which a blocked test is presumed to be deadlocked, if there is such a limit.
+    pub patience: Option<u64>,
+    /// The length of the stall, unless the seed draws it.
+    pub stall: Option<Time>,
+    /// The extension of its scenario file. Each warning has a file of its own.
+    pub extension: &'static str,
 }
 
-impl Case<'_> {
+impl<'a> Case<'a> {
+    /// The case with which the runs of these tests begin.
+    pub(crate) fn new(
+        framework: &'a dyn Framework,
+        settings: &'a Settings,
+        suite: &'a Suite,
+        tests: &'a [String],
+    ) -> Case<'a> {
+        let (spin_loops, patience) = (&[], Some(PATIENCE));
+        Case { framework, settings, suite, tests, spin_loops, patience, stall: None, extension: "toml" }
+    }
+
+    /// The same case without a stall. With each seed, its run is the same up to the moment of that stall.
+    pub(super) fn without_stall(self) -> Case<'a> {
+        Case { stall: Some(Time::from_nanos(0)), ..self }
+    }
+
     /// Its name in reports.
     pub(crate) fn name(&self) -> String {
         builtin::name_of_tests(self.tests)
@@ -153,22 +183,35 @@ impl Case<'_> {
     ///
     /// If the time limit is none that a scenario can have.
     pub(crate) fn scenario(&self) -> Result<Scenario> {
-        let Suite { name, runner, flags, directory, overlays, .. } = self.suite;
+        let Suite { name, runner, flags, directory, overlays, helpers, .. } = self.suite;
         let Settings { directory: project, time_limit, varies_loopback, .. } = self.settings;
         let own = overlays.iter().chain([directory]).map(PathBuf::as_path);
         let overlays: BTreeSet<&Path> = SYSTEM_DIRECTORIES.into_iter().map(Path::new).chain(own).collect();
-        let table = serde_json::json!({ "system": {
+        let mut table = serde_json::json!({ "system": {
             "name": builtin::TEST, "runner": runner, "project": project, "flags": flags, "target": name,
             "tests": self.tests, "args": self.framework.args(self.tests), "directory": directory,
             "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": self.env(), "pass_env": self.passed_on(),
         }});
+        if !helpers.is_empty() {
+            table["system"]["helpers"] = serde_json::json!(helpers);
+        }
+        if let Some(patience) = self.patience {
+            table["system"]["patience"] = patience.into();
+        }
         let loopback = if *varies_loopback { "delay_loopback = { chance = 0.5 }\n" } else { "" };
         let mut run = format!("[run]\nquiet = \"{}\"", Time::new(*time_limit));
         // Cargo's tests have counted atomics, which are cheaper. The others get all breakpoints, since a loop that
-        // takes a lock must not hang with some seeds.
-        if *runner != Runner::Cargo {
-            run += "\nbreakpoints = 1.0";
-        }
+        // takes a lock must not hang with some seeds. Loads and stores draw preemptions away from the locks, so some
+        // seeds go without them, and more so in Go, which has a race detector for most of those bugs.
+        run += match runner {
+            Runner::Cargo => "",
+            Runner::Go => "\nbreakpoints = 1.0\nmemory_breakpoints = { one_of = [0, 0, 0.2, 1] }",
+            Runner::Command => "\nbreakpoints = 1.0\nmemory_breakpoints = { one_of = [0, 0.2, 1, 1] }",
+        };
+        run += &match self.stall {
+            Some(stall) => format!("\nstall = \"{stall}\""),
+            None => format!("\nstall = {{ one_of = [\"0s\", \"0s\", \"{STALL}\"] }}"),
+        };
         if !self.spin_loops.is_empty() {
             run += &format!("\nspin_loops = {}", toml::Value::from(self.spin_loops.to_vec()));
         }
@@ -183,7 +226,7 @@ impl Case<'_> {
             words.collect::<Vec<_>>().join("-").chars().take(200).collect::<String>()
         };
         let name: PathBuf = self.name().split("::").map(plain).collect();
-        let mut path = self.suite.scenarios.join(name).with_extension("toml");
+        let mut path = self.suite.scenarios.join(name).with_extension(self.extension);
         // A scenario that the user has edited must neither be replaced, nor keep a new failure from being reported.
         while path.exists() && !Kind::Scenario.is_unedited(&path).unwrap_or(false) {
             path.set_extension("new.toml");

@@ -66,7 +66,7 @@ pub enum FailureKind {
         /// The clients that were waiting.
         clients: Vec<String>,
     },
-    /// `deadlock:PROGRAM`: all threads of a process wait for each other.
+    /// `deadlock:PROGRAM`: all threads of a process wait for each other, or a test stays blocked.
     ProgramDeadlock {
         /// The name of the program.
         program: String,
@@ -140,6 +140,11 @@ pub enum ProgramFailure {
     FatalError(String),
     /// `exception:CLASS`: a thread of the JVM threw an uncaught exception of this class.
     Exception(String),
+    /// `race:FILE` or `race`: Go's race detector reported a data race, with an access in this source file if that is
+    /// known.
+    DataRace(Option<String>),
+    /// `sanitizer:KIND`: another sanitizer reported an error of this kind, such as `heap-use-after-free`.
+    Sanitizer(String),
     /// `bad-assertion`: it wrote a malformed line to the file for assertions.
     BadAssertion,
 }
@@ -238,6 +243,11 @@ impl FailureKind {
         matches!(self, Self::Deadlock { .. } | Self::ProgramDeadlock { .. })
     }
 
+    /// Whether a race detector or another sanitizer has reported an error.
+    pub fn is_sanitizer_report(&self) -> bool {
+        matches!(self, Self::Program { how: ProgramFailure::DataRace(_) | ProgramFailure::Sanitizer(_), .. })
+    }
+
     /// Whether the system was busy without end, while the simulator kept control.
     pub fn is_livelock(&self) -> bool {
         matches!(self, Self::Livelock { .. } | Self::Runaway)
@@ -305,6 +315,9 @@ impl Display for ProgramFailure {
             Self::Panicked(Some(file)) => write!(f, "panic:{file}"),
             Self::FatalError(message) => write!(f, "fatal:{message}"),
             Self::Exception(class) => write!(f, "exception:{class}"),
+            Self::DataRace(None) => f.write_str("race"),
+            Self::DataRace(Some(file)) => write!(f, "race:{file}"),
+            Self::Sanitizer(kind) => write!(f, "sanitizer:{kind}"),
             Self::BadAssertion => f.write_str("bad-assertion"),
         }
     }

@@ -152,12 +152,14 @@ impl Rules<'_> {
                 );
             }
         }
-        for (key, time) in [("cpu_poll", run.cpu_poll), ("wake_jitter", run.wake_jitter)] {
+        for (key, time) in [("cpu_poll", run.cpu_poll), ("wake_jitter", run.wake_jitter), ("stall", run.stall)] {
             self.within_a_year(key, time, self.span(&["run", key]));
         }
-        if !(0.0..=1.0).contains(&run.breakpoints) {
-            let (title, span) = (format!("`breakpoints` is {}", run.breakpoints), self.span(&["run", "breakpoints"]));
-            self.report(title, span, "expected a fraction from 0 to 1", "1 enables all breakpoints");
+        for (key, share) in [("breakpoints", run.breakpoints), ("memory_breakpoints", run.memory_breakpoints)] {
+            if !(0.0..=1.0).contains(&share) {
+                let (title, span) = (format!("`{key}` is {share}"), self.span(&["run", key]));
+                self.report(title, span, "expected a fraction from 0 to 1", "1 enables all breakpoints");
+            }
         }
         for listed in run.preemptions.iter().flatten() {
             let span = self.span(&["run", "preemptions"]);

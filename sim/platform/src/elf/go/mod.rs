@@ -10,6 +10,7 @@ mod frames;
 mod pclntab;
 mod sites;
 
-pub use frames::GOROOT;
+pub use frames::{GOROOT, is_generated};
 pub(crate) use pclntab::{FunctionTable, Line};
+pub use sites::TestEvent;
 pub(crate) use sites::{BRANCH_LEN, CALL, CHECKSUMMED, SYSCALL, Sites};

@@ -100,6 +100,8 @@ pub(crate) struct FunctionTable<'a> {
     functions: &'a [u8],
     /// The data that the offsets of `funcdata` refer to.
     function_data: OnceCell<Option<&'a [u8]>>,
+    /// The directory that had the sources of the standard library.
+    pub(super) standard_library: OnceCell<Option<&'a str>>,
 }
 
 /// A function of the table.
@@ -163,8 +165,19 @@ impl<'a> FunctionTable<'a> {
         let module = find_module(file, &sections, address)?;
         let text = pointer_at(file, &sections, module.checked_add(MODULE_TEXT)?)?;
         let (count, functions) = (number::<8>(bytes, FUNCTION_COUNT)?, bytes.get(number::<8>(bytes, FUNCTIONS)?..)?);
-        let function_data = OnceCell::new();
-        Some(FunctionTable { file, sections, format, bytes, module, text, count, functions, function_data })
+        let (function_data, standard_library) = Default::default();
+        Some(FunctionTable {
+            file,
+            sections,
+            format,
+            bytes,
+            module,
+            text,
+            count,
+            functions,
+            function_data,
+            standard_library,
+        })
     }
 
     /// One of the parts that the header lists, from an offset on.

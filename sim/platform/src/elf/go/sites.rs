@@ -1,6 +1,6 @@
 //! The places in a Go executable that the loader changes or reads.
 
-use iced_x86::{Decoder, DecoderOptions, Mnemonic};
+use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic};
 use rangemap::RangeSet;
 
 use super::FunctionTable;
@@ -17,8 +17,26 @@ const WAITING: [(&str, u32); 2] = [("runtime.goschedImpl", 16), ("runtime.freeSo
 /// steps are 256 µs, with which such tests of key/value stores make about as many operations as on a small, busy host.
 const ALLOCATING: (&str, u32) = ("runtime.(*mcache).refill", 8192);
 
-/// The function behind `t.Error`, `t.Fatal` and their relatives.
-const TEST_FAILURE: &str = "testing.(*common).Fail";
+/// A moment in the life of a test executable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestEvent {
+    /// The packages are initialised, and the first test is about to begin.
+    Start,
+    /// A test is being marked as failed, by `t.Error`, `t.Fatal` or one of their relatives.
+    Failure,
+    /// The time of `-test.timeout` is over, and the process is about to panic.
+    Timeout,
+    /// A goroutine has called `os.Exit`.
+    Exit,
+}
+
+/// The function that begins at each of these moments. Only a test executable has the first.
+const TEST_EVENTS: [(&str, TestEvent); 4] = [
+    ("testing.(*common).Fail", TestEvent::Failure),
+    ("testing.(*M).Run", TestEvent::Start),
+    ("testing.(*M).startAlarm.func1", TestEvent::Timeout),
+    ("os.Exit", TestEvent::Exit),
+];
 
 /// The function through which Go calls its race detector.
 const RACE_DETECTOR: &str = "runtime.racecall";
@@ -43,7 +61,12 @@ pub(crate) struct Sites {
     pub calls: Vec<(usize, Vec<u8>)>,
     /// The address of each call that counts as steps, and its function.
     pub counted: Vec<(usize, Counted)>,
-    test_failure: Option<u64>,
+    /// The function that begins at each moment of a test. There are none unless the executable has tests.
+    pub test_events: Vec<(u64, TestEvent)>,
+    /// The function `time.Sleep`.
+    pub sleep: Option<u64>,
+    /// See [`all_goroutines`].
+    pub all_goroutines: Option<u64>,
     /// See [`status_offset`].
     pub status_offset: Option<usize>,
     /// Whether it was built with `-race`.
@@ -65,9 +88,11 @@ impl Sites {
         let bytes = file.elf().ok()?.bytes_at(file, code.start)?.get(..code.end.checked_sub(code.start)? as usize)?;
         let code = code.start as usize..code.end as usize;
         let entry = |name| table.function_named(name).map(|function| function.addresses.start);
-        let test_failure = entry(TEST_FAILURE);
+        let has_tests = entry(TEST_EVENTS[0].0).is_some();
+        let test_events = TEST_EVENTS.into_iter().filter(|_| has_tests);
+        let test_events = test_events.filter_map(|(name, event)| Some((entry(name)?, event))).collect();
         // A server works only as fast as its simulated clients ask.
-        let names = WAITING.into_iter().chain(test_failure.map(|_| ALLOCATING));
+        let names = WAITING.into_iter().chain(has_tests.then_some(ALLOCATING));
         let find = |(name, steps)| Some(Counted { address: entry(name)? as usize, steps });
         let functions = Vec::from_iter(names.filter_map(find));
         // No decoder is needed: other bytes look like a call of exactly this function with a chance of 2⁻⁴⁰.
@@ -87,8 +112,15 @@ impl Sites {
         };
         let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
         let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
-        let has_race_detector = entry(RACE_DETECTOR).is_some();
-        Some(Sites { calls, counted, test_failure, has_race_detector, status_offset: status_offset(&table, file) })
+        Some(Sites {
+            calls,
+            counted,
+            test_events,
+            sleep: entry("time.Sleep"),
+            all_goroutines: all_goroutines(&table, file),
+            status_offset: status_offset(&table, file),
+            has_race_detector: entry(RACE_DETECTOR).is_some(),
+        })
     }
 
     /// The addresses of the instructions that the loader overwrites or bypasses.
@@ -96,11 +128,6 @@ impl Sites {
         let calls = self.calls.iter().map(|(site, moves)| (*site, moves.len() + SYSCALL.len()));
         let counted = self.counted.iter().map(|(site, _)| (*site, BRANCH_LEN));
         calls.chain(counted).map(|(site, len)| site as u64..(site + len) as u64).collect()
-    }
-
-    /// The address of the function that marks a test as failed, if the executable has tests.
-    pub(crate) fn test_failure(&self) -> Option<u64> {
-        self.test_failure
     }
 }
 
@@ -126,10 +153,25 @@ fn moves_before(before: &[u8; 7]) -> Option<&[u8]> {
 fn status_offset(table: &FunctionTable<'_>, file: &MappedFile) -> Option<usize> {
     /// The field follows the bounds of the stack and the saved registers, which take at least this many bytes.
     const SAVED_REGISTERS: usize = 64;
-    let addresses = table.function_named("runtime.casgstatus")?.addresses;
+    let swap = instructions(table, file, "runtime.casgstatus")?.find(|it| it.mnemonic() == Mnemonic::Cmpxchg)?;
+    Some(swap.memory_displacement64() as usize).filter(|offset| *offset > SAVED_REGISTERS)
+}
+
+/// The address of the slice `runtime.allgs`. A stripped file has no symbol for it, but the pointer and the length of
+/// that slice are the only variables that `runtime.forEachG` loads.
+fn all_goroutines(table: &FunctionTable<'_>, file: &MappedFile) -> Option<u64> {
+    let is_load = |it: &Instruction| it.mnemonic() == Mnemonic::Mov && it.is_ip_rel_memory_operand();
+    instructions(table, file, "runtime.forEachG")?.filter(is_load).map(|load| load.ip_rel_memory_address()).min()
+}
+
+/// The instructions of the function with a name.
+fn instructions<'a>(
+    table: &FunctionTable<'_>,
+    file: &'a MappedFile,
+    name: &str,
+) -> Option<impl Iterator<Item = Instruction> + use<'a>> {
+    let addresses = table.function_named(name)?.addresses;
     let len = addresses.end.checked_sub(addresses.start)? as usize;
     let code = file.elf().ok()?.bytes_at(file, addresses.start)?.get(..len)?;
-    let swap =
-        Decoder::new(64, code, DecoderOptions::NONE).into_iter().find(|it| it.mnemonic() == Mnemonic::Cmpxchg)?;
-    Some(swap.memory_displacement64() as usize).filter(|offset| *offset > SAVED_REGISTERS)
+    Some(Decoder::with_ip(64, code, addresses.start, DecoderOptions::NONE).into_iter())
 }

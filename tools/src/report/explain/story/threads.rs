@@ -15,7 +15,7 @@ const LONGEST: usize = 3;
 
 /// The most stacks of goroutines, and the most frames of each. The trace and the page have all of them.
 const MAX_STACKS: usize = 12;
-const MAX_FRAMES: usize = 3;
+const MAX_FRAMES: usize = 8;
 
 /// All preemptions if they are few. Otherwise the longest ones since the damage in the servers' own code, which is the
 /// code that has source lines; without servers, as in a test, the clients count. If the run has faults, none of these
@@ -72,7 +72,7 @@ pub(super) fn goroutines(run: &Recording, failed_at: usize) -> Vec<String> {
     let mut lines = vec![format!("goroutines on {} at {}", node.as_deref().unwrap_or_default(), seedbed::Stamp(at_ns))];
     for (_, goroutines) in last.iter().take(MAX_STACKS) {
         lines.push(format!("  {}", goroutines.title()));
-        lines.extend(goroutines.frames.iter().take(MAX_FRAMES).map(|frame| format!("    {frame}")));
+        lines.extend(goroutines.lines().iter().take(MAX_FRAMES).map(|frame| format!("    {frame}")));
     }
     if let more @ 1.. = last.len().saturating_sub(MAX_STACKS) {
         lines.push(format!("  ... {}: see `dst replay --trace`", count(more as u64, "more stack")));

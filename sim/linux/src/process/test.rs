@@ -1,0 +1,37 @@
+//! What is known about a program that is a test. The monitor uses it to find deadlocks and leaked goroutines.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+
+/// The state of the test in the main process of a program.
+#[derive(Default)]
+pub(crate) struct TestState {
+    /// The goroutines that existed when the first Go test began, if one has.
+    pub initial_goroutines: RefCell<Option<BTreeSet<u64>>>,
+    /// Whether the tests have ended with success, and the process lives on only for the search for leaks.
+    pub has_ended: Cell<bool>,
+    /// A description of the goroutines that the tests have leaked.
+    pub leak: RefCell<Option<String>>,
+    /// The monitor looks at the test again when the run reaches either of these.
+    pub next_look: Cell<Moment>,
+    /// The period in which the test has shown no sign of progress so far.
+    pub standstill: RefCell<Option<Standstill>>,
+}
+
+/// A moment of a run.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Moment {
+    /// The reading of the monotonic clock, in nanoseconds.
+    pub clock_ns: u64,
+    /// The [work](seedbed_core::world::World::work) of the run so far.
+    pub work: u64,
+}
+
+/// The beginning of a period without progress, and what would change with any progress.
+pub(crate) struct Standstill {
+    pub since: Moment,
+    /// The ids of the goroutines, or in another language those of the threads.
+    pub members: BTreeSet<u64>,
+    /// The steps of the main thread. They do not count in Go, where any goroutine may run on that thread.
+    pub main_steps: Option<u64>,
+}

@@ -1,0 +1,90 @@
+//! The plain loads and stores in the own code of an executable.
+//!
+//! On x86-64, an atomic load or a release store is an ordinary `mov`, so a race may lie between two of these even in a
+//! program without data races. A large program has hundreds of thousands, so their names are made only on request.
+
+use iced_x86::{Instruction, Mnemonic, OpKind, Register};
+use object::LittleEndian as Le;
+use object::elf::PF_W;
+use object::read::elf::ProgramHeader;
+
+use super::functions::{Function, demangled};
+use super::go::FunctionTable;
+use super::sites::is_atomic;
+use super::{Elf, MappedFile};
+
+/// The accesses of one function.
+#[derive(Debug)]
+struct OfFunction {
+    name: String,
+    start: u64,
+    addresses: Vec<u64>,
+}
+
+/// The accesses of an executable, by the addresses that the file states.
+#[derive(Debug, Default)]
+pub(crate) struct Accesses(Vec<OfFunction>);
+
+impl Accesses {
+    /// Decodes the own code of an executable. In Go, the source files tell which code that is. Otherwise it is all code
+    /// that has symbols, which leaves out the stripped commands of a distribution.
+    pub(super) fn of(file: &MappedFile) -> Accesses {
+        let Ok(elf) = file.elf() else { return Accesses::default() };
+        let go = FunctionTable::of(file);
+        let own_go_functions = go.as_ref().map(FunctionTable::own_functions);
+        let has_symbols = file.has_symbol_table();
+        let is_own = |function: &Function<'_>| {
+            own_go_functions.as_ref().map_or(has_symbols, |own| own.contains(&function.addresses.start))
+        };
+        // A call such as that of `WaitGroup.Done` stands for the accesses within it. It may be the only thing that a
+        // goroutine does.
+        let calls_sync = |it: &Instruction| {
+            let callee = go.as_ref().and_then(|table| table.function_at(it.near_branch_target()));
+            it.mnemonic() == Mnemonic::Call && callee.is_some_and(|callee| callee.name.starts_with(b"sync."))
+        };
+        let of_function = |function: Function<'_>| {
+            let code = function.pure_code()?.into_iter();
+            let accesses = code.filter(|it| may_access_shared_memory(it, function.is_go, &elf) || calls_sync(it));
+            let addresses = accesses.map(|it| it.ip()).collect();
+            Some(OfFunction { name: demangled(function.symbol?), start: function.addresses.start, addresses })
+        };
+        Accesses(file.functions().into_iter().filter(is_own).filter_map(of_function).collect())
+    }
+
+    /// Their number.
+    pub(crate) fn len(&self) -> usize {
+        self.0.iter().map(|function| function.addresses.len()).sum()
+    }
+
+    /// The address and the name of each access that is chosen by its address, or that has one of these names.
+    pub(crate) fn select(&self, is_chosen: impl Fn(u64) -> bool, names: &[String]) -> Vec<(u64, String)> {
+        let mut selected = Vec::new();
+        for OfFunction { name: function, start, addresses } in &self.0 {
+            let name_of = |address: u64| format!("{function}+{:#x}", address - start);
+            let may_be_named = names.iter().any(|name| name.starts_with(function));
+            let is_wanted = |address: &u64| is_chosen(*address) || may_be_named && names.contains(&name_of(*address));
+            selected.extend(addresses.iter().copied().filter(is_wanted).map(|address| (address, name_of(address))));
+        }
+        selected
+    }
+}
+
+/// Whether an instruction is a plain load or store of memory that another thread might use too.
+fn may_access_shared_memory(instruction: &Instruction, is_go: bool, elf: &Elf<'_>) -> bool {
+    let has_operand = instruction.op_kinds().any(|kind| kind == OpKind::Memory);
+    let is_access = !matches!(instruction.mnemonic(), Mnemonic::Lea | Mnemonic::Nop | Mnemonic::Call | Mnemonic::Jmp);
+    let is_private = match instruction.memory_base() {
+        // Optimised code may have another pointer in RBP, but unoptimised code has all its local variables there.
+        Register::RSP | Register::RBP => true,
+        // Go keeps the address of the running goroutine here.
+        Register::R14 => is_go,
+        Register::RIP => !is_writable(elf, instruction.ip_rel_memory_address()),
+        _ => instruction.segment_prefix() == Register::FS,
+    };
+    has_operand && is_access && !is_private && !is_atomic(instruction)
+}
+
+fn is_writable(elf: &Elf<'_>, address: u64) -> bool {
+    let mut writable = elf.loads().filter(|load| load.p_flags(Le) & PF_W == PF_W);
+    writable.any(|load| address.wrapping_sub(load.p_vaddr(Le)) < load.p_memsz(Le))
+}

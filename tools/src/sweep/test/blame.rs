@@ -1,0 +1,159 @@
+//! From the failing runs of a test to one report, which the user can replay from a scenario file.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use seedbed::{Report, Time};
+
+use super::culprits;
+use super::findings::{Findings, failure_of, has_failed, has_stall, is_presumed_deadlock};
+use super::suite::{Case, STALL};
+use super::trial::{TestStatus, Trial};
+use crate::base::files;
+use crate::base::output::{self, Destination};
+use crate::exec::worker::death;
+use crate::exec::worker::task::Task;
+
+const MILLISECOND: u64 = 1_000_000;
+
+/// The longest of the ordinary preemptions, which every test must tolerate.
+const LONGEST_PREEMPTION: Time = Time::from_nanos(8 * MILLISECOND);
+
+/// The search for the shortest stall ends when its bounds differ by this fraction, or by a millisecond.
+const PRECISION_DIVISOR: u64 = 20;
+
+/// The failures of a test, or those that make one of its warnings.
+pub(crate) struct Failed {
+    /// The number of seeds that have failed.
+    pub count: usize,
+    /// One of them, and the command that replays it.
+    pub report: Report,
+    pub replay: String,
+    /// The variables that this command needs in its environment.
+    pub variables: Vec<String>,
+    /// Whether the failure needs delayed loopback traffic.
+    pub needs_link: bool,
+    /// The shortest stall with which that seed fails, if it passes without one.
+    pub shortest_stall: Option<Time>,
+    /// Whether no seed has passed, although the test passes on the host.
+    pub passes_on_host: bool,
+    /// Of several tests that were run together, those that the failure needs. The report is of a run with only these.
+    pub culprits: Vec<String>,
+}
+
+impl Failed {
+    /// Whether a stall has found the failure, but an ordinary preemption in the same place would have done so too.
+    pub(super) fn needs_only_a_preemption(&self) -> bool {
+        self.shortest_stall.is_some_and(|stall| stall <= LONGEST_PREEMPTION)
+    }
+}
+
+impl<'a> Case<'a> {
+    /// The same case with the stall that a run has had, or without one. It repeats that run, given the seed.
+    pub(super) fn like(self, report: &Report) -> Case<'a> {
+        if has_stall(report) { Case { stall: Some(STALL), ..self } } else { self.without_stall() }
+    }
+}
+
+impl Trial<'_> {
+    /// Reduces a case to the tests that its failure needs, and confirms a failure of these.
+    pub(super) fn blame(&self, case: Case<'_>, mut failed: Vec<Report>, passes_on_host: bool) -> Result<TestStatus> {
+        let count = failed.len();
+        // A failure without a stall is the more convincing one, and so is one on plain loopback.
+        if !failed.iter().all(has_stall) {
+            failed.retain(|report| !has_stall(report));
+        }
+        let case = case.like(&failed[0]);
+        let tests = culprits::find(case.tests, |tests| {
+            let mut findings = Findings::default();
+            let goes_on = |findings: &Findings| findings.failed.is_empty() && self.wants_more(findings);
+            self.run_while(&self.task(Case { tests, ..case })?, self.seeds(), &mut findings, goes_on)?;
+            let found = findings.failed;
+            let fails = !found.is_empty();
+            if fails {
+                failed = found;
+            }
+            Ok(fails)
+        })?;
+        let reduced = Case { tests: &tests, ..case };
+        let task = self.task(reduced)?;
+        let doubts = |report: &Report| (is_presumed_deadlock(report), has_link(&task, report));
+        let report = failed.into_iter().min_by_key(doubts).context("a seed has failed")?;
+        let seed = report.seed;
+        // The search has stopped at the first failure, so it does not know the others.
+        let needs_link = tests == case.tests && has_link(&task, &report);
+        let Some(confirmed) = self.confirm(reduced, report, count)? else {
+            return Ok(TestStatus::Unknown(format!("seed {seed}: {}", death::unconfirmed_hang().explanation)));
+        };
+        let culprits = if case.tests.len() > 1 { tests } else { Vec::new() };
+        Ok(TestStatus::Failed(Box::new(Failed { needs_link, passes_on_host, culprits, ..confirmed })))
+    }
+
+    /// The warning for the runs that have leaked goroutines, if there are any.
+    pub(super) fn blame_leak(&self, case: Case<'_>, leaked: &[Report]) -> Result<Option<Failed>> {
+        let Some(report) = leaked.iter().min_by_key(|report| has_stall(report)) else { return Ok(None) };
+        self.confirm(Case { extension: "leak.toml", ..case.like(report) }, report.clone(), leaked.len())
+    }
+
+    /// The warning for the runs that fail only with their stalls, if there are any. It has the shortest stall with which
+    /// the first of them still fails.
+    pub(super) fn blame_stall(&self, case: Case<'_>, stalled: &[Report]) -> Result<Option<Failed>> {
+        let Some(mut report) = stalled.first().cloned() else { return Ok(None) };
+        let lasting = |milliseconds| Time::from_nanos(milliseconds * MILLISECOND);
+        let with = |milliseconds| Case { stall: Some(lasting(milliseconds)), extension: "stall.toml", ..case };
+        let (mut passing, mut failing) = (0, STALL.nanos() / MILLISECOND);
+        while failing - passing > (failing / PRECISION_DIVISOR).max(1) {
+            // The geometric mean finds a short stall in as few runs as a long one.
+            let middle = (passing * failing).isqrt().max(passing + 1);
+            let tried = self.run_once(with(middle), report.seed)?;
+            if has_failed(&tried) {
+                (failing, report) = (middle, tried);
+            } else {
+                passing = middle;
+            }
+        }
+        let confirmed = self.confirm(with(failing), report, stalled.len())?;
+        Ok(confirmed.map(|failed| Failed { shortest_stall: Some(lasting(failing)), ..failed }))
+    }
+
+    /// Writes the scenario of a failure that so many seeds have had, and repeats its run in another process. Returns
+    /// `None` for a hang that does not repeat.
+    fn confirm(&self, case: Case<'_>, report: Report, count: usize) -> Result<Option<Failed>> {
+        let task = self.task(case)?;
+        save(&task)?;
+        let (replay, is_hang) = (task.replay_line(report.seed), failure_of(&report).kind.is_hang());
+        if is_hang || !death::is_death(&report) {
+            let again = self.run_once(case, report.seed)?;
+            if is_hang && again.violations().all(|again| !again.kind.is_hang()) {
+                return Ok(None);
+            }
+            // The whole digest would differ, since the first scenario has drawn the stall that this one states.
+            let repeats = again.world == report.world || death::is_cut_short(&again);
+            let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
+            ensure!(repeats, "a test failed, but its run is not reproducible; {help}: {replay}");
+        }
+        Ok(Some(Failed {
+            count,
+            report,
+            replay,
+            variables: case.passed_on(),
+            needs_link: false,
+            shortest_stall: None,
+            passes_on_host: false,
+            culprits: Vec::new(),
+        }))
+    }
+}
+
+/// Writes the scenario of a task to its file.
+pub(super) fn save(task: &Task<'_>) -> Result<()> {
+    let path = Path::new(task.scenario.path());
+    output::prepare_directory(files::directory(path))?;
+    Destination::check(path, output::Kind::Scenario)?.write(task.scenario.source())
+}
+
+/// Whether a run had TCP connections over a loopback interface with delays.
+fn has_link(task: &Task<'_>, report: &Report) -> bool {
+    let is_delayed = task.scenario.plan(report.seed).is_ok_and(|plan| plan.network.get_ref().delay_loopback);
+    is_delayed && report.counters.contains_key("tcp.connections")
+}

@@ -1,0 +1,128 @@
+//! What the runs of one test have shown so far.
+
+use seedbed::{Failure, FailureKind, Outcome, Report};
+
+use super::suite::PATIENCE;
+use crate::exec::worker::death;
+
+/// The [`work`] of starting a run. With it, the smallest share still gives all default seeds to a trivial test.
+const WORK_OF_START: u64 = 1_000;
+
+/// The runs of one test, by their results.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub runs: usize,
+    /// The number of runs in which the test has passed, and has not just skipped itself.
+    pub passed: usize,
+    /// Those among them that took far less work than a presumed deadlock.
+    pub passed_quickly: usize,
+    pub skipped: usize,
+    pub virtual_ns: u64,
+    pub work: u64,
+    /// Whether seeds were left out because of the work.
+    pub is_cut: bool,
+    /// The reports of the seeds that failed.
+    pub failed: Vec<Report>,
+    /// Those of the seeds that passed, but leaked goroutines.
+    pub leaked: Vec<Report>,
+    /// Those of the seeds that failed after a stall, and have not been repeated without it yet.
+    pub stalled: Vec<Report>,
+    /// Those of the seeds that failed after a stall, and passed without it.
+    pub need_stall: Vec<Report>,
+    /// Whether a run has failed only at its limit of virtual time, which may take much work to reach.
+    pub has_timed_out: bool,
+    /// Whether a run has ended its worker process, as it does when it hangs for the whole of `--timeout`.
+    has_died: bool,
+    /// Why a seed has no verdict, if there is such a seed.
+    pub unknown: Option<String>,
+}
+
+impl Findings {
+    /// Adds the first run of a seed.
+    pub(super) fn add(&mut self, report: Report) {
+        self.runs += 1;
+        self.virtual_ns += report.virtual_ns;
+        self.work += work(&report);
+        // No timeout of a test excuses a deadlock or a data race, so these count even if they need the stall.
+        let kind = report.failure.as_ref().map(|failure| &failure.kind);
+        let is_certain = kind.is_some_and(|kind| kind.is_deadlock() || kind.is_sanitizer_report());
+        if has_stall(&report) && has_failed(&report) && !is_certain {
+            self.stalled.push(report);
+        } else {
+            self.classify(report);
+        }
+    }
+
+    /// Adds the run that has repeated a [stalled](Findings::stalled) one without its stall.
+    pub(super) fn add_repetition(&mut self, stalled: Report, repeated: Report) {
+        if !has_failed(&repeated) {
+            self.need_stall.push(stalled);
+        }
+        self.classify(repeated);
+    }
+
+    fn classify(&mut self, report: Report) {
+        self.has_timed_out |= report.violations().any(|failure| is_timeout(&failure.kind));
+        self.has_died |= death::is_death(&report);
+        if has_passed(&report) {
+            self.passed += 1;
+            self.passed_quickly += usize::from(work(&report) < PATIENCE / 8);
+        }
+        match &report.failure {
+            None => {}
+            Some(failure) if builtin::is_test_leak(&failure.kind) => self.leaked.push(report),
+            Some(failure) if failure.kind.is_vacuous() => self.skipped += 1,
+            Some(failure) if report.outcome == Outcome::Unknown => {
+                let reason = failure.explanation.replace('\n', "\n    ");
+                self.unknown = Some(format!("seed {}: {reason}", report.seed));
+            }
+            Some(_) => self.failed.push(report),
+        }
+    }
+
+    /// Whether a further seed would probably take the whole of `--timeout` too, and show nothing new.
+    pub(super) fn is_futile(&self) -> bool {
+        self.has_died || self.unknown.is_some()
+    }
+
+    /// Whether every run with a verdict has failed, each after a request that the simulator declined.
+    pub(super) fn has_excuse(&self) -> bool {
+        let all_failed = self.passed + self.skipped == 0 && !self.failed.is_empty();
+        all_failed && self.failed.iter().all(|report| !report.declined.is_empty())
+    }
+}
+
+/// A measure of the CPU time of a run that is the same on every host. It lacks computation, which nothing counts.
+fn work(report: &Report) -> u64 {
+    WORK_OF_START + report.events + report.breakpoint_hits
+}
+
+/// The first failure of a run that has one.
+pub(crate) fn failure_of(report: &Report) -> &Failure {
+    report.failure.as_ref().expect("the run has failed")
+}
+
+/// Whether the test itself has passed, even if it has leaked goroutines.
+pub(super) fn has_passed(report: &Report) -> bool {
+    report.failure.as_ref().is_none_or(|failure| builtin::is_test_leak(&failure.kind))
+}
+
+/// Whether the test itself has failed.
+pub(super) fn has_failed(report: &Report) -> bool {
+    report.outcome == Outcome::Fail && !has_passed(report)
+}
+
+/// Whether a thread was stalled in a run.
+pub(super) fn has_stall(report: &Report) -> bool {
+    report.counters.contains_key("cpu.threads_stalled")
+}
+
+/// Whether a run may have been called a deadlock only because it has run out of patience.
+pub(super) fn is_presumed_deadlock(report: &Report) -> bool {
+    report.failure.as_ref().is_some_and(|failure| failure.kind.is_deadlock()) && work(report) >= PATIENCE
+}
+
+/// Whether a run has failed because it reached a limit of virtual time.
+fn is_timeout(kind: &FailureKind) -> bool {
+    kind.is_livelock() || kind.is_liveness() || builtin::is_test_timeout(kind)
+}
