@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 
-use crate::analysis::shrink::{DEFAULT_RUNS, smallest};
+use crate::analysis::shrink::smallest;
 use crate::base::cpu;
 use crate::base::exit::Exit;
 use crate::base::output::{Destination, Kind};
@@ -29,7 +29,7 @@ pub(crate) struct ShrinkArgs {
     /// Allow --output to overwrite an existing file
     #[arg(long, requires = "output")]
     pub force: bool,
-    /// The maximum number of candidate scenarios to run [default: 400]
+    /// The maximum number of candidate scenarios to run [default: 400, or 2000 for a short run with a race]
     #[arg(long = "shrink-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
     /// Stop the search after this much real time, and write the smallest scenario found so far
@@ -76,8 +76,7 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let cpu_before = cpu::used();
     let failing = origin::failing(&subject, seed, &args.run, &batch)?;
-    let limit = args.runs.unwrap_or(DEFAULT_RUNS);
-    let (original, shrunk) = smallest(failing, &subject, &batch, limit, args.time)?;
+    let (original, shrunk) = smallest(failing, &subject, &batch, args.runs, args.time)?;
     batch.end_idle_workers();
     let cpu = cpu::used().saturating_sub(cpu_before);
     let output = Output { subject: &subject, original: &original, shrunk: &shrunk, cpu };

@@ -41,9 +41,14 @@ use planted::Needed;
 use search::Shrunk;
 
 /// The default of `--shrink-runs`.
-pub(crate) const DEFAULT_RUNS: u64 = 400;
+const DEFAULT_RUNS: u64 = 400;
 
-/// Shrinks a run, with at most `limit` candidates and within `time`.
+/// The same for a run with preemptions at sites, which takes several attempts, as long as that run is short: with at most
+/// this many events and hits of breakpoints, it takes about 0.1 s.
+const DEFAULT_RUNS_OF_RACE: u64 = 2000;
+const MAX_WORK_OF_RACE: u64 = 25_000;
+
+/// Shrinks a run, with at most `limit` candidates or else the default, and within `time`.
 ///
 /// # Errors
 ///
@@ -52,10 +57,13 @@ pub(crate) fn smallest(
     failing: FailingRun,
     subject: &Subject<'_>,
     batch: &Batch,
-    limit: u64,
+    limit: Option<u64>,
     time: Option<Duration>,
 ) -> Result<(Original, Shrunk)> {
     let deadline = time.and_then(|time| Instant::now().checked_add(time));
+    let Report { preemptions, events, breakpoint_hits, .. } = &failing.report;
+    let is_short_race = !preemptions.is_empty() && events + breakpoint_hits <= MAX_WORK_OF_RACE;
+    let limit = limit.unwrap_or(if is_short_race { DEFAULT_RUNS_OF_RACE } else { DEFAULT_RUNS });
     let Needed { task, innocent } = planted::needed(subject, &failing, batch)?;
     let original = Original::of(failing, subject.task(), subject.loaded.entry, batch)?;
     let mut reduced = None;

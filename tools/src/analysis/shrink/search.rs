@@ -47,6 +47,12 @@ struct Search<'a> {
 /// The number of seeds that are tried if the case does not reproduce the failure with its own.
 const OTHER_SEEDS: u64 = 8;
 
+/// With so few preemptions, no other seed is tried. Most races need one or two.
+const ENOUGH_PREEMPTIONS: usize = 2;
+
+/// The number of seeds among which the same failure is sought, for a new start with its preemptions.
+const SEEDS_PER_RESTART: u64 = 128;
+
 /// Searches for the smallest case that reproduces the failure. `start` is the original run, perhaps with fewer
 /// planted bugs.
 ///
@@ -115,7 +121,7 @@ impl Search<'_> {
         self.round(&passes::opening())?;
         self.reduce(&passes::structural())?;
         self.reduce(&passes::with_other_seeds())?;
-        self.reduce(&passes::preemptions::passes())?;
+        self.reduce_preemptions()?;
         self.reduce(&passes::all())?;
         if self.case.faults.len() > 1 && self.judge.cutoff().is_none() {
             let mut alone = triggers::alone(&self.judge, &self.case)?;
@@ -130,6 +136,32 @@ impl Search<'_> {
             self.reduce(&passes::all())?;
         }
         Ok(())
+    }
+
+    /// Lists the preemptions, and removes those that the failure does not need.
+    ///
+    /// In some runs every preemption is needed, because each shifts the timing of all that follows. Another seed with
+    /// the same failure is then a better start than any edit of the list.
+    fn reduce_preemptions(&mut self) -> Result<()> {
+        let drawn = self.case.clone();
+        self.reduce(&passes::preemptions::quick())?;
+        let listed = |case: &Case| case.preemptions.as_ref().map_or(0, Vec::len);
+        let mut best = (self.case.clone(), self.report.clone());
+        // A quarter of the budget is kept for the later passes.
+        let (reserve, mut seed) = ((self.judge.left + self.withheld) / 4, drawn.seed);
+        while drawn.preemptions.is_none() && listed(&best.0) > ENOUGH_PREEMPTIONS && self.judge.left > reserve {
+            let others =
+                Vec::from_iter((1..=SEEDS_PER_RESTART).map(|n| Case { seed: seed.wrapping_add(n), ..drawn.clone() }));
+            let Some((taken, report)) = self.judge.first(&others)? else { break };
+            seed = others[taken].seed;
+            self.take(others[taken].clone(), report);
+            self.reduce(&passes::preemptions::quick())?;
+            if self.case.preemptions.is_some() && listed(&self.case) < listed(&best.0) {
+                best = (self.case.clone(), self.report.clone());
+            }
+            self.take(best.0.clone(), best.1.clone());
+        }
+        self.reduce(&passes::preemptions::passes()).map(drop)
     }
 
     /// Makes the case 1-minimal and names its nodes by role. A role can outlive its node, so the two steps alternate.

@@ -31,16 +31,40 @@ const HITS_AROUND: u64 = 48;
 /// The size of the largest chunk.
 const MAX_CHUNK: usize = 1 << 15;
 
-/// The passes in their order.
-pub(crate) fn passes() -> Vec<Box<dyn Pass>> {
-    let sizes = || std::iter::successors(Some(MAX_CHUNK), |size| (*size > 1).then_some(size / 2));
+/// A list of at most this length is short enough for delta debugging to be cheap.
+const SHORT: usize = 32;
+
+/// The passes that look for the race itself. They take few runs, and either succeed or leave a long list.
+pub(crate) fn quick() -> Vec<Box<dyn Pass>> {
     let mut all: Vec<Box<dyn Pass>> = vec![Box::new(Breakpoints), Box::new(List), Box::new(Prefix)];
     all.extend([Box::new(Single) as Box<dyn Pass>, Box::new(EveryHit)]);
     all.extend([Box::new(OneSite) as Box<dyn Pass>, Box::new(Afresh), Box::new(List), Box::new(Prefix)]);
-    all.extend(sizes().map(|size| Box::new(Sites { size }) as Box<dyn Pass>));
-    all.extend(sizes().map(|size| Box::new(Chunks { size }) as Box<dyn Pass>));
+    all.extend(halvings(SHORT).map(|size| Box::new(IfShort(Sites { size })) as Box<dyn Pass>));
+    all.extend(halvings(SHORT).map(|size| Box::new(IfShort(Chunks { size })) as Box<dyn Pass>));
+    all
+}
+
+/// All passes in their order.
+pub(crate) fn passes() -> Vec<Box<dyn Pass>> {
+    let mut all = quick();
+    all.extend(halvings(MAX_CHUNK).map(|size| Box::new(Sites { size }) as Box<dyn Pass>));
+    all.extend(halvings(MAX_CHUNK).map(|size| Box::new(Chunks { size }) as Box<dyn Pass>));
     all.push(Box::new(OtherSeeds { pass: Chunks { size: 1 }, seeds: 4 }));
     all
+}
+
+fn halvings(largest: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(Some(largest), |size| (*size > 1).then_some(size / 2))
+}
+
+/// Applies a pass only to a short list.
+struct IfShort<P>(P);
+
+impl<P: Pass> Pass for IfShort<P> {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
+        let is_short = case.preemptions.as_ref().is_some_and(|listed| listed.len() <= SHORT);
+        if is_short { self.0.propose(case, context) } else { Vec::new() }
+    }
 }
 
 fn with(case: &Case, preemptions: impl IntoIterator<Item = ListedPreemption>) -> Case {
