@@ -198,3 +198,32 @@ fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
         assert_eq!(found, result(crate::dst::dst(&line).out));
     }
 }
+
+/// The counters of the run of seed 0.
+fn counters(directory: &TempDir) -> Value {
+    dst(directory, "replay store.toml 0 --json").end().expect(0).json().last().unwrap()["counters"].clone()
+}
+
+#[test]
+fn faults_beyond_the_restart_budget_are_skipped() {
+    let crashes = "main = '2s'\n[[fault]]\nevery = '200ms'\nfor = '10ms'\ndo.crash = 'server'\n";
+    let [free, limited] =
+        ["", "restart_budget = 3\n"].map(|budget| counters(&store("sync", &format!("{budget}{crashes}"))));
+    assert!(free["fault.crash"].as_u64() > Some(3) && free["fault.refused"].is_null(), "{free}");
+    assert!(limited["fault.crash"] == 3 && limited["fault.refused"].as_u64() > Some(0), "{limited}");
+}
+
+#[test]
+fn clients_keep_to_their_maximum_rate() {
+    let workload =
+        |rate| format!("main = '6s'\n[[workload]]\nname = 'mixed'\nargs = {{ think = '5ms', max_rate = {rate} }}\n");
+    let [free, limited] = [0, 20].map(|rate| counters(&store("sync", &workload(rate)))["ops_ok"].as_u64().unwrap());
+    // They may be four seconds ahead, and a few operations belong to the setup and to the end.
+    assert!(free > 1000 && (200..300).contains(&limited), "{free} {limited}");
+}
+
+#[test]
+fn the_number_of_seeds_that_share_a_setup_cannot_be_drawn() {
+    let directory = store("sync", "seeds_per_setup = { draw = [1, 8] }\n");
+    assert!(dst(&directory, "check store.toml").end().expect(2).err.contains("it cannot be drawn"));
+}

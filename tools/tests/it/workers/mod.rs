@@ -7,6 +7,8 @@ mod analysis;
 mod clusters;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod code_coverage;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod concurrency;
 mod deaths;
 mod determinism;
 mod endings;

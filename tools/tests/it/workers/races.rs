@@ -41,6 +41,7 @@ fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
 
     for (key, error) in [
         ("breakpoints = 2", "expected a fraction from 0 to 1"),
+        ("memory_breakpoints = -1", "`memory_breakpoints` is -1"),
         ("spin_loops = ['main']", "`main` is not the name of an instruction"),
         ("preemptions = [{ on = 'test-0', at = 'write', hit = 0, for = '1ms' }]", "`hit` of `write` is zero"),
         ("preemptions = [{ on = 'test-1', at = 'write', hit = 1, for = '1ms' }]", "unknown node `test-1`"),

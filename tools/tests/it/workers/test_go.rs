@@ -82,8 +82,61 @@ fn the_race_detector_fails_only_the_test_with_a_data_race() {
         func TestOrdered(*testing.T) { n, done := 0, make(chan int); go func() { n++; close(done) }(); <-done; n++ }";
     fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
     let printed = run(module.command("test ./busy -race -count 3").env("CGO_ENABLED", "1").env("CC", "cc"), 1);
-    assert_has(&printed, &["FAIL: TestRace", "DATA RACE", "1 passed, 1 failed"]);
+    assert_has(&printed, &["FAIL: TestRace", "has a data race", "busy_test.go:3 in ", "1 passed, 1 failed"]);
+    let (scenario, seed) = failed_run(&printed);
+    let replayed = run(module.command(&format!("replay {scenario} {seed}")).env("CC", "cc"), 1);
+    assert_has(&replayed, &["FAIL program:busy:race:busy_test.go"]);
     assert_has(&module.dst("test ./busy -count 3", 0), &["2 passed"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn only_a_goroutine_that_a_test_leaves_blocked_has_leaked() {
+    let module = Module::new();
+    assert_has(&module.dst("test ./blocked -run Leaves --strict -count 10", 0), &["4 passed ("]);
+
+    let printed = module.dst("test ./blocked -run Leaks -count 10", 0);
+    assert_has(&printed, &["--- WARN: TestLeaksAfterATimeout", "in runtime.chansend1", "1 passed, 1 warning"]);
+    assert!(printed.lines().any(|line| line.contains("created at ") && line.ends_with("TestLeaksAfterATimeout")));
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&module.dst(&format!("replay {scenario} {seed}"), 1), &["FAIL test:leak"]);
+    assert_has(&module.dst("test ./blocked -run Leaks -count 10 --strict", 1), &["--- FAIL: TestLeaksAfterATimeout"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn a_blocked_test_is_a_deadlock_unless_it_ends() {
+    let module = Module::new();
+    for test in ["DeadlocksAlone", "DeadlocksBesideATicker"] {
+        let printed = module.dst(&format!("test ./blocked -run {test} -count 30"), 1);
+        assert_has(&printed, &["is deadlocked", "in sync.(*Mutex).Lock", "blocked.lockBoth", " of 30 seeds failed"]);
+        assert!(!printed.contains("30 of 30") && !printed.contains("goroutine 1 ["), "{printed}");
+    }
+    module.dst("test ./blocked -run WaitsBesideATicker -count 1", 0);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn the_commands_that_a_test_starts_are_rebuilt() {
+    let module = Module::new();
+    let write = |path: &str, text: &str| {
+        let path = module.0.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, text)).unwrap();
+    };
+    write("main/peerd.go", "package main\nimport \"os\"\nfunc main() { os.Exit(0) }");
+    write("main/unused.go", "package main\nfunc main() { it does not compile }");
+    let test = "package busy
+        import (\"os/exec\"; \"testing\")
+        func TestStarts(t *testing.T) { if err := exec.Command(\"../main/peerd\").Run(); err != nil { t.Fatal(err) } }";
+    write("busy/busy_test.go", test);
+    module.dst("test ./busy -count 2", 0);
+    module.edit("main/peerd.go", "Exit(0)", "Exit(3)");
+    let printed = module.dst("test ./busy -count 2", 1);
+    assert_has(&printed, &["exit status 3"]);
+    module.edit("main/peerd.go", "Exit(3)", "Exit(0)");
+    let (scenario, seed) = failed_run(&printed);
+    module.dst(&format!("replay {scenario} {seed}"), 0);
+    assert!(!module.0.path().join("main/peerd").exists());
 }
 
 #[test]

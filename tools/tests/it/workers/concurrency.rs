@@ -1,0 +1,82 @@
+//! The kinds of concurrency bug that `dst test` reports, in a C program: each is found, and its look-alike passes.
+
+use std::fs;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::test::{assert_has, command, failed_run, run};
+
+/// A directory with the executable `subject`.
+struct Subject(TempDir);
+
+impl Subject {
+    fn new() -> Subject {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("subject.c"), include_str!("concurrency.c")).unwrap();
+        run(Command::new("cc").args(["-g", "-pthread", "subject.c", "-o", "subject"]).current_dir(&directory), 0);
+        Subject(directory)
+    }
+
+    #[track_caller]
+    fn dst(&self, line: &str, code: i32) -> String {
+        run(command(line).current_dir(&self.0), code)
+    }
+
+    /// Copies a scenario to `edited.toml`, with another value for one key.
+    fn edit(&self, scenario: &str, key: &str, value: &str) {
+        let text = fs::read_to_string(self.0.path().join(scenario)).unwrap();
+        let old = text.lines().find(|line| line.starts_with(&format!("{key} = "))).unwrap();
+        fs::write(self.0.path().join("edited.toml"), text.replace(old, &format!("{key} = {value}"))).unwrap();
+    }
+}
+
+#[test]
+fn a_race_between_two_plain_stores_needs_memory_breakpoints_and_shrinks_to_one_of_them() {
+    let subject = Subject::new();
+    let printed = subject.dst("test --seeds 200 -- ./subject publishes", 1);
+    let (scenario, seed) = failed_run(&printed);
+    subject.dst(&format!("shrink {scenario} {seed} -o small.toml"), 0);
+    assert_has(&subject.dst("explain small.toml --text", 0), &["was preempted for", " in publish"]);
+    subject.edit(scenario, "memory_breakpoints", "0");
+    subject.dst("sweep edited.toml --seeds 200", 0);
+}
+
+#[test]
+fn barriers_hold_all_threads_of_a_kind_in_one_window() {
+    assert_has(&Subject::new().dst("test --seeds 600 -- ./subject crowds", 1), &["consume: Assertion"]);
+}
+
+#[test]
+fn memory_breakpoints_leave_a_loop_that_computes() {
+    // With a hit in each round, these seeds would take five minutes each.
+    Subject::new().dst("test --seeds 6 --timeout 20s -- ./subject computes", 0);
+}
+
+#[test]
+fn a_deadlock_beside_a_ticker_names_the_holders_and_does_not_end_the_other_seeds() {
+    let printed = Subject::new().dst("test --seeds 60 -- ./subject deadlocks", 1);
+    let holders = ["which the main thread holds", "which thread 102 holds", " in lock_backwards"];
+    assert_has(&printed, &["is deadlocked: the test has been blocked", " of 60 seeds failed"]);
+    assert_has(&printed, &holders);
+}
+
+#[test]
+fn a_long_wait_for_a_thread_that_works_is_no_deadlock() {
+    assert_has(&Subject::new().dst("test --seeds 1 -- ./subject waits", 0), &["1 passed"]);
+}
+
+#[test]
+fn a_failure_that_needs_a_stall_is_a_warning_with_the_shortest_one() {
+    let subject = Subject::new();
+    let printed = subject.dst("test --seeds 60 -- ./subject hopes", 0);
+    assert_has(&printed, &["ok, with warnings", "1 passed; 0 failed; 1 warning", "--strict makes them failures"]);
+    let shortest: u32 = printed.split_once("stalls for ").unwrap().1.split_once("ms").unwrap().0.parse().unwrap();
+    assert!((170..=230).contains(&shortest), "{printed}");
+
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&subject.dst(&format!("replay {scenario} {seed}"), 1), &["Assertion"]);
+    subject.edit(scenario, "stall", "'150ms'");
+    subject.dst(&format!("replay edited.toml {seed}"), 0);
+    assert_has(&subject.dst("test --seeds 60 --strict -- ./subject hopes", 1), &["1 failed", "stalls for "]);
+}
