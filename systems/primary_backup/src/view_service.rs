@@ -100,7 +100,8 @@ fn clock() -> Duration {
 /// Loads the decision of the previous incarnation, which may have crashed before the decision was durable or announced.
 /// So this incarnation first makes the decision durable and then announces it.
 async fn load() -> Result<Decision, StorageError> {
-    // On a file system that a failed commit has made read-only, the syncs may succeed in vain. Then this open fails.
+    // On a file system that a failed commit has made read-only, the syncs may succeed without writing anything.
+    // Then this open fails.
     let options = fs::OpenOptions::new().read(true).write(!planted!("pb.trusts-read-only"));
     let file = match options.open(FILE).await {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Decision::default()),

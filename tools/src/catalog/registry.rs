@@ -158,9 +158,9 @@ impl<'a> Entry<'a> {
 
     fn check_declared(&self, names: &[String]) -> anyhow::Result<()> {
         let infos = self.description.planted.iter().filter(|bug| names.contains(&bug.name));
-        let mut mistakes = infos.flat_map(|info| info.errors(&self.description));
-        mistakes.next().map_or(Ok(()), |mistake| {
-            Err(BadInput::error(mistake, format!("see how `{}` declares it", self.description.name)))
+        let mut errors = infos.flat_map(|info| info.errors(&self.description));
+        errors.next().map_or(Ok(()), |error| {
+            Err(BadInput::error(error, format!("see how `{}` declares it", self.description.name)))
         })
     }
 

@@ -111,7 +111,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     };
     let judgement = history.check(&options).map_err(|error| match error {
         Error::Event(error) => malformed(error),
-        Error::Options { mistake, help } => BadInput::error(mistake, format!("{help}; see `dst check-history --help`")),
+        Error::Options { title, help } => BadInput::error(title, format!("{help}; see `dst check-history --help`")),
     })?;
     if args.json {
         console.json(&judgement)?;

@@ -30,7 +30,7 @@ pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> V
         } else {
             format!(", which is weak evidence: only {} on {name}", own.failed)
         };
-        // The scope is a part of the claim: a crash at another moment may well show the bug there.
+        // Only this run was repeated, so the text must not say that the other file systems are free of the bug.
         let scope = if *seeds == 1 { "this one seed".to_owned() } else { count(*seeds, "seed") };
         parts.push(format!("not seen on {} with {scope} ({}{each}{worth})", list(&unseen), count(*runs, "run")));
     }

@@ -3,7 +3,7 @@
 //! This holds under snapshot isolation. A read may be stale, so the transfers themselves are not examined.
 
 use super::Value;
-use super::history::{Misfit, operations};
+use super::history::{BadEvent, operations};
 use super::objects::{Finding, Object};
 use crate::history::completed;
 use crate::violation::Stamp;
@@ -28,7 +28,7 @@ pub(super) fn total(initial: &Value) -> Result<i128, String> {
 }
 
 impl Object<'_, '_> {
-    pub(super) fn bank(&self) -> Result<Finding, Misfit> {
+    pub(super) fn bank(&self) -> Result<Finding, BadEvent> {
         let all = operations(
             self.calls,
             |call| match call.f() {
@@ -51,7 +51,7 @@ impl Object<'_, '_> {
         };
 
         for (at, (accounts, found)) in &reads {
-            let mistake = if found.contains(&None) {
+            let anomaly = if found.contains(&None) {
                 "an account without a balance".to_owned()
             } else if let (Some(Value::Map(known)), Value::Map(accounts)) = (&self.options.initial, accounts)
                 && let Some((account, _)) = accounts.iter().find(|(one, _)| known.iter().all(|(other, _)| one != other))
@@ -66,7 +66,7 @@ impl Object<'_, '_> {
             };
             return Ok(Finding::fail(
                 *at,
-                format!("bank: the read at {} has {mistake}: {}", Stamp(*at), accounts.short()),
+                format!("bank: the read at {} has {anomaly}: {}", Stamp(*at), accounts.short()),
             ));
         }
         Ok(match (initial, reads.len()) {

@@ -1,7 +1,7 @@
 //! Counters: linearizable, within bounds as in Jepsen's `counter`, or eventually consistent as in Maelstrom's
 //! `pn-counter`.
 
-use super::history::{Call, Misfit, operations};
+use super::history::{BadEvent, Call, operations};
 use super::objects::{Finding, Object};
 use super::set::NO_FINAL_READ;
 use crate::eventual::{self, counter_additions as additions, counter_reads as reads};
@@ -14,7 +14,7 @@ type Operations = Vec<Operation<CounterOp, CounterRet>>;
 const UNREAD: &str = "the counter was never read, so nothing was checked";
 
 impl<'h> Object<'_, 'h> {
-    pub(super) fn counter(&self) -> Result<Operations, Misfit> {
+    pub(super) fn counter(&self) -> Result<Operations, BadEvent> {
         let op = |call: &Call<'h>| match call.f() {
             "read" => Ok(CounterOp::Read),
             "add" => Ok(CounterOp::Add { by: call.argument().integer()? }),
@@ -41,14 +41,14 @@ impl<'h> Object<'_, 'h> {
     }
 
     /// Each read is between the least and the greatest count that was possible while it ran.
-    pub(super) fn bounded_counter(&self) -> Result<Finding, Misfit> {
+    pub(super) fn bounded_counter(&self) -> Result<Finding, BadEvent> {
         let all = self.counter()?;
         let is_unread = reads(&all).next().is_none();
         Ok(if is_unread { Finding::Vacuous(UNREAD.to_owned()) } else { outside_bounds(&all).unwrap_or(Finding::Pass) })
     }
 
     /// Each final read is the sum of the additions before it, and of some that are concurrent or unknown.
-    pub(super) fn eventual_counter(&self) -> Result<Finding, Misfit> {
+    pub(super) fn eventual_counter(&self) -> Result<Finding, BadEvent> {
         let (all, finals) = (self.counter()?, self.final_reads());
         if finals.is_empty() {
             return Ok(Finding::Unknown(NO_FINAL_READ.to_owned()));

@@ -75,7 +75,7 @@ struct Event {
 }
 
 /// An error in the event at a position.
-pub(super) struct Misfit(pub u64, pub String);
+pub(super) struct BadEvent(pub u64, pub String);
 
 /// An operation, as a model reads it.
 #[derive(Clone, Copy)]
@@ -134,13 +134,13 @@ impl<'h> Call<'h> {
     }
 
     /// An error in the invocation.
-    pub(super) fn bad_input(&self, message: String) -> Misfit {
-        Misfit(self.pair.invocation.position, message)
+    pub(super) fn bad_input(&self, message: String) -> BadEvent {
+        BadEvent(self.pair.invocation.position, message)
     }
 
     /// An error in the `:ok`, if there is one.
-    pub(super) fn bad_output(&self, message: String) -> Misfit {
-        Misfit(self.ok().unwrap_or(self.pair.invocation.position), message)
+    pub(super) fn bad_output(&self, message: String) -> BadEvent {
+        BadEvent(self.ok().unwrap_or(self.pair.invocation.position), message)
     }
 
     /// The error for a function that is none of `names`.
@@ -155,7 +155,7 @@ pub(super) fn operations<'h, O, R>(
     calls: &[Call<'h>],
     op: impl Fn(&Call<'h>) -> Result<O, String>,
     ret: impl Fn(&O, &Call<'h>) -> Result<R, String>,
-) -> Result<Vec<Operation<O, R>>, Misfit> {
+) -> Result<Vec<Operation<O, R>>, BadEvent> {
     let mut operations = Vec::with_capacity(calls.len() + 1);
     for call in calls {
         let op = op(call).map_err(|message| call.bad_input(message))?;
@@ -282,7 +282,7 @@ impl Pairing {
                 let is_named = history.processes[pair.process as usize].name().is_some();
                 if !is_named || !matches!(pair.completion, Some((Ended::Unknown, _))) {
                     let message = "a completion without an invocation".to_owned();
-                    return Err(history.error(Misfit(pair.invocation.position, message)));
+                    return Err(history.error(BadEvent(pair.invocation.position, message)));
                 }
                 history.skipped += 1;
             }
@@ -334,7 +334,7 @@ impl History {
         ret: impl Fn(&O, &Value) -> Result<R, String>,
     ) -> Result<Vec<Operation<O, R>>, ParseError> {
         operations(&self.calls(), |call| op(call.f(), call.input), |op, call| ret(op, call.output))
-            .map_err(|misfit| self.error(misfit))
+            .map_err(|bad| self.error(bad))
     }
 
     /// Returns the operations of an exported history. This is the inverse of [`write()`].
@@ -412,7 +412,7 @@ impl History {
         Some(self.marks[self.index(position)?])
     }
 
-    pub(super) fn error(&self, Misfit(position, message): Misfit) -> ParseError {
+    pub(super) fn error(&self, BadEvent(position, message): BadEvent) -> ParseError {
         let (line, column) = self.mark(position).map_or((1, 1), |mark| (mark.line as usize, mark.column as usize));
         ParseError { line, column, message }
     }

@@ -1,7 +1,7 @@
 //! Histories of many objects. Either each operation has a field `:key`, or each `:value` is `[key value]`, as
 //! `jepsen.independent` writes them.
 
-use super::history::{Call, Misfit};
+use super::history::{BadEvent, Call};
 use super::{Model, Value};
 use crate::hash::FixedMap;
 
@@ -54,7 +54,7 @@ fn needs_key(call: &Call<'_>) -> bool {
 }
 
 /// Splits the operations by their field `:key`.
-pub(super) fn split_by_field<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, Misfit> {
+pub(super) fn split_by_field<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, BadEvent> {
     let mut keyed = Vec::new();
     for call in calls {
         match call.key() {
@@ -69,7 +69,7 @@ pub(super) fn split_by_field<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, Misf
 }
 
 /// Splits the operations by the keys in their values, and removes the keys from these values.
-pub(super) fn split_tuples<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, Misfit> {
+pub(super) fn split_tuples<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, BadEvent> {
     let mut keyed = Vec::new();
     let tuple = |value: &'h Value| match value.pair() {
         Some([key, value]) => Ok((Some(key), value)),

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use serde::Serialize;
 
-use super::history::{Call, Misfit};
+use super::history::{BadEvent, Call};
 use super::legend::Legend;
 use super::objects::{Finding, Object};
 use super::transactions::{Wanted, Workload, transactions};
@@ -143,7 +143,7 @@ impl History {
         let judge = Judge { legend: Legend::new(self), model, options };
         match model.is_transactional() {
             true => judge.transactions(&calls, &mut judgement)?,
-            false => judge.objects(&calls, &mut judgement).map_err(|misfit| self.error(misfit))?,
+            false => judge.objects(&calls, &mut judgement).map_err(|bad| self.error(bad))?,
         }
         judgement.notes.extend(unused::fields(&calls, model, judgement.keys.is_some()));
         judgement.notes.extend(unused::times(self));
@@ -218,7 +218,7 @@ struct Judge<'h> {
 }
 
 impl<'h> Judge<'h> {
-    fn objects(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<(), Misfit> {
+    fn objects(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<(), BadEvent> {
         let Judge { ref legend, model, options } = *self;
         let [is_eventual, is_bounded] = ["eventual", "bounds"].map(|level| options.level.as_deref() == Some(level));
         let (mut earliest, mut unknown): (Option<Violation>, _) = (None, None);
@@ -269,7 +269,7 @@ impl<'h> Judge<'h> {
         Ok(())
     }
 
-    fn split(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<Vec<Subhistory<'h>>, Misfit> {
+    fn split(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<Vec<Subhistory<'h>>, BadEvent> {
         let Judge { ref legend, model, options } = *self;
         let mut objects = vec![(String::new(), calls.to_vec())];
         if model.has_keys() || options.independent == Some(false) {
@@ -307,7 +307,7 @@ impl<'h> Judge<'h> {
         let history = legend.history;
         let wanted = self.wanted_level(calls)?;
         let all = transactions(calls, Workload::of(model), options.initial.as_ref(), legend)
-            .map_err(|misfit| history.error(misfit))?;
+            .map_err(|bad| history.error(bad))?;
         if judgement.counts.ok == 0 {
             judgement.explanation = NOTHING_SUCCEEDED.to_owned();
             return Ok(());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Value;
-use super::history::{Call, Misfit, operations};
+use super::history::{BadEvent, Call, operations};
 use super::objects::{Finding, Object, micro_op};
 use crate::models::{MicroOp, MultiRegister, Register, RegisterOp, RegisterRet};
 use crate::{Operation, Outcome};
@@ -11,7 +11,7 @@ use crate::{Operation, Outcome};
 type Operations = Vec<Operation<Vec<MicroOp>, Vec<Option<i64>>>>;
 
 impl<'h> Object<'_, 'h> {
-    pub(super) fn multi_register(&self) -> Result<Operations, Misfit> {
+    pub(super) fn multi_register(&self) -> Result<Operations, BadEvent> {
         let steps = |value: &'h Value| -> Result<Vec<(MicroOp, Option<i64>)>, String> {
             let step = |step: &'h Value| match micro_op(step)? {
                 ("r" | "read", key, value) => Ok((MicroOp::Read { key: self.code(key) }, self.optional(value))),

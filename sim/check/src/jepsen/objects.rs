@@ -1,6 +1,6 @@
 //! Linearizability of one object: the events of each model.
 
-use super::history::{Call, Misfit, operations};
+use super::history::{BadEvent, Call, operations};
 use super::legend::Legend;
 use super::{Model, Options, Value};
 use crate::linearizable::{self, Linearizability};
@@ -37,7 +37,7 @@ pub(super) struct Object<'a, 'h> {
 type Operations<M> = Vec<Operation<<M as linearizable::Model>::Op, <M as linearizable::Model>::Ret>>;
 
 impl<'h> Object<'_, 'h> {
-    pub(super) fn linearizability(&self, model: Model) -> Result<Finding, Misfit> {
+    pub(super) fn linearizability(&self, model: Model) -> Result<Finding, BadEvent> {
         let budget = self.options.budget;
         Ok(match model {
             Model::Register => self.search::<Register>(&self.register()?, budget),
@@ -110,7 +110,7 @@ impl<'h> Object<'_, 'h> {
         items.unwrap_or_default().iter().map(|item| self.code(item))
     }
 
-    fn register(&self) -> Result<Operations<Register>, Misfit> {
+    fn register(&self) -> Result<Operations<Register>, BadEvent> {
         // The model cannot write or expect "no value". Where a history does, `nil` is a value that is written first.
         let has_nil = |call: &Call<'_>| match call.f() {
             "write" => call.argument().is_nil(),
@@ -140,7 +140,7 @@ impl<'h> Object<'_, 'h> {
         Ok(all)
     }
 
-    fn kv(&self) -> Result<Operations<Kv>, Misfit> {
+    fn kv(&self) -> Result<Operations<Kv>, BadEvent> {
         let value = |value: &Value| text(value).unwrap_or_default();
         let op = |call: &Call<'h>| match call.f() {
             "get" => Ok(KvOp::Get { key: key(call)? }),
@@ -154,7 +154,7 @@ impl<'h> Object<'_, 'h> {
         })
     }
 
-    fn store(&self) -> Result<Operations<Store>, Misfit> {
+    fn store(&self) -> Result<Operations<Store>, BadEvent> {
         let some = |value: &Value| text(value).ok_or_else(|| value.is_not("a value"));
         let op = |call: &Call<'h>| match (call.f(), call.argument()) {
             ("get", _) => Ok(StoreOp::Get { key: key(call)? }),
@@ -194,7 +194,7 @@ impl<'h> Object<'_, 'h> {
         })
     }
 
-    fn list(&self) -> Result<Operations<List>, Misfit> {
+    fn list(&self) -> Result<Operations<List>, BadEvent> {
         let op = |call: &Call<'h>| match (call.f(), call.argument()) {
             ("read", _) => Ok(ListOp::Read),
             ("append", value) => Ok(ListOp::Append { value: self.code(value) }),
@@ -217,7 +217,7 @@ impl<'h> Object<'_, 'h> {
     }
 
     /// Without owners, all operations have the owner `nil`, so any process may release, as in Knossos.
-    fn lock(&self) -> Result<Operations<Lock>, Misfit> {
+    fn lock(&self) -> Result<Operations<Lock>, BadEvent> {
         let op = |call: &Call<'h>| match (call.f(), self.legend.code(call.input)) {
             ("acquire", owner) => Ok(LockOp::Acquire { owner }),
             ("try-acquire" | "try_acquire", owner) => Ok(LockOp::TryAcquire { owner }),
@@ -233,7 +233,7 @@ impl<'h> Object<'_, 'h> {
         })
     }
 
-    fn log(&self) -> Result<Finding, Misfit> {
+    fn log(&self) -> Result<Finding, BadEvent> {
         let op = |call: &Call<'h>| match call.f() {
             "append" => Ok(ordered::Access::Append as fn(u64) -> ordered::Access),
             "read" => Ok(ordered::Access::Read as fn(u64) -> ordered::Access),

@@ -158,15 +158,15 @@ pub enum Error {
     /// The options do not fit the model or the history.
     Options {
         /// A description of the error.
-        mistake: String,
+        title: String,
         /// A hint on how to fix the error.
         help: String,
     },
 }
 
 impl Error {
-    pub(super) fn options(mistake: impl Into<String>, help: impl Into<String>) -> Error {
-        Error::Options { mistake: mistake.into(), help: help.into() }
+    pub(super) fn options(title: impl Into<String>, help: impl Into<String>) -> Error {
+        Error::Options { title: title.into(), help: help.into() }
     }
 }
 
@@ -180,7 +180,7 @@ impl Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Error::Event(error) => error.fmt(f),
-            Error::Options { mistake, help } => write!(f, "{mistake}; {help}"),
+            Error::Options { title, help } => write!(f, "{title}; {help}"),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Value;
-use super::history::{Call, Misfit, operations};
+use super::history::{BadEvent, Call, operations};
 use super::objects::{Finding, Object};
 use crate::history::completed;
 use crate::models::{Queue, QueueOp, QueueRet};
@@ -36,7 +36,7 @@ impl<'h> Object<'_, 'h> {
     }
 
     /// A drain is a dequeue for each of its elements, and one that finds the queue empty.
-    pub(super) fn queue(&self) -> Result<Operations, Misfit> {
+    pub(super) fn queue(&self) -> Result<Operations, BadEvent> {
         let (drains, calls): (Vec<_>, Vec<_>) = self.calls.iter().partition(|call| call.f() == "drain");
         let op = |call: &Call<'h>| match call.f() {
             "enqueue" if call.argument().is_nil() => Err(call.argument().is_not("a value to enqueue")),
@@ -71,7 +71,7 @@ impl<'h> Object<'_, 'h> {
     }
 
     /// All that is dequeued was enqueued, and all that was enqueued is dequeued in the end, perhaps more than once.
-    pub(super) fn eventual_queue(&self) -> Result<Finding, Misfit> {
+    pub(super) fn eventual_queue(&self) -> Result<Finding, BadEvent> {
         let all = self.queue()?;
         let balances = balances(&all);
         for (_, at, ret) in completed(&all) {

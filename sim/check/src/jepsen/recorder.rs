@@ -33,7 +33,7 @@ pub enum Rejected {
     /// The search was incomplete, or the history does not decide the property.
     Unknown(String),
     /// An event or an option does not fit the model.
-    Misfit(String),
+    Invalid(String),
 }
 
 impl Recorder {
@@ -69,8 +69,8 @@ impl Recorder {
         let history = &self.pairing.history;
         let time = |position| history.mark(position).and_then(|mark| mark.time).unwrap_or(0);
         let judgement = history.check(options).map_err(|error| match error {
-            Error::Event(error) => Rejected::Misfit(format!("{}: {}", history.event(error.line), error.message)),
-            options => Rejected::Misfit(options.to_string()),
+            Error::Event(error) => Rejected::Invalid(format!("{}: {}", history.event(error.line), error.message)),
+            options => Rejected::Invalid(options.to_string()),
         })?;
         let violation = match judgement.verdict {
             Validity::Pass => return Ok(()),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Value;
-use super::history::{Call, Misfit, operations};
+use super::history::{BadEvent, Call, operations};
 use super::objects::{Finding, Object};
 use crate::eventual::{self, set_additions as additions, set_reads as reads};
 use crate::history::completed;
@@ -17,7 +17,7 @@ pub(super) const NO_FINAL_READ: &str =
     "no violation found, but no final read succeeded: one with `:final? true`, or else one after all additions";
 
 impl<'h> Object<'_, 'h> {
-    pub(super) fn set(&self) -> Result<Operations, Misfit> {
+    pub(super) fn set(&self) -> Result<Operations, BadEvent> {
         let op = |call: &Call<'h>| match call.f() {
             "read" => Ok(SetOp::Read),
             "add" => Ok(SetOp::Add { value: self.code(call.argument()) }),
@@ -73,7 +73,7 @@ impl<'h> Object<'_, 'h> {
     }
 
     /// No read has an element that was not added, and each final read has all that was added or read before it began.
-    pub(super) fn eventual_set(&self) -> Result<Finding, Misfit> {
+    pub(super) fn eventual_set(&self) -> Result<Finding, BadEvent> {
         if let Some(call) = self.calls.iter().find(|call| !matches!(call.f(), "add" | "read")) {
             return Err(call.bad_input(call.is_not("`:add` or `:read` at the level `eventual`")));
         }

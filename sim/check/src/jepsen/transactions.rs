@@ -1,6 +1,6 @@
 //! Transactions as Elle reads them: `:value` is a vector of micro-operations.
 
-use super::history::{Call, Misfit};
+use super::history::{BadEvent, Call};
 use super::legend::Legend;
 use super::objects::micro_op;
 use super::{Error, History, Model, Value};
@@ -32,7 +32,7 @@ impl History {
     ///
     /// At the first event that does not fit the workload, or that writes a value to a key for the second time.
     pub fn transactions(&self, workload: Workload) -> Result<Vec<Transaction>, ParseError> {
-        transactions(&self.calls(), workload, None, &Legend::new(self)).map_err(|misfit| self.error(misfit))
+        transactions(&self.calls(), workload, None, &Legend::new(self)).map_err(|bad| self.error(bad))
     }
 }
 
@@ -42,7 +42,7 @@ pub(super) fn transactions<'h>(
     workload: Workload,
     initial: Option<&Value>,
     legend: &Legend<'h>,
-) -> Result<Vec<Transaction>, Misfit> {
+) -> Result<Vec<Transaction>, BadEvent> {
     let is_scan = |step: &Value| micro_op(step).is_ok_and(|(f, ..)| f == "scan");
     let has_scans = calls.iter().flat_map(|call| call.argument().items().unwrap_or_default()).any(is_scan);
     let mut writers = FixedMap::default();

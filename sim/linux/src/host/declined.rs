@@ -9,7 +9,7 @@ use seedbed_core::world::{self, Passthrough};
 /// A program that tries endless variations must not fill the report.
 const MAX_NOTES: usize = 100;
 
-/// Notes what a program has asked for in vain, and returns the error that a kernel or a container without it gives.
+/// Notes a request that is not simulated, and returns the error that a kernel or a container without it gives.
 pub(crate) fn decline(what: impl Display, error: Errno) -> Errno {
     note(what.to_string());
     error

@@ -13,7 +13,7 @@
 //! # Invariants
 //!
 //! 1. One thread uses all windows. These types are not `Send`, and they are created under the lock of a
-//!    [`Turn`](crate::space::Turn).
+//!    [`Registry`](crate::space::Registry).
 //! 2. No Rust value and no reference lies in a window or in the parking area, so moving their pages invalidates
 //!    nothing. The simulator reaches a program only through [`Memory`](crate::space::Memory), which shows the right
 //!    banks first.

@@ -27,7 +27,7 @@ impl AddressSpace {
     pub fn fork(&mut self) -> Result<AddressSpace, LoadError> {
         self.enter();
         if self.pages.forked.get().is_none() {
-            let bank = Bank::new(self.slot.turn.new_window()?);
+            let bank = Bank::new(self.slot.registry.new_window()?);
             bank.show();
             bank.claim(self.slot.range.clone());
             self.pages.attach(&bank, &self.slot.range, &self.areas);
@@ -35,7 +35,7 @@ impl AddressSpace {
         }
         let pages = Rc::new(self.pages.fork());
         let mut child = AddressSpace {
-            memory: Memory { space: self.slot.turn.add(pages.clone()), ..self.memory },
+            memory: Memory { space: self.slot.registry.add(pages.clone()), ..self.memory },
             pages,
             slot: self.slot.clone(),
             areas: self.areas.clone(),
@@ -69,11 +69,11 @@ impl AddressSpace {
         file: &Arc<MappedFile>,
         load: impl FnOnce(&mut AddressSpace) -> Result<(), LoadError>,
     ) -> Result<(), LoadError> {
-        let turn = self.slot.turn.clone();
-        let known = turn.loaded.borrow().iter().find(|loaded| Arc::ptr_eq(&loaded.file, file)).cloned();
+        let registry = self.slot.registry.clone();
+        let known = registry.loaded.borrow().iter().find(|loaded| Arc::ptr_eq(&loaded.file, file)).cloned();
         let bank = match &known {
             Some(loaded) => loaded.bank.fork(),
-            None => Bank::new(turn.common_window()?),
+            None => Bank::new(registry.common_window()?),
         };
         self.enter();
         bank.show();
@@ -88,7 +88,7 @@ impl AddressSpace {
         load(self)?;
         let areas = self.areas.overlapping(&FIXED).map(|(range, area)| (range.clone(), area.clone())).collect();
         let loaded = LoadedExecutable { file: file.clone(), bank: bank.fork(), areas, texts: self.texts.clone() };
-        turn.loaded.borrow_mut().push(Rc::new(loaded));
+        registry.loaded.borrow_mut().push(Rc::new(loaded));
         Ok(())
     }
 
@@ -103,7 +103,7 @@ impl AddressSpace {
         if [simulator_executable(), simulator_libraries()].iter().any(|own| !intersection(own, range).is_empty()) {
             return Err(libc::EADDRINUSE);
         }
-        let window = self.slot.turn.common_window().map_err(|_| libc::ENOSYS)?;
+        let window = self.slot.registry.common_window().map_err(|_| libc::ENOSYS)?;
         self.enter();
         let bank = self.pages.common.get_or_init(|| Bank::new(window));
         bank.show();
@@ -113,7 +113,7 @@ impl AddressSpace {
 
     /// The cause of an error for which [`is_denial`](crate::loader::is_denial) holds, if it is not the call itself.
     pub fn host_error(&self) -> Option<LoadError> {
-        self.slot.turn.parking_error()
+        self.slot.registry.parking_error()
     }
 
     /// Changes the mappings of a claimed range on the host and in the list of areas, so that no other process sees

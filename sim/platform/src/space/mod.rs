@@ -14,18 +14,18 @@
 //! | `memory` | reads and writes through a program's pointers, which may be bad |
 //! | `text` | the code that was mapped from files |
 //! | `fork` | the address spaces that share their addresses: forks, and the users of common addresses |
-//! | `turn` | what all address spaces of a run share, and the switch between them |
+//! | `registry` | what all address spaces of a run share, and the switch between them |
 
 mod fork;
 mod host_pages;
 mod memory;
 mod mmap;
 mod placement;
+mod registry;
 mod slot;
 #[cfg(test)]
 mod tests;
 mod text;
-mod turn;
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -35,11 +35,11 @@ pub use memory::{BadAddress, Memory, Plain};
 pub use mmap::{MapRequest, Source};
 use placement::Cursor;
 use rangemap::RangeMap;
+pub use registry::SpaceId;
+pub(crate) use registry::{Registry, restore_after_fork};
 pub use slot::SLOTS;
 use slot::Slot;
 pub(crate) use text::Text;
-pub use turn::SpaceId;
-pub(crate) use turn::{Turn, restore_after_fork};
 
 use crate::base::{Area, Backing, LoadError, PAGE, intersection};
 use crate::breakpoints::Selection;
@@ -81,10 +81,10 @@ impl AddressSpace {
     /// [`Context::resume`](crate::loader::Context::resume), and otherwise goes to the handler that it has now.
     pub fn new(slots: impl Iterator<Item = usize>, interrupt: Option<i32>) -> Result<AddressSpace, LoadError> {
         let exhausted = || LoadError::Host("no address space is left for another program: run fewer at a time".into());
-        let slot = Slot::take(Turn::take(interrupt)?, slots).ok_or_else(exhausted)?;
+        let slot = Slot::take(Registry::take(interrupt)?, slots).ok_or_else(exhausted)?;
         let pages = Rc::<HostPages>::default();
         Ok(AddressSpace {
-            memory: Memory::new(slot.turn.add(pages.clone()), slot.range.clone()),
+            memory: Memory::new(slot.registry.add(pages.clone()), slot.range.clone()),
             pages,
             slot: Rc::new(slot),
             areas: RangeMap::new(),
@@ -171,6 +171,6 @@ impl AddressSpace {
 
 impl Drop for AddressSpace {
     fn drop(&mut self) {
-        self.slot.turn.remove(self.memory.space);
+        self.slot.registry.remove(self.memory.space);
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::Turn;
+use super::Registry;
 use crate::banks;
 use crate::base::{PAGE, SLOTTED};
 
@@ -18,19 +18,19 @@ pub(super) struct Slot {
     pub index: usize,
     /// The part that a program may use.
     pub range: Range<usize>,
-    pub turn: Rc<Turn>,
+    pub registry: Rc<Registry>,
 }
 
 impl Slot {
     /// The first of the preferred slots that is free, or else the last free one of all. `None` if all are taken.
-    pub(super) fn take(turn: Rc<Turn>, preferred: impl Iterator<Item = usize>) -> Option<Slot> {
-        let index = preferred.chain((0..SLOTS).rev()).find(|index| turn.slots.borrow_mut().insert(*index))?;
+    pub(super) fn take(registry: Rc<Registry>, preferred: impl Iterator<Item = usize>) -> Option<Slot> {
+        let index = preferred.chain((0..SLOTS).rev()).find(|index| registry.slots.borrow_mut().insert(*index))?;
         assert!(index < SLOTS, "there is no slot {index}");
         // The first slot begins with pages of the simulator. And copies of one program should differ in the low bits of
         // their addresses too, which index the processor's caches.
         let unused = (16 + index * 0x357 % 0x1_0000) * PAGE;
         let start = SLOTTED.start + index * STRIDE;
-        Some(Slot { index, range: start + unused..start + STRIDE, turn })
+        Some(Slot { index, range: start + unused..start + STRIDE, registry })
     }
 }
 
@@ -38,6 +38,6 @@ impl Drop for Slot {
     fn drop(&mut self) {
         // No thread runs there, since that would borrow an address space.
         banks::unmap(&self.range);
-        self.turn.slots.borrow_mut().remove(&self.index);
+        self.registry.slots.borrow_mut().remove(&self.index);
     }
 }

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::params::{Params, Workload};
 use super::requests::Request;
-use super::wire::{self, Wire, complain, excerpt};
+use super::wire::{self, Wire, excerpt, report_violation};
 
 /// The codes of errors after which an operation has certainly not happened. All others are indefinite.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
@@ -47,7 +47,7 @@ impl Connection {
         let outcome = reply.as_ref().map_or(Ok(Err(OpError::Unknown)), |reply| outcome(&op, workload, &request, reply));
         let (node, found) = (self.node, || reply.as_ref().map_or("no reply in time".to_owned(), excerpt));
         let outcome = outcome.unwrap_or_else(|expected| {
-            complain(
+            report_violation(
                 "bad-reply",
                 format!("expected {expected} in the reply of n{node} to {request}, found {}", found()),
             );

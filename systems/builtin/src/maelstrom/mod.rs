@@ -66,7 +66,7 @@ impl System for Maelstrom {
         m.name(NAME, "A node that was written for Jepsen's Maelstrom");
         m.role(NODE, node::serve).role(SERVICE, |params| services::serve(params.services.clone()));
         m.client_role(CLIENT);
-        m.event::<node::Sent>().invariant::<wire::Complaints>();
+        m.event::<node::Sent>().invariant::<wire::ReportedViolations>();
         m.workload("init", workloads::init).suggest(Phase::Setup, "init");
         m.workload("requests", workloads::requests).suggest(Phase::Main, "requests");
         m.workload("final", workloads::finish).suggest(Phase::Final, "final");
@@ -91,8 +91,8 @@ impl System for Maelstrom {
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         cluster.nodes(NODE, params.nodes).nodes(SERVICE, 1).nodes(CLIENT, params.clients);
-        if let Some(mistake) = params.mistake() {
-            cluster.refuse(mistake);
+        if let Some(error) = params.first_error() {
+            cluster.refuse(error);
         } else if params.executable() != self.executable() {
             let help = "`command`, `bin` and `workspace` cannot be drawn or changed by a fault";
             cluster.refuse(Diagnostic::error("the executable is not the same in every run").help(help));

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
 use super::params::{Params, Workload};
-use super::wire::{self, INITIALIZER, SERVICES, Wire, complain, excerpt};
+use super::wire::{self, INITIALIZER, SERVICES, Wire, excerpt, report_violation};
 
 seedbed::event! {
     /// A node has sent a message to a node or to a service.
@@ -107,7 +107,7 @@ impl Node {
             Err(why) => {
                 let expected = "a JSON object with `src`, `dest` and `body` in each line of standard output";
                 let help = "print all other output to standard error";
-                return complain(
+                return report_violation(
                     "bad-message",
                     format!("expected {expected}, found `{}`: {why}; {help}", excerpt(line)),
                 );
@@ -119,7 +119,7 @@ impl Node {
         if let Some((about, key, ..)) = ends.into_iter().find(|(.., id, at)| at.is_none() && *id != INITIALIZER) {
             let (nodes, clients, services) = (self.wire.nodes.len() - 1, self.wire.clients.len(), SERVICES.join(", "));
             let expected = format!("a `{key}` among n0 to n{nodes}, c0 to c{clients}, {services}");
-            return complain(about, format!("expected {expected}, found `{}`", excerpt(&line)));
+            return report_violation(about, format!("expected {expected}, found `{}`", excerpt(&line)));
         }
         let Some(to) = to else { return self.answered(child, &body, &line) };
         self.wire.send(line, to);
@@ -137,7 +137,7 @@ impl Node {
         }
         if body.kind != format!("{step}_ok") || body.in_reply_to != msg_id {
             let expected = format!("the `type` {step}_ok and the `in_reply_to` {msg_id} in the reply to `{step}`");
-            return complain("bad-reply", format!("expected {expected}, found `{}`", excerpt(line)));
+            return report_violation("bad-reply", format!("expected {expected}, found `{}`", excerpt(line)));
         }
         self.ask(child, (step == "init" && self.params.workload == Workload::Broadcast).then_some("topology"));
     }

@@ -142,12 +142,12 @@ impl Params {
     }
 
     /// The first key that is wrong or has no effect, as a diagnostic.
-    pub(super) fn mistake(&self) -> Option<Diagnostic> {
+    pub(super) fn first_error(&self) -> Option<Diagnostic> {
         let is_txn = matches!(self.workload, Workload::TxnListAppend | Workload::TxnRwRegister);
         let (is_kv, is_broadcast) = (self.workload == Workload::LinKv, self.workload == Workload::Broadcast);
         let has_new_keys = is_txn || self.workload == Workload::Kafka;
         let txn = "it applies only to the workloads with transactions";
-        let in_vain = [
+        let unused = [
             ("topology", self.topology.is_some() && !is_broadcast, "it applies only to the workload `broadcast`"),
             (
                 "key_count",
@@ -162,8 +162,8 @@ impl Params {
                 "it applies only to `kafka` and transactions",
             ),
         ];
-        let in_vain = in_vain.into_iter().find_map(|(key, is_in_vain, why)| is_in_vain.then_some((key, why)));
-        if let Some((key, why)) = self.source().mistake().or(in_vain) {
+        let unused = unused.into_iter().find_map(|(key, is_unused, why)| is_unused.then_some((key, why)));
+        if let Some((key, why)) = self.source().first_error().or(unused) {
             Some(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why))
         } else if let Some(name) = self.consistency_model.as_deref().filter(|name| Level::named(name).is_none()) {
             let names: Vec<String> = Level::all().map(Level::name).collect();

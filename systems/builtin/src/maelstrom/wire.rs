@@ -92,8 +92,8 @@ fn describe(line: &str) -> Description {
 }
 
 /// Fails the run with the signature `maelstrom:ABOUT`.
-pub(super) fn complain(about: &'static str, text: String) {
-    event::note(Complaint(about, text));
+pub(super) fn report_violation(about: &'static str, text: String) {
+    event::note(Reported(about, text));
 }
 
 /// The beginning of a text of any length.
@@ -101,16 +101,16 @@ pub(super) fn excerpt(text: impl Display) -> String {
     text.to_string().chars().take(400).collect()
 }
 
-struct Complaint(&'static str, String);
+struct Reported(&'static str, String);
 
-/// The oracle behind [`complain`].
+/// The oracle behind [`report_violation`].
 #[derive(Default)]
-pub(super) struct Complaints;
+pub(super) struct ReportedViolations;
 
-impl Invariant for Complaints {
+impl Invariant for ReportedViolations {
     const NAME: &'static str = "maelstrom";
 
     fn subscribe(on: &mut On<Self>) {
-        on.note(|_, _, Complaint(about, text)| Err(Violation::about(*about, text)));
+        on.note(|_, _, Reported(about, text)| Err(Violation::about(*about, text)));
     }
 }

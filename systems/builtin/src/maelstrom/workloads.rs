@@ -15,7 +15,7 @@ use super::client::{Connection, RETRY};
 use super::consumer::{self, Consumer};
 use super::params::{Params, Workload};
 use super::requests::{Echo, Generate, Request};
-use super::wire::{NODE, complain};
+use super::wire::{NODE, report_violation};
 
 /// How long a node may take to initialize itself: a little less than the default of `setup` in `[run]`.
 const INITIALIZATION: Duration = Duration::from_secs(9);
@@ -28,7 +28,7 @@ pub(super) async fn init(cx: Client<Params>, _: NoArgs) {
         while let Some(step) = unanswered().filter(|_| !has_failed_permanently(node)) {
             if time::now() >= deadline {
                 let (node, help) = (node.name(), "a node must end each message with a newline and flush its output");
-                return complain(
+                return report_violation(
                     "no-init",
                     format!("{node} did not answer `{step}` within {INITIALIZATION:?}; {help}"),
                 );
@@ -72,7 +72,10 @@ pub(super) async fn requests(cx: Client<Params>, Requests { rate, ops }: Request
         shared.ended += 1;
         shared.succeeded += u64::from(has_succeeded);
         if !has_succeeded && cx.params.availability == Some(1.0) {
-            complain("availability", format!("expected each operation to succeed, but {}", client.connection.trouble));
+            report_violation(
+                "availability",
+                format!("expected each operation to succeed, but {}", client.connection.trouble),
+            );
         }
     }
 }
@@ -85,7 +88,7 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
     let params = cx.params.clone();
     let (ended, succeeded) = (params.shared.borrow().ended, params.shared.borrow().succeeded);
     if let Some(least) = params.availability.filter(|least| (succeeded as f64 / ended as f64) < *least) {
-        complain(
+        report_violation(
             "availability",
             format!("expected {least} of the operations to succeed, found {succeeded} of {ended}"),
         );

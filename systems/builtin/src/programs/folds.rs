@@ -121,7 +121,7 @@ impl Invariant {
     }
 
     /// Returns the error in its keys, if any.
-    pub(super) fn mistake(&self) -> Option<String> {
+    pub(super) fn first_error(&self) -> Option<String> {
         let rules = [self.one_node_per.is_some(), self.same.is_some(), self.never_decreases.is_some(), self.never];
         match rules.into_iter().filter(|is_set| *is_set).count() {
             1 if self.volatile && self.never_decreases.is_none() => Some("`volatile` needs `never_decreases`".into()),
@@ -187,8 +187,9 @@ fn value<'t>(fields: &'t Table, field: &str) -> Result<&'t Value, Violation> {
 
 fn number(fields: &Table, field: &str) -> Result<i64, Violation> {
     let value = value(fields, field)?;
-    let misfit = || Violation::about("bad-field", format!("expected an integer in the field `{field}`, found {value}"));
-    value.as_integer().ok_or_else(misfit)
+    let not_an_integer =
+        || Violation::about("bad-field", format!("expected an integer in the field `{field}`, found {value}"));
+    value.as_integer().ok_or_else(not_an_integer)
 }
 
 /// The events from which metrics are computed. Fault recovery time needs no events.

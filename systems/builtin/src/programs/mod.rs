@@ -2,17 +2,15 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `params`, `role`, `template`, `mistakes` | the keys of `[system]`, their placeholders and their validation |
+//! | `params`, `role`, `template`, `validation` | the keys of `[system]`, their placeholders and their validation |
 //! | `output`, `search`, `folds` | lines become events; the search for patterns; the selectors, invariants and metrics over events |
 //! | `requests` | a command, a message or an HTTP request, and the patterns for its reply |
 //! | `setup` | disks, steps and actions, and the wait for the servers |
 //! | `server`, `clients` | what runs on the nodes |
-//! | `complaints` | the failures that the system reports itself |
+//! | `violations` | the failures that the system reports itself |
 
 mod clients;
-mod complaints;
 mod folds;
-mod mistakes;
 mod output;
 mod params;
 mod requests;
@@ -21,6 +19,8 @@ mod search;
 mod server;
 mod setup;
 mod template;
+mod validation;
+mod violations;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -171,12 +171,12 @@ impl Programs {
         consistency.into_iter().for_each(|events| _ = m.named_consistency(move |on| events.subscribe(on)));
     }
 
-    fn mistake(&self, params: &Params) -> Option<Diagnostic> {
+    fn first_error(&self, params: &Params) -> Option<Diagnostic> {
         let help =
             "executables, events and keys that depend on them cannot be drawn or changed by a fault; see `versions`";
         let changed =
             |key: String| Diagnostic::error(format!("`{key}` is not the same in every run")).key(key).help(help);
-        params.mistake().or_else(|| self.changed(params).map(changed))
+        params.first_error().or_else(|| self.changed(params).map(changed))
     }
 
     /// The first key that a draw or a fault has changed, although it is declared once for all runs.
@@ -269,7 +269,8 @@ impl System for Programs {
     type Params = Params;
 
     fn describe(m: &mut Manifest<Self>) {
-        m.name(NAME, "Unmodified executables that the scenario specifies").invariant::<complaints::Complaints>();
+        m.name(NAME, "Unmodified executables that the scenario specifies")
+            .invariant::<violations::ReportedViolations>();
         m.allow_snapshots();
     }
 
@@ -288,15 +289,15 @@ impl System for Programs {
     fn before_run(&self, params: &dyn Fn() -> Option<Params>, date: Date) -> Result<Box<dyn Any>, Diagnostic> {
         let has_init = self.roles().any(|(_, role)| role.get("init").is_some());
         // `build` reports invalid parameters.
-        match has_init.then(params).flatten().filter(|params| self.mistake(params).is_none()) {
+        match has_init.then(params).flatten().filter(|params| self.first_error(params).is_none()) {
             Some(params) => setup::hold_images(&params, date),
             None => Ok(Box::new(())),
         }
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
-        if let Some(mistake) = self.mistake(params) {
-            cluster.refuse(mistake);
+        if let Some(error) = self.first_error(params) {
+            cluster.refuse(error);
             return;
         }
         for first in params.nodes().iter().filter(|node| node.index == 0) {

@@ -182,7 +182,7 @@ impl<'a> Source<'a> {
     }
 
     /// The key that has no effect, if there is one, and why.
-    pub(crate) fn mistake(self) -> Option<(&'static str, &'static str)> {
+    pub(crate) fn first_error(self) -> Option<(&'static str, &'static str)> {
         match self {
             Source { command: Some(_), bin: Some(_), .. } => Some(("bin", "use either `command` or `bin`")),
             Source { bin: None, workspace: Some(_), .. } => Some(("workspace", "it needs `bin`")),
@@ -216,15 +216,15 @@ impl Role {
     }
 
     /// The first wrong key, with its error. Placeholders and requests are left to [`Params`](super::params::Params).
-    pub(super) fn mistake(&self, is_client: bool) -> Option<(String, Diagnostic)> {
-        let in_vain = |(key, why): (&str, &str)| {
+    pub(super) fn first_error(&self, is_client: bool) -> Option<(String, Diagnostic)> {
+        let unused = |(key, why): (&str, &str)| {
             (key.to_owned(), Diagnostic::error(format!("`{key}` has no effect here")).help(why))
         };
-        let in_version = |(name, version): (&String, &Version)| match version.source().mistake().map(in_vain) {
+        let in_version = |(name, version): (&String, &Version)| match version.source().first_error().map(unused) {
             None if version.executable().is_none() && version.args.is_none() => {
                 Some((format!("versions.{name}"), Diagnostic::error("expected `command`, `bin` or `args`, found none")))
             }
-            mistake => mistake.map(|(key, problem)| (format!("versions.{name}.{key}"), problem)),
+            error => error.map(|(key, problem)| (format!("versions.{name}.{key}"), problem)),
         };
         let relative = |(key, path): (&str, &String)| {
             let problem = || Diagnostic::error(format!("expected an absolute path, found `{path}`"));
@@ -239,14 +239,14 @@ impl Role {
         let is_built = self.bin.is_some() || self.versions.values().any(|version| version.bin.is_some());
         let built_in_root =
             (is_built && self.root.is_some()).then_some(("root", "it needs `command` in place of `bin`"));
-        (self.key_in_vain(is_client).or(self.source().mistake()).or(built_in_root).map(in_vain))
+        (self.unused_key(is_client).or(self.source().first_error()).or(built_in_root).map(unused))
             .or(nothing_runs.then(|| (String::new(), Diagnostic::error(format!("expected {expected}, found none")))))
             .or_else(|| paths.find_map(relative))
             .or_else(|| self.versions.iter().find_map(in_version))
     }
 
     /// The first key that would have no effect, and why.
-    fn key_in_vain(&self, is_client: bool) -> Option<(&'static str, &'static str)> {
+    fn unused_key(&self, is_client: bool) -> Option<(&'static str, &'static str)> {
         let of_program = [
             ("args", !self.args.is_empty()),
             ("publish", !self.publish.is_empty()),

@@ -154,7 +154,7 @@ impl Template {
 
     /// The text in a scope in which it has been validated.
     pub(super) fn fill(&self, scope: Scope<'_>) -> String {
-        self.try_fill(scope, str::to_owned).unwrap_or_else(|mistake| panic!("{} in `{}`", mistake.title, self.text))
+        self.try_fill(scope, str::to_owned).unwrap_or_else(|error| panic!("{} in `{}`", error.title, self.text))
     }
 
     /// The text in a scope, with `escape` applied to the value of each placeholder.
@@ -281,7 +281,7 @@ mod tests {
         let nodes: Vec<_> = (0..).zip(roles).map(node).collect();
         let values = &[("key".into(), "k".into())].into();
         let scope = Scope { nodes: &nodes, this: &nodes[1], values, settings: &Settings::new() };
-        Template::new(text).try_fill(scope, str::to_owned).map_err(|mistake| mistake.title)
+        Template::new(text).try_fill(scope, str::to_owned).map_err(|error| error.title)
     }
 
     #[test]

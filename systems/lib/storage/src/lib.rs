@@ -30,7 +30,7 @@
 //! |---|---|---|
 //! | A record is acknowledged after its bytes, its mark, and the name of its segment are synced | power loss | [`wal`], `commit` |
 //! | A failed sync is never repeated: the log is opened again | a failed sync marks lost pages as clean, and the next sync succeeds | `commit` |
-//! | A batch counts as synced only if the file system is still writable afterwards | on a file system that a failed commit has made read-only, a sync may succeed in vain | `commit` |
+//! | A batch counts as synced only if the file system is still writable afterwards | on a file system that a failed commit has made read-only, a sync may succeed without writing anything | `commit` |
 //! | Opening a log writes and syncs again what is not known to be durable | bytes that are only in the page cache | `recover` |
 //! | Checksums cover the identity of the file and the offset in it | old blocks, misdirected writes | `format`, `mark`, [`snapshot`] |
 //! | Each batch has a mark: what was durable before the batch, and what will be durable after it | bit rot that looks like a torn tail | `mark`, `classify` |

@@ -9,7 +9,7 @@
 //! [`Snapshot::get`]), or of both, and is read as it was written. Values may have any length. Any part can be read by
 //! its offset ([`Snapshot::seek`]).
 //!
-//! Writing holds one frame and one piece of a value in memory, whatever the length of both. Reading holds the part of a
+//! Writing needs constant memory. Reading holds the part of a
 //! value's encoding that is not decoded yet, so it takes about as much memory as the value that it returns.
 //!
 //! A file begins with the snapshot's index, in eight bytes. Frames follow; all but the last two have the same length:

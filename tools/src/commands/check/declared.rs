@@ -13,7 +13,7 @@ use crate::catalog::registry::{Entry, Registry};
 use crate::catalog::scenarios;
 
 /// The errors of each system that has any.
-pub(crate) fn mistakes(registry: &Registry<'_>) -> Vec<ScenarioError> {
+pub(crate) fn errors(registry: &Registry<'_>) -> Vec<ScenarioError> {
     registry.entries().iter().filter_map(of_system).chain(of_sites(registry)).collect()
 }
 
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_planted_line_without_a_declared_bug_is_a_mistake_in_a_crate_that_declares_others() {
+    fn a_planted_line_without_a_declared_bug_is_an_error_in_a_crate_that_declares_others() {
         let site = |kind, name, module, line| Probe { kind, name, module, file: "x.rs", line };
         let probes = [
             site(ProbeKind::Planted, "kv.stale", "ours::kv", 3),

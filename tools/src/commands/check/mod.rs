@@ -73,7 +73,7 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     let paths = scenarios::find(&args.scenarios, Scope::All)?;
     let mut totals = Totals { scenarios: paths.len(), ..Totals::default() };
     // Declarations belong to no scenario, so only a check of all scenarios includes them.
-    let declared = if args.scenarios.is_empty() { declared::mistakes(registry) } else { Vec::new() };
+    let declared = if args.scenarios.is_empty() { declared::errors(registry) } else { Vec::new() };
     for findings in paths.iter().map(|path| scenarios::examine(path, registry).findings).chain(declared) {
         totals.add(&findings);
         if args.json {

@@ -205,7 +205,7 @@ fn strongest(text: &str) -> Result<String, String> {
 
 impl Test {
     fn check(&self) -> Result<()> {
-        let (mistake, help) = if !self.nodes.is_empty() {
+        let (title, help) = if !self.nodes.is_empty() {
             ("nodes cannot be named", "use --node-count; the nodes are always named n0, n1 and so on")
         } else if self.node_count == 1 && self.nemesis.contains(&Nemesis::Partition) {
             ("one node cannot be partitioned", "raise --node-count, or remove `--nemesis partition`")
@@ -214,7 +214,7 @@ impl Test {
         } else {
             return Ok(());
         };
-        Err(BadInput::error(mistake, help))
+        Err(BadInput::error(title, help))
     }
 
     /// The table `[system]`. The system refuses the keys that its workload does not have.

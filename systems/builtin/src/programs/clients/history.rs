@@ -84,7 +84,7 @@ impl CheckSettings {
     }
 
     /// Returns the error in its keys, if any.
-    pub(in crate::programs) fn mistake(&self) -> Option<Diagnostic> {
+    pub(in crate::programs) fn first_error(&self) -> Option<Diagnostic> {
         let options = self.options();
         if self.model == NONE {
             return (options != Options::default())
@@ -94,7 +94,7 @@ impl CheckSettings {
             return Some(Diagnostic::error(format!("unknown model `{}`", self.model)).help(help));
         }
         match jepsen::History::default().check(&options).err()? {
-            jepsen::Error::Options { mistake, help } => Some(Diagnostic::error(mistake).help(help)),
+            jepsen::Error::Options { title, help } => Some(Diagnostic::error(title).help(help)),
             error => Some(Diagnostic::error(error.to_string())),
         }
     }
@@ -267,7 +267,7 @@ fn judge(run: &Finished, check: usize) -> Result<Verdict, String> {
         Err(Rejected::Violated(violation)) => Ok(Verdict::Fail(violation)),
         Err(Rejected::Vacuous(why)) => Ok(Verdict::Vacuous(why)),
         Err(Rejected::Unknown(why)) => Ok(Verdict::Unknown(why)),
-        Err(Rejected::Misfit(why)) => {
+        Err(Rejected::Invalid(why)) => {
             Err(format!("a client's output is not a valid {} history: {why}", log.settings.model))
         }
     }

@@ -4,9 +4,9 @@ use std::rc::Rc;
 
 use seedbed::{OpError, time};
 
+use super::invoker::{Invoker, Unsuccessful, text};
 use super::log::{Log, Process};
 use super::operations::Kind;
-use super::performer::{Performer, Unsuccessful, text};
 use crate::programs::requests::{Problem, Reply};
 use crate::programs::setup::PAUSE;
 use crate::programs::template::Values;
@@ -57,8 +57,8 @@ impl Drop for Hold {
     }
 }
 
-impl Performer<'_> {
-    /// Tries to take a lock. The first result is for [`Performer::release`], if there may be something to release.
+impl Invoker<'_> {
+    /// Tries to take a lock. The first result is for [`Invoker::release`], if there may be something to release.
     pub(super) async fn acquire(&mut self, key: &str) -> (Option<Hold>, Result<(), Unsuccessful>) {
         let owner = self.new_value();
         let open = self.invoke(Kind::Acquire.name(), Some(key), text(&owner));

@@ -9,8 +9,8 @@ use seedbed::scenario::Diagnostic;
 use seedbed::{Client, Time, history, rand, time};
 use serde::{Deserialize, Serialize};
 
+use super::invoker::Invoker;
 use super::operations::Kind;
-use super::performer::Performer;
 use super::watch;
 use crate::programs::params::Params;
 use crate::programs::template::CLIENT;
@@ -106,7 +106,7 @@ impl Mixed {
     }
 
     /// Waits until the client may begin its next operation.
-    async fn pause(&self, client: &Performer<'_>) {
+    async fn pause(&self, client: &Invoker<'_>) {
         if self.burst == 0 {
             return self.think().await;
         }
@@ -127,7 +127,7 @@ impl Mixed {
 
     /// Waits until `max_rate` allows another operation. This is a token bucket, in the form of the generic cell rate
     /// algorithm (ITU-T I.371).
-    async fn await_budget(&self, client: &Performer<'_>) {
+    async fn await_budget(&self, client: &Invoker<'_>) {
         let Some(interval_ns) = 1_000_000_000_u64.checked_div(self.max_rate) else { return };
         let now = history::now_ns();
         let due = client.log.next_due_ns.get().max(now);
@@ -138,11 +138,11 @@ impl Mixed {
     }
 
     /// Draws one of the keys that are in use.
-    fn draw_key(&self, client: &Performer<'_>, params: &Params) -> String {
+    fn draw_key(&self, client: &Invoker<'_>, params: &Params) -> String {
         client.log.keys.borrow_mut().draw(self.active_keys.unwrap_or(params.keys()))
     }
 
-    fn note_write(&self, client: &Performer<'_>, key: &str) {
+    fn note_write(&self, client: &Invoker<'_>, key: &str) {
         client.log.keys.borrow_mut().note_write(key, self.writes_per_key);
     }
 }
@@ -166,13 +166,13 @@ pub(in crate::programs) async fn run(cx: Client<Params>, args: Mixed) {
         return;
     }
     watch::start(&cx, args.active_keys.unwrap_or(cx.params.keys()));
-    let mut client = Performer { draws_lengths: true, ..Performer::new(&cx.params) };
+    let mut client = Invoker { draws_lengths: true, ..Invoker::new(&cx.params) };
     client.session.timeout_factor = args.timeout_factor;
     // The value that it has last seen in each register, for a compare-and-set that can succeed.
     let mut seen = BTreeMap::new();
     let mut broken_connections = 0;
     for _ in (0..).take_while(|number| cx.running() && (args.ops == 0 || *number < args.ops)) {
-        match client.repertoire.model {
+        match client.of_model.model {
             Model::Lock => {
                 let key = args.draw_key(&client, &cx.params);
                 args.note_write(&client, &key);
@@ -211,7 +211,7 @@ pub(in crate::programs) async fn run(cx: Client<Params>, args: Mixed) {
 }
 
 /// One read or write of a key. Returns the value that it has read or written.
-async fn access(client: &mut Performer<'_>, key: &str, seen: Option<&String>, args: &Mixed) -> Option<Value> {
+async fn access(client: &mut Invoker<'_>, key: &str, seen: Option<&String>, args: &Mixed) -> Option<Value> {
     if rand::chance(args.reads) {
         return client.read(key).await.ok().map(|found| found.value);
     } else if client.operations.has(Kind::Delete) && rand::chance(args.deletes) {
@@ -223,7 +223,7 @@ async fn access(client: &mut Performer<'_>, key: &str, seen: Option<&String>, ar
     if let Some(old) = seen.filter(|_| client.operations.has(Kind::Cas) && rand::chance(args.cas)) {
         return client.cas(key, old).await.ok().map(|found| found.value);
     }
-    let writes: Vec<_> = client.repertoire.writes.iter().filter(|kind| client.operations.has(**kind)).collect();
+    let writes: Vec<_> = client.of_model.writes.iter().filter(|kind| client.operations.has(**kind)).collect();
     // The second kind is an append.
     let kind = *writes[usize::from(writes.len() > 1 && rand::chance(args.appends))];
     client.write(kind, key).await.ok()

@@ -37,7 +37,7 @@ pub(in crate::programs) enum Kind {
 }
 
 /// The operations of a model.
-pub(super) struct Repertoire {
+pub(super) struct ModelOperations {
     pub model: Model,
     /// The operation that returns the state, or for a lock the one that ends a write.
     pub read: Kind,
@@ -46,16 +46,16 @@ pub(super) struct Repertoire {
     others: &'static [Kind],
 }
 
-const REPERTOIRES: [Repertoire; 7] = {
+const MODELS: [ModelOperations; 7] = {
     use Kind::*;
     [
-        Repertoire { model: Model::Kv, read: Get, writes: &[Put, Append], others: &[Delete, Watch] },
-        Repertoire { model: Model::Register, read: Read, writes: &[Write], others: &[Cas, Delete, Watch] },
-        Repertoire { model: Model::Set, read: Read, writes: &[Add], others: &[Watch] },
-        Repertoire { model: Model::Counter, read: Read, writes: &[Add], others: &[] },
-        Repertoire { model: Model::Queue, read: Dequeue, writes: &[Enqueue], others: &[] },
-        Repertoire { model: Model::Lock, read: Release, writes: &[Acquire], others: &[] },
-        Repertoire { model: Model::ListAppend, read: Read, writes: &[Append], others: &[Begin, Commit, Rollback] },
+        ModelOperations { model: Model::Kv, read: Get, writes: &[Put, Append], others: &[Delete, Watch] },
+        ModelOperations { model: Model::Register, read: Read, writes: &[Write], others: &[Cas, Delete, Watch] },
+        ModelOperations { model: Model::Set, read: Read, writes: &[Add], others: &[Watch] },
+        ModelOperations { model: Model::Counter, read: Read, writes: &[Add], others: &[] },
+        ModelOperations { model: Model::Queue, read: Dequeue, writes: &[Enqueue], others: &[] },
+        ModelOperations { model: Model::Lock, read: Release, writes: &[Acquire], others: &[] },
+        ModelOperations { model: Model::ListAppend, read: Read, writes: &[Append], others: &[Begin, Commit, Rollback] },
     ]
 };
 
@@ -106,9 +106,9 @@ impl Kind {
     }
 }
 
-impl Repertoire {
-    pub(super) fn of(model: Option<Model>) -> Option<&'static Repertoire> {
-        REPERTOIRES.iter().find(|known| Some(known.model) == model)
+impl ModelOperations {
+    pub(super) fn of(model: Option<Model>) -> Option<&'static ModelOperations> {
+        MODELS.iter().find(|known| Some(known.model) == model)
     }
 
     /// Whether the groups `version` and `revision` have their meaning in its operations.
@@ -159,7 +159,7 @@ impl Operations {
         connect: &Connect,
         scope: Scope<'_>,
     ) -> Result<(), Diagnostic> {
-        let repertoire = self.repertoire(model)?;
+        let of_model = self.of_model(model)?;
         // These two pass their groups on to the operations that follow them.
         let opening = [Kind::Acquire, Kind::Begin].into_iter().filter(|kind| self.has(*kind));
         let mut inherited = scope.values.clone();
@@ -169,7 +169,7 @@ impl Operations {
             let values: Values = inherited.clone().into_iter().chain(arguments).collect();
             let place = kind.place();
             let after = self.0[&kind].validate(&kind.key(), place, connect, Scope { values: &values, ..scope })?;
-            self.check_effect(kind, repertoire.model, &after).map_err(|mistake| mistake.key(kind.key()))?;
+            self.check_effect(kind, of_model.model, &after).map_err(|error| error.key(kind.key()))?;
             if matches!(kind, Kind::Acquire | Kind::Begin) {
                 inherited = after;
             }
@@ -177,31 +177,31 @@ impl Operations {
         Ok(())
     }
 
-    /// The repertoire of the model, if the table has enough of its operations and no others.
-    fn repertoire(&self, model: Option<Model>) -> Result<&'static Repertoire, Diagnostic> {
-        let help = REPERTOIRES.iter().map(Repertoire::describe).collect::<Vec<_>>().join("\n");
+    /// The of_model of the model, if the table has enough of its operations and no others.
+    fn of_model(&self, model: Option<Model>) -> Result<&'static ModelOperations, Diagnostic> {
+        let help = MODELS.iter().map(ModelOperations::describe).collect::<Vec<_>>().join("\n");
         let help = format!("`history.model` determines the operations, and defaults to \"kv\":\n{help}");
-        let Some(repertoire) = Repertoire::of(model) else {
+        let Some(of_model) = ModelOperations::of(model) else {
             let error = Diagnostic::error("the built-in client does not support this model");
             return Err(error.key("roles.client.history.model").help(help));
         };
-        let name = repertoire.model.names()[0];
-        if let Some(kind) = self.0.keys().find(|kind| repertoire.kinds().all(|known| known != **kind)) {
+        let name = of_model.model.names()[0];
+        if let Some(kind) = self.0.keys().find(|kind| of_model.kinds().all(|known| known != **kind)) {
             let title = format!("the model {name} has no operation `{}`", kind.name());
             return Err(Diagnostic::error(title).key(kind.key()).help(help));
         }
         let needs = [
-            (!self.has(repertoire.read), repertoire.read),
-            (!repertoire.writes.iter().any(|kind| self.has(*kind)), repertoire.writes[0]),
+            (!self.has(of_model.read), of_model.read),
+            (!of_model.writes.iter().any(|kind| self.has(*kind)), of_model.writes[0]),
             (self.has(Kind::Begin) && !self.has(Kind::Commit), Kind::Commit),
             ((self.has(Kind::Commit) || self.has(Kind::Rollback)) && !self.has(Kind::Begin), Kind::Begin),
         ];
         match needs.into_iter().find(|(is_missing, _)| *is_missing) {
             Some((_, kind)) => {
                 let title = format!("expected the operation `{}`, found none", kind.name());
-                Err(Diagnostic::error(title).key(TABLE).help(repertoire.describe()))
+                Err(Diagnostic::error(title).key(TABLE).help(of_model.describe()))
             }
-            None => Ok(repertoire),
+            None => Ok(of_model),
         }
     }
 

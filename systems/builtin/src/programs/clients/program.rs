@@ -14,10 +14,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::history::{Answer, Printed};
 use super::log::Log;
-use crate::programs::complaints::complain;
 use crate::programs::output;
 use crate::programs::params::Params;
 use crate::programs::template::{Template, Values};
+use crate::programs::violations::report_violation;
 
 /// The arguments of the workload `program`.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -35,7 +35,7 @@ struct Argument(Template);
 impl<'de> Deserialize<'de> for Argument {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Argument, D::Error> {
         let template = Template::deserialize(deserializer)?;
-        template.unknown_word().map_or(Ok(Argument(template)), |mistake| Err(mistake.into_serde()))
+        template.unknown_word().map_or(Ok(Argument(template)), |error| Err(error.into_serde()))
     }
 }
 
@@ -49,7 +49,7 @@ pub(in crate::programs) async fn run(cx: Client<Params>, ClientArgs { args }: Cl
     let args = args.iter().map(|arg| arg.0.try_fill(params.scope(params.this(), &values), str::to_owned));
     let mut child = match args.collect::<Result<Vec<_>, _>>() {
         Ok(args) => params.program().args(args).spawn(),
-        Err(mistake) => return refuse(mistake.label("in the arguments of the workload `program`")),
+        Err(error) => return refuse(error.label("in the arguments of the workload `program`")),
     };
     let log = params.log();
     let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), open: BTreeMap::new() });
@@ -60,7 +60,7 @@ pub(in crate::programs) async fn run(cx: Client<Params>, ClientArgs { args }: Cl
         {
             let line = line.chars().take(400).collect::<String>();
             let help = "print all other output to standard error, or set `history.model = \"none\"`";
-            complain("bad-history", format!("{expected}\n  in the line: {line}\n  {help}"));
+            report_violation("bad-history", format!("{expected}\n  in the line: {line}\n  {help}"));
         }
         output::observe(&params.events, line);
     });
@@ -70,7 +70,7 @@ pub(in crate::programs) async fn run(cx: Client<Params>, ClientArgs { args }: Cl
         }
     }
     if let code @ 1.. = child.wait().await {
-        complain("client-exit", format!("its program exited with code {code}"));
+        report_violation("client-exit", format!("its program exited with code {code}"));
     }
 }
 

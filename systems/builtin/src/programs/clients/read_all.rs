@@ -19,11 +19,11 @@ use seedbed::system::quiet_time_left;
 use seedbed::{Client, OpError, Time, history, select, time};
 use serde::{Deserialize, Serialize};
 
+use super::invoker::{Invoker, Unsuccessful};
 use super::keys::key;
 use super::locks::Leftovers;
 use super::log::Log;
 use super::operations::Kind;
-use super::performer::{Performer, Unsuccessful};
 use super::watch;
 use crate::programs::params::Params;
 use crate::programs::requests::Problem;
@@ -63,12 +63,12 @@ pub(in crate::programs) async fn run(cx: Client<Params>, args: ReadAll) {
 
 async fn stages(params: &Params, ReadAll { settle }: ReadAll) {
     let began = history::now_ns();
-    let mut client = Performer::new(params);
+    let mut client = Invoker::new(params);
     let log = client.log.clone();
     log.final_readers.update(|readers| readers + 1);
     let default = Duration::from_secs(if client.is_eventual() { 5 } else { 0 });
     time::sleep(settle.map_or(default, Time::duration)).await;
-    client.is_final = client.is_eventual() && client.repertoire.model != Model::Queue;
+    client.is_final = client.is_eventual() && client.of_model.model != Model::Queue;
     let keys = log.keys.borrow().all();
     for key in &keys {
         while !read_to_the_end(&mut client, key).await {
@@ -76,7 +76,7 @@ async fn stages(params: &Params, ReadAll { settle }: ReadAll) {
         }
     }
     // A read of a lock or of a queue changes it.
-    if !matches!(client.repertoire.model, Model::Lock | Model::Queue) {
+    if !matches!(client.of_model.model, Model::Lock | Model::Queue) {
         read_from_each_server(&mut client, params, &keys).await;
     }
     client.is_final = false;
@@ -115,8 +115,8 @@ async fn back_off(log: &Log, began_ns: u64) {
 }
 
 /// Reads a key, empties a queue, or asks for a lock. Returns whether the servers have answered.
-async fn read_to_the_end(client: &mut Performer<'_>, key: &str) -> bool {
-    match client.repertoire.model {
+async fn read_to_the_end(client: &mut Invoker<'_>, key: &str) -> bool {
+    match client.of_model.model {
         Model::Lock => client.take_and_release(key).await.err().is_none_or(|it| is_refusal(&it)),
         Model::Queue => drain(client, key).await.is_ok(),
         _ => client.read(key).await.is_ok(),
@@ -124,7 +124,7 @@ async fn read_to_the_end(client: &mut Performer<'_>, key: &str) -> bool {
 }
 
 /// Lets the checker compare the replicas. A server that does not answer is left to a later stage.
-async fn read_from_each_server<'a>(client: &mut Performer<'a>, params: &'a Params, keys: &[String]) {
+async fn read_from_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params, keys: &[String]) {
     let servers = params.surviving_servers();
     for server in servers.iter().filter(|_| servers.len() > 1) {
         // A server that is behind must get the time to catch up, since it is the likeliest to differ. One that need not
@@ -144,7 +144,7 @@ async fn read_from_each_server<'a>(client: &mut Performer<'a>, params: &'a Param
 }
 
 /// Requires a notification from each server, or from any one if only some of them serve.
-async fn watch_each_server<'a>(client: &mut Performer<'a>, params: &'a Params) {
+async fn watch_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params) {
     let (log, leader_only) = (client.log.clone(), params.connect().leader_only);
     let servers = if leader_only { vec![None] } else { params.surviving_servers().into_iter().map(Some).collect() };
     for server in servers {
@@ -169,7 +169,7 @@ fn is_refusal(unsuccessful: &Unsuccessful) -> bool {
     unsuccessful.kind == Kind::Acquire && unsuccessful.outcome == OpError::Failed && unsuccessful.problem.is_an_answer()
 }
 
-async fn drain(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> {
+async fn drain(client: &mut Invoker<'_>, key: &str) -> Result<(), Unsuccessful> {
     while client.read(key).await?.value != Value::Nil {}
     if client.is_eventual() {
         client.note_drained(key);
@@ -179,7 +179,7 @@ async fn drain(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful
 
 /// Some of the keys that the clients have tried to write since the setup. Those whose last write did not succeed come
 /// first.
-fn keys_to_write(client: &Performer<'_>) -> Vec<String> {
+fn keys_to_write(client: &Invoker<'_>) -> Vec<String> {
     let written = client.log.written.borrow();
     let mut keys: Vec<String> = written.keys().cloned().collect();
     keys.sort_by_key(|key| written[key]);
@@ -188,7 +188,7 @@ fn keys_to_write(client: &Performer<'_>) -> Vec<String> {
 }
 
 /// Performs a write of this kind, with what must precede it and what shows its effect.
-async fn write(client: &mut Performer<'_>, kind: Kind, key: &str) -> Result<(), Unsuccessful> {
+async fn write(client: &mut Invoker<'_>, kind: Kind, key: &str) -> Result<(), Unsuccessful> {
     match kind {
         Kind::Acquire => match client.take_and_release(key).await {
             Err(refusal) if is_refusal(&refusal) => match (client.release_leftovers(key).await, &refusal.problem) {
@@ -243,9 +243,9 @@ async fn write(client: &mut Performer<'_>, kind: Kind, key: &str) -> Result<(), 
 
 /// Asks the servers in turn, until each has completed an operation that began at `since` or later. That must be a write
 /// if the server has taken one before.
-async fn ask_each_server<'a>(client: &mut Performer<'a>, params: &'a Params, since: u64) {
+async fn ask_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params, since: u64) {
     let (log, writes) = (client.log.clone(), client.write_kinds());
-    let any = [client.repertoire.read, writes[0]];
+    let any = [client.of_model.read, writes[0]];
     let mut waiting: Vec<(&Node, &[Kind])> = Vec::new();
     for server in params.surviving_servers() {
         let service = log.service.borrow();
@@ -277,16 +277,16 @@ async fn ask_each_server<'a>(client: &mut Performer<'a>, params: &'a Params, sin
 }
 
 /// Performs one operation on the first key, which is of this kind if the model and the scenario allow that.
-async fn probe(client: &mut Performer<'_>, kind: Kind) -> Result<(), Unsuccessful> {
+async fn probe(client: &mut Invoker<'_>, kind: Kind) -> Result<(), Unsuccessful> {
     let (key, writes) = (key(0), client.write_kinds());
-    match client.repertoire.model {
+    match client.of_model.model {
         Model::Lock => write(client, Kind::Acquire, &key).await,
-        _ if kind == client.repertoire.read => client.read(&key).await.map(drop),
+        _ if kind == client.of_model.read => client.read(&key).await.map(drop),
         _ => write(client, if writes.contains(&kind) { kind } else { writes[0] }, &key).await,
     }
 }
 
-async fn repeat_unmatched(client: &mut Performer<'_>) {
+async fn repeat_unmatched(client: &mut Invoker<'_>) {
     let log = client.log.clone();
     let kinds = log.service.borrow().unmatched.clone();
     for kind in kinds {

@@ -8,9 +8,9 @@ use seedbed::OpError;
 use seedbed::scenario::Diagnostic;
 use seedbed::time::{self, Instant};
 
+use super::invoker::{Found, Invoker, Unsuccessful};
 use super::keys::key;
 use super::operations::Kind;
-use super::performer::{Found, Performer, Unsuccessful};
 use super::values::names_in;
 use crate::programs::params::Params;
 use crate::programs::requests::{Problem, quoted};
@@ -21,12 +21,12 @@ const READS: usize = 10;
 
 /// Tries each operation until it works. If one does not by the end of the phase, that is an error in the scenario.
 pub(in crate::programs) async fn run(params: &Params) {
-    let (mut client, key, deadline) = (Performer::new(params), key(0), setup::deadline());
+    let (mut client, key, deadline) = (Invoker::new(params), key(0), setup::deadline());
     client.session.is_trial = true;
     params.has_tried.set(true);
     let trial = async {
-        if client.repertoire.model == Model::Lock {
-            let mut clients = [client, Performer::new(params)];
+        if client.of_model.model == Model::Lock {
+            let mut clients = [client, Invoker::new(params)];
             clients[1].session.is_trial = true;
             persist(deadline, Kind::Acquire, async || lock(&mut clients, &key).await).await?;
             // This shows that the release has worked.
@@ -34,8 +34,8 @@ pub(in crate::programs) async fn run(params: &Params) {
             return persist(deadline, Kind::Release, again).await;
         }
         // An object that does not exist yet often has a reply of its own.
-        persist(deadline, client.repertoire.read, async || client.read(&key).await.map(drop)).await?;
-        for kind in client.repertoire.writes.iter().filter(|kind| client.operations.has(**kind)) {
+        persist(deadline, client.of_model.read, async || client.read(&key).await.map(drop)).await?;
+        for kind in client.of_model.writes.iter().filter(|kind| client.operations.has(**kind)) {
             persist(deadline, *kind, async || write(&mut client, *kind, &key).await).await?;
         }
         if client.operations.has(Kind::Cas) {
@@ -94,8 +94,8 @@ fn wrong(kind: Kind, why: String) -> Unsuccessful {
 }
 
 /// Writes twice, and reads until the writes show. A pattern may stop at the first of several values.
-async fn write(client: &mut Performer<'_>, kind: Kind, key: &str) -> Result<(), Unsuccessful> {
-    let before = if client.repertoire.model == Model::Counter { client.read(key).await?.value } else { Value::Nil };
+async fn write(client: &mut Invoker<'_>, kind: Kind, key: &str) -> Result<(), Unsuccessful> {
+    let before = if client.of_model.model == Model::Counter { client.read(key).await?.value } else { Value::Nil };
     let written = [client.write(kind, key).await?, client.write(kind, key).await?];
     let expected = match (kind, before, &written) {
         (_, Value::Int(before), [Value::Int(one), Value::Int(other)]) => vec![Value::Int(before + one + other)],
@@ -106,8 +106,8 @@ async fn write(client: &mut Performer<'_>, kind: Kind, key: &str) -> Result<(), 
 }
 
 /// Reads until the results have had each of the values.
-async fn see(client: &mut Performer<'_>, after: Kind, key: &str, mut missing: Vec<Value>) -> Result<(), Unsuccessful> {
-    let (kind, mut attempts) = (client.repertoire.read, 0);
+async fn see(client: &mut Invoker<'_>, after: Kind, key: &str, mut missing: Vec<Value>) -> Result<(), Unsuccessful> {
+    let (kind, mut attempts) = (client.of_model.read, 0);
     loop {
         let Found { value: found, reply } = client.read(key).await?;
         let unseen = |value: &Value| match (&found, value) {
@@ -134,7 +134,7 @@ async fn see(client: &mut Performer<'_>, after: Kind, key: &str, mut missing: Ve
 }
 
 /// A compare-and-set must succeed with the current value, and then certainly fail with the same one.
-async fn cas(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> {
+async fn cas(client: &mut Invoker<'_>, key: &str) -> Result<(), Unsuccessful> {
     let written = client.write(Kind::Write, key).await?;
     let old = written.name().expect("a value is a string");
     let new = client.cas(key, old).await?.value;
@@ -152,7 +152,7 @@ async fn cas(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> 
 }
 
 /// A deletion must remove the value, and must also succeed if there is none.
-async fn delete(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessful> {
+async fn delete(client: &mut Invoker<'_>, key: &str) -> Result<(), Unsuccessful> {
     client.write(client.write_kinds()[0], key).await?;
     client.delete(key).await?;
     client.delete(key).await?;
@@ -164,7 +164,7 @@ async fn delete(client: &mut Performer<'_>, key: &str) -> Result<(), Unsuccessfu
 }
 
 /// While one client holds the lock, another must not get it.
-async fn lock(clients: &mut [Performer<'_>; 2], key: &str) -> Result<(), Unsuccessful> {
+async fn lock(clients: &mut [Invoker<'_>; 2], key: &str) -> Result<(), Unsuccessful> {
     let [holder, rival] = clients;
     let (hold, acquired) = holder.acquire(key).await;
     let Some(hold) = hold else { return acquired };

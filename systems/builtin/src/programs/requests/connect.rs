@@ -84,7 +84,7 @@ impl Connect {
 
     /// Checks its keys, which are below `table`. Returns the placeholders that a request on a connection has.
     pub(in crate::programs) fn validate(&self, table: &str, scope: Scope<'_>) -> Result<Values, Diagnostic> {
-        let at = |key: &'static str| move |mistake: Diagnostic| mistake.key(format!("{table}.{key}"));
+        let at = |key: &'static str| move |error: Diagnostic| error.key(format!("{table}.{key}"));
         let server = self.servers(scope.nodes).map_err(at("server"))?[0];
         let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
         self.run.iter().try_for_each(|command| command.validate(scope)).map_err(at("run"))?;

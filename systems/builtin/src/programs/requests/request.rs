@@ -127,7 +127,7 @@ impl Request {
     }
 
     /// The first key that would have no effect, and why.
-    fn key_in_vain(&self, place: Place) -> Option<(&'static str, &'static str)> {
+    fn unused_key(&self, place: Place) -> Option<(&'static str, &'static str)> {
         let is_step = matches!(place, Place::Init | Place::Step | Place::AfterStart);
         let is_judged = self.ok.is_some() || self.fail.is_some() || self.retry;
         let rules = [
@@ -165,8 +165,8 @@ impl Request {
 
     /// Checks its keys, and returns the names that its reply adds to the placeholders. The key of an error begins here.
     fn validate(&self, place: Place, connect: &Connect, scope: Scope<'_>) -> Result<Vec<String>, Diagnostic> {
-        let at = |key: &'static str| move |mistake: Diagnostic| mistake.key(key);
-        if let Some((key, why)) = self.key_in_vain(place) {
+        let at = |key: &'static str| move |error: Diagnostic| error.key(key);
+        if let Some((key, why)) = self.unused_key(place) {
             return Err(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why));
         } else if self.run.is_none() && self.send.is_none() && self.http.is_none() {
             return Err(Diagnostic::error("expected `run`, `send` or `http`, found none"));
@@ -224,9 +224,9 @@ impl Requests {
                 return Err(Diagnostic::error("only the last request can have `each`").key(at("each")));
             }
             let groups = request.validate(place, connect, Scope { values: &values, ..scope });
-            let groups = groups.map_err(|mut mistake| {
-                let key = mistake.key.take().unwrap_or_default();
-                mistake.key(at(&key))
+            let groups = groups.map_err(|mut error| {
+                let key = error.key.take().unwrap_or_default();
+                error.key(at(&key))
             })?;
             values.extend(groups.into_iter().map(|name| (name, "1".to_owned())));
         }

@@ -48,7 +48,7 @@ pub(crate) struct Story {
     headline: Vec<String>,
     /// The sentences in order, each with its time.
     sentences: Vec<(String, Sentence)>,
-    /// The stacks of goroutines, the nodes behind addresses, and what programs have asked for in vain.
+    /// The stacks of goroutines, the nodes behind addresses, and the requests of programs that were declined.
     notes: Vec<String>,
     end: String,
     /// What the page shows first.

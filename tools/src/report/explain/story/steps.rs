@@ -62,7 +62,7 @@ pub(super) fn reactions(facts: &Facts<'_>) -> Vec<Group> {
 }
 
 /// The last steps of each kind on the failing node, and on the nodes that the explanation names. A lack of progress has
-/// no node, so it gets the last steps of the whole system, which repeat in vain.
+/// no node, so it gets the last steps of the whole system, which repeat without progress.
 pub(super) fn of_suspects(facts: &Facts<'_>) -> Vec<Group> {
     let Some(failing) = facts.node else {
         return varied(facts, facts.events(|record| record.kind != Kind::Send && is_step(facts, record)), 1);

@@ -15,16 +15,16 @@ use seedbed::{Client, NodeId, OpError, history, node, rand, task, time};
 
 use self::model::{Notification, Subscription};
 use super::history::log_of;
+use super::invoker::{Invoker, Unsuccessful};
 use super::operations::Kind;
-use super::performer::{Performer, Unsuccessful};
 use super::values::names_in;
 use super::versions::{Scale, Witness, numbers_in};
-use crate::programs::complaints::complain;
 use crate::programs::params::Params;
 use crate::programs::requests::{Feed, Problem, Requests, quoted};
 use crate::programs::server;
 use crate::programs::setup::PAUSE;
 use crate::programs::template::{Node, Values};
+use crate::programs::violations::report_violation;
 
 /// How many numbers a subscription that begins in the past goes back at most.
 const HISTORY: u64 = 30;
@@ -60,7 +60,7 @@ pub(super) fn scale_of(requests: &Requests) -> Option<Scale> {
     Scale::ALL.into_iter().rfind(|scale| each.has_group(scale.name()))
 }
 
-impl<'a> Performer<'a> {
+impl<'a> Invoker<'a> {
     fn watch_requests(&self) -> &'a Requests {
         self.operations.get(Kind::Watch).expect("the scenario has `watch`")
     }
@@ -102,7 +102,7 @@ impl<'a> Performer<'a> {
         let notification = self.notification(watch, &text, &groups).map_err(|why| {
             let why = format!("{why} in the notification {}", quoted(&text));
             if !self.session.is_trial {
-                complain("bad-reply", why.clone());
+                report_violation("bad-reply", why.clone());
             }
             Problem::Wrong(why)
         })?;
@@ -174,7 +174,7 @@ impl<'a> Performer<'a> {
 
 /// Starts the watches of the running client, if the scenario has `watch`. They draw among this many keys.
 pub(super) fn start(cx: &Client<Params>, keys: u64) {
-    if !Performer::has(&cx.params, Kind::Watch) {
+    if !Invoker::has(&cx.params, Kind::Watch) {
         return;
     }
     for index in (cx.index..cx.params.servers().len()).step_by(cx.count) {
@@ -185,7 +185,7 @@ pub(super) fn start(cx: &Client<Params>, keys: u64) {
 
 /// Subscribes at a server, and again whenever the subscription ends.
 async fn keep_watching<'a>(params: &'a Params, server: &'a Node, keys: u64) {
-    let mut client = Performer::new(params);
+    let mut client = Invoker::new(params);
     // Some bugs need a subscription that lives through a fault, and others one that begins at a bad moment.
     let is_restless = rand::chance(0.3);
     let mut resumed: Option<(String, u64)> = None;

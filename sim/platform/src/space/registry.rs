@@ -13,15 +13,15 @@ use crate::banks::{Parking, Window};
 use crate::base::LoadError;
 
 thread_local! {
-    static HELD: RefCell<Weak<Turn>> = const { RefCell::new(Weak::new()) };
+    static HELD: RefCell<Weak<Registry>> = const { RefCell::new(Weak::new()) };
     /// The address space whose banks are shown, and the one that was created last.
     static CURRENT: Cell<SpaceId> = const { Cell::new(SpaceId::NONE) };
     static LAST: Cell<SpaceId> = const { Cell::new(SpaceId::NONE) };
 }
 
-/// The right of one thread to have address spaces. Addresses are fixed, so other threads wait until its last address
-/// space is gone.
-pub(crate) struct Turn {
+/// All address spaces of the process, and what they share. Their addresses are fixed, so only one thread can have a
+/// registry at a time, and the others wait until its last address space is gone.
+pub(crate) struct Registry {
     /// The indices of the slots that belong to an address space.
     pub(super) slots: RefCell<BTreeSet<usize>>,
     /// The executables with fixed addresses that have been started.
@@ -34,14 +34,14 @@ pub(crate) struct Turn {
     _lock: MutexGuard<'static, ()>,
 }
 
-impl Turn {
-    pub(super) fn take(interrupt: Option<i32>) -> Result<Rc<Turn>, LoadError> {
+impl Registry {
+    pub(super) fn take(interrupt: Option<i32>) -> Result<Rc<Registry>, LoadError> {
         static LOCK: Mutex<()> = Mutex::new(());
-        if let Some(turn) = HELD.with_borrow(Weak::upgrade) {
-            return Ok(turn);
+        if let Some(registry) = HELD.with_borrow(Weak::upgrade) {
+            return Ok(registry);
         }
         let lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
-        let turn = Rc::new(Turn {
+        let registry = Rc::new(Registry {
             slots: RefCell::default(),
             loaded: RefCell::default(),
             spaces: RefCell::default(),
@@ -51,8 +51,8 @@ impl Turn {
             ticks: unsafe { arch::prepare_thread(interrupt) }?,
             _lock: lock,
         });
-        HELD.set(Rc::downgrade(&turn));
-        Ok(turn)
+        HELD.set(Rc::downgrade(&registry));
+        Ok(registry)
     }
 
     /// A new window. Only a run that has one depends on what the host must offer for that.
@@ -87,9 +87,9 @@ impl Turn {
 pub(crate) fn restore_after_fork() -> Result<(), LoadError> {
     // Even without programs, the run's own raw calls are trapped.
     arch::trap_system_calls();
-    let Some(turn) = HELD.with_borrow(Weak::upgrade) else { return Ok(()) };
-    turn.ticks.restart()?;
-    turn.parking.get().into_iter().flatten().try_for_each(|parking| parking.reopen_pagemap())
+    let Some(registry) = HELD.with_borrow(Weak::upgrade) else { return Ok(()) };
+    registry.ticks.restart()?;
+    registry.parking.get().into_iter().flatten().try_for_each(|parking| parking.reopen_pagemap())
 }
 
 /// Tells an address space from all others of its thread, also from those that are gone.

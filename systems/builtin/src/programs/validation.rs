@@ -10,7 +10,7 @@ use super::template::{self, CLIENT, Node, Scope, Settings, Template, Values};
 
 impl Params {
     /// Returns the first error.
-    pub(super) fn mistake(&self) -> Option<Diagnostic> {
+    pub(super) fn first_error(&self) -> Option<Diagnostic> {
         (self.bad_name().or_else(|| self.bad_role()).or_else(|| self.bad_version()))
             .or_else(|| self.bad_setting())
             .or_else(|| self.bad_history())
@@ -51,7 +51,7 @@ impl Params {
         let (role, table, values) = (&self.roles[&node.role], format!("roles.{}", node.role), Values::new());
         let scope = self.scope(node, &values);
         let check = |key: &str, text: &Template| {
-            text.try_fill(scope, str::to_owned).map(drop).map_err(|mistake| mistake.key(format!("{table}.{key}")))
+            text.try_fill(scope, str::to_owned).map(drop).map_err(|error| error.key(format!("{table}.{key}")))
         };
         let versions =
             role.versions.iter().filter_map(|(name, it)| Some((format!("versions.{name}."), it.args.as_ref()?)));
@@ -102,27 +102,27 @@ impl Params {
     }
 
     fn bad_role(&self) -> Option<Diagnostic> {
-        let mistake = self.roles.iter().find_map(|(name, role)| {
-            let (key, problem) = role.mistake(name == CLIENT)?;
+        let error = self.roles.iter().find_map(|(name, role)| {
+            let (key, problem) = role.first_error(name == CLIENT)?;
             Some(problem.key(format!("roles.{name}.{key}")))
         });
         let help = "add [system.roles.client] with `operations`, `connect`, `command` or `bin`";
         let missing = || Diagnostic::error("expected the role `client`, found none").key("roles").help(help);
-        mistake.or_else(|| (!self.roles.contains_key(CLIENT)).then(missing))
+        error.or_else(|| (!self.roles.contains_key(CLIENT)).then(missing))
     }
 
     fn bad_setting(&self) -> Option<Diagnostic> {
         let (values, settings) = (Values::new(), Settings::new());
         let scope = Scope { settings: &settings, ..self.scope(&self.nodes()[0], &values) };
         self.settings.iter().find_map(|(name, text)| {
-            let mistake = template::check_name(name).and_then(|()| text.try_fill(scope, str::to_owned)).err()?;
-            Some(mistake.key(format!("settings.{name}")))
+            let error = template::check_name(name).and_then(|()| text.try_fill(scope, str::to_owned)).err()?;
+            Some(error.key(format!("settings.{name}")))
         })
     }
 
     fn bad_history(&self) -> Option<Diagnostic> {
-        let mistake = self.history().map_or_else(Some, |settings| settings.mistake())?;
-        Some(mistake.key("roles.client.history"))
+        let error = self.history().map_or_else(Some, |settings| settings.first_error())?;
+        Some(error.key("roles.client.history"))
     }
 
     fn bad_version(&self) -> Option<Diagnostic> {
@@ -150,11 +150,11 @@ impl Params {
     fn bad_fold(&self) -> Option<Diagnostic> {
         let selectors = self.selectors.iter().map(|(name, it)| (format!("selectors.{name}"), it.uses(), None));
         let invariants =
-            self.invariants.iter().map(|(name, it)| (format!("invariants.{name}"), it.uses(), it.mistake()));
+            self.invariants.iter().map(|(name, it)| (format!("invariants.{name}"), it.uses(), it.first_error()));
         let metrics = self.metrics.iter().map(|it| ("metrics".to_owned(), it.uses(), None));
-        selectors.chain(invariants).chain(metrics).find_map(|(table, uses, mistake)| {
+        selectors.chain(invariants).chain(metrics).find_map(|(table, uses, error)| {
             let unknown = |used: &Use<'_>| Some(self.unknown(used)?.key(format!("{table}.{}", used.key)));
-            mistake.map(|title| Diagnostic::error(title).key(table.as_str())).or_else(|| uses.iter().find_map(unknown))
+            error.map(|title| Diagnostic::error(title).key(table.as_str())).or_else(|| uses.iter().find_map(unknown))
         })
     }
 

@@ -8,14 +8,14 @@ use seedbed::check::Violation;
 use seedbed::{OpError, history, node, rand};
 
 use super::log::{Log, Open, Process};
-use super::operations::{Kind, Operations, Repertoire};
+use super::operations::{Kind, ModelOperations, Operations};
 use super::service::Attempt;
 use super::values::{DIGITS, has_repeats, names_in};
 use super::versions::{Floor, Scale, Witness, numbers_in};
-use crate::programs::complaints::complain;
 use crate::programs::params::Params;
 use crate::programs::requests::{Problem, Reply, Session, quoted};
 use crate::programs::template::{CLIENT, Values};
+use crate::programs::violations::report_violation;
 
 /// An operation that has not succeeded.
 pub(super) struct Unsuccessful {
@@ -41,9 +41,9 @@ struct Numbered<'k> {
 }
 
 /// The operations of one client, one after another.
-pub(super) struct Performer<'a> {
+pub(super) struct Invoker<'a> {
     pub operations: &'a Operations,
-    pub repertoire: &'static Repertoire,
+    pub of_model: &'static ModelOperations,
     pub session: Session<'a>,
     /// Whether its reads are the final ones, which the level `eventual` checks.
     pub is_final: bool,
@@ -61,12 +61,12 @@ pub(super) fn text(value: &str) -> Value {
     Value::String(value.into())
 }
 
-impl<'a> Performer<'a> {
-    pub(super) fn new(params: &'a Params) -> Performer<'a> {
+impl<'a> Invoker<'a> {
+    pub(super) fn new(params: &'a Params) -> Invoker<'a> {
         let log = params.log().clone();
-        Performer {
+        Invoker {
             operations: &params.roles[CLIENT].operations,
-            repertoire: Repertoire::of(log.settings.model()).expect("the model has been validated"),
+            of_model: ModelOperations::of(log.settings.model()).expect("the model has been validated"),
             session: Session::new(params, None),
             is_final: false,
             draws_lengths: false,
@@ -87,7 +87,7 @@ impl<'a> Performer<'a> {
 
     /// The kinds of write that the scenario has. A compare-and-set comes last.
     pub(super) fn write_kinds(&self) -> Vec<Kind> {
-        let kinds = self.repertoire.writes.iter().copied().chain([Kind::Cas]);
+        let kinds = self.of_model.writes.iter().copied().chain([Kind::Cas]);
         kinds.filter(|kind| self.operations.has(*kind)).collect()
     }
 
@@ -178,19 +178,19 @@ impl<'a> Performer<'a> {
     }
 
     fn has_result(&self, reply: &Reply) -> bool {
-        if self.repertoire.model == Model::Counter { reply.has_group } else { names_in(&reply.result).next().is_some() }
+        if self.of_model.model == Model::Counter { reply.has_group } else { names_in(&reply.result).next().is_some() }
     }
 
     /// What the result of a read says about the object. An error says why it cannot be a state of the model.
     fn parse(&self, result: &str) -> Result<Value, String> {
-        if self.repertoire.model == Model::Counter {
+        if self.of_model.model == Model::Counter {
             let count = if result.is_empty() { Ok(0) } else { result.trim().parse() };
             return count.map(Value::Int).map_err(|_| "expected an integer as the group `value`".to_owned());
         }
         let values = self.log.values.borrow();
         values.verify(result)?;
         let distinct: BTreeSet<&str> = names_in(result).collect();
-        match self.repertoire.model {
+        match self.of_model.model {
             Model::Kv => Ok(text(&names_in(result).collect::<String>())),
             Model::ListAppend => Ok(Value::Seq(names_in(result).map(text).collect())),
             Model::Set => Ok(Value::Seq(distinct.into_iter().map(text).collect())),
@@ -203,7 +203,7 @@ impl<'a> Performer<'a> {
 
     /// Sends the requests of a read, and interprets the reply.
     async fn fetch(&mut self, values: &mut Values, is_first: bool) -> Result<Found, Unsuccessful> {
-        let kind = self.repertoire.read;
+        let kind = self.of_model.read;
         let floor = self.log.versions.borrow().floor(&values["key"]);
         let found = match self.send(kind, values, is_first).await {
             Ok(mut reply) => {
@@ -224,7 +224,7 @@ impl<'a> Performer<'a> {
     fn distrust(&mut self, kind: Kind, problem: Problem) -> Unsuccessful {
         // The trial has shown that the template is right, so the server is wrong.
         if let (Problem::Wrong(why), false) = (&problem, self.session.is_trial) {
-            complain("bad-reply", why.clone());
+            report_violation("bad-reply", why.clone());
         }
         self.session.close();
         Unsuccessful { kind, problem, outcome: OpError::Unknown }
@@ -234,7 +234,7 @@ impl<'a> Performer<'a> {
     fn check_numbers(&self, operation: Numbered<'_>, groups: &Values) -> Result<(), Problem> {
         let Numbered { kind, key, value, floor } = operation;
         let mut numbers = numbers_in(groups).map_err(Problem::Wrong)?;
-        if numbers.is_empty() || !self.repertoire.has_numbers() {
+        if numbers.is_empty() || !self.of_model.has_numbers() {
             return Ok(());
         }
         let witness = Witness {
@@ -242,7 +242,7 @@ impl<'a> Performer<'a> {
             server: self.session.entry().name().to_string(),
             at_ns: history::now_ns(),
         };
-        let is_change = kind != self.repertoire.read;
+        let is_change = kind != self.of_model.read;
         if self.log.settings.is_linearizable() {
             self.report_version(floor.check(&numbers, is_change, &witness))?;
         }
@@ -250,7 +250,7 @@ impl<'a> Performer<'a> {
         if !is_change {
             // The revision of a read is that of the store, and a set has no latest value.
             numbers.retain(|scale, _| *scale == Scale::Version && value.is_some());
-            numbers.retain(|_, _| self.repertoire.model != Model::Set);
+            numbers.retain(|_, _| self.of_model.model != Model::Set);
         }
         let assigned = self.log.versions.borrow_mut().assign(key, value, &numbers, &witness);
         self.report_version(assigned)
@@ -275,7 +275,7 @@ impl<'a> Performer<'a> {
         }
         let value = self.parse(&reply.result);
         // An object with one value has nothing after that, which a fault could have cut off.
-        let has_one_value = matches!(self.repertoire.model, Model::Register | Model::Queue);
+        let has_one_value = matches!(self.of_model.model, Model::Register | Model::Queue);
         if reply.may_be_cut && !(has_one_value && matches!(value, Ok(Value::String(_)))) {
             return Err(Problem::NoReply(format!("a fault may have cut {}", quoted(&reply.text))));
         }
@@ -285,7 +285,7 @@ impl<'a> Performer<'a> {
 
     /// Why the result of a read in the trial could be incomplete or too large, although the server is right.
     fn template_flaw(&self, reply: &Reply) -> Option<&'static str> {
-        let is_list = matches!(self.repertoire.model, Model::Kv | Model::ListAppend);
+        let is_list = matches!(self.of_model.model, Model::Kv | Model::ListAppend);
         let differ = |[first, whole]: &[String; 2]| self.parse(first).ok() != self.parse(whole).ok();
         if reply.extremes.as_ref().is_some_and(differ) {
             Some("`ok` must match the reply up to its end, but it matches before the last value")
@@ -298,10 +298,10 @@ impl<'a> Performer<'a> {
 
     /// Reads a key, or dequeues from it.
     pub(super) async fn read(&mut self, key: &str) -> Result<Found, Unsuccessful> {
-        if self.repertoire.model == Model::ListAppend {
+        if self.of_model.model == Model::ListAppend {
             return Ok(self.transaction(&[(key.to_owned(), None)]).await?.remove(0));
         }
-        let open = self.invoke(self.repertoire.read.name(), Some(key), Value::Nil);
+        let open = self.invoke(self.of_model.read.name(), Some(key), Value::Nil);
         let found = self.fetch(&mut self.arguments(&[("key", key)]), true).await;
         open.end(found.as_ref().map(|found| Some(found.value.clone())).map_err(Unsuccessful::cause));
         found
@@ -314,7 +314,7 @@ impl<'a> Performer<'a> {
 
     /// Writes a new value, and returns it. For a counter that is the amount.
     pub(super) async fn write(&mut self, kind: Kind, key: &str) -> Result<Value, Unsuccessful> {
-        let (written, value) = match self.repertoire.model {
+        let (written, value) = match self.of_model.model {
             Model::ListAppend => {
                 let value = self.new_value();
                 return self.transaction(&[(key.to_owned(), Some(value.clone()))]).await.map(|_| text(&value));
@@ -353,7 +353,7 @@ impl<'a> Performer<'a> {
         argument: Value,
         values: &mut Values,
     ) -> Result<Reply, Unsuccessful> {
-        let recorded = if kind == Kind::Delete { self.repertoire.writes[0] } else { kind };
+        let recorded = if kind == Kind::Delete { self.of_model.writes[0] } else { kind };
         let open = self.invoke(recorded.name(), Some(key), argument);
         let value = values.get("value").and_then(|value| names_in(value).next()).map(str::to_owned);
         let floor = self.log.versions.borrow().floor(key);
