@@ -491,9 +491,4 @@ impl Client {
         let push = Request::Push { id, data: data.clone(), next };
         rpc::call::<ChunkService>(first.port(PORT), &push, within).await == Ok(messages::Reply::Done)
     }
-
-    /// The most bytes of a record.
-    pub fn longest_record(&self) -> usize {
-        self.params.chunk_bytes as usize / 4 - record::HEADER
-    }
 }

@@ -1,7 +1,7 @@
 //! The command line. Each command is one module, with its flags and its help.
 //!
 //! The commands share `flags` and `reports`; `origin` and `preflight`, which find and try the run that the arguments
-//! name; and the terminal: `console`, `wrap`, `progress`, `error`. `removed` lists the names of earlier versions.
+//! name; and the terminal: `console`, `wrap`, `progress`, `error`.
 
 mod check;
 mod check_history;
@@ -20,7 +20,6 @@ mod new;
 mod origin;
 mod preflight;
 mod progress;
-mod removed;
 mod replay;
 mod reports;
 mod schema;
@@ -188,9 +187,7 @@ pub(crate) fn run(
     }
     let done = match parse(&args) {
         // clap reports help and version as errors and knows their output stream.
-        Err(error) if error.use_stderr() => {
-            Err(removed::error(&error, &args).unwrap_or_else(|| error::Usage(error).into()))
-        }
+        Err(error) if error.use_stderr() => Err(error::Usage(error).into()),
         Err(help) => console
             .print_verbatim(&text::with_dst(&wrap::wrap(&help.render().ansi().to_string(), console.width())))
             .map(|()| Exit::Passed),
