@@ -16,7 +16,7 @@ use crate::messages::{ChunkService, PORT, Request};
 use crate::namespace::NameError;
 use crate::record::{Record, len_of, records};
 use crate::server::masters;
-use crate::{Params, messages, record};
+use crate::{Params, messages};
 
 /// The pause before another attempt.
 const PAUSE: Pause = Pause::UpTo(Duration::from_millis(20));

@@ -3,30 +3,19 @@
 use owo_colors::OwoColorize;
 
 use crate::base::text::{self, count};
-use crate::sweep::unexercised::Unexercised;
+use crate::sweep::unexercised::{Features, Unexercised};
 
 /// A sweep of one system names up to this many features of each kind even without `--verbose`.
 const MAX_NAMED: usize = 2;
 
-/// One line with their numbers, or with `is_verbose` their names for each system.
+/// With `is_verbose`, their names for each system. Otherwise one line with their numbers, if the sweep has one system.
+/// A sum over several systems would count each kind of fault many times, and would tell nobody what to change.
 pub(super) fn text(Unexercised(systems): &Unexercised, width: usize, is_verbose: bool) -> String {
-    let (mut totals, mut hint) = (Vec::new(), "");
-    for (nth, noun) in ["operation", "setting", "fault kind"].into_iter().enumerate() {
-        let names: Vec<&str> = systems.values().flat_map(|it| it.lists()[nth].1).map(String::as_str).collect();
-        let total = count(names.len() as u64, noun);
-        match names.len() {
-            0 => {}
-            1..=MAX_NAMED if systems.len() == 1 => totals.push(format!("{total} ({})", names.join(", "))),
-            _ => {
-                totals.push(total);
-                hint = " (see --verbose)";
-            }
-        }
+    if !is_verbose {
+        return systems.values().next().filter(|_| systems.len() == 1).map_or(String::new(), numbers);
     }
-    if totals.is_empty() {
+    if systems.values().flat_map(Features::lists).all(|(_, names)| names.is_empty()) {
         return String::new();
-    } else if !is_verbose {
-        return format!("{}\n", format!("never exercised: {}{hint}", totals.join(", ")).dimmed());
     }
     let mut text = format!("{}\n", "never exercised".bold());
     for (system, features) in systems {
@@ -36,4 +25,24 @@ pub(super) fn text(Unexercised(systems): &Unexercised, width: usize, is_verbose:
         }
     }
     text
+}
+
+/// The line for one system; nothing if it has exercised everything.
+fn numbers(features: &Features) -> String {
+    let (mut totals, mut hint) = (Vec::new(), "");
+    for (noun, (_, names)) in ["operation", "setting", "fault kind"].into_iter().zip(features.lists()) {
+        let total = count(names.len() as u64, noun);
+        match names.len() {
+            0 => {}
+            1..=MAX_NAMED => totals.push(format!("{total} ({})", Vec::from_iter(names.iter().cloned()).join(", "))),
+            _ => {
+                totals.push(total);
+                hint = " (see --verbose)";
+            }
+        }
+    }
+    if totals.is_empty() {
+        return String::new();
+    }
+    format!("{}\n", format!("never exercised: {}{hint}", totals.join(", ")).dimmed())
 }
