@@ -58,7 +58,14 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
     let is_searched = lower::PATH.split(':').any(|directory| path.parent() == Some(directory.as_ref()));
     let has_name = || files::open(&program.root, &program.path.with_file_name(&program.name)).is_ok();
     let is_named_by_path = !is_searched && (relocation(program).is_some() || has_name());
-    let first = if is_named_by_path { to_text(&path.with_file_name(&program.name)) } else { program.name.clone() };
+    let first = if is_named_by_path {
+        to_text(&path.with_file_name(&program.name))
+    } else if program.is_test && !is_searched {
+        // A test is named after its package, and not after its file. Many tests start their first argument again.
+        to_text(&path)
+    } else {
+        program.name.clone()
+    };
     [first].into_iter().chain(program.args.iter().cloned()).collect()
 }
 
