@@ -18,6 +18,7 @@ const WORDED_PER_COMMAND: &[(&str, &str)] = &[
     ("only", "the one random stream that is reseeded"),
     ("output", "the file that the command writes"),
     ("seeds", "the seeds to run"),
+    ("strict", "fail for what is otherwise only noted"),
     ("verbose", "print the details that the default output leaves out"),
 ];
 

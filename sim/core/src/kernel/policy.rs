@@ -13,7 +13,8 @@ use crate::base::seed::{Draw, Key};
 #[serde(rename_all = "snake_case")]
 pub enum Policy {
     /// Runs tasks with random priorities, and delays one wake-up in eight. Threads are preempted at random for up to
-    /// 2 ms, or 8 ms at breakpoints, at a rate that depends on the seed. This is the default, and is intended for finding bugs.
+    /// 2 ms, or 8 ms at breakpoints, at a rate that depends on the seed. This is the default, and is intended for
+    /// finding bugs.
     #[default]
     Random,
     /// Runs tasks in the order in which they become ready, and charges no CPU time. This policy produces traces that

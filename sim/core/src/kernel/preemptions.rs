@@ -212,8 +212,8 @@ impl Preemptions {
         Some(Preempted { lasts, is_stall })
     }
 
-    /// Whether the stall of the run is at this hit. That does not depend on the length of the stall, so a search for the
-    /// shortest one can keep the seed.
+    /// Whether the stall of the run is at this hit. That does not depend on the length of the stall, so a search for
+    /// the shortest one can keep the seed.
     fn stalls(&self, draw: Draw, hit: u64) -> bool {
         if self.has_stalled || self.plan.stall.nanos() == 0 {
             return false;

@@ -57,6 +57,8 @@ enum Opening {
         one_in: u64,
         /// The hits of each thread at each site.
         hits: BTreeMap<(Thread, u64), u64>,
+        /// The thread of the first hit. It is never held, since it usually has to start the others.
+        first: Option<Thread>,
     },
     /// The steps of the change points of PCT (Burckhardt et al., ASPLOS 2010, section 2.4), at which the running thread
     /// drops below all others. It is also suspended, so that the threads which wait for timers can overtake it too.
@@ -69,7 +71,7 @@ impl Strategy {
         let (opening, length) = match policy {
             Policy::Random if key.draw(RUN, 1).below(3) == 0 => {
                 let one_in = 1 << key.draw(RUN, 2).between(2, 5);
-                (Some(Opening::Barriers { one_in, hits: BTreeMap::new() }), BARRIER_STEPS)
+                (Some(Opening::Barriers { one_in, hits: BTreeMap::new(), first: None }), BARRIER_STEPS)
             }
             Policy::Random | Policy::Fifo => (None, 0),
             Policy::Pct => {
@@ -93,7 +95,10 @@ impl Strategy {
             None if self.is_fifo => None,
             None => scatter(key, &hit),
             Some(_) if hit.is_in_go_library => None,
-            Some(Opening::Barriers { one_in, hits }) => {
+            Some(Opening::Barriers { one_in, hits, first }) => {
+                if *first.get_or_insert(hit.thread) == hit.thread {
+                    return None;
+                }
                 let of_thread = *hits.entry((hit.thread, hit.site)).and_modify(|hits| *hits += 1).or_insert(1);
                 let of_place = key.draw(hit.site, of_thread);
                 // All threads wait about equally long, so that they are in the window together.
@@ -108,8 +113,8 @@ impl Strategy {
     }
 }
 
-/// Preempts many hits, mostly at the sites that the run favours. Rarely executed code is the least tested, so the chance
-/// falls with the number of hits, as in LiteRace (Marino et al., PLDI 2009, section 3.4).
+/// Preempts many hits, mostly at the sites that the run favours. Rarely executed code is the least tested, so the
+/// chance falls with the number of hits, as in LiteRace (Marino et al., PLDI 2009, section 3.4).
 fn scatter(key: Key, hit: &Hit) -> Option<u64> {
     // About half of the first `favour / 16` hits are preempted, and the chance falls as 1/n after them.
     let favour = log_uniform(key.draw(hit.site, 0), 0, key.draw(RUN, 0).between(6, 18));

@@ -35,8 +35,8 @@ const SLOTS_PER_NODE: usize = 4;
 /// The index in the random stream of the main thread from which `AT_RANDOM` is drawn. No thread draws that far.
 const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
 
-/// AddressSanitizer's check for leaks needs ptrace(2), so it is off. The settings of the program follow ours, and so can
-/// override them.
+/// AddressSanitizer's check for leaks needs ptrace(2), so it is off. The settings of the program follow ours, and so
+/// can override them.
 const ASAN_OPTIONS: &[u8] = b"ASAN_OPTIONS=";
 const ASAN_DEFAULTS: &[u8] = b"detect_leaks=0:";
 

@@ -166,9 +166,10 @@ impl Program {
 
     /// Watches the program as a test, for deadlocks and for [leaked goroutines](Child::leak).
     ///
-    /// A Go test that is blocked when it reaches its timeout fails the run with `deadlock:NAME`. With `patience`, so does
-    /// any test that stays blocked while the run has that many events and hits of breakpoints, and no thread or goroutine
-    /// begins or ends. Such a test may only be waiting for a long job, so confirm that verdict with a higher limit.
+    /// A Go test that is blocked when it reaches its timeout fails the run with `deadlock:NAME`. With `patience`, so
+    /// does any test that stays blocked while the run has that many events and hits of breakpoints, and no thread or
+    /// goroutine begins or ends. Such a test may only be waiting for a long job, so confirm that verdict with a higher
+    /// limit.
     pub fn as_test(mut self, patience: Option<u64>) -> Program {
         (self.0.is_test, self.0.patience) = (true, patience);
         self

@@ -65,8 +65,8 @@ pub(super) fn clone(
         child.inherit_alternate_stack(thread);
     }
     thread.call.sequel.set(Some(Sequel::Child(child)));
-    // The slice may be that of a thread which was alone. With sites all slices are that long, and the loop of the thread
-    // only yields, so that the priorities decide whether the child runs first.
+    // The slice may be that of a thread which was alone. With sites all slices are that long, and the loop of the
+    // thread only yields, so that the priorities decide whether the child runs first.
     if !world::with(|world| world.preemptions.are_at_sites()) {
         thread.cpu.end_slice();
     }

@@ -43,8 +43,8 @@ use search::Shrunk;
 /// The default of `--shrink-runs`.
 const DEFAULT_RUNS: u64 = 400;
 
-/// The same for a run with preemptions at sites, which takes several attempts, as long as that run is short: with at most
-/// this many events and hits of breakpoints, it takes about 0.1 s.
+/// The same for a run with preemptions at sites, which takes several attempts, as long as that run is short: with at
+/// most this many events and hits of breakpoints, it takes about 0.1 s.
 const DEFAULT_RUNS_OF_RACE: u64 = 2000;
 const MAX_WORK_OF_RACE: u64 = 25_000;
 

@@ -95,8 +95,8 @@ impl Trial<'_> {
         self.confirm(Case { extension: "leak.toml", ..case.like(report) }, report.clone(), leaked.len())
     }
 
-    /// The warning for the runs that fail only with their stalls, if there are any. It has the shortest stall with which
-    /// the first of them still fails.
+    /// The warning for the runs that fail only with their stalls, if there are any. It has the shortest stall with
+    /// which the first of them still fails.
     pub(super) fn blame_stall(&self, case: Case<'_>, stalled: &[Report]) -> Result<Option<Failed>> {
         let Some(mut report) = stalled.first().cloned() else { return Ok(None) };
         let lasting = |milliseconds| Time::from_nanos(milliseconds * MILLISECOND);

@@ -315,7 +315,8 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// Builds the executable of a test and its helpers, unless this process has done so, and returns the path of the former.
+/// Builds the executable of a test and its helpers, unless this process has done so, and returns the path of the
+/// former.
 fn executable(task: &Task<'_>) -> Result<PathBuf> {
     let built: Result<Vec<PathBuf>, _> =
         task.system.description().executables.iter().map(Executable::prepare).collect();

@@ -44,7 +44,7 @@ fn a_race_between_two_plain_stores_needs_memory_breakpoints_and_shrinks_to_one_o
 
 #[test]
 fn barriers_hold_all_threads_of_a_kind_in_one_window() {
-    assert_has(&Subject::new().dst("test --seeds 600 -- ./subject crowds", 1), &["consume: Assertion"]);
+    assert_has(&Subject::new().dst("test --seeds 1000 -- ./subject crowds", 1), &["consume: Assertion"]);
 }
 
 #[test]

@@ -209,8 +209,8 @@ fn faults_beyond_the_restart_budget_are_skipped() {
     let crashes = "main = '2s'\n[[fault]]\nevery = '200ms'\nfor = '10ms'\ndo.crash = 'server'\n";
     let [free, limited] =
         ["", "restart_budget = 3\n"].map(|budget| counters(&store("sync", &format!("{budget}{crashes}"))));
-    assert!(free["fault.crash"].as_u64() > Some(3) && free["fault.refused"].is_null(), "{free}");
-    assert!(limited["fault.crash"] == 3 && limited["fault.refused"].as_u64() > Some(0), "{limited}");
+    assert!(free["crash"].as_u64() > Some(3) && free["fault.refused"].is_null(), "{free}");
+    assert!(limited["crash"] == 3 && limited["fault.refused"].as_u64() > Some(0), "{limited}");
 }
 
 #[test]
@@ -225,5 +225,5 @@ fn clients_keep_to_their_maximum_rate() {
 #[test]
 fn the_number_of_seeds_that_share_a_setup_cannot_be_drawn() {
     let directory = store("sync", "seeds_per_setup = { draw = [1, 8] }\n");
-    assert!(dst(&directory, "check store.toml").end().expect(2).err.contains("it cannot be drawn"));
+    assert!(dst(&directory, "check store.toml").end().expect(2).out.contains("it cannot be drawn"));
 }

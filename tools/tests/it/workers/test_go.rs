@@ -58,7 +58,7 @@ fn the_example_of_the_help_works() {
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn allocation_takes_virtual_time() {
-    assert_has(&Module::new().dst("test ./busy -count 3", 0), &["1 passed (3 runs, "]);
+    assert_has(&Module::new().dst("test ./busy -count 3", 0), &["\t1 passed"]);
 }
 
 #[test]

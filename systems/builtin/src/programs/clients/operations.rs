@@ -177,7 +177,7 @@ impl Operations {
         Ok(())
     }
 
-    /// The of_model of the model, if the table has enough of its operations and no others.
+    /// The operations of the model, if the table has enough of its operations and no others.
     fn of_model(&self, model: Option<Model>) -> Result<&'static ModelOperations, Diagnostic> {
         let help = MODELS.iter().map(ModelOperations::describe).collect::<Vec<_>>().join("\n");
         let help = format!("`history.model` determines the operations, and defaults to \"kv\":\n{help}");

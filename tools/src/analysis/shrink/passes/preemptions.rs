@@ -41,6 +41,7 @@ pub(crate) fn quick() -> Vec<Box<dyn Pass>> {
     all.extend([Box::new(OneSite) as Box<dyn Pass>, Box::new(Afresh), Box::new(List), Box::new(Prefix)]);
     all.extend(halvings(SHORT).map(|size| Box::new(IfShort(Sites { size })) as Box<dyn Pass>));
     all.extend(halvings(SHORT).map(|size| Box::new(IfShort(Chunks { size })) as Box<dyn Pass>));
+    all.push(Box::new(OtherHit));
     all
 }
 
@@ -130,6 +131,21 @@ impl Pass for Single {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let listed = case.preemptions.as_deref().filter(|listed| listed.len() > 1).unwrap_or_default();
         listed.iter().rev().take(2 * FEW).map(|preemption| with(case, [preemption.clone()])).collect()
+    }
+}
+
+/// Keeps one of a few preemptions, and moves it to one of the first hits of its site. Another preemption may have
+/// served only to let the threads reach that site in another order.
+struct OtherHit;
+
+impl Pass for OtherHit {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        const HITS: u64 = 6;
+        let listed = case.preemptions.as_deref().filter(|listed| (2..=FEW).contains(&listed.len())).unwrap_or_default();
+        let moved = |model: &ListedPreemption| {
+            Vec::from_iter((1..=HITS).map(|hit| with(case, [ListedPreemption { hit, ..model.clone() }])))
+        };
+        listed.iter().rev().flat_map(moved).collect()
     }
 }
 
