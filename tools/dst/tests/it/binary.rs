@@ -79,3 +79,17 @@ fn the_manual_has_a_page_for_each_listed_command() {
     assert!(sweep.contains(r"\-\-seeds") && !sweep.contains("cargo dst"), "{sweep}");
     assert!(page("dst-worker.1").is_err());
 }
+
+#[test]
+fn a_sweep_of_several_systems_is_an_overview_that_ends_with_a_next_step() {
+    let run = |line: &str, code| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dst"));
+        let output = command.current_dir(crate::root()).args(line.split(' ')).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let overview = run("sweep scenarios/lock scenarios/sequencer --seeds 2", 0);
+    assert!(!overview.contains("not enforced") && !overview.contains("never exercised"), "{overview}");
+    let next = overview.lines().find_map(|line| line.split_once("dst ")).expect(&overview).1;
+    assert!(next.contains("--planted") && run(next, 1).contains("FAIL"), "{overview}");
+}

@@ -26,12 +26,17 @@ struct Topic {
     items: Vec<String>,
     /// The most items that are listed without `--verbose`.
     most: usize,
+    /// Whether it is to be expected when each scenario has only a few runs, or when scenarios declare their failures.
+    is_routine: bool,
 }
 
-/// At most [`MAX_ITEMS`] lines for each kind of finding, or with `is_verbose` all.
+/// At most [`MAX_ITEMS`] lines for each kind of finding, or with `is_verbose` all. A sweep of several systems is an
+/// overview, which has the routine findings only with `is_verbose`.
 pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     let (mut text, mut is_shortened) = (String::new(), false);
-    for Topic { noun, what, items, most } in topics(summary).into_iter().filter(|topic| !topic.items.is_empty()) {
+    let is_overview = summary.systems.len() > 1 && !is_verbose;
+    let is_shown = |topic: &Topic| !(topic.items.is_empty() || is_overview && topic.is_routine);
+    for Topic { noun, what, items, most, .. } in topics(summary).into_iter().filter(is_shown) {
         let items: Vec<String> = items.iter().map(|item| clipped(ITEM_BYTES, item).replace('\n', " ")).collect();
         if items.len() <= most {
             text.extend(items.iter().map(|item| format!("  {item}\n")));
@@ -46,7 +51,8 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
 }
 
 fn topics(summary: &Summary) -> [Topic; 11] {
-    let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
+    let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS, is_routine: false };
+    let routine = |noun, what, items| Topic { is_routine: true, ..topic(noun, what, items) };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
     let abandoned =
@@ -84,17 +90,17 @@ fn topics(summary: &Summary) -> [Topic; 11] {
     [
         topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
         topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
-        topic("kind", "of operation that never succeeded", unsuccessful.collect()),
+        routine("kind", "of operation that never succeeded", unsuccessful.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
-        topic("scenario", "with declared or known failures, which count as passed", declared.collect()),
-        topic("expectation", "of [expect.sweep] not enforced: the sweep is too short", not_yet(true)),
+        routine("scenario", "with declared or known failures, which count as passed", declared.collect()),
+        routine("expectation", "of [expect.sweep] not enforced: the sweep is too short", not_yet(true)),
         topic("expectation", "of [expect.sweep] not met so far, and not enforced", not_yet(false)),
         topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),
-        Topic { most: 0, ..topic("probe", "never held in any run", never.collect()) },
+        Topic { most: 0, ..routine("probe", "never held in any run", never.collect()) },
         Topic {
             most: 0,
-            ..topic(
+            ..routine(
                 "scenario",
                 "saturated: more seeds add no coverage, but may still find rare bugs",
                 saturated.collect(),

@@ -8,11 +8,13 @@ mod details;
 mod failures;
 mod unexercised;
 
+use std::path::Path;
+
 use comfy_table::{Attribute, Cell, CellAlignment, Color, Table, presets};
 use owo_colors::OwoColorize;
 
 use crate::base::exit::Exit;
-use crate::base::text::{count, quoted, short};
+use crate::base::text::{count, dst, quoted, short};
 use crate::catalog::registry::Registry;
 use crate::report::{metrics, table, unmatched};
 use crate::sweep::summary::{ScenarioRow, Summary};
@@ -30,6 +32,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     sections.push(unexercised::text(&summary.unexercised, width, is_verbose));
     sections.push(unmatched::of_sweep(summary, is_verbose));
     sections.push(attention::text(summary, is_verbose));
+    sections.extend(next_step(summary, registry));
     sections.push(verdict(summary));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
@@ -82,6 +85,25 @@ fn numbers(titles: &[&str], rows: impl Iterator<Item = Vec<Cell>>, width: usize)
         column.set_cell_alignment(if i == 0 { CellAlignment::Left } else { CellAlignment::Right });
     }
     table::lines(table, width)
+}
+
+/// After a sweep of several systems has passed, which is usually a user's first one: a command that finds the planted
+/// bug that needs the fewest seeds.
+fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<String> {
+    if summary.systems.len() < 2 || summary.verdict().exit() != Exit::Passed {
+        return None;
+    }
+    let mut searches = Vec::new();
+    for row in &summary.scenarios {
+        let name = Path::new(&row.path).file_stem().unwrap_or_default();
+        for bug in registry.get(&row.system).iter().flat_map(|entry| &entry.description.planted) {
+            let in_scenario = bug.found_by.iter().filter(|search| name == search.scenario.as_str());
+            searches.extend(in_scenario.map(|search| (search.within, &row.path, &bug.name)));
+        }
+    }
+    let (seeds, scenario, bug) = searches.into_iter().min()?;
+    let command = format!("{} sweep {} --seeds {seeds} --planted {bug}", dst(), quoted(scenario));
+    Some(format!("--verbose shows the details. To see a failure, enable a planted bug:\n  {command}\n"))
 }
 
 fn verdict(summary: &Summary) -> String {
