@@ -1,5 +1,5 @@
 //! A server that keeps a register in memory, and therefore loses acknowledged writes in a crash.
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
@@ -28,13 +28,17 @@ impl System for Forgetful {
 
 async fn server(_: Rc<Params>) {
     let mut calls = rpc::Server::<Forgetful>::bind(1).unwrap();
-    let register = Cell::new(None);
+    let mut register = None; // The bug: a crash loses this value.
     loop {
         let call = calls.recv().await;
-        call.responder.send(&match call.request {
-            Op::Write { value } => (register.set(Some(value)), Ret::Done).1,
-            _ => Ret::Value(register.get()),
-        });
+        let reply = match call.request {
+            Op::Write { value } => {
+                register = Some(value);
+                Ret::Done
+            }
+            _ => Ret::Value(register),
+        };
+        call.responder.send(&reply);
     }
 }
 

@@ -155,6 +155,7 @@ fn check_page(text: &str) -> usize {
                     "rust" if body.contains(r#"print("invoke""#) => {
                         "systems/examples/apps/axum/src/bin/history-client.rs"
                     }
+                    "rust" if body.contains("Forgetful") => "sim/examples/register.rs",
                     "rust" => "tools/template/main.rs",
                     _ => "tools/template/nightly.yml",
                 };
