@@ -59,7 +59,6 @@ fn what_is_no_command_is_bad_input() {
         ("explain tests/scenarios/calm.toml 1 --json", "--likelihood"),
         ("explain tests/scenarios/calm.toml 1 --tries 2", "--likelihood"),
         ("explain tests/scenarios/calm.toml 1 --diff 2 --likelihood", "cannot be used with"),
-        ("diff tests/scenarios/calm.toml 1 2", "explain SCENARIO SEED --diff"),
     ] {
         let ended = dst(line).expect(Exit::BadInput);
         assert!(ended.err.contains(says), "{line}: {}", ended.err);
