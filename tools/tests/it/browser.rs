@@ -104,7 +104,7 @@ impl Browser {
         message
     }
 
-    /// Opens a page in a window of that size, with a colour scheme.
+    /// Opens a page in a window of that size, with a colour scheme, and waits until it takes input.
     #[track_caller]
     pub(crate) fn open(&mut self, url: &str, (width, height): (u32, u32), scheme: &str) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
@@ -115,6 +115,8 @@ impl Browser {
         self.ask("Page.navigate", json!({ "url": "about:blank" }));
         self.ask("Page.navigate", json!({ "url": url }));
         while self.next()["method"] != "Page.loadEventFired" {}
+        // The page of a run unpacks its data after the load event, and ignores clicks until `ready` resolves.
+        self.value("typeof ready == 'undefined' || ready");
     }
 
     /// The value of an expression, also if it is promised.

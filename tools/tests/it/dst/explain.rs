@@ -80,7 +80,7 @@ fn the_page_works_in_a_browser() {
     let url = format!("file://{}", page(directory.path(), &crash()).display());
     for (scheme, ground) in [("light", "rgb(255, 255, 255)"), ("dark", "rgb(20, 24, 31)")] {
         browser.open(&url, (1600, 1000), scheme);
-        assert_eq!(browser.value("ready.then(() => getComputedStyle(document.body).backgroundColor)"), ground);
+        assert_eq!(browser.value("getComputedStyle(document.body).backgroundColor"), ground);
         // It opens at the failure, which is selected and in view.
         let failure = browser.value("page.run.failure.event");
         assert_eq!(browser.value("page.timeline.selected"), failure);
@@ -118,7 +118,7 @@ fn the_page_works_in_a_browser() {
         let hash = browser.value("new Promise((done) => setTimeout(() => done(location.hash), 100))");
         assert!(hash.as_str().unwrap().contains("q=node%3Aserver"), "{hash}");
         browser.open(&format!("{url}{}", hash.as_str().unwrap()), (800, 600), scheme);
-        assert_eq!(browser.value("ready.then(() => page.timeline.matches.length)"), left);
+        assert_eq!(browser.value("page.timeline.matches.length"), left);
         // For whoever changes the page, to look at.
         browser.screenshot(&tmp.join(format!("page-{scheme}-small.png")));
     }
@@ -133,7 +133,7 @@ fn a_frame_of_a_long_run_draws_only_what_fits_the_window_of_a_browser() {
     let url = format!("file://{}", page(directory.path(), "tests/others/long.toml 1").display());
     browser.ask("Performance.enable", json!({ "timeDomain": "threadTicks" }));
     browser.open(&url, (1600, 1000), "light");
-    assert!(browser.value("ready.then(() => page.run.count)").as_u64().unwrap() > 200_000);
+    assert!(browser.value("page.run.count").as_u64().unwrap() > 200_000);
     // CPU time, unlike real time, does not depend on the host's load.
     let metrics = browser.ask("Performance.getMetrics", json!({}));
     let tasks = metrics["metrics"].as_array().unwrap().iter().find(|metric| metric["name"] == "TaskDuration");
@@ -241,8 +241,7 @@ fn lanes_show_pauses_and_no_refused_faults_in_a_browser() {
     fs::write(&scenario, text).unwrap();
     let file = page(directory.path(), &format!("{} 1", scenario.display()));
     browser.open(&format!("file://{}", file.display()), (1600, 1000), "light");
-    let pauses =
-        "ready.then(() => page.timeline.paused.map((lane) => lane.map((span) => (span.to - span.from) / 1e6)))";
+    let pauses = "page.timeline.paused.map((lane) => lane.map((span) => (span.to - span.from) / 1e6))";
     assert_eq!(browser.value(pauses), json!([[], [200], [400]]));
     assert_eq!(
         browser.value("page.timeline.draw(), page.timeline.hits.filter((bar) => bar.text === 'paused').length"),

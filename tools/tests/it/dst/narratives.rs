@@ -234,7 +234,7 @@ fn the_page_opens_on_the_late_message_and_folds_the_bystanders_in_a_browser() {
     let page = directory.path().join("run.html");
     explain(&directory, DELAY, &format!("-o {}", page.display()));
     browser.open(&format!("file://{}", page.display()), (1600, 1000), "light");
-    let window = "ready.then(() => [0 < page.timeline.begin, page.timeline.begin < 1.01e8, page.timeline.end > 9e8])";
+    let window = "[0 < page.timeline.begin, page.timeline.begin < 1.01e8, page.timeline.end > 9e8]";
     assert_eq!(browser.value(window), json!([true, true, true]));
     let lanes = "page.timeline.open.map((node) => page.run.nodes[node])";
     assert_eq!(browser.value(lanes), json!(["server-0", "client-0"]));

@@ -249,8 +249,7 @@ fn the_page_opens_on_the_damage_and_the_failure_in_a_browser() {
         let file = directory.path().join(name);
         on(scenario, &format!("explain FILE 1 -o {}", file.display())).expect(Exit::Passed);
         browser.open(&format!("file://{}", file.display()), (1600, 1000), "light");
-        let view =
-            "ready.then(() => [page.timeline.begin < page.run.ops[0].from, page.run.failure.at < page.timeline.end])";
+        let view = "[page.timeline.begin < page.run.ops[0].from, page.run.failure.at < page.timeline.end]";
         assert_eq!(browser.value(view), json!([true, true]));
 
         let labels = "page.timeline.draw(), page.timeline.labels.map((label) => label.text).join('|')";
