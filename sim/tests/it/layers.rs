@@ -1,6 +1,7 @@
-//! The directories of each part of `seedbed` import downwards only, and unsafe code stays in its place.
+//! The directories of each part of `seedbed`, and of the system `programs`, import downwards only, and unsafe code
+//! stays in its place.
 //!
-//! The table in the `lib.rs` of a part defines its layers. Cargo enforces the order of the parts themselves.
+//! The table in the `lib.rs` or `mod.rs` of a part defines its layers. Cargo enforces the order of the crates.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,9 +16,10 @@ fn source_directory(part: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(part).join("src")
 }
 
-fn layers(part: &str) -> Layers {
+/// Reads the table of layers in the documentation of a root module.
+fn layers(root_file: &Path) -> Layers {
     let mut layers = Layers::new();
-    for line in fs::read_to_string(source_directory(part).join("lib.rs")).unwrap().lines() {
+    for line in fs::read_to_string(root_file).unwrap().lines() {
         let cells: Vec<&str> = line.split(" | ").collect();
         if let ["//!", layer, directories, _] = cells[..]
             && let Ok(layer) = layer.parse()
@@ -58,19 +60,32 @@ fn upward<'a>(layers: &Layers, file: &Path, code: &'a str) -> Vec<&'a str> {
     .collect()
 }
 
+/// The lines below a root module that import upwards. `edit` makes the paths in a file relative to that module.
+fn upward_below(root_file: &Path, edit: impl Fn(String) -> String) -> Vec<String> {
+    let (root, layers) = (root_file.parent().unwrap(), layers(root_file));
+    let files = sources(root);
+    assert!(files.len() > 40);
+    let mut wrong = Vec::new();
+    for path in files.iter().filter(|path| *path != root_file) {
+        let (file, code) = (path.strip_prefix(root).unwrap(), edit(fs::read_to_string(path).unwrap()));
+        wrong.extend(upward(&layers, file, &code).iter().map(|line| format!("{}: {line}", path.display())));
+    }
+    wrong
+}
+
 #[test]
 fn imports_point_downwards() {
-    let mut wrong = Vec::new();
     for part in PARTS {
-        let (root, layers) = (source_directory(part), layers(part));
-        let files = sources(&root);
-        assert!(files.len() > 40);
-        for path in files.iter().filter(|path| !path.ends_with("lib.rs")) {
-            let (file, code) = (path.strip_prefix(&root).unwrap(), fs::read_to_string(path).unwrap());
-            wrong.extend(upward(&layers, file, &code).iter().map(|line| format!("{}: {line}", path.display())));
-        }
+        assert_eq!(upward_below(&source_directory(part).join("lib.rs"), |code| code), [""; 0]);
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn the_imports_of_the_system_for_programs_point_downwards() {
+    let root_file = source_directory("../systems/builtin").join("programs/mod.rs");
+    // All built-in systems share the module `violations`, which imports nothing of theirs.
+    let edit = |code: String| code.replace("crate::violations", "violations").replace("crate::programs::", "crate::");
+    assert_eq!(upward_below(&root_file, edit), [""; 0]);
 }
 
 /// The workspace denies unsafe code, so each file that has some must allow it. The catalogues of events and probes are
@@ -90,7 +105,7 @@ fn only_the_boundary_has_unsafe_code() {
 
 #[test]
 fn each_way_upwards_is_noticed() {
-    let (layers, file) = (layers("core"), Path::new("kernel/step.rs"));
+    let (layers, file) = (layers(&source_directory("core").join("lib.rs")), Path::new("kernel/step.rs"));
     for line in [
         "use crate::world::World;",
         "crate::devices::f();",

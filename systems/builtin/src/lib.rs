@@ -10,6 +10,7 @@
 mod maelstrom;
 mod programs;
 mod test;
+mod violations;
 
 use seedbed::scenario::Draft;
 use seedbed::{DynSystem, System};

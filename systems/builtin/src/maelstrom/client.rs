@@ -9,7 +9,8 @@ use serde_json::Value as Json;
 
 use super::params::{Params, Workload};
 use super::requests::Request;
-use super::wire::{self, Wire, excerpt, report_violation};
+use super::wire::{self, Wire, excerpt};
+use crate::violations::report_violation;
 
 /// The codes of errors after which an operation has certainly not happened. All others are indefinite.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];

@@ -10,7 +10,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
 use super::params::{Params, Workload};
-use super::wire::{self, INITIALIZER, SERVICES, Wire, excerpt, report_violation};
+use super::wire::{self, INITIALIZER, SERVICES, Wire, excerpt};
+use crate::violations::report_violation;
 
 seedbed::event! {
     /// A node has sent a message to a node or to a service.

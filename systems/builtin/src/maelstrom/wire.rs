@@ -2,9 +2,7 @@
 
 use std::fmt::Display;
 
-use seedbed::check::{Invariant, Violation};
 use seedbed::codec::{self, Description};
-use seedbed::event::{self, On};
 use seedbed::net::UdpSocket;
 use seedbed::trace::{Data, Fields};
 use seedbed::{Addr, NodeId, node};
@@ -91,26 +89,7 @@ fn describe(line: &str) -> Description {
     Description { name, text: format!("{data}{ids}"), data: data.into() }
 }
 
-/// Fails the run with the signature `maelstrom:ABOUT`.
-pub(super) fn report_violation(about: &'static str, text: String) {
-    event::note(Reported(about, text));
-}
-
 /// The beginning of a text of any length.
 pub(super) fn excerpt(text: impl Display) -> String {
     text.to_string().chars().take(400).collect()
-}
-
-struct Reported(&'static str, String);
-
-/// The oracle behind [`report_violation`].
-#[derive(Default)]
-pub(super) struct ReportedViolations;
-
-impl Invariant for ReportedViolations {
-    const NAME: &'static str = "maelstrom";
-
-    fn subscribe(on: &mut On<Self>) {
-        on.note(|_, _, Reported(about, text)| Err(Violation::about(*about, text)));
-    }
 }

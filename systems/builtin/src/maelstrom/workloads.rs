@@ -15,7 +15,8 @@ use super::client::{Connection, RETRY};
 use super::consumer::{self, Consumer};
 use super::params::{Params, Workload};
 use super::requests::{Echo, Generate, Request};
-use super::wire::{NODE, report_violation};
+use super::wire::NODE;
+use crate::violations::report_violation;
 
 /// How long a node may take to initialize itself: a little less than the default of `setup` in `[run]`.
 const INITIALIZATION: Duration = Duration::from_secs(9);

@@ -1,26 +1,24 @@
 //! The system `programs`: unmodified servers and clients, which the scenario specifies.
 //!
-//! | file | contents |
-//! |---|---|
-//! | `params`, `role`, `template`, `validation` | the keys of `[system]`, their placeholders and their validation |
-//! | `output`, `search`, `folds` | lines become events; the search for patterns; the selectors, invariants and metrics over events |
-//! | `requests` | a command, a message or an HTTP request, and the patterns for its reply |
-//! | `setup` | disks, steps and actions, and the wait for the servers |
-//! | `server`, `clients` | what runs on the nodes |
-//! | `violations` | the failures that the system reports itself |
+//! A directory imports only from lower layers.
+//!
+//! | layer | directory | contents |
+//! |---|---|---|
+//! | 0 | `base` | texts with placeholders, and the search for patterns |
+//! | 1 | `wire` | the transports for requests, and the classification of replies |
+//! | 2 | `config` | the keys of `[system]`, and their validation |
+//! | 3 | `session` | a client's link to one server at a time |
+//! | 4 | `setup` | initial disks, steps and actions, and the wait for the servers |
+//! | 5 | `server` | what runs on a server |
+//! | 6 | `clients` | the workloads of the role `client`, and the checks of their history |
 
+mod base;
 mod clients;
-mod folds;
-mod output;
-mod params;
-mod requests;
-mod role;
-mod search;
+mod config;
 mod server;
+mod session;
 mod setup;
-mod template;
-mod validation;
-mod violations;
+mod wire;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,18 +31,20 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
-use clients::history::{Judged, Printed};
+use base::template::CLIENT;
+use clients::history::{HistoryFitsModel, HistoryIsLinearizable, Printed, TransactionsAreIsolated};
 use clients::service::{RepliesMatch, ServersServe};
 use clients::versions::VersionsHold;
 use clients::watch::WatchesHold;
-use clients::{connect, mixed, operations, program, read_all, trial};
-use folds::{Candidates, Invariant, Metrics, Selector};
-use output::{Event, READY, event_name};
-use params::Params;
-use requests::{Requests, SHELL};
-use role::Mount;
-pub(crate) use role::Source;
-use template::CLIENT;
+use clients::{connect, mixed, program, read_all, trial};
+use config::events::{Event, READY, event_name};
+use config::folds::{Candidates, Invariant, Metrics, Selector};
+use config::params::Params;
+use config::request::Requests;
+pub(crate) use config::role::Source;
+use config::role::{Mount, installed};
+use config::{operations, role};
+use wire::SHELL;
 
 pub(crate) const NAME: &str = "programs";
 
@@ -133,7 +133,7 @@ impl Programs {
         }
         if has_program || has("operations") {
             m.some_ops::<Printed>(|kind| client.is_none_or(|client| records(client, kind)));
-            m.check::<Judged<0>>().check::<Judged<1>>().check::<Judged<2>>();
+            m.check::<HistoryIsLinearizable>().check::<TransactionsAreIsolated>().check::<HistoryFitsModel>();
         }
         if has("operations") {
             m.check::<VersionsHold>().check::<WatchesHold>().check::<ServersServe>().check::<RepliesMatch>();
@@ -240,11 +240,6 @@ fn records(client: &Value, kind: &str) -> bool {
         .is_none_or(|model| operations::is_recorded(kind, model, |it| table.contains_key(it)))
 }
 
-/// An executable is named as it is written, so that two files of one name differ.
-fn installed(command: &str) -> Executable {
-    Executable::installed(command).named(command)
-}
-
 /// Adds the executables of a request or a list of requests that has not been validated, each with the role or the node
 /// on which it runs. That is `home` unless the request names another.
 fn add_commands<'a>(requests: &'a Value, home: &'a str, commands: &mut Vec<(&'a str, &'a str)>) {
@@ -269,8 +264,8 @@ impl System for Programs {
     type Params = Params;
 
     fn describe(m: &mut Manifest<Self>) {
-        m.name(NAME, "Unmodified executables that the scenario specifies")
-            .invariant::<violations::ReportedViolations>();
+        m.name(NAME, "Unmodified executables that the scenario specifies");
+        m.named_invariant("program", crate::violations::oracle);
         m.allow_snapshots();
     }
 

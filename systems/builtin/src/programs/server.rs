@@ -10,11 +10,12 @@ use seedbed::sync::mpsc;
 use seedbed::system::{has_failed_permanently, has_had_disk_fault, note_hint, quiet_time_left, setup_time_left};
 use seedbed::{NodeId, event, history, node, task, time};
 
-use super::output::{self, READY};
-use super::params::Params;
-use super::role::Ready;
-use super::setup;
-use super::template::CLIENT;
+use crate::programs::base::search;
+use crate::programs::base::template::{CLIENT, Node};
+use crate::programs::config::events::{self, READY};
+use crate::programs::config::params::Params;
+use crate::programs::config::role::Ready;
+use crate::programs::setup;
 
 /// How many lines of a server an error of the setup shows.
 const LAST_LINES: usize = 5;
@@ -40,7 +41,7 @@ fn starts_of(server: NodeId) -> Starts {
 }
 
 /// When a server has booted last, in virtual nanoseconds.
-pub(super) fn booted_ns(server: NodeId) -> u64 {
+pub(crate) fn booted_ns(server: NodeId) -> u64 {
     starts_of(server).last_ns
 }
 
@@ -51,12 +52,17 @@ fn refuses_to_start(server: NodeId) -> bool {
 }
 
 /// Whether a server need not serve after the heal.
-pub(super) fn is_lost(server: NodeId) -> bool {
+pub(crate) fn is_lost(server: NodeId) -> bool {
     has_failed_permanently(server) || refuses_to_start(server)
 }
 
+/// The servers that must serve after the heal, among those with which the built-in clients connect.
+pub(crate) fn surviving(params: &Params) -> Vec<&Node> {
+    params.servers().into_iter().filter(|server| !is_lost(server.id)).collect()
+}
+
 /// Completes when half of the servers of a role are lost because some of them refuse to start.
-pub(super) async fn too_many_refuse(params: &Params) {
+pub(crate) async fn too_many_refuse(params: &Params) {
     let servers = || params.nodes().iter().filter(|node| node.role != CLIENT);
     if !servers().any(|server| has_had_disk_fault(server.id)) {
         return pending().await;
@@ -71,7 +77,7 @@ pub(super) async fn too_many_refuse(params: &Params) {
 }
 
 /// The code of a server.
-pub(super) async fn serve(params: Rc<Params>) {
+pub(crate) async fn serve(params: Rc<Params>) {
     let this = node::this();
     STARTS.with_borrow_mut(|starts| {
         let starts = starts.entry(this).or_default();
@@ -89,7 +95,7 @@ pub(super) async fn serve(params: Rc<Params>) {
         task::spawn(setup::after_starts(params.clone(), ready_lines));
     }
     let watcher = move |line: &str, _| {
-        let is_ready = matches!(&params.roles[&role].ready, Some(Ready::Line(pattern)) if super::search::captures(&pattern.0, line).is_some());
+        let is_ready = matches!(&params.roles[&role].ready, Some(Ready::Line(pattern)) if search::captures(&pattern.0, line).is_some());
         if is_ready || setup_time_left().is_some() {
             let mut starts = params.starts.borrow_mut();
             let start = starts.entry(this).or_default();
@@ -99,9 +105,9 @@ pub(super) async fn serve(params: Rc<Params>) {
         }
         if is_ready {
             _ = ready_sender.send(());
-            event::observe_named(&output::event_name(READY), toml::Table::new());
+            event::observe_named(&events::event_name(READY), toml::Table::new());
         }
-        output::observe(&params.events, line);
+        events::observe(&params.events, line);
     };
     server.serve_watched(watcher).await;
 }

@@ -4,115 +4,19 @@ use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-use check::jepsen::{self, Model, Options, Rejected, Value};
+use check::jepsen::{Options, Rejected, Value};
 use check::transactions::Level;
-use schemars::JsonSchema;
 use seedbed::check::{Check, Finished, Verdict};
 use seedbed::history::{Op, OpClass};
-use seedbed::scenario::{Diagnostic, suggest};
 use seedbed::trace::Data;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 
 use super::log::Log;
-use crate::programs::template::{Scope, Template};
-
-/// The model for a client whose output is not a history.
-const NONE: &str = "none";
-
-/// How the clients' history is checked. The keys correspond to the options of `dst check-history`.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct CheckSettings {
-    /// The model of the data that the operations read and write. With `"none"`, each line of output counts as an
-    /// operation and is not checked.
-    model: String,
-    /// The consistency level to check: an isolation level as Elle names it or, for some models, `"eventual"` or
-    /// `"bounds"`. The default is the strongest level. It can be a placeholder for a setting.
-    level: Option<String>,
-    /// Whether each value has the form `[key value]`, with an independent object for each key. By default, this is
-    /// assumed if the history is unambiguous.
-    independent: Option<bool>,
-    /// The initial value, count or elements of each object. For a bank, this is the total balance.
-    initial: Option<serde_json::Value>,
-    /// Whether the balances of a bank may be negative.
-    allow_negative_balances: bool,
-}
-
-impl Default for CheckSettings {
-    fn default() -> CheckSettings {
-        CheckSettings {
-            model: "kv".to_owned(),
-            level: None,
-            independent: None,
-            initial: None,
-            allow_negative_balances: false,
-        }
-    }
-}
-
-impl CheckSettings {
-    pub(in crate::programs) fn model(&self) -> Option<Model> {
-        Model::named(&self.model)
-    }
-
-    /// These settings with the placeholders in `level` replaced.
-    pub(in crate::programs) fn filled(self, scope: Scope<'_>) -> Result<CheckSettings, Diagnostic> {
-        let level = self.level.as_ref().map(|level| Template::new(level).try_fill(scope, str::to_owned));
-        Ok(CheckSettings { level: level.transpose()?, ..self })
-    }
-
-    /// Whether the operations must take effect in the order of real time.
-    pub(super) fn is_linearizable(&self) -> bool {
-        self.check() == Some(0)
-    }
-
-    /// A key that describes only the output of a program.
-    pub(in crate::programs) fn key_of_programs(&self) -> Option<&'static str> {
-        let keys = [("history.initial", self.initial.is_some()), ("history.independent", self.independent.is_some())];
-        keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
-    }
-
-    pub(super) fn is_eventual(&self) -> bool {
-        self.level.as_deref() == Some("eventual")
-    }
-
-    fn options(&self) -> Options {
-        let CheckSettings { level, independent, allow_negative_balances, .. } = self.clone();
-        let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
-        let model = Model::named(&self.model);
-        Options { model, level, independent, initial, allow_negative_balances, ..Options::default() }
-    }
-
-    /// Returns the error in its keys, if any.
-    pub(in crate::programs) fn first_error(&self) -> Option<Diagnostic> {
-        let options = self.options();
-        if self.model == NONE {
-            return (options != Options::default())
-                .then(|| Diagnostic::error("the model `none` takes no other settings"));
-        } else if options.model.is_none() {
-            let help = suggest(&self.model, "models", Model::ALL.iter().map(|model| model.names()[0]).chain([NONE]));
-            return Some(Diagnostic::error(format!("unknown model `{}`", self.model)).help(help));
-        }
-        match jepsen::History::default().check(&options).err()? {
-            jepsen::Error::Options { title, help } => Some(Diagnostic::error(title).help(help)),
-            error => Some(Diagnostic::error(error.to_string())),
-        }
-    }
-
-    /// The index of its check in [`CHECKS`]. The names are those of native systems.
-    fn check(&self) -> Option<usize> {
-        Some(match Model::named(&self.model)? {
-            Model::ListAppend | Model::RwRegister => 1,
-            Model::Bank => 2,
-            _ if self.level.as_ref().is_some_and(|level| level != "linearizable") => 2,
-            _ => 0,
-        })
-    }
-}
+use crate::programs::config::history::Checker;
 
 /// An operation of a client. The checker reads the log, and this stands for it in traces and reports.
 #[derive(Clone)]
-pub(in crate::programs) struct Printed {
+pub(crate) struct Printed {
     kind: &'static str,
     /// The fields `key` and `value` of the invocation, unless they are nil.
     fields: Rc<[(&'static str, Value)]>,
@@ -122,7 +26,7 @@ pub(in crate::programs) struct Printed {
 }
 
 impl Printed {
-    pub(in crate::programs) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
+    pub(crate) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
         let f = invocation.field("f").and_then(Value::name).unwrap_or("txn");
         let kind = Printed::KINDS.iter().find(|kind| **kind == f).unwrap_or(&"other");
         let field = |name| Some((name, invocation.field(name).filter(|value| **value != Value::Nil)?.clone()));
@@ -132,7 +36,7 @@ impl Printed {
         Printed { kind, fields, text, class: class(f, invocation), log: log.clone() }
     }
 
-    pub(in crate::programs) fn line(log: &Rc<Log>, line: &str) -> Printed {
+    pub(crate) fn line(log: &Rc<Log>, line: &str) -> Printed {
         let fields = Rc::new([("value", Value::String(line.into()))]);
         Printed { kind: "line", fields, text: format!("{line:?}"), class: OpClass::Other, log: log.clone() }
     }
@@ -186,11 +90,11 @@ impl Op for Printed {
     }
 
     fn model(&self) -> Option<&'static str> {
-        Model::named(&self.log.settings.model).map(|model| model.names()[0])
+        self.log.settings.model().map(|model| model.names()[0])
     }
 
     fn level(&self) -> Option<Level> {
-        Level::named(self.log.settings.level.as_ref()?)
+        self.log.settings.isolation_level()
     }
 
     fn export_result(ret: &Answer) -> Option<Data> {
@@ -200,7 +104,7 @@ impl Op for Printed {
 
 /// The `value` of an `ok`, if it has one.
 #[derive(Clone, Hash)]
-pub(in crate::programs) struct Answer(pub Option<Value>);
+pub(crate) struct Answer(pub Option<Value>);
 
 impl Serialize for Answer {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -232,18 +136,40 @@ impl Debug for AsRust<'_> {
     }
 }
 
-const CHECKS: [&str; 3] = ["linearizable", "isolation", "history"];
+// A check has one name, which is the beginning of its signatures. So each checker is a check of its own, with the name
+// that native systems use for it, and passes if the scenario has selected another one.
 
-/// The check of the log, if its settings ask for the one with this index in [`CHECKS`].
-pub(in crate::programs) struct Judged<const CHECK: usize>;
+pub(crate) struct HistoryIsLinearizable;
 
-impl<const CHECK: usize> Check for Judged<CHECK> {
-    const NAME: &'static str = CHECKS[CHECK];
-    // The last check includes the eventual models, which evaluate the final reads.
-    const IS_SAFETY: bool = CHECK < 2;
+impl Check for HistoryIsLinearizable {
+    const NAME: &'static str = "linearizable";
+    const IS_SAFETY: bool = true;
 
     fn check(run: &Finished) -> Result<Verdict, String> {
-        judge(run, CHECK)
+        judge(run, Checker::Linearizability)
+    }
+}
+
+pub(crate) struct TransactionsAreIsolated;
+
+impl Check for TransactionsAreIsolated {
+    const NAME: &'static str = "isolation";
+    const IS_SAFETY: bool = true;
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        judge(run, Checker::Isolation)
+    }
+}
+
+pub(crate) struct HistoryFitsModel;
+
+impl Check for HistoryFitsModel {
+    const NAME: &'static str = "history";
+    // The eventual models evaluate the final reads, so they cannot judge the beginning of a history.
+    const IS_SAFETY: bool = false;
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        judge(run, Checker::Other)
     }
 }
 
@@ -252,10 +178,9 @@ pub(super) fn log_of(run: &Finished) -> Option<Rc<Log>> {
     run.history.of::<Printed>().first().map(|first| first.op.log.clone())
 }
 
-fn judge(run: &Finished, check: usize) -> Result<Verdict, String> {
+fn judge(run: &Finished, checker: Checker) -> Result<Verdict, String> {
     let operations = run.history.of::<Printed>();
-    let Some(log) = operations.first().map(|first| &first.op.log).filter(|log| log.settings.check() == Some(check))
-    else {
+    let Some(log) = log_of(run).filter(|log| log.settings.checker() == Some(checker)) else {
         return Ok(Verdict::Pass);
     };
     if let Some(verdict) = run.without_a_success::<Printed>() {
@@ -268,7 +193,7 @@ fn judge(run: &Finished, check: usize) -> Result<Verdict, String> {
         Err(Rejected::Vacuous(why)) => Ok(Verdict::Vacuous(why)),
         Err(Rejected::Unknown(why)) => Ok(Verdict::Unknown(why)),
         Err(Rejected::Invalid(why)) => {
-            Err(format!("a client's output is not a valid {} history: {why}", log.settings.model))
+            Err(format!("a client's output is not a valid {} history: {why}", log.settings.model_name()))
         }
     }
 }

@@ -8,14 +8,16 @@ use seedbed::check::Violation;
 use seedbed::{OpError, history, node, rand};
 
 use super::log::{Log, Open, Process};
-use super::operations::{Kind, ModelOperations, Operations};
 use super::service::Attempt;
 use super::values::{DIGITS, has_repeats, names_in};
-use super::versions::{Floor, Scale, Witness, numbers_in};
-use crate::programs::params::Params;
-use crate::programs::requests::{Problem, Reply, Session, quoted};
-use crate::programs::template::{CLIENT, Values};
-use crate::programs::violations::report_violation;
+use super::versions::{Floor, Witness, numbers_in};
+use crate::programs::base::template::{CLIENT, Values};
+use crate::programs::config::operations::Scale;
+use crate::programs::config::operations::{Kind, ModelOperations, Operations};
+use crate::programs::config::params::Params;
+use crate::programs::session::Session;
+use crate::programs::wire::{Problem, Reply, quoted};
+use crate::violations::report_violation;
 
 /// An operation that has not succeeded.
 pub(super) struct Unsuccessful {
@@ -63,7 +65,7 @@ pub(super) fn text(value: &str) -> Value {
 
 impl<'a> Invoker<'a> {
     pub(super) fn new(params: &'a Params) -> Invoker<'a> {
-        let log = params.log().clone();
+        let log = Log::shared(params);
         Invoker {
             operations: &params.roles[CLIENT].operations,
             of_model: ModelOperations::of(log.settings.model()).expect("the model has been validated"),

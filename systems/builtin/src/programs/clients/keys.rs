@@ -13,7 +13,7 @@ pub(super) fn key(index: u64) -> String {
 }
 
 /// The keys that the clients of a run share.
-pub(in crate::programs) struct Keys {
+pub(crate) struct Keys {
     /// The keys that the clients draw from. A workload uses the first few of them.
     active: Vec<Active>,
     /// How many keys have been handed out.
@@ -27,7 +27,7 @@ struct Active {
 
 impl Keys {
     /// Begins with this many keys, which the final workload reads even if no client has drawn them.
-    pub(in crate::programs) fn new(count: u64) -> Keys {
+    pub(crate) fn new(count: u64) -> Keys {
         Keys { active: (0..count).map(|index| Active { index, writes: 0 }).collect(), count }
     }
 

@@ -6,10 +6,10 @@ use seedbed::{OpError, time};
 
 use super::invoker::{Invoker, Unsuccessful, text};
 use super::log::{Log, Process};
-use super::operations::Kind;
-use crate::programs::requests::{Problem, Reply};
-use crate::programs::setup::PAUSE;
-use crate::programs::template::Values;
+use crate::programs::base::PAUSE;
+use crate::programs::base::template::Values;
+use crate::programs::config::operations::Kind;
+use crate::programs::wire::{Problem, Reply};
 
 /// How often a release is sent at most.
 const ATTEMPTS: usize = 5;

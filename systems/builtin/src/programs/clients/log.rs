@@ -1,6 +1,6 @@
 //! The events of all clients of a run, as the checkers of Jepsen's histories read them.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -8,7 +8,7 @@ use check::jepsen::{Recorder, Value};
 use seedbed::history::{self, Call};
 use seedbed::{OpError, node};
 
-use super::history::{Answer, CheckSettings, Printed};
+use super::history::{Answer, Printed};
 use super::keys::Keys;
 use super::locks::Leftover;
 use super::mixed::Burst;
@@ -16,9 +16,12 @@ use super::service::Service;
 use super::values::ValueFormat;
 use super::versions::Versions;
 use super::watch::Watches;
+use crate::programs::base::template::CLIENT;
+use crate::programs::config::history::CheckSettings;
+use crate::programs::config::params::Params;
 
 /// What the clients of a run share: above all their events, in order.
-pub(in crate::programs) struct Log {
+pub(crate) struct Log {
     pub settings: CheckSettings,
     pub(super) recorder: RefCell<Recorder>,
     sessions: Cell<i64>,
@@ -41,17 +44,27 @@ pub(in crate::programs) struct Log {
     pub(super) final_readers: Cell<usize>,
 }
 
+thread_local! {
+    // Each run has a thread of its own.
+    static LOG: OnceCell<Rc<Log>> = const { OnceCell::new() };
+}
+
 impl Log {
-    pub(in crate::programs) fn new(settings: CheckSettings, values: ValueFormat, keys: Keys) -> Log {
+    /// The log of the current run. The first client that asks for it creates it from its parameters.
+    pub(super) fn shared(params: &Params) -> Rc<Log> {
+        LOG.with(|log| log.get_or_init(|| Rc::new(Log::new(params))).clone())
+    }
+
+    fn new(params: &Params) -> Log {
         Log {
-            settings,
+            settings: params.history().expect("it has been validated"),
             recorder: RefCell::default(),
             sessions: Cell::new(0),
             numbers: Cell::new(0),
             abandoned: RefCell::default(),
             leftovers: RefCell::default(),
-            values: RefCell::new(values),
-            keys: RefCell::new(keys),
+            values: RefCell::new(ValueFormat::of(&params.roles[CLIENT])),
+            keys: RefCell::new(Keys::new(params.keys())),
             burst: Cell::default(),
             next_due_ns: Cell::default(),
             versions: RefCell::default(),
@@ -62,15 +75,15 @@ impl Log {
         }
     }
 
-    pub(in crate::programs) fn has_model(&self) -> bool {
+    pub(crate) fn has_model(&self) -> bool {
         self.settings.model().is_some()
     }
 
-    pub(in crate::programs) fn begin_session(&self) -> i64 {
+    pub(crate) fn begin_session(&self) -> i64 {
         self.sessions.replace(self.sessions.get() + 1)
     }
 
-    pub(in crate::programs) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
+    pub(crate) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
         self.recorder.borrow_mut().add(client, session, history::now_ns(), event)
     }
 

@@ -10,10 +10,10 @@ use seedbed::{Client, Time, history, rand, time};
 use serde::{Deserialize, Serialize};
 
 use super::invoker::Invoker;
-use super::operations::Kind;
 use super::watch;
-use crate::programs::params::Params;
-use crate::programs::template::CLIENT;
+use crate::programs::base::template::CLIENT;
+use crate::programs::config::operations::Kind;
+use crate::programs::config::params::Params;
 
 /// After this many operations in a row have ended their connection, a client waits before it tries again. The limit of
 /// that wait begins at `BACKOFF`, and doubles up to `MAX_BACKOFF`.
@@ -24,7 +24,7 @@ const MAX_BACKOFF: Duration = Duration::from_millis(600);
 /// The arguments of the workload `mixed`.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct Mixed {
+pub(crate) struct Mixed {
     /// The fraction of operations that are reads or dequeues, from 0 to 1.
     #[schemars(range(min = 0, max = 1), extend("limits" = [0.0, 0.9]))]
     reads: f64,
@@ -148,7 +148,7 @@ impl Mixed {
 }
 
 /// Rejects the arguments about keys if the scenario has fixed the keys. A swarm then does not draw them.
-pub(in crate::programs) fn check(cx: &Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
+pub(crate) fn check(cx: &Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
     let client = &cx.params.roles[CLIENT];
     let given = [("active_keys", args.active_keys.is_some()), ("writes_per_key", args.writes_per_key > 0)];
     let Some((argument, _)) = given.into_iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
@@ -161,7 +161,7 @@ pub(in crate::programs) fn check(cx: &Client<Params>, args: Mixed) -> Result<(),
 }
 
 /// Draws operations, keys and pauses. No two values are the same.
-pub(in crate::programs) async fn run(cx: Client<Params>, args: Mixed) {
+pub(crate) async fn run(cx: Client<Params>, args: Mixed) {
     if !cx.params.is_set_up() {
         return;
     }

@@ -5,7 +5,7 @@
 //! | `log`, `history` | the history of all clients, and its check |
 //! | `program` | a program that prints its operations |
 //! | `connect` | the built-in client that only connects |
-//! | `operations`, `invoker`, `locks` | the built-in client with templates: its table, and single operations |
+//! | `invoker`, `locks` | single operations of the built-in client with templates |
 //! | `keys`, `values` | the keys that it uses; the values that it writes, and finds in replies |
 //! | `versions`, `watch` | the numbers that servers give to writes; subscriptions to changes |
 //! | `service` | which servers have served it, and which replies have matched no pattern |
@@ -14,15 +14,14 @@
 pub(super) mod connect;
 pub(super) mod history;
 mod invoker;
-pub(super) mod keys;
+mod keys;
 mod locks;
-pub(super) mod log;
+mod log;
 pub(super) mod mixed;
-pub(super) mod operations;
 pub(super) mod program;
 pub(super) mod read_all;
 pub(super) mod service;
 pub(super) mod trial;
-pub(super) mod values;
+mod values;
 pub(super) mod versions;
 pub(super) mod watch;

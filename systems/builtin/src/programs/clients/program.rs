@@ -14,15 +14,15 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::history::{Answer, Printed};
 use super::log::Log;
-use crate::programs::output;
-use crate::programs::params::Params;
-use crate::programs::template::{Template, Values};
-use crate::programs::violations::report_violation;
+use crate::programs::base::template::{Template, Values};
+use crate::programs::config::events;
+use crate::programs::config::params::Params;
+use crate::violations::report_violation;
 
 /// The arguments of the workload `program`.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct ClientArgs {
+pub(crate) struct ClientArgs {
     /// Additional command-line arguments, which follow the role's `args`.
     args: Vec<Argument>,
 }
@@ -40,7 +40,7 @@ impl<'de> Deserialize<'de> for Argument {
 }
 
 /// Runs the program of the role `client` until it exits, or prints a line after the end of its phase.
-pub(in crate::programs) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
+pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     let params = cx.params.clone();
     if !params.is_set_up() {
         return;
@@ -51,7 +51,7 @@ pub(in crate::programs) async fn run(cx: Client<Params>, ClientArgs { args }: Cl
         Ok(args) => params.program().args(args).spawn(),
         Err(error) => return refuse(error.label("in the arguments of the workload `program`")),
     };
-    let log = params.log();
+    let log = Log::shared(&params);
     let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), open: BTreeMap::new() });
     child.close_stdin();
     child.watch(move |line, stream| {
@@ -62,7 +62,7 @@ pub(in crate::programs) async fn run(cx: Client<Params>, ClientArgs { args }: Cl
             let help = "print all other output to standard error, or set `history.model = \"none\"`";
             report_violation("bad-history", format!("{expected}\n  in the line: {line}\n  {help}"));
         }
-        output::observe(&params.events, line);
+        events::observe(&params.events, line);
     });
     while child.next_line().await.is_some() {
         if !cx.running() {

@@ -23,13 +23,13 @@ use super::invoker::{Invoker, Unsuccessful};
 use super::keys::key;
 use super::locks::Leftovers;
 use super::log::Log;
-use super::operations::Kind;
 use super::watch;
-use crate::programs::params::Params;
-use crate::programs::requests::Problem;
+use crate::programs::base::PAUSE;
+use crate::programs::base::template::Node;
+use crate::programs::config::operations::Kind;
+use crate::programs::config::params::Params;
 use crate::programs::server;
-use crate::programs::setup::PAUSE;
-use crate::programs::template::Node;
+use crate::programs::wire::Problem;
 
 /// The most keys that are written. The stages must fit into the quiet phase with any number of keys.
 const WRITTEN_KEYS: usize = 10;
@@ -47,14 +47,14 @@ const REPETITIONS: usize = 20;
 /// The arguments of the workload `read-all`.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct ReadAll {
+pub(crate) struct ReadAll {
     /// How long to wait before reading, so that the replicas can converge. The default is 5s at the level `eventual`,
     /// and zero otherwise.
     settle: Option<Time>,
 }
 
 /// Reads each key until that succeeds, and then requires that writes succeed and that each server serves.
-pub(in crate::programs) async fn run(cx: Client<Params>, args: ReadAll) {
+pub(crate) async fn run(cx: Client<Params>, args: ReadAll) {
     select! {
         () = stages(&cx.params, args) => {}
         () = server::too_many_refuse(&cx.params) => {}
@@ -125,7 +125,7 @@ async fn read_to_the_end(client: &mut Invoker<'_>, key: &str) -> bool {
 
 /// Lets the checker compare the replicas. A server that does not answer is left to a later stage.
 async fn read_from_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params, keys: &[String]) {
-    let servers = params.surviving_servers();
+    let servers = server::surviving(params);
     for server in servers.iter().filter(|_| servers.len() > 1) {
         // A server that is behind must get the time to catch up, since it is the likeliest to differ. One that need not
         // serve at all is not worth the wait.
@@ -146,7 +146,7 @@ async fn read_from_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params,
 /// Requires a notification from each server, or from any one if only some of them serve.
 async fn watch_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params) {
     let (log, leader_only) = (client.log.clone(), params.connect().leader_only);
-    let servers = if leader_only { vec![None] } else { params.surviving_servers().into_iter().map(Some).collect() };
+    let servers = if leader_only { vec![None] } else { server::surviving(params).into_iter().map(Some).collect() };
     for server in servers {
         let name = server.map_or("the cluster", |server| &server.name);
         let note = |problem: String| _ = log.service.borrow_mut().idle_servers.insert(name.to_owned(), problem);
@@ -247,7 +247,7 @@ async fn ask_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params, since
     let (log, writes) = (client.log.clone(), client.write_kinds());
     let any = [client.of_model.read, writes[0]];
     let mut waiting: Vec<(&Node, &[Kind])> = Vec::new();
-    for server in params.surviving_servers() {
+    for server in server::surviving(params) {
         let service = log.service.borrow();
         let takes_writes = !log.written.borrow().is_empty() && service.has_served(server.id, &writes, 0);
         let kinds = if takes_writes { &writes[..1] } else { &any[..] };

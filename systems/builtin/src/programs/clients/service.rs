@@ -13,8 +13,8 @@ use seedbed::system::fault_free_since;
 use seedbed::{NodeId, Stamp, history};
 
 use super::history::log_of;
-use super::operations::Kind;
-use crate::programs::requests::Unmatched;
+use crate::programs::config::operations::Kind;
+use crate::programs::wire::Unmatched;
 
 /// The number of relapses without a fault in between that leaves a run without a verdict. A reply on a stream is known
 /// to be unmatched only at its timeout, so one client sees no more than six in a run of the default length.
@@ -32,7 +32,7 @@ pub(super) struct Attempt {
 
 /// What the built-in clients of a run have seen of the servers.
 #[derive(Default)]
-pub(in crate::programs) struct Service {
+pub(crate) struct Service {
     /// When the last success of each attempt began, in virtual nanoseconds.
     successes: BTreeMap<Attempt, u64>,
     /// The times of the relapses since the last fault.
@@ -96,7 +96,7 @@ impl Service {
 }
 
 /// Leaves a run without a verdict if unmatched replies have kept coming while no fault was active.
-pub(in crate::programs) struct RepliesMatch;
+pub(crate) struct RepliesMatch;
 
 impl Check for RepliesMatch {
     const NAME: &'static str = "replies";
@@ -108,7 +108,7 @@ impl Check for RepliesMatch {
 }
 
 /// Leaves a run without a verdict if a server has completed no operation after the heal, or no longer takes writes.
-pub(in crate::programs) struct ServersServe;
+pub(crate) struct ServersServe;
 
 impl Check for ServersServe {
     const NAME: &'static str = "servers";

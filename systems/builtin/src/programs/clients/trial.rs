@@ -10,17 +10,19 @@ use seedbed::time::{self, Instant};
 
 use super::invoker::{Found, Invoker, Unsuccessful};
 use super::keys::key;
-use super::operations::Kind;
+use super::log::Log;
 use super::values::names_in;
-use crate::programs::params::Params;
-use crate::programs::requests::{Problem, quoted};
-use crate::programs::setup::{self, MORE_TIME, PAUSE};
+use crate::programs::base::PAUSE;
+use crate::programs::config::operations::Kind;
+use crate::programs::config::params::Params;
+use crate::programs::setup::{self, MORE_TIME};
+use crate::programs::wire::{Problem, quoted};
 
 /// How often a read is repeated before a write counts as invisible. A replica may lag.
 const READS: usize = 10;
 
 /// Tries each operation until it works. If one does not by the end of the phase, that is an error in the scenario.
-pub(in crate::programs) async fn run(params: &Params) {
+pub(crate) async fn run(params: &Params) {
     let (mut client, key, deadline) = (Invoker::new(params), key(0), setup::deadline());
     client.session.is_trial = true;
     params.has_tried.set(true);
@@ -54,7 +56,7 @@ pub(in crate::programs) async fn run(params: &Params) {
             Problem::Unmatched(_) | Problem::Wrong(_) => "`replay --kind log` shows each request and reply".to_owned(),
             _ => format!("`replay --kind log` shows each request and the servers' output\n{MORE_TIME}"),
         };
-        if params.log().values.borrow().has_varied() {
+        if Log::shared(params).values.borrow().has_varied() {
             help += "\nvalues have different lengths; if the server or a pattern needs one, set `value_bytes = 8`";
         }
         let title = format!("`{}` does not work, although no fault has been injected yet", kind.name());

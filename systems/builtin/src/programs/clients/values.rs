@@ -9,23 +9,25 @@ use std::ops::{Range, RangeInclusive};
 
 use seedbed::rand;
 
-use crate::programs::requests::{Reply, is_unprintable, quoted};
+use crate::programs::config::request::{Request, Requests};
+use crate::programs::config::role::Role;
+use crate::programs::wire::{Reply, is_unprintable, quoted};
 
 /// The number of digits of a name. With its letter, a name has 8 bytes and a key has 4. Both are therefore valid
 /// Base64.
 pub(super) const DIGITS: usize = 7;
 
 /// The length of a name.
-pub(in crate::programs) const NAME_BYTES: usize = 1 + DIGITS;
+const NAME_BYTES: usize = 1 + DIGITS;
 
 /// The length of the longest value, unless the scenario sets it. A short value fits the buffers of any server.
-pub(in crate::programs) const DEFAULT_BYTES: usize = 24;
+const DEFAULT_BYTES: usize = 24;
 
 /// The punctuation with which protocols set a value off, apart from white space.
 const DELIMITERS: &str = r#""'`,;:=()[]{}<>|\/+-*&$."#;
 
 /// The values of one run, and what is known about the replies that carry them.
-pub(in crate::programs) struct ValueFormat {
+pub(super) struct ValueFormat {
     /// The lengths of new values, in bytes. Both ends are multiples of 4.
     bytes: RangeInclusive<usize>,
     /// The length of each value that has been handed out, by its name.
@@ -42,8 +44,19 @@ pub(in crate::programs) struct ValueFormat {
 }
 
 impl ValueFormat {
+    /// The format for the role `client`. The lengths of the values vary, unless a request may depend on one length.
+    pub(super) fn of(client: &Role) -> ValueFormat {
+        let requests = || client.operations.all().flat_map(Requests::iter);
+        // Base64 comes in groups of four characters.
+        let given = client.value_bytes.map(|bytes| bytes / 4 * 4);
+        let stated = given.unwrap_or(NAME_BYTES);
+        let is_stated = requests().any(|request| request.may_state_length(stated));
+        let bytes = if is_stated { stated..=stated } else { NAME_BYTES..=given.unwrap_or(DEFAULT_BYTES) };
+        ValueFormat::new(bytes, requests().flat_map(Request::sources))
+    }
+
     /// The format for values of these lengths. `templates` are the texts of the requests and of their patterns.
-    pub(in crate::programs) fn new<'t>(bytes: RangeInclusive<usize>, templates: impl Iterator<Item = &'t str>) -> Self {
+    fn new<'t>(bytes: RangeInclusive<usize>, templates: impl Iterator<Item = &'t str>) -> Self {
         let words = templates.flat_map(words_of).collect();
         ValueFormat { bytes, lengths: BTreeMap::new(), words, is_text: false, separators: None, has_repeats: false }
     }

@@ -15,36 +15,11 @@ use seedbed::check::{Check, Finished, Verdict, Violation};
 use seedbed::{OpError, Stamp};
 
 use super::history::log_of;
-use crate::programs::template::Values;
-
-/// What a number orders.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Scale {
-    /// The values of one key.
-    Version,
-    /// The changes of the whole store.
-    Revision,
-}
+use crate::programs::base::template::Values;
+use crate::programs::config::operations::Scale;
 
 /// The numbers in one reply.
 pub(super) type Numbers = BTreeMap<Scale, u64>;
-
-impl Scale {
-    pub(super) const ALL: [Scale; 2] = [Scale::Version, Scale::Revision];
-
-    /// The name of its group.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Scale::Version => "version",
-            Scale::Revision => "revision",
-        }
-    }
-
-    /// The key within which the numbers are ordered, or `None` for all keys.
-    pub(super) fn scope(self, key: &str) -> Option<String> {
-        (self == Scale::Version).then(|| key.to_owned())
-    }
-}
 
 /// Reads the numbers from the groups of a reply. A group that is empty has none.
 pub(super) fn numbers_in(groups: &Values) -> Result<Numbers, String> {
@@ -187,7 +162,7 @@ impl Floor {
 }
 
 /// Fails a run in which the versions or the revisions have broken a rule.
-pub(in crate::programs) struct VersionsHold;
+pub(crate) struct VersionsHold;
 
 impl Check for VersionsHold {
     const NAME: &'static str = "version";

@@ -12,10 +12,11 @@ use seedbed::program::{DiskImage, Executables, Program};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Date, Simulation, Time, time};
 
-use super::disk::{self, Contents};
-use crate::programs::params::Params;
-use crate::programs::requests::execute;
-use crate::programs::template::{Node, Values};
+use super::disk;
+use crate::programs::base::template::{Node, Values};
+use crate::programs::config::disk::Contents;
+use crate::programs::config::params::Params;
+use crate::programs::wire::execute;
 
 /// How many images are kept although no run uses them.
 const UNUSED: usize = 4;
@@ -91,7 +92,7 @@ impl Recipe {
 }
 
 /// Makes the images that a run needs, unless the process has them. They stay in the cache while the result lives.
-pub(in crate::programs) fn hold_images(params: &Params, date: Date) -> Result<Box<dyn Any>, Diagnostic> {
+pub(crate) fn hold_images(params: &Params, date: Date) -> Result<Box<dyn Any>, Diagnostic> {
     let mut held = Vec::new();
     for node in params.nodes().iter().filter(|node| params.roles[&node.role].init.iter().any(|step| step.cached)) {
         let recipe = Recipe::of(params, node);

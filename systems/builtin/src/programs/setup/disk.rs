@@ -1,61 +1,14 @@
-//! The files with which the disk of a server begins.
+//! Writes the initial files of a server to its disk, and erases a disk whose preparation must begin again.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD as BASE64, Engine};
-use schemars::JsonSchema;
 use seedbed::fs;
 use seedbed::program::Program;
-use seedbed::scenario::Diagnostic;
-use serde::{Deserialize, Serialize};
 
-use crate::programs::requests::{SHELL, execute};
-use crate::programs::template::{Scope, Template};
-
-/// An entry of a disk: the text of a file, `{}` for a directory, or a table with `copy` or `base64`.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, deny_unknown_fields)]
-#[serde(expecting = "expected a string, `{}` for a directory, `{ copy = \"PATH\" }` or `{ base64 = \"..\" }`")]
-pub(in crate::programs) enum Entry {
-    Text(Template),
-    Copy {
-        /// The path of a file or a directory on the host to copy.
-        copy: String,
-    },
-    Binary {
-        /// The contents of a binary file, in Base64.
-        base64: String,
-    },
-    Directory {},
-}
-
-/// An [`Entry`] for one node.
-#[derive(Clone, Debug)]
-pub(super) enum Contents {
-    File(Vec<u8>),
-    Copy(String),
-    Directory,
-}
-
-impl Entry {
-    pub(super) fn contents(&self, scope: Scope<'_>) -> Result<Contents, Diagnostic> {
-        Ok(match self {
-            Entry::Text(text) => Contents::File(text.try_fill(scope, str::to_owned)?.into_bytes()),
-            Entry::Copy { copy } => Contents::Copy(copy.clone()),
-            Entry::Binary { base64 } => {
-                let bytes = BASE64.decode(base64.split_whitespace().collect::<String>());
-                Contents::File(bytes.map_err(|error| Diagnostic::error("expected Base64").label(error.to_string()))?)
-            }
-            Entry::Directory {} => Contents::Directory,
-        })
-    }
-
-    pub(in crate::programs) fn validate(&self, scope: Scope<'_>) -> Result<(), Diagnostic> {
-        self.contents(scope).map(drop)
-    }
-}
+use crate::programs::config::disk::Contents;
+use crate::programs::wire::{SHELL, execute};
 
 /// Creates the entries on the disk of the running node, each with the directories above it.
 pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), String> {

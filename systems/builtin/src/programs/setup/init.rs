@@ -11,8 +11,9 @@ use seedbed::{NodeId, fs, node, time};
 
 use super::cache::Recipe;
 use super::steps::Steps;
-use super::{MARGIN, PAUSE, disk};
-use crate::programs::params::Params;
+use super::{MARGIN, disk};
+use crate::programs::base::PAUSE;
+use crate::programs::config::params::Params;
 
 thread_local! {
     // Each run has a thread of its own. A mark on the disk could be lost to a fault, and the node would then erase data
@@ -28,7 +29,7 @@ pub(super) fn is_prepared(node: NodeId) -> bool {
 ///
 /// A failure at the first boot is an error in the scenario. After a fault, the node begins again on an empty disk until
 /// it succeeds.
-pub(in crate::programs) async fn prepare(params: &Rc<Params>) {
+pub(crate) async fn prepare(params: &Rc<Params>) {
     let this = node::this();
     let is_wiped = async || fs::read_dir("/").await.is_ok_and(|names| names.is_empty());
     if !params.roles[&params.this().role].needs_preparation() || is_prepared(this) && !is_wiped().await {

@@ -21,19 +21,16 @@ use seedbed::system::{refuse, run_on, setup_time_left, time_out_setup};
 use seedbed::time::{self, Instant};
 use seedbed::{Client, event, fs};
 
-use super::params::Params;
-use super::role::Ready;
-use super::template::CLIENT;
+use crate::programs::base::PAUSE;
+use crate::programs::base::template::CLIENT;
+use crate::programs::config::params::Params;
+use crate::programs::config::role::Ready;
 pub(super) use cache::hold_images;
-pub(super) use disk::Entry;
 pub(super) use init::prepare;
 use steps::Steps;
 
 /// A wait during the setup ends this long before the limit of the phase, so that it can report its own error.
 const MARGIN: Duration = Duration::from_millis(100);
-
-/// The pause between two attempts.
-pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 /// The help for an error that more time may cure.
 pub(super) const MORE_TIME: &str = "if the servers are just slow, raise `setup` in [run]";

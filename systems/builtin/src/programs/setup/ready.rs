@@ -6,10 +6,10 @@ use seedbed::system::fail_as_not_ready;
 use seedbed::time;
 
 use super::{MORE_TIME, init};
-use crate::programs::clients::connect;
-use crate::programs::params::Params;
-use crate::programs::role::Ready;
-use crate::programs::template::{CLIENT, Node};
+use crate::programs::base::template::{CLIENT, Node};
+use crate::programs::config::params::Params;
+use crate::programs::config::role::Ready;
+use crate::programs::wire::stream::get_accepted;
 
 /// Waits until each server has been prepared, and is ready if its role says what that means. If one is not, the run
 /// fails and the result is `false`.
@@ -50,7 +50,7 @@ async fn check_ready(params: &Params, node: &Node) -> Result<(), String> {
         Some(Ready::Line(pattern)) if !params.starts.borrow().get(&node.id).is_some_and(|start| start.is_ready) => {
             Err(format!("has printed no line that matches `{}`", pattern.0))
         }
-        Some(Ready::Port(port)) => connect::get_accepted(node.id, *port, Duration::from_secs(1)).await.map_err(|why| {
+        Some(Ready::Port(port)) => get_accepted(node.id, *port, Duration::from_secs(1)).await.map_err(|why| {
             format!("has accepted no connection on port {port}: {why}\n  list a loopback port in `publish`")
         }),
         _ => Ok(()),

@@ -9,10 +9,13 @@ use seedbed::system::{fault_free_since, run_on};
 use seedbed::time::{self, Instant};
 use seedbed::{Time, history, node, task};
 
-use super::{MORE_TIME, PAUSE};
-use crate::programs::params::Params;
-use crate::programs::requests::{Problem, Request, Requests, Session};
-use crate::programs::template::{CLIENT, Node, Values};
+use super::MORE_TIME;
+use crate::programs::base::PAUSE;
+use crate::programs::base::template::{CLIENT, Node, Values};
+use crate::programs::config::params::Params;
+use crate::programs::config::request::{Request, Requests};
+use crate::programs::session::Session;
+use crate::programs::wire::Problem;
 
 /// The time for one attempt of a step, if neither the step nor its phase has a limit.
 const TIMEOUT: Duration = Duration::from_secs(60);

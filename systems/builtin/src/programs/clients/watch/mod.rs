@@ -16,15 +16,19 @@ use seedbed::{Client, NodeId, OpError, history, node, rand, task, time};
 use self::model::{Notification, Subscription};
 use super::history::log_of;
 use super::invoker::{Invoker, Unsuccessful};
-use super::operations::Kind;
+use super::log::Log;
 use super::values::names_in;
-use super::versions::{Scale, Witness, numbers_in};
-use crate::programs::params::Params;
-use crate::programs::requests::{Feed, Problem, Requests, quoted};
+use super::versions::{Witness, numbers_in};
+use crate::programs::base::PAUSE;
+use crate::programs::base::template::{Node, Values};
+use crate::programs::config::operations::Kind;
+use crate::programs::config::operations::scale_of;
+use crate::programs::config::params::Params;
+use crate::programs::config::request::Requests;
 use crate::programs::server;
-use crate::programs::setup::PAUSE;
-use crate::programs::template::{Node, Values};
-use crate::programs::violations::report_violation;
+use crate::programs::session::Feed;
+use crate::programs::wire::{Problem, quoted};
+use crate::violations::report_violation;
 
 /// How many numbers a subscription that begins in the past goes back at most.
 const HISTORY: u64 = 30;
@@ -52,12 +56,6 @@ struct Watch<'a> {
     subscription: Rc<RefCell<Subscription>>,
     key: Option<String>,
     _connection: Rc<()>,
-}
-
-/// The scale by which the notifications of these requests are ordered.
-pub(super) fn scale_of(requests: &Requests) -> Option<Scale> {
-    let each = requests.iter().last()?.each.as_ref()?;
-    Scale::ALL.into_iter().rfind(|scale| each.has_group(scale.name()))
 }
 
 impl<'a> Invoker<'a> {
@@ -224,7 +222,7 @@ async fn keep_watching<'a>(params: &'a Params, server: &'a Node, keys: u64) {
 /// Waits until the open subscriptions have delivered all changes. If one has not by the end of the phase, the run
 /// fails.
 pub(super) async fn await_delivery(params: &Params) {
-    let log = params.log();
+    let log = Log::shared(params);
     // A server that has lost power has not closed its connections, and a client program may never find out.
     let is_open = |entry: &&Entry| {
         entry.connection.strong_count() > 0
@@ -247,7 +245,7 @@ pub(super) async fn await_delivery(params: &Params) {
 }
 
 /// Fails a run in which a subscription has broken a rule.
-pub(in crate::programs) struct WatchesHold;
+pub(crate) struct WatchesHold;
 
 impl Check for WatchesHold {
     const NAME: &'static str = "watch";

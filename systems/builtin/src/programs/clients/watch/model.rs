@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedbed::check::Violation;
 use seedbed::{OpError, Stamp};
 
-use crate::programs::clients::versions::{Numbers, Scale, Versions, Witness, describe};
+use crate::programs::clients::versions::{Numbers, Versions, Witness, describe};
+use crate::programs::config::operations::Scale;
 
 /// One change that a server has delivered.
 #[derive(Clone)]

@@ -9,18 +9,20 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use toml::{Table, Value};
 
+use crate::programs::base::search;
+
 /// The event of a role's `ready`.
-pub(super) const READY: &str = "ready";
+pub(crate) const READY: &str = "ready";
 
 /// The name in triggers and expectations.
-pub(super) fn event_name(key: &str) -> String {
+pub(crate) fn event_name(key: &str) -> String {
     format!("program.{key}")
 }
 
 /// A regular expression that is searched for in each line of standard output and standard error.
 #[derive(Clone, Serialize, JsonSchema)]
 #[serde(into = "String")]
-pub(super) struct Pattern(#[schemars(with = "String")] pub Regex);
+pub(crate) struct Pattern(#[schemars(with = "String")] pub Regex);
 
 impl<'de> Deserialize<'de> for Pattern {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Pattern, D::Error> {
@@ -39,7 +41,7 @@ impl From<Pattern> for String {
 /// An event that occurs whenever a program prints a matching line. If both `line` and `json` are set, both must match.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Event {
+pub(crate) struct Event {
     /// A regular expression that is searched for in each line. Its named groups become fields of the event.
     pub line: Option<Pattern>,
     /// Matches a line that is a JSON object with these values. Dots in a key refer to nested objects.
@@ -56,7 +58,7 @@ impl Event {
         self.line.iter().flat_map(|pattern| pattern.0.capture_names().flatten())
     }
 
-    pub(super) fn field_names(&self) -> Vec<String> {
+    pub(crate) fn field_names(&self) -> Vec<String> {
         self.groups().map(str::to_owned).chain(self.fields.keys().cloned()).collect()
     }
 
@@ -64,7 +66,7 @@ impl Event {
     fn read(&self, line: &str) -> Option<Table> {
         let mut fields = Table::new();
         if let Some(pattern) = &self.line {
-            let captures = super::search::captures(&pattern.0, line)?;
+            let captures = search::captures(&pattern.0, line)?;
             let value = |text: &str| text.parse().map_or_else(|_| text.into(), Value::Integer);
             fields
                 .extend(self.groups().filter_map(|name| Some((name.to_owned(), value(captures.name(name)?.as_str())))));
@@ -87,7 +89,7 @@ impl Event {
 }
 
 /// Reports each event that a line printed by the running node matches.
-pub(super) fn observe(events: &BTreeMap<String, Event>, line: &str) {
+pub(crate) fn observe(events: &BTreeMap<String, Event>, line: &str) {
     for (key, event) in events {
         if let Some(fields) = event.read(line) {
             seedbed::event::observe_named(&event_name(key), fields);

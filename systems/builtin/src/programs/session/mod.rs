@@ -9,16 +9,17 @@ use seedbed::history::{note_reply, note_request, note_unmatched_reply};
 use seedbed::system::{fault_free_since, note_hint};
 use seedbed::{NodeId, Time, time};
 
-pub(in crate::programs) use self::feed::Feed;
-use super::connect::{Address, Connect};
-use super::http::Message;
-use super::pattern::{Match, ReplyPattern};
-use super::stream::{self, Stream};
-use super::unmatched::repaired;
-use super::{Command, Place, Problem, Reply, Request, Requests, Unmatched, execute, quoted, readable};
-use crate::programs::output;
-use crate::programs::params::Params;
-use crate::programs::template::{Node, Scope, Values};
+pub(crate) use self::feed::Feed;
+use crate::programs::base::template::{Node, Scope, Values};
+use crate::programs::config::connect::{Address, Connect};
+use crate::programs::config::events;
+use crate::programs::config::params::Params;
+use crate::programs::config::request::{Place, Request, Requests};
+use crate::programs::wire::http::Message;
+use crate::programs::wire::pattern::{Match, ReplyPattern};
+use crate::programs::wire::stream::{self, Stream};
+use crate::programs::wire::unmatched::repaired;
+use crate::programs::wire::{Command, Problem, Reply, Unmatched, execute, quoted, readable};
 
 /// How many replies that match `redirect` a request follows.
 const REDIRECTS: usize = 5;
@@ -52,7 +53,7 @@ enum Meaning {
 }
 
 /// The requests of one client, one after another.
-pub(in crate::programs) struct Session<'a> {
+pub(crate) struct Session<'a> {
     params: &'a Params,
     this: &'a Node,
     /// The only server, in place of those of `connect`.
@@ -72,7 +73,7 @@ pub(in crate::programs) struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// A session of the running node with one server, or by default with those of `connect`.
-    pub(in crate::programs) fn new(params: &'a Params, server: Option<&'a Node>) -> Session<'a> {
+    pub(crate) fn new(params: &'a Params, server: Option<&'a Node>) -> Session<'a> {
         Session {
             params,
             this: params.this(),
@@ -87,29 +88,29 @@ impl<'a> Session<'a> {
     }
 
     /// Closes the link. Otherwise a late reply, or an open transaction, would be taken for that of the next operation.
-    pub(in crate::programs) fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.link = None;
     }
 
     /// Whether the next operation can use the link of the last one.
-    pub(in crate::programs) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.link.is_some()
     }
 
     /// Makes the next operation begin with a new link to this server.
-    pub(in crate::programs) fn choose(&mut self, server: &'a Node) {
+    pub(crate) fn choose(&mut self, server: &'a Node) {
         self.close();
         self.chosen = Some(server);
     }
 
     /// The server at which the last operation began.
-    pub(in crate::programs) fn entry(&self) -> NodeId {
+    pub(crate) fn entry(&self) -> NodeId {
         self.entry.expect("the first request of an operation chooses a server").id
     }
 
     /// Sends a request, and adds the groups of its reply to `values`. Only the first request of an operation opens a
     /// new link, since a later one may depend on the state of the old one.
-    pub(in crate::programs) async fn request(
+    pub(crate) async fn request(
         &mut self,
         request: &Request,
         values: &mut Values,
@@ -134,7 +135,7 @@ impl<'a> Session<'a> {
     }
 
     /// Sends a step. A command, or a URL without a table `connect`, needs neither a server nor a handshake.
-    pub(in crate::programs) async fn step(&mut self, step: &Request, values: &mut Values) -> Result<Reply, Problem> {
+    pub(crate) async fn step(&mut self, step: &Request, values: &mut Values) -> Result<Reply, Problem> {
         let Connect { port, run, .. } = self.params.connect();
         self.is_local = step.run.is_some() || port.is_none() && run.is_none();
         let address = Address { node: self.this, port: None };
@@ -145,7 +146,7 @@ impl<'a> Session<'a> {
     }
 
     /// Whether the requests have no placeholder that `values` and a link lack.
-    pub(in crate::programs) fn can_send(&self, requests: &Requests, values: &Values) -> bool {
+    pub(crate) fn can_send(&self, requests: &Requests, values: &Values) -> bool {
         let (connect, scope) = (self.params.connect(), self.params.scope(self.this, values));
         let mut all = connect.validate("", scope).expect("it has been validated");
         all.extend(values.clone());
@@ -351,7 +352,7 @@ impl<'a> Session<'a> {
     fn observe(&self, reply: &str) {
         note_reply(|| readable(reply.trim_end()));
         if !self.params.events.is_empty() {
-            output::observe(&self.params.events, &readable(reply.trim_end()));
+            events::observe(&self.params.events, &readable(reply.trim_end()));
         }
     }
 

@@ -7,17 +7,18 @@ use seedbed::net::KeepAlive;
 use seedbed::time;
 
 use super::{Address, Meaning, Session, mismatch, silence};
-use crate::programs::requests::http::{Message, OpenResponse};
-use crate::programs::requests::stream::Stream;
-use crate::programs::requests::{Problem, Request, Requests, Unmatched, quoted, readable};
-use crate::programs::template::{Node, Scope, Values};
+use crate::programs::base::template::{Node, Scope, Values};
+use crate::programs::config::request::{Request, Requests};
+use crate::programs::wire::http::{Message, OpenResponse};
+use crate::programs::wire::stream::Stream;
+use crate::programs::wire::{Problem, Unmatched, quoted, readable};
 
 /// A client that only listens needs probes to notice that the server has lost its connection. There are so many that a
 /// partition does not end the subscription.
 const KEEPALIVE: KeepAlive = KeepAlive { idle: Duration::from_secs(1), interval: Duration::from_secs(1), probes: 127 };
 
 /// The connection of a subscription. Dropping it closes the connection.
-pub(in crate::programs) struct Feed<'a> {
+pub(crate) struct Feed<'a> {
     /// A session without a link, for its patterns.
     session: Session<'a>,
     server: &'a Node,
@@ -33,11 +34,7 @@ pub(in crate::programs) struct Feed<'a> {
 
 impl<'a> Session<'a> {
     /// Sends requests, the last of which has `each`, and waits until its `ok` matches. The session gives up its link.
-    pub(in crate::programs) async fn subscribe(
-        &mut self,
-        requests: &'a Requests,
-        values: &mut Values,
-    ) -> Result<Feed<'a>, Problem> {
+    pub(crate) async fn subscribe(&mut self, requests: &'a Requests, values: &mut Values) -> Result<Feed<'a>, Problem> {
         let feed = self.open_feed(requests, values).await;
         self.close();
         feed
@@ -82,7 +79,7 @@ impl<'a> Session<'a> {
 }
 
 impl<'a> Feed<'a> {
-    pub(in crate::programs) fn server(&self) -> &'a Node {
+    pub(crate) fn server(&self) -> &'a Node {
         self.server
     }
 
@@ -101,7 +98,7 @@ impl<'a> Feed<'a> {
     }
 
     /// The text and the groups of the next match of `each`. An error says how the stream has ended. Cancel-safe.
-    pub(in crate::programs) async fn next(&mut self) -> Result<(String, Values), Problem> {
+    pub(crate) async fn next(&mut self) -> Result<(String, Values), Problem> {
         let each = self.request.each.as_ref().expect("it has been validated");
         loop {
             let found = each.find(&self.text, self.scope()).filter(|found| found.end > 0);
@@ -117,7 +114,7 @@ impl<'a> Feed<'a> {
     }
 
     /// The problem of a notification that has not come. It shows any text that `each` has not matched.
-    pub(in crate::programs) fn silence(&self, what: &str) -> Problem {
+    pub(crate) fn silence(&self, what: &str) -> Problem {
         match self.text.trim() {
             "" => Problem::NoReply(what.to_owned()),
             text => Problem::Wrong(format!("{what}; `each` does not match {}", quoted(text))),

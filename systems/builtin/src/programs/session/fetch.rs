@@ -7,10 +7,11 @@ use seedbed::system::fault_free_since;
 use seedbed::time;
 
 use super::{Address, Answer, Session, silence};
-use crate::programs::requests::http::{Message, NoResponse, Response};
-use crate::programs::requests::stream::{self, Stream};
-use crate::programs::requests::{Problem, Request, Unmatched, quoted, readable};
-use crate::programs::template::Scope;
+use crate::programs::base::template::Scope;
+use crate::programs::config::request::Request;
+use crate::programs::wire::http::{Message, NoResponse, Response};
+use crate::programs::wire::stream::{self, Stream};
+use crate::programs::wire::{Problem, Unmatched, quoted, readable};
 
 /// How many redirects a request follows. This is the limit of the Fetch standard, and so of browsers.
 const REDIRECTS: usize = 20;

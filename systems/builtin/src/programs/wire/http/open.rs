@@ -6,7 +6,7 @@ use super::response::{Context, Framing, Malformed, Response};
 
 /// The decoder of one response.
 #[derive(Default)]
-pub(in crate::programs::requests) struct OpenResponse {
+pub(crate) struct OpenResponse {
     /// What has arrived and cannot be decoded yet.
     pending: Vec<u8>,
     /// How the rest of the body ends. It is `None` until the head is complete.
@@ -14,16 +14,13 @@ pub(in crate::programs::requests) struct OpenResponse {
 }
 
 impl OpenResponse {
-    pub(in crate::programs::requests) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.framing == Some(Framing::Length(0))
     }
 
     /// Adds bytes, and returns the text that they complete: first the head, and then parts of the body, with one
     /// character for each byte. An error says what makes the response invalid.
-    pub(in crate::programs::requests) fn decode(
-        &mut self,
-        bytes: impl Iterator<Item = u8>,
-    ) -> Result<String, &'static str> {
+    pub(crate) fn decode(&mut self, bytes: impl Iterator<Item = u8>) -> Result<String, &'static str> {
         self.pending.extend(bytes);
         let mut text = String::new();
         while let Some(part) = self.next_part().map_err(|Malformed(why)| why)? {

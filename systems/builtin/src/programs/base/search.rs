@@ -6,7 +6,7 @@
 use regex_lite::{Captures, Regex};
 
 /// The same as [`Regex::captures`].
-pub(super) fn captures<'t>(regex: &Regex, text: &'t str) -> Option<Captures<'t>> {
+pub(crate) fn captures<'t>(regex: &Regex, text: &'t str) -> Option<Captures<'t>> {
     regex.captures_at(text, text.find(literal_prefix(regex.as_str()))?)
 }
 

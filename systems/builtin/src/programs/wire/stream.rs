@@ -1,41 +1,64 @@
 //! A stream of bytes to a server: a TCP connection, or the standard input and output of a client program.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use seedbed::net::TcpStream;
 use seedbed::program::{Child, Program};
 use seedbed::sync::mpsc;
-use seedbed::{NodeId, select, time};
+use seedbed::{NodeId, net, select, time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-pub(super) enum Stream {
+pub(crate) enum Stream {
     Tcp(TcpStream),
     /// The receiver has the lines of standard output and standard error.
     Process(Child, mpsc::UnboundedReceiver<String>),
 }
 
 /// Opens a TCP connection, or says why that has failed.
-pub(in crate::programs) async fn connect(node: NodeId, port: u16, timeout: Duration) -> Result<TcpStream, String> {
+pub(crate) async fn connect(node: NodeId, port: u16, timeout: Duration) -> Result<TcpStream, String> {
     match time::timeout(timeout, TcpStream::connect(node.port(port))).await {
         Ok(connected) => connected.map_err(|error| format!("cannot connect to {}:{port}: {error}", node.name())),
         Err(_) => Err(format!("cannot connect to {}:{port}: timed out", node.name())),
     }
 }
 
+/// Opens a connection, and waits until the server accepts one. The handshake alone shows only that a socket listens.
+pub(crate) async fn get_accepted(node: NodeId, port: u16, timeout: Duration) -> Result<(), String> {
+    let before = net::accepted(node.port(port));
+    let mut stream = connect(node, port, timeout).await?;
+    let accepted = async {
+        let mut pause = Duration::from_millis(1);
+        while net::accepted(node.port(port)) == before {
+            time::sleep(pause).await;
+            pause *= 2;
+        }
+    };
+    let mut accepted = pin!(accepted);
+    if time::timeout(timeout / 2, &mut accepted).await.is_ok() {
+        return Ok(());
+    }
+    // With `TCP_DEFER_ACCEPT`, the server sees a connection only when data or its end arrives. The end is valid in
+    // every protocol. It does not come at once, since some servers log it as an error.
+    let _ = stream.shutdown().await;
+    let unaccepted = |_| format!("{} listens on port {port}, but does not call accept", node.name());
+    time::timeout(timeout / 2, accepted).await.map_err(unaccepted)
+}
+
 /// The bytes of a request. A character up to U+00FF is one byte, so that a template can spell a binary protocol.
-pub(super) fn encode(text: &str) -> Vec<u8> {
+pub(crate) fn encode(text: &str) -> Vec<u8> {
     text.chars().flat_map(|c| u8::try_from(c).map_or_else(|_| c.to_string().into_bytes(), |byte| vec![byte])).collect()
 }
 
 impl Stream {
-    pub(super) fn spawn(program: Program) -> Stream {
+    pub(crate) fn spawn(program: Program) -> Stream {
         let (mut child, (sender, lines)) = (program.spawn(), mpsc::unbounded_channel());
         child.watch(move |line, _| _ = sender.send(format!("{line}\n")));
         Stream::Process(child, lines)
     }
 
     /// Writes a request. A program gets it with a final line break.
-    pub(super) async fn send(&mut self, text: &str) -> Result<(), String> {
+    pub(crate) async fn send(&mut self, text: &str) -> Result<(), String> {
         match self {
             Stream::Tcp(stream) => stream.write_all(&encode(text)).await.map_err(|error| error.to_string()),
             Stream::Process(child, _) => {
@@ -49,7 +72,7 @@ impl Stream {
 
     /// The next part of the reply, with one character for each byte of a connection. An error says how the stream has
     /// ended. Cancel-safe.
-    pub(super) async fn receive(&mut self) -> Result<String, String> {
+    pub(crate) async fn receive(&mut self) -> Result<String, String> {
         match self {
             Stream::Tcp(stream) => {
                 let mut bytes = Vec::with_capacity(1 << 16);
@@ -73,7 +96,7 @@ impl Stream {
     }
 
     /// Receives until nothing has come for a time. Returns the text, and whether the stream is still open.
-    pub(super) async fn receive_rest(&mut self, silence: Duration) -> (String, bool) {
+    pub(crate) async fn receive_rest(&mut self, silence: Duration) -> (String, bool) {
         let mut rest = String::new();
         loop {
             match time::timeout(silence, self.receive()).await {

@@ -2,15 +2,15 @@
 
 use seedbed::scenario::{Diagnostic, suggest};
 
+use super::events::READY;
 use super::folds::Use;
-use super::output::READY;
 use super::params::{BASE, Params};
-use super::requests::Place;
-use super::template::{self, CLIENT, Node, Scope, Settings, Template, Values};
+use super::request::Place;
+use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Template, Values};
 
 impl Params {
     /// Returns the first error.
-    pub(super) fn first_error(&self) -> Option<Diagnostic> {
+    pub(crate) fn first_error(&self) -> Option<Diagnostic> {
         (self.bad_name().or_else(|| self.bad_role()).or_else(|| self.bad_version()))
             .or_else(|| self.bad_setting())
             .or_else(|| self.bad_history())

@@ -7,14 +7,15 @@ use seedbed::Time;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use super::pattern::ReplyPattern;
-use super::{Command, Place, Request, Requests};
-use crate::programs::template::{self, CLIENT, Node, Scope, Values};
+use super::request::{Place, Request, Requests};
+use crate::programs::base::template::{self, CLIENT, Node, Scope, Values};
+use crate::programs::wire::Command;
+use crate::programs::wire::pattern::ReplyPattern;
 
 /// How the built-in client reaches the servers.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct Connect {
+pub(crate) struct Connect {
     /// The node, role or list of them from which each connection picks a random node, available as `{host}`. The
     /// default is the role `server` or, if there is no such role, all servers.
     server: Option<Names>,
@@ -33,13 +34,13 @@ pub(in crate::programs) struct Connect {
     #[serde(skip_serializing_if = "Requests::is_empty")]
     pub handshake: Requests,
     /// A pattern for a reply that redirects the request. Its groups `host` and `port` identify the other server.
-    pub(super) redirect: Option<ReplyPattern>,
+    pub(crate) redirect: Option<ReplyPattern>,
     /// A pattern for a reply that means that the request had no effect. The operation counts as failed only if this was
     /// its first request, or if it is a transaction.
-    pub(super) fail: Option<ReplyPattern>,
+    pub(crate) fail: Option<ReplyPattern>,
     /// A pattern for a reply that leaves it unknown whether the request had an effect, such as a timeout inside the
     /// server.
-    pub(super) unknown: Option<ReplyPattern>,
+    pub(crate) unknown: Option<ReplyPattern>,
     /// How long to wait for a connection. This is also the default timeout for replies.
     pub timeout: Time,
 }
@@ -70,7 +71,7 @@ impl Default for Connect {
 
 impl Connect {
     /// The nodes that `server` names. The list is not empty.
-    pub(in crate::programs) fn servers<'a>(&self, nodes: &'a [Node]) -> Result<Vec<&'a Node>, Diagnostic> {
+    pub(crate) fn servers<'a>(&self, nodes: &'a [Node]) -> Result<Vec<&'a Node>, Diagnostic> {
         let all: Vec<_> = nodes.iter().filter(|node| node.role != CLIENT).collect();
         match &self.server {
             None => template::named(nodes, "server").or_else(|error| if all.is_empty() { Err(error) } else { Ok(all) }),
@@ -83,7 +84,7 @@ impl Connect {
     }
 
     /// Checks its keys, which are below `table`. Returns the placeholders that a request on a connection has.
-    pub(in crate::programs) fn validate(&self, table: &str, scope: Scope<'_>) -> Result<Values, Diagnostic> {
+    pub(crate) fn validate(&self, table: &str, scope: Scope<'_>) -> Result<Values, Diagnostic> {
         let at = |key: &'static str| move |error: Diagnostic| error.key(format!("{table}.{key}"));
         let server = self.servers(scope.nodes).map_err(at("server"))?[0];
         let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
@@ -101,7 +102,7 @@ impl Connect {
     }
 
     /// A key that matters only to requests.
-    pub(in crate::programs) fn key_of_requests(&self) -> Option<&'static str> {
+    pub(crate) fn key_of_requests(&self) -> Option<&'static str> {
         let keys = [
             ("connect.run", self.run.is_some()),
             ("connect.handshake", !self.handshake.is_empty()),
@@ -113,7 +114,7 @@ impl Connect {
     }
 
     /// Whether the request can be sent with these settings. The key of an error begins at the request.
-    pub(super) fn check_transport(&self, request: &Request) -> Result<(), Diagnostic> {
+    pub(crate) fn check_transport(&self, request: &Request) -> Result<(), Diagnostic> {
         let has_url = request
             .http
             .as_ref()
@@ -131,13 +132,13 @@ impl Connect {
 
 /// A server, and its port if the client has one.
 #[derive(Clone, Copy)]
-pub(super) struct Address<'a> {
+pub(crate) struct Address<'a> {
     pub node: &'a Node,
     pub port: Option<u16>,
 }
 
 impl Address<'_> {
-    pub(super) fn values(self) -> Values {
+    pub(crate) fn values(self) -> Values {
         let port = self.port.map(|port| ("port".to_owned(), port.to_string()));
         [("host".to_owned(), self.node.name.clone())].into_iter().chain(port).collect()
     }

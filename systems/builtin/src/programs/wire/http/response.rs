@@ -6,7 +6,7 @@ use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use httparse::Status;
 
 /// A complete response.
-pub(in crate::programs::requests) struct Response {
+pub(crate) struct Response {
     pub status: u16,
     /// As in `200 OK`.
     status_line: String,
@@ -147,13 +147,13 @@ impl Response {
     }
 
     /// What the patterns see: the status, the headers, an empty line and the body.
-    pub(in crate::programs::requests) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         format!("{}\r\n{headers}\r\n{}", self.status_line, self.body)
     }
 
     /// The response without its headers, for traces and messages.
-    pub(in crate::programs::requests) fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         format!("{} {}", self.status_line, self.body)
     }
 }

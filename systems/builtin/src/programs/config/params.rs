@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
 
 use schemars::JsonSchema;
 use seedbed::program::Program;
@@ -11,76 +10,70 @@ use seedbed::system::{refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
 use serde::{Deserialize, Serialize};
 
-use super::clients::history::CheckSettings;
-use super::clients::keys::Keys;
-use super::clients::log::Log;
-use super::clients::values::{DEFAULT_BYTES, NAME_BYTES, ValueFormat};
+use super::connect::Connect;
+use super::events::Event;
 use super::folds::{Invariant, Metrics, Selector};
-use super::output::Event;
-use super::requests::{Connect, Request, Requests};
+use super::history::CheckSettings;
+use super::request::Requests;
 use super::role::{Role, Version};
-use super::server;
-use super::template::{self, CLIENT, Node, Scope, Settings, Values};
+use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Values};
 
 /// The version that a role's own keys describe.
-pub(super) const BASE: &str = "base";
+pub(crate) const BASE: &str = "base";
 
 /// The settings of the system `programs`, which runs unmodified executables.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Params {
     /// The roles of the nodes, by name. Workloads run on the role `client`, and all other roles are servers.
-    pub(super) roles: BTreeMap<String, Role>,
+    pub(crate) roles: BTreeMap<String, Role>,
     /// User-defined placeholders, by name. Use a setting to draw a value that is part of a longer string, and a table
     /// of settings to draw several values together.
     #[serde(default, deserialize_with = "template::read_settings", skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, template::Setting>")]
-    pub(super) settings: Settings,
+    pub(crate) settings: Settings,
     /// The packages that provide the executables and mounts. They are listed in the error if one of those is missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) packages: Vec<String>,
+    pub(crate) packages: Vec<String>,
     /// Steps that run once, in order, after all servers are ready.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
-    pub(super) setup: Requests,
+    pub(crate) setup: Requests,
     /// Whether the setup ends with a trial of the client's `operations`. Without it, the faults meet servers that have
     /// served no operation yet, and the trial takes place only if the run does not pass.
     #[serde(default = "yes")]
     #[schemars(extend("chance" = 0.25))]
-    pub(super) trial: bool,
+    pub(crate) trial: bool,
     /// Named lists of steps, which the fault `action` can run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) actions: BTreeMap<String, Requests>,
+    pub(crate) actions: BTreeMap<String, Requests>,
     /// The entry of `versions` with which the nodes start. A role without that entry uses its own keys, which form the
     /// version `"base"`.
     #[serde(default = "base")]
-    pub(super) version: String,
+    pub(crate) version: String,
     /// Events that are recognized in the programs' output. Triggers and expectations refer to an event `leader` as
     /// `program.leader`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) events: BTreeMap<String, Event>,
+    pub(crate) events: BTreeMap<String, Event>,
     /// Named fault targets, whose nodes are determined by events.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) selectors: BTreeMap<String, Selector>,
+    pub(crate) selectors: BTreeMap<String, Selector>,
     /// Properties that the events must satisfy. A violation of `one-leader` has the signature `invariant:one-leader`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) invariants: BTreeMap<String, Invariant>,
+    pub(crate) invariants: BTreeMap<String, Invariant>,
     /// The events from which load balance and consistency latency are computed.
-    pub(super) metrics: Option<Metrics>,
+    pub(crate) metrics: Option<Metrics>,
     /// What the servers printed during the setup. The first incarnations of a run share its parameters.
     #[serde(skip)]
-    pub(super) starts: RefCell<BTreeMap<NodeId, Start>>,
-    /// The history of the clients. All workloads of a run share its parameters.
-    #[serde(skip)]
-    log: OnceCell<Rc<Log>>,
+    pub(crate) starts: RefCell<BTreeMap<NodeId, Start>>,
     /// Whether the workload `ready` has begun.
     #[serde(skip)]
-    pub(super) has_set_up: Cell<bool>,
+    pub(crate) has_set_up: Cell<bool>,
     /// Whether the trial has begun.
     #[serde(skip)]
-    pub(super) has_tried: Cell<bool>,
+    pub(crate) has_tried: Cell<bool>,
     /// Whether the trial has found that the servers close a connection after one operation.
     #[serde(skip)]
-    pub(super) has_single_use_connections: Cell<bool>,
+    pub(crate) has_single_use_connections: Cell<bool>,
     #[serde(skip)]
     nodes: OnceCell<Vec<Node>>,
     #[serde(skip)]
@@ -89,7 +82,7 @@ pub(crate) struct Params {
 
 /// The output of a server before the main phase.
 #[derive(Clone, Default)]
-pub(super) struct Start {
+pub(crate) struct Start {
     /// Whether a line has matched `ready.line`.
     pub is_ready: bool,
     /// Whether the steps of `after_start` have succeeded.
@@ -107,7 +100,7 @@ fn base() -> String {
 
 impl Params {
     /// The servers by the names of their roles, and then the clients. That is the order of their ids.
-    pub(super) fn nodes(&self) -> &[Node] {
+    pub(crate) fn nodes(&self) -> &[Node] {
         self.nodes.get_or_init(|| {
             let (clients, servers): (Vec<_>, Vec<_>) = self.roles.iter().partition(|(name, _)| *name == CLIENT);
             let places =
@@ -123,70 +116,48 @@ impl Params {
     }
 
     /// The running node, which must be a server or a client.
-    pub(super) fn this(&self) -> &Node {
+    pub(crate) fn this(&self) -> &Node {
         let this = node::this();
         self.nodes().iter().find(|node| node.id == this).expect("an operator leaves its steps to other nodes")
     }
 
     /// The nodes of a name or a role that has been validated.
-    pub(super) fn named(&self, name: &str) -> Vec<&Node> {
+    pub(crate) fn named(&self, name: &str) -> Vec<&Node> {
         template::named(self.nodes(), name).expect("the name has been validated")
     }
 
-    pub(super) fn scope<'a>(&'a self, this: &'a Node, values: &'a Values) -> Scope<'a> {
+    pub(crate) fn scope<'a>(&'a self, this: &'a Node, values: &'a Values) -> Scope<'a> {
         Scope { nodes: self.nodes(), this, values, settings: &self.settings }
     }
 
-    pub(super) fn connect(&self) -> &Connect {
+    pub(crate) fn connect(&self) -> &Connect {
         self.roles[CLIENT].connect.as_ref().unwrap_or(&self.default_connect)
     }
 
     /// The nodes with which the built-in clients connect.
-    pub(super) fn servers(&self) -> Vec<&Node> {
+    pub(crate) fn servers(&self) -> Vec<&Node> {
         self.connect().servers(self.nodes()).expect("the name has been validated")
     }
 
-    /// The servers that must serve after the heal.
-    pub(super) fn surviving_servers(&self) -> Vec<&Node> {
-        self.servers().into_iter().filter(|server| !server::is_lost(server.id)).collect()
-    }
-
-    pub(super) fn draw_server(&self) -> &Node {
+    pub(crate) fn draw_server(&self) -> &Node {
         let servers = self.servers();
         servers[rand::below(servers.len() as u64) as usize]
     }
 
     /// The number of objects with which the built-in client begins.
-    pub(super) fn keys(&self) -> u64 {
+    pub(crate) fn keys(&self) -> u64 {
         let client = &self.roles[CLIENT];
         client.keys.unwrap_or(if client.operations.has_keys() { 3 } else { 1 })
     }
 
-    /// The values of the built-in client. Their lengths vary, unless a request may depend on one length.
-    fn value_format(&self) -> ValueFormat {
-        let client = &self.roles[CLIENT];
-        let requests = || client.operations.all().flat_map(Requests::iter);
-        // Base64 comes in groups of four characters.
-        let given = client.value_bytes.map(|bytes| bytes / 4 * 4);
-        let stated = given.unwrap_or(NAME_BYTES);
-        let is_stated = requests().any(|request| request.may_state_length(stated));
-        let bytes = if is_stated { stated..=stated } else { NAME_BYTES..=given.unwrap_or(DEFAULT_BYTES) };
-        ValueFormat::new(bytes, requests().flat_map(Request::sources))
-    }
-
     /// The table `history` of the clients, in which the level may have placeholders.
-    pub(super) fn history(&self) -> Result<CheckSettings, Diagnostic> {
+    pub(crate) fn history(&self) -> Result<CheckSettings, Diagnostic> {
         let (settings, values) = (self.roles[CLIENT].history.clone().unwrap_or_default(), Values::new());
         settings.filled(self.scope(self.named(CLIENT)[0], &values))
     }
 
-    pub(super) fn log(&self) -> &Rc<Log> {
-        let settings = || self.history().expect("it has been validated");
-        self.log.get_or_init(|| Rc::new(Log::new(settings(), self.value_format(), Keys::new(self.keys()))))
-    }
-
     /// Describes what a server has printed last during the setup.
-    pub(super) fn last_output(&self, server: &Node) -> String {
+    pub(crate) fn last_output(&self, server: &Node) -> String {
         let starts = self.starts.borrow();
         let lines = starts.get(&server.id).into_iter().flat_map(|start| &start.last_lines);
         match lines.map(|line| format!("\n    {line}")).collect::<String>() {
@@ -196,13 +167,13 @@ impl Params {
     }
 
     /// Ends the run with an error of its setup.
-    pub(super) fn refuse_setup(&self, error: Diagnostic) {
+    pub(crate) fn refuse_setup(&self, error: Diagnostic) {
         refuse(self.with_last_output(error));
     }
 
     /// The servers often know better than their client why a request has failed, so this adds to an error the last
     /// output of the first one of each role.
-    pub(super) fn with_last_output(&self, error: Diagnostic) -> Diagnostic {
+    pub(crate) fn with_last_output(&self, error: Diagnostic) -> Diagnostic {
         let has_printed = |node: &&Node| node.index == 0 && self.starts.borrow().contains_key(&node.id);
         let outputs = self.nodes().iter().filter(has_printed).map(|server| self.last_output(server));
         let help = error.help.iter().cloned().chain(outputs).reduce(|all, next| format!("{all}\n{next}"));
@@ -210,7 +181,7 @@ impl Params {
     }
 
     /// Whether a workload may begin. If the scenario omits its setup, the run ends with an error.
-    pub(super) fn is_set_up(&self) -> bool {
+    pub(crate) fn is_set_up(&self) -> bool {
         let is_needed = !self.setup.is_empty() || !self.roles[CLIENT].operations.is_empty();
         let is_skipped = is_needed && !self.has_set_up.get() && setup_time_left().is_none();
         if is_skipped {
@@ -222,7 +193,7 @@ impl Params {
 
     /// Gives a program the root directory, variables, files and mounts of a node's role. Without a root directory, the
     /// software of all roles is installed on each node.
-    pub(super) fn equip(&self, program: Program, node: &Node) -> Program {
+    pub(crate) fn equip(&self, program: Program, node: &Node) -> Program {
         let (role, values) = (&self.roles[&node.role], Values::new());
         let scope = self.scope(node, &values);
         let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill(scope)));
@@ -235,7 +206,7 @@ impl Params {
     }
 
     /// The program of the running node's role.
-    pub(super) fn program(&self) -> Program {
+    pub(crate) fn program(&self) -> Program {
         let (this, values) = (self.this(), Values::new());
         let role = &self.roles[&this.role];
         let version = role.versions.get(&self.version);

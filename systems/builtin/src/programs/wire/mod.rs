@@ -1,35 +1,27 @@
-//! Requests and their replies. Setup steps and the operations of the built-in client consist of them.
+//! The ways to exchange a request and a reply with a server, and the classification of replies.
 //!
 //! | file | contents |
 //! |---|---|
-//! | `request`, `pattern` | the keys of a request, and the patterns that classify its reply |
-//! | `connect`, `session` | the server of a client: its choice, the handshake and redirects |
-//! | `stream`, `http`, `command` | the three ways to exchange a request and a reply |
+//! | `stream`, `http`, `command` | the three transports: bytes on a connection, HTTP, and the output of a command |
+//! | `pattern` | the regular expressions that classify a reply |
 //! | `unmatched` | replies that match no pattern |
 
 mod command;
-mod connect;
-mod http;
-mod pattern;
-mod request;
-mod session;
-mod stream;
-mod unmatched;
+pub(crate) mod http;
+pub(crate) mod pattern;
+pub(crate) mod stream;
+pub(crate) mod unmatched;
 
 use std::fmt;
 
-pub(super) use command::{Command, SHELL, execute};
-pub(super) use connect::Connect;
-pub(super) use request::{Place, Request, Requests};
-pub(super) use session::{Feed, Session};
-pub(super) use stream::connect;
-pub(super) use unmatched::{Unmatched, is_unprintable};
+pub(crate) use command::{Command, SHELL, execute};
+pub(crate) use unmatched::{Unmatched, is_unprintable};
 
-use super::template::Values;
+use crate::programs::base::template::Values;
 
 /// A reply that `ok` or `empty` has accepted.
 #[derive(Default)]
-pub(super) struct Reply {
+pub(crate) struct Reply {
     /// The part that contains the result: the group `value`, the body of an HTTP response, or else all the text that
     /// was evaluated.
     pub result: String,
@@ -50,7 +42,7 @@ pub(super) struct Reply {
 }
 
 /// Why a request has not succeeded. Each text is a whole clause, or a reply.
-pub(super) enum Problem {
+pub(crate) enum Problem {
     /// It has reached no server.
     NotSent(String),
     /// `fail` of the request has matched the reply.
@@ -69,7 +61,7 @@ pub(super) enum Problem {
 
 impl Problem {
     /// Whether a server has said anything.
-    pub(super) fn is_an_answer(&self) -> bool {
+    pub(crate) fn is_an_answer(&self) -> bool {
         !matches!(self, Problem::NotSent(_) | Problem::NoReply(_))
     }
 }
@@ -88,7 +80,7 @@ impl fmt::Display for Problem {
 }
 
 /// A request or a reply in one line, with the escapes of a TOML string. The middle of a long one is left out.
-pub(super) fn readable(text: &str) -> String {
+pub(crate) fn readable(text: &str) -> String {
     const HALF: usize = 300;
     let escaped = |text: &str| {
         let mut shown = String::with_capacity(text.len());
@@ -108,6 +100,6 @@ pub(super) fn readable(text: &str) -> String {
     }
 }
 
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     format!("`{}`", readable(text))
 }

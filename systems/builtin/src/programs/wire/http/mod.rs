@@ -14,13 +14,13 @@ mod target;
 use seedbed::net::TcpStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-pub(super) use open::OpenResponse;
-pub(super) use response::Response;
+pub(crate) use open::OpenResponse;
+pub(crate) use response::Response;
 use response::{Context, Malformed};
 use target::Target;
 
 /// A request.
-pub(super) struct Message {
+pub(crate) struct Message {
     method: String,
     pub target: Target,
     headers: Vec<String>,
@@ -28,7 +28,7 @@ pub(super) struct Message {
 }
 
 /// Why an exchange has no response.
-pub(super) enum NoResponse {
+pub(crate) enum NoResponse {
     /// The connection has ended in this way before any byte arrived.
     Closed(String),
     /// The connection has ended within the response, or what has arrived is not HTTP.
@@ -37,7 +37,7 @@ pub(super) enum NoResponse {
 
 impl Message {
     /// Reads the value of the key `http`.
-    pub(super) fn new(text: &str, body: Option<String>) -> Result<Message, String> {
+    pub(crate) fn new(text: &str, body: Option<String>) -> Result<Message, String> {
         let mut lines = text.lines().filter(|line| !line.is_empty());
         let first = lines.next().unwrap_or_default();
         let parts = first.split_once(' ').filter(|(_, target)| !target.contains(' '));
@@ -48,17 +48,17 @@ impl Message {
     }
 
     /// The request without its headers, for traces.
-    pub(super) fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         format!("{} {} {}", self.method, self.target.path, self.body.as_deref().unwrap_or_default())
     }
 
     /// Whether the method is `GET` or `HEAD`.
-    pub(super) fn is_retrieval(&self) -> bool {
+    pub(crate) fn is_retrieval(&self) -> bool {
         matches!(self.method.as_str(), "GET" | "HEAD")
     }
 
     /// The whole request, for `host`, which is a name and a port.
-    pub(super) fn encode(&self, host: &str) -> String {
+    pub(crate) fn encode(&self, host: &str) -> String {
         let body = self.body.as_deref().unwrap_or_default();
         let kind = if body.starts_with(['{', '[']) { "application/json" } else { "application/x-www-form-urlencoded" };
         let has_length = self.body.is_some() || !self.is_retrieval();
@@ -78,7 +78,7 @@ impl Message {
 
     /// Sends the request to `host`, which is a name and a port, and receives the whole response. The bytes are added
     /// to `received` as they arrive, so that the caller still has them after a timeout.
-    pub(super) async fn exchange(
+    pub(crate) async fn exchange(
         &self,
         stream: &mut TcpStream,
         host: &str,
@@ -105,7 +105,7 @@ impl Message {
 
     /// The request that follows a redirect from `host`, if the response is one that can be followed (RFC 9110, section
     /// 15.4).
-    pub(super) fn redirected(&self, response: &Response, host: &str) -> Option<Message> {
+    pub(crate) fn redirected(&self, response: &Response, host: &str) -> Option<Message> {
         let becomes_get = match (response.status, self.method.as_str()) {
             (303, "HEAD") => false,
             (303, _) => true,

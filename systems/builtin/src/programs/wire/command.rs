@@ -12,21 +12,21 @@ use seedbed::time;
 use serde::{Deserialize, Serialize};
 
 use super::{Problem, Unmatched, quoted};
-use crate::programs::template::{Scope, Template};
+use crate::programs::base::template::{Scope, Template};
 
 /// The name of the executable that runs shell lines.
-pub(in crate::programs) const SHELL: &str = "sh";
+pub(crate) const SHELL: &str = "sh";
 
 /// A command line for `sh -c`, or a list of an executable and its arguments.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected a shell line, or a list of an executable and its arguments")]
-pub(in crate::programs) enum Command {
+pub(crate) enum Command {
     Shell(Template),
     Direct(Vec<Template>),
 }
 
 impl Command {
-    pub(super) fn words(&self) -> &[Template] {
+    pub(crate) fn words(&self) -> &[Template] {
         match self {
             Command::Shell(line) => slice::from_ref(line),
             Command::Direct(words) => words,
@@ -34,14 +34,14 @@ impl Command {
     }
 
     /// The executable, as the scenario names it.
-    pub(in crate::programs) fn executable(&self) -> &str {
+    pub(crate) fn executable(&self) -> &str {
         match self {
             Command::Shell(_) => SHELL,
             Command::Direct(words) => words.first().map_or("", Template::as_str),
         }
     }
 
-    pub(super) fn validate(&self, scope: Scope<'_>) -> Result<(), Diagnostic> {
+    pub(crate) fn validate(&self, scope: Scope<'_>) -> Result<(), Diagnostic> {
         if matches!(self, Command::Direct(words) if !words.first().is_some_and(Template::is_constant)) {
             return Err(Diagnostic::error("expected an executable without placeholders as the first element"));
         }
@@ -49,12 +49,12 @@ impl Command {
     }
 
     /// The command line, for traces and messages.
-    pub(in crate::programs) fn line(&self, scope: Scope<'_>) -> String {
+    pub(crate) fn line(&self, scope: Scope<'_>) -> String {
         self.words().iter().map(|word| word.fill(scope)).collect::<Vec<_>>().join(" ")
     }
 
     /// The program, without the environment of a role. It is a tool, so its crash does not fail the node.
-    pub(in crate::programs) fn program(&self, scope: Scope<'_>) -> Program {
+    pub(crate) fn program(&self, scope: Scope<'_>) -> Program {
         let program = Program::new(self.executable()).allow_crashes();
         match self {
             Command::Shell(line) => program.arg("-c").arg(line.fill(scope)),
@@ -64,7 +64,7 @@ impl Command {
 }
 
 /// How a command has ended.
-pub(in crate::programs) struct Ended {
+pub(crate) struct Ended {
     /// The exit code, or `None` if the command was killed at its timeout.
     code: Option<i32>,
     /// The lines of both its streams.
@@ -74,7 +74,7 @@ pub(in crate::programs) struct Ended {
 }
 
 /// Runs a program on the calling node, until it has exited and its output is closed.
-pub(in crate::programs) async fn execute(program: Program, timeout: Duration) -> Ended {
+pub(crate) async fn execute(program: Program, timeout: Duration) -> Ended {
     let (mut child, output) = (program.spawn(), Rc::new(RefCell::new(String::new())));
     let lines = output.clone();
     child.watch(move |line, _| lines.borrow_mut().extend([line, "\n"]));
@@ -89,7 +89,7 @@ pub(in crate::programs) async fn execute(program: Program, timeout: Duration) ->
 
 impl Ended {
     /// Accepts only the exit code 0.
-    pub(in crate::programs) fn judge(&self) -> Result<(), Problem> {
+    pub(crate) fn judge(&self) -> Result<(), Problem> {
         let output = &self.output;
         let shown = if output.is_empty() { "no output".to_owned() } else { format!("the output {}", quoted(output)) };
         match self.code {
@@ -103,7 +103,7 @@ impl Ended {
     }
 
     /// If the command has left a daemon, the remark that later steps cannot use it.
-    pub(in crate::programs) fn killed_daemon(&self) -> Option<String> {
+    pub(crate) fn killed_daemon(&self) -> Option<String> {
         Some(format!(
             "a step left the daemon `{}` running, and the end of that step has killed it: start and stop it within \
              one step, or give it a role",

@@ -8,13 +8,13 @@ use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use crate::programs::search;
-use crate::programs::template::{Scope, Template, Values};
+use crate::programs::base::search;
+use crate::programs::base::template::{Scope, Template, Values};
 
 /// A regular expression that is searched for in a reply. It may contain placeholders, and `.` also matches a newline.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
-pub(in crate::programs) struct ReplyPattern {
+pub(crate) struct ReplyPattern {
     template: Template,
     /// The compiled form of a pattern without placeholders.
     #[serde(skip)]
@@ -22,7 +22,7 @@ pub(in crate::programs) struct ReplyPattern {
 }
 
 /// A match of a pattern.
-pub(super) struct Match {
+pub(crate) struct Match {
     /// The offsets at which it begins and ends.
     pub start: usize,
     pub end: usize,
@@ -32,27 +32,27 @@ pub(super) struct Match {
 
 impl Match {
     /// The match of a request without a pattern.
-    pub(super) fn whole(text: &str) -> Match {
+    pub(crate) fn whole(text: &str) -> Match {
         Match { start: 0, end: text.len(), groups: Values::new() }
     }
 
     /// The part of the reply that has the result.
-    pub(super) fn result(&self, judged: &str) -> String {
+    pub(crate) fn result(&self, judged: &str) -> String {
         self.groups.get("value").map_or(judged, String::as_str).to_owned()
     }
 }
 
 impl ReplyPattern {
-    pub(super) fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         self.template.as_str()
     }
 
     /// Whether it has a group of this name.
-    pub(in crate::programs) fn has_group(&self, name: &str) -> bool {
+    pub(crate) fn has_group(&self, name: &str) -> bool {
         ["(?<", "(?P<"].iter().any(|opening| self.as_str().contains(&format!("{opening}{name}>")))
     }
 
-    pub(super) fn compile(&self, scope: Scope<'_>) -> Result<Cow<'_, Regex>, Diagnostic> {
+    pub(crate) fn compile(&self, scope: Scope<'_>) -> Result<Cow<'_, Regex>, Diagnostic> {
         if let Some(regex) = self.constant.get() {
             return Ok(Cow::Borrowed(regex));
         }
@@ -68,7 +68,7 @@ impl ReplyPattern {
     }
 
     /// The first match. A pattern that the values of its placeholders make invalid matches nothing.
-    pub(super) fn find(&self, text: &str, scope: Scope<'_>) -> Option<Match> {
+    pub(crate) fn find(&self, text: &str, scope: Scope<'_>) -> Option<Match> {
         let regex = self.compile(scope).ok()?;
         let captures = search::captures(&regex, text)?;
         let group = |name: &str| (name.to_owned(), captures.name(name).map_or("", |found| found.as_str()).to_owned());
@@ -78,7 +78,7 @@ impl ReplyPattern {
 
     /// The results of a complete reply on a stream: if it is cut where the pattern first matches, and if it is not cut.
     /// They must agree, since a stream can be split anywhere, or with `by_lines` after any line.
-    pub(super) fn extremes(&self, reply: &str, by_lines: bool, scope: Scope<'_>) -> Option<[String; 2]> {
+    pub(crate) fn extremes(&self, reply: &str, by_lines: bool, scope: Scope<'_>) -> Option<[String; 2]> {
         // The cost of trying each offset would grow with the square of the length.
         let is_near_an_end = |at: usize| !by_lines && (at < 256 || at + 32 > reply.len());
         let ends = reply.char_indices().filter(|(at, c)| *c == '\n' || is_near_an_end(*at));

@@ -4,7 +4,7 @@
 const SHAPE_CHARS: usize = 80;
 
 /// A reply that no pattern has matched, or the output of a command that has exited with an error.
-pub(in crate::programs) struct Unmatched {
+pub(crate) struct Unmatched {
     /// What was expected and what was found, as a clause.
     pub why: String,
     /// The beginning of the reply, with `#` for each word that has a digit. Similar replies have the same shape.
@@ -15,7 +15,7 @@ pub(in crate::programs) struct Unmatched {
 }
 
 impl Unmatched {
-    pub(super) fn new(why: String, reply: &str) -> Unmatched {
+    pub(crate) fn new(why: String, reply: &str) -> Unmatched {
         Unmatched { why, shape: shape(reply), is_corrupt: false }
     }
 }
@@ -36,12 +36,12 @@ fn shape(reply: &str) -> String {
 }
 
 /// The reply with a digit in place of each unprintable character, if it has any.
-pub(super) fn repaired(reply: &str) -> Option<String> {
+pub(crate) fn repaired(reply: &str) -> Option<String> {
     reply.contains(is_unprintable).then(|| reply.replace(is_unprintable, "0"))
 }
 
 /// Whether a character is neither printable ASCII nor white space.
-pub(in crate::programs) fn is_unprintable(c: char) -> bool {
+pub(crate) fn is_unprintable(c: char) -> bool {
     !c.is_ascii_graphic() && !c.is_ascii_whitespace()
 }
 

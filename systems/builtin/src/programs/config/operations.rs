@@ -7,17 +7,16 @@ use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use super::versions::Scale;
-use super::watch::scale_of;
-use crate::programs::requests::{Connect, Place, Request, Requests};
-use crate::programs::template::{Scope, Values};
+use super::connect::Connect;
+use super::request::{Place, Request, Requests};
+use crate::programs::base::template::{Scope, Values};
 
 const TABLE: &str = "roles.client.operations";
 
 /// An operation of a model, or a step of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub(in crate::programs) enum Kind {
+pub(crate) enum Kind {
     Read,
     Write,
     Cas,
@@ -37,7 +36,7 @@ pub(in crate::programs) enum Kind {
 }
 
 /// The operations of a model.
-pub(super) struct ModelOperations {
+pub(crate) struct ModelOperations {
     pub model: Model,
     /// The operation that returns the state, or for a lock the one that ends a write.
     pub read: Kind,
@@ -61,7 +60,7 @@ const MODELS: [ModelOperations; 7] = {
 
 impl Kind {
     /// Its key in the scenario, and its function in the history.
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Read => "read",
             Kind::Write => "write",
@@ -82,7 +81,7 @@ impl Kind {
         }
     }
 
-    pub(super) fn key(self) -> String {
+    pub(crate) fn key(self) -> String {
         format!("{TABLE}.{}", self.name())
     }
 
@@ -107,12 +106,12 @@ impl Kind {
 }
 
 impl ModelOperations {
-    pub(super) fn of(model: Option<Model>) -> Option<&'static ModelOperations> {
+    pub(crate) fn of(model: Option<Model>) -> Option<&'static ModelOperations> {
         MODELS.iter().find(|known| Some(known.model) == model)
     }
 
     /// Whether the groups `version` and `revision` have their meaning in its operations.
-    pub(super) fn has_numbers(&self) -> bool {
+    pub(crate) fn has_numbers(&self) -> bool {
         matches!(self.model, Model::Kv | Model::Register | Model::Set)
     }
 
@@ -125,40 +124,67 @@ impl ModelOperations {
     }
 }
 
+/// What a number in a reply orders. The name of a group in the pattern selects it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scale {
+    /// The values of one key.
+    Version,
+    /// The changes of the whole store.
+    Revision,
+}
+
+impl Scale {
+    pub(crate) const ALL: [Scale; 2] = [Scale::Version, Scale::Revision];
+
+    /// The name of its group.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Scale::Version => "version",
+            Scale::Revision => "revision",
+        }
+    }
+
+    /// The key within which the numbers are ordered, or `None` for all keys.
+    pub(crate) fn scope(self, key: &str) -> Option<String> {
+        (self == Scale::Version).then(|| key.to_owned())
+    }
+}
+
+/// The scale by which the notifications of these requests are ordered.
+pub(crate) fn scale_of(requests: &Requests) -> Option<Scale> {
+    let each = requests.iter().last()?.each.as_ref()?;
+    Scale::ALL.into_iter().rfind(|scale| each.has_group(scale.name()))
+}
+
 /// The requests that the built-in client sends for each operation.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
-pub(in crate::programs) struct Operations(BTreeMap<Kind, Requests>);
+pub(crate) struct Operations(BTreeMap<Kind, Requests>);
 
 impl Operations {
-    pub(in crate::programs) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(in crate::programs) fn all(&self) -> impl Iterator<Item = &Requests> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Requests> {
         self.0.values()
     }
 
-    pub(super) fn get(&self, kind: Kind) -> Option<&Requests> {
+    pub(crate) fn get(&self, kind: Kind) -> Option<&Requests> {
         self.0.get(&kind)
     }
 
-    pub(super) fn has(&self, kind: Kind) -> bool {
+    pub(crate) fn has(&self, kind: Kind) -> bool {
         self.0.contains_key(&kind)
     }
 
     /// Whether there is an object for each key, and not just one.
-    pub(in crate::programs) fn has_keys(&self) -> bool {
+    pub(crate) fn has_keys(&self) -> bool {
         self.all().any(|requests| requests.uses("key"))
     }
 
     /// Checks the table against a model. The scope has the placeholders of a connection.
-    pub(in crate::programs) fn validate(
-        &self,
-        model: Option<Model>,
-        connect: &Connect,
-        scope: Scope<'_>,
-    ) -> Result<(), Diagnostic> {
+    pub(crate) fn validate(&self, model: Option<Model>, connect: &Connect, scope: Scope<'_>) -> Result<(), Diagnostic> {
         let of_model = self.of_model(model)?;
         // These two pass their groups on to the operations that follow them.
         let opening = [Kind::Acquire, Kind::Begin].into_iter().filter(|kind| self.has(*kind));
@@ -258,7 +284,7 @@ fn check_watch(requests: &Requests) -> Result<(), Diagnostic> {
 }
 
 /// Whether the history of the built-in client can have operations of this kind. `model` is the name of its model.
-pub(in crate::programs) fn is_recorded(kind: &str, model: &str, has: impl Fn(&str) -> bool) -> bool {
+pub(crate) fn is_recorded(kind: &str, model: &str, has: impl Fn(&str) -> bool) -> bool {
     match Model::named(model) {
         Some(Model::ListAppend) => kind == "txn",
         // A deletion is recorded as the write of no value.

@@ -8,17 +8,18 @@ use seedbed::program::Executable;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use super::clients::history::CheckSettings;
-use super::clients::operations::Operations;
-use super::output::Pattern;
-use super::requests::{Connect, Requests};
-use super::setup::Entry;
-use super::template::Template;
+use super::connect::Connect;
+use super::disk::Entry;
+use super::events::Pattern;
+use super::history::CheckSettings;
+use super::operations::Operations;
+use super::request::Requests;
+use crate::programs::base::template::Template;
 
 /// A role: a set of nodes that run the same program.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Role {
+pub(crate) struct Role {
     /// The number of nodes with this role.
     #[serde(default = "one")]
     #[schemars(range(min = 1, max = 100))]
@@ -108,7 +109,7 @@ fn one() -> usize {
 /// A directory or a file on the host, and the absolute path at which a program sees it.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
-pub(super) struct Mount {
+pub(crate) struct Mount {
     pub host: String,
     pub at: String,
 }
@@ -135,7 +136,7 @@ impl From<Mount> for String {
 /// How to detect that a server is ready.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Ready {
+pub(crate) enum Ready {
     /// The server is ready when it prints a line that matches this regular expression.
     Line(Pattern),
     /// The server is ready when it accepts connections on this TCP port.
@@ -145,7 +146,7 @@ pub(super) enum Ready {
 /// Another release of a role's program. All other keys of the role still apply.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Version {
+pub(crate) struct Version {
     /// The executable of this release: a name to look up in `PATH`, or a path relative to the working directory.
     command: Option<String>,
     /// A binary of a Cargo workspace, as an alternative to `command`.
@@ -154,6 +155,11 @@ pub(super) struct Version {
     workspace: Option<String>,
     /// Command-line arguments that replace the role's `args`.
     pub args: Option<Vec<Template>>,
+}
+
+/// An executable is named as it is written, so that two files of one name differ.
+pub(crate) fn installed(command: &str) -> Executable {
+    Executable::installed(command).named(command)
 }
 
 /// The keys that say where an executable comes from.
@@ -166,14 +172,14 @@ pub(crate) struct Source<'a> {
 
 impl<'a> Source<'a> {
     /// Reads the keys from a table that has not been validated. A value that is not a string counts as absent.
-    pub(super) fn in_table(table: &'a toml::Value) -> Source<'a> {
+    pub(crate) fn in_table(table: &'a toml::Value) -> Source<'a> {
         let text = |key| table.get(key)?.as_str();
         Source { command: text("command"), bin: text("bin"), workspace: text("workspace") }
     }
 
     pub(crate) fn executable(self) -> Option<Executable> {
         match self {
-            Source { command: Some(command), .. } => Some(super::installed(command)),
+            Source { command: Some(command), .. } => Some(installed(command)),
             Source { bin: Some(bin), workspace: Some(directory), .. } => {
                 Some(Executable::cargo(directory, bin).named(&format!("{directory}/{bin}")))
             }
@@ -196,7 +202,7 @@ impl Version {
         Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
     }
 
-    pub(super) fn executable(&self) -> Option<Executable> {
+    pub(crate) fn executable(&self) -> Option<Executable> {
         self.source().executable()
     }
 }
@@ -206,17 +212,17 @@ impl Role {
         Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
     }
 
-    pub(super) fn executable(&self) -> Option<Executable> {
+    pub(crate) fn executable(&self) -> Option<Executable> {
         self.source().executable()
     }
 
     /// Whether something happens on its nodes before their first start.
-    pub(super) fn needs_preparation(&self) -> bool {
+    pub(crate) fn needs_preparation(&self) -> bool {
         !self.disk.is_empty() || !self.init.is_empty()
     }
 
     /// The first wrong key, with its error. Placeholders and requests are left to [`Params`](super::params::Params).
-    pub(super) fn first_error(&self, is_client: bool) -> Option<(String, Diagnostic)> {
+    pub(crate) fn first_error(&self, is_client: bool) -> Option<(String, Diagnostic)> {
         let unused = |(key, why): (&str, &str)| {
             (key.to_owned(), Diagnostic::error(format!("`{key}` has no effect here")).help(why))
         };

@@ -11,10 +11,10 @@ use seedbed::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
-use super::output::event_name;
+use super::events::event_name;
 
 /// An event that a declaration names, or a field of it, with the key that names it.
-pub(super) struct Use<'a> {
+pub(crate) struct Use<'a> {
     pub key: &'static str,
     pub event: &'a str,
     pub field: Option<&'a str>,
@@ -28,7 +28,7 @@ fn uses<'a>(key: &'static str, event: &'a str, field_key: &'static str, field: O
 /// A fault target that selects the nodes that have printed an event and have not crashed since.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Selector {
+pub(crate) struct Selector {
     /// The event that adds a node to the selector, such as `became_leader`.
     event: String,
     /// The event that removes a node from the selector, such as `stepped_down`.
@@ -39,23 +39,23 @@ pub(super) struct Selector {
 
 /// The rank of each candidate of a [`Selector`].
 #[derive(Default)]
-pub(super) struct Candidates(BTreeMap<NodeId, i64>);
+pub(crate) struct Candidates(BTreeMap<NodeId, i64>);
 
 impl Candidates {
-    pub(super) fn nodes(&self) -> Vec<NodeId> {
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
         let highest = self.0.values().max();
         self.0.iter().filter(|(_, rank)| Some(*rank) == highest).map(|(node, _)| *node).collect()
     }
 }
 
 impl Selector {
-    pub(super) fn uses(&self) -> Vec<Use<'_>> {
+    pub(crate) fn uses(&self) -> Vec<Use<'_>> {
         let mut all = uses("event", &self.event, "highest", self.highest.as_ref());
         all.extend(self.until.iter().map(|event| Use { key: "until", event, field: None }));
         all
     }
 
-    pub(super) fn subscribe(&self, on: &mut On<Candidates>) {
+    pub(crate) fn subscribe(&self, on: &mut On<Candidates>) {
         on.fold::<Crashed>(|this, moment, _| _ = this.0.remove(&moment.node));
         on.note(|this, moment, _: &MainProcessKilled| {
             this.0.remove(&moment.node);
@@ -79,7 +79,7 @@ impl Selector {
 /// `never`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Invariant {
+pub(crate) struct Invariant {
     /// The event to check.
     pub event: String,
     /// A field of the event. For each of its values, at most one node may print the event.
@@ -100,14 +100,14 @@ pub(super) struct Invariant {
 
 /// What an [`Invariant`] has seen, each with its time.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(crate) struct Seen {
     owners: BTreeMap<String, (NodeId, u64)>,
     values: BTreeMap<String, (Value, NodeId, u64)>,
     numbers: BTreeMap<NodeId, BTreeMap<String, (i64, u64)>>,
 }
 
 impl Invariant {
-    pub(super) fn uses(&self) -> Vec<Use<'_>> {
+    pub(crate) fn uses(&self) -> Vec<Use<'_>> {
         let event = &self.event;
         let fields = [
             ("one_node_per", &self.one_node_per),
@@ -121,7 +121,7 @@ impl Invariant {
     }
 
     /// Returns the error in its keys, if any.
-    pub(super) fn first_error(&self) -> Option<String> {
+    pub(crate) fn first_error(&self) -> Option<String> {
         let rules = [self.one_node_per.is_some(), self.same.is_some(), self.never_decreases.is_some(), self.never];
         match rules.into_iter().filter(|is_set| *is_set).count() {
             1 if self.volatile && self.never_decreases.is_none() => Some("`volatile` needs `never_decreases`".into()),
@@ -133,7 +133,7 @@ impl Invariant {
         }
     }
 
-    pub(super) fn subscribe(&self, on: &mut On<Seen>) {
+    pub(crate) fn subscribe(&self, on: &mut On<Seen>) {
         let (rule, is_volatile) = (self.clone(), self.volatile);
         on.named(&event_name(&self.event), move |seen, moment, fields| rule.check(seen, moment, fields));
         if self.never_decreases.is_some() {
@@ -195,7 +195,7 @@ fn number(fields: &Table, field: &str) -> Result<i64, Violation> {
 /// The events from which metrics are computed. Fault recovery time needs no events.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Metrics {
+pub(crate) struct Metrics {
     /// The event that counts as one unit of work for load balance. By default, each packet that reaches a node counts.
     pub work: Option<String>,
     /// The events that define consistency latency.
@@ -206,7 +206,7 @@ pub(super) struct Metrics {
 /// its `to` event.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Consistency {
+pub(crate) struct Consistency {
     /// The event that marks the start of a write. If a client prints it, the time is measured from the invocation of
     /// the client's operation.
     from: String,
@@ -218,10 +218,10 @@ pub(super) struct Consistency {
 
 /// The number of each write, and the nodes that have it.
 #[derive(Default)]
-pub(super) struct Writes(BTreeMap<String, (u64, BTreeSet<NodeId>)>);
+pub(crate) struct Writes(BTreeMap<String, (u64, BTreeSet<NodeId>)>);
 
 impl Metrics {
-    pub(super) fn uses(&self) -> Vec<Use<'_>> {
+    pub(crate) fn uses(&self) -> Vec<Use<'_>> {
         let mut all: Vec<_> = self.work.iter().map(|event| Use { key: "work", event, field: None }).collect();
         if let Some(Consistency { from, to, key }) = &self.consistency {
             all.extend(uses("consistency.from", from, "consistency.key", Some(key)));
@@ -232,7 +232,7 @@ impl Metrics {
 }
 
 impl Consistency {
-    pub(super) fn subscribe(&self, on: &mut Watch<Writes>) {
+    pub(crate) fn subscribe(&self, on: &mut Watch<Writes>) {
         let key = self.key.clone();
         on.named(&event_name(&self.from), move |Writes(writes), spans, moment, fields| {
             let number = writes.len() as u64;

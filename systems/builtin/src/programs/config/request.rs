@@ -10,14 +10,17 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::pattern::ReplyPattern;
-use super::{Command, Connect, is_unprintable};
-use crate::programs::template::{self, Scope, Template, Values};
+use super::connect::Connect;
+use crate::programs::base::template::{self, Scope, Template, Values};
+use crate::programs::wire::http::Message;
+use crate::programs::wire::pattern::ReplyPattern;
+use crate::programs::wire::stream;
+use crate::programs::wire::{Command, is_unprintable};
 
 /// A request and the patterns that classify its reply. Set exactly one of `run`, `send` and `http`.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(in crate::programs) struct Request {
+pub(crate) struct Request {
     /// A command to run: a shell line, or a list of an executable and its arguments. Its output is the reply.
     pub run: Option<Command>,
     /// Text to write to the connection. Each character up to U+00FF is sent as one byte.
@@ -59,14 +62,14 @@ pub(in crate::programs) struct Request {
 
 /// A request, or a list of them. A string stands for a request with only `run`.
 #[derive(Clone, Default)]
-pub(in crate::programs) struct Requests {
+pub(crate) struct Requests {
     all: Vec<Request>,
     is_list: bool,
 }
 
 /// Where a request is, which decides what keys it can have.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::programs) enum Place {
+pub(crate) enum Place {
     Init,
     /// A step of `setup` or of an action.
     Step,
@@ -80,7 +83,7 @@ pub(in crate::programs) enum Place {
 
 impl Request {
     /// Whether its text or its body has this placeholder.
-    pub(in crate::programs) fn uses(&self, word: &str) -> bool {
+    pub(crate) fn uses(&self, word: &str) -> bool {
         self.texts().any(|text| text.uses(word))
     }
 
@@ -90,13 +93,13 @@ impl Request {
     }
 
     /// The texts that it sends and the pattern `ok`, as the scenario has them.
-    pub(in crate::programs) fn sources(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &str> {
         self.texts().map(Template::as_str).chain(self.ok.iter().map(ReplyPattern::as_str))
     }
 
     /// Whether it may rely on all values having this length, as `$8\r\n{value}` and `ok = '\w{8}'` do. A wrong `true`
     /// only costs the variation of lengths, and the trial reports a wrong `false`.
-    pub(in crate::programs) fn may_state_length(&self, bytes: usize) -> bool {
+    pub(crate) fn may_state_length(&self, bytes: usize) -> bool {
         // The length of a frame includes what surrounds the value.
         const MOST_OVERHEAD: usize = 256;
         fn numbers(text: &str) -> impl Iterator<Item = usize> {
@@ -116,11 +119,11 @@ impl Request {
     }
 
     /// `values`, with `{body}` and `{length}` if there is a body.
-    pub(super) fn with_body(&self, scope: Scope<'_>) -> Result<Values, Diagnostic> {
+    pub(crate) fn with_body(&self, scope: Scope<'_>) -> Result<Values, Diagnostic> {
         let mut values = scope.values.clone();
         if let Some(body) = &self.body {
             let body = body.try_fill(scope, str::to_owned)?;
-            values.insert("length".to_owned(), super::stream::encode(&body).len().to_string());
+            values.insert("length".to_owned(), stream::encode(&body).len().to_string());
             values.insert("body".to_owned(), body);
         }
         Ok(values)
@@ -178,7 +181,7 @@ impl Request {
         self.send.iter().try_for_each(|text| text.try_fill(scope, str::to_owned).map(drop)).map_err(at("send"))?;
         if let Some(http) = &self.http {
             let text = http.try_fill(scope, str::to_owned).map_err(at("http"))?;
-            super::http::Message::new(&text, None).map_err(|why| Diagnostic::error(why).key("http"))?;
+            Message::new(&text, None).map_err(|why| Diagnostic::error(why).key("http"))?;
         }
         for (key, pattern) in [("fail", &self.fail), ("empty", &self.empty), ("each", &self.each)] {
             pattern.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at(key))?;
@@ -189,25 +192,25 @@ impl Request {
 }
 
 impl Requests {
-    pub(in crate::programs) fn iter(&self) -> std::slice::Iter<'_, Request> {
+    pub(crate) fn iter(&self) -> std::slice::Iter<'_, Request> {
         self.all.iter()
     }
 
-    pub(in crate::programs) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    pub(in crate::programs) fn uses(&self, word: &str) -> bool {
+    pub(crate) fn uses(&self, word: &str) -> bool {
         self.iter().any(|request| request.uses(word))
     }
 
     /// The key of one of them in the scenario, if `table` is that of the list.
-    pub(in crate::programs) fn key(&self, table: &str, index: usize) -> String {
+    pub(crate) fn key(&self, table: &str, index: usize) -> String {
         if self.is_list { format!("{table}.{index}") } else { table.to_owned() }
     }
 
     /// Checks the requests at the key `table`. Returns the scope's values and the names that the replies add to them.
-    pub(in crate::programs) fn validate(
+    pub(crate) fn validate(
         &self,
         table: &str,
         place: Place,

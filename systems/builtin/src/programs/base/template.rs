@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use toml::Value;
 
 /// The role on which workloads run.
-pub(super) const CLIENT: &str = "client";
+pub(crate) const CLIENT: &str = "client";
 
 /// The placeholders that each node has. The last three are lists.
 const OF_NODE: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
@@ -19,7 +19,7 @@ const OF_REQUEST: [&str; 9] = ["key", "value", "old", "from", "id", "host", "por
 
 /// A node as placeholders see it. It is known before the run begins.
 #[derive(Clone)]
-pub(super) struct Node {
+pub(crate) struct Node {
     pub id: NodeId,
     pub name: String,
     pub role: String,
@@ -28,22 +28,22 @@ pub(super) struct Node {
 }
 
 /// The values of further placeholders, such as `{key}`, by their names.
-pub(super) type Values = BTreeMap<String, String>;
+pub(crate) type Values = BTreeMap<String, String>;
 
 /// The placeholders that the scenario defines, by their names. An entry of a table is named `table.entry`.
-pub(super) type Settings = BTreeMap<String, Template>;
+pub(crate) type Settings = BTreeMap<String, Template>;
 
 /// A text, or a table of texts that are drawn together.
 #[derive(JsonSchema)]
 #[schemars(untagged)]
 #[expect(dead_code, reason = "it only describes what `read_settings` accepts")]
-pub(super) enum Setting {
+pub(crate) enum Setting {
     Text(Template),
     Table(BTreeMap<String, Template>),
 }
 
 /// Reads the table `settings`.
-pub(super) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Settings, D::Error> {
+pub(crate) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Settings, D::Error> {
     let mut settings = Settings::new();
     for (name, value) in BTreeMap::<String, Value>::deserialize(deserializer)? {
         let entries = match value {
@@ -60,7 +60,7 @@ pub(super) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
 
 /// What the placeholders of a text stand for.
 #[derive(Clone, Copy)]
-pub(super) struct Scope<'a> {
+pub(crate) struct Scope<'a> {
     pub nodes: &'a [Node],
     pub this: &'a Node,
     pub values: &'a Values,
@@ -73,7 +73,7 @@ pub(super) struct Scope<'a> {
 #[derive(Clone, Serialize, JsonSchema)]
 #[serde(into = "String")]
 #[schemars(with = "String", extend("type" = ["string", "number", "boolean"]))]
-pub(super) struct Template {
+pub(crate) struct Template {
     text: String,
     parts: Vec<Part>,
 }
@@ -107,7 +107,7 @@ impl From<Template> for String {
 
 impl Template {
     /// Braces that begin no placeholder, such as those of JSON, are text.
-    pub(super) fn new(text: &str) -> Template {
+    pub(crate) fn new(text: &str) -> Template {
         let (mut parts, mut rest) = (Vec::new(), text);
         while let Some((before, after)) = rest.split_once('{') {
             let (part, after) = match Placeholder::parse(after) {
@@ -130,7 +130,7 @@ impl Template {
     }
 
     /// The text as the scenario has it.
-    pub(super) fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.text
     }
 
@@ -138,27 +138,27 @@ impl Template {
         self.parts.iter().filter_map(|part| if let Part::Placeholder(it) = part { Some(it) } else { None })
     }
 
-    pub(super) fn is_constant(&self) -> bool {
+    pub(crate) fn is_constant(&self) -> bool {
         self.placeholders().next().is_none()
     }
 
-    pub(super) fn uses(&self, word: &str) -> bool {
+    pub(crate) fn uses(&self, word: &str) -> bool {
         self.placeholders().any(|it| it.word == word || it.each.as_ref().is_some_and(|each| each.uses(word)))
     }
 
     /// The error for a placeholder that no node has. Unlike [`Template::try_fill`], it needs no cluster.
-    pub(super) fn unknown_word(&self) -> Option<Diagnostic> {
+    pub(crate) fn unknown_word(&self) -> Option<Diagnostic> {
         let unknown = self.placeholders().find(|it| !OF_NODE.contains(&it.word.as_str()))?;
         Some(unknown.unknown([].into_iter()))
     }
 
     /// The text in a scope in which it has been validated.
-    pub(super) fn fill(&self, scope: Scope<'_>) -> String {
+    pub(crate) fn fill(&self, scope: Scope<'_>) -> String {
         self.try_fill(scope, str::to_owned).unwrap_or_else(|error| panic!("{} in `{}`", error.title, self.text))
     }
 
     /// The text in a scope, with `escape` applied to the value of each placeholder.
-    pub(super) fn try_fill(&self, scope: Scope<'_>, escape: fn(&str) -> String) -> Result<String, Diagnostic> {
+    pub(crate) fn try_fill(&self, scope: Scope<'_>, escape: fn(&str) -> String) -> Result<String, Diagnostic> {
         let fill = |part: &Part| match part {
             Part::Text(text) => Ok(text.clone()),
             Part::Placeholder(placeholder) => Ok(escape(&placeholder.value(scope)?)),
@@ -245,7 +245,7 @@ fn is_word(text: &str) -> bool {
 }
 
 /// Checks that a setting can have this name.
-pub(super) fn check_name(name: &str) -> Result<(), Diagnostic> {
+pub(crate) fn check_name(name: &str) -> Result<(), Diagnostic> {
     if !name.splitn(2, '.').all(is_word) {
         Err(Diagnostic::error(format!("expected a name of lower-case letters, digits and `_`, found {name:?}")))
     } else if OF_NODE.contains(&name) || OF_REQUEST.contains(&name) {
@@ -256,7 +256,7 @@ pub(super) fn check_name(name: &str) -> Result<(), Diagnostic> {
 }
 
 /// The node of this name, or the nodes of this role. The list is not empty.
-pub(super) fn named<'a>(nodes: &'a [Node], name: &str) -> Result<Vec<&'a Node>, Diagnostic> {
+pub(crate) fn named<'a>(nodes: &'a [Node], name: &str) -> Result<Vec<&'a Node>, Diagnostic> {
     let found: Vec<_> = nodes.iter().filter(|node| node.name == name || node.role == name).collect();
     if found.is_empty() {
         let roles = nodes.iter().filter(|node| node.index == 0).map(|node| node.role.as_str());

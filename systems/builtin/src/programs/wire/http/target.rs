@@ -4,7 +4,7 @@ use iri_string::types::{UriAbsoluteStr, UriReferenceStr, UriStr};
 
 /// A path, or an absolute URL.
 #[derive(Debug, PartialEq)]
-pub(in crate::programs::requests) struct Target {
+pub(crate) struct Target {
     /// The host and the port of an absolute URL.
     pub authority: Option<(String, u16)>,
     /// The path with the query.

@@ -1,0 +1,122 @@
+//! The table `history` of the role `client`: the model and the level against which its operations are checked.
+
+use check::jepsen::{self, Model, Options};
+use check::transactions::Level;
+use schemars::JsonSchema;
+use seedbed::scenario::{Diagnostic, suggest};
+use serde::{Deserialize, Serialize};
+
+use crate::programs::base::template::{Scope, Template};
+
+/// The model for a client whose output is not a history.
+const NONE: &str = "none";
+
+/// How the clients' history is checked. The keys correspond to the options of `dst check-history`.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct CheckSettings {
+    /// The model of the data that the operations read and write. With `"none"`, each line of output counts as an
+    /// operation and is not checked.
+    model: String,
+    /// The consistency level to check: an isolation level as Elle names it or, for some models, `"eventual"` or
+    /// `"bounds"`. The default is the strongest level. It can be a placeholder for a setting.
+    level: Option<String>,
+    /// Whether each value has the form `[key value]`, with an independent object for each key. By default, this is
+    /// assumed if the history is unambiguous.
+    independent: Option<bool>,
+    /// The initial value, count or elements of each object. For a bank, this is the total balance.
+    initial: Option<serde_json::Value>,
+    /// Whether the balances of a bank may be negative.
+    allow_negative_balances: bool,
+}
+
+impl Default for CheckSettings {
+    fn default() -> CheckSettings {
+        CheckSettings {
+            model: "kv".to_owned(),
+            level: None,
+            independent: None,
+            initial: None,
+            allow_negative_balances: false,
+        }
+    }
+}
+
+impl CheckSettings {
+    pub(crate) fn model(&self) -> Option<Model> {
+        Model::named(&self.model)
+    }
+
+    /// These settings with the placeholders in `level` replaced.
+    pub(crate) fn filled(self, scope: Scope<'_>) -> Result<CheckSettings, Diagnostic> {
+        let level = self.level.as_ref().map(|level| Template::new(level).try_fill(scope, str::to_owned));
+        Ok(CheckSettings { level: level.transpose()?, ..self })
+    }
+
+    /// Whether the operations must take effect in the order of real time.
+    pub(crate) fn is_linearizable(&self) -> bool {
+        self.checker() == Some(Checker::Linearizability)
+    }
+
+    /// A key that describes only the output of a program.
+    pub(crate) fn key_of_programs(&self) -> Option<&'static str> {
+        let keys = [("history.initial", self.initial.is_some()), ("history.independent", self.independent.is_some())];
+        keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
+    }
+
+    pub(crate) fn is_eventual(&self) -> bool {
+        self.level.as_deref() == Some("eventual")
+    }
+
+    pub(crate) fn options(&self) -> Options {
+        let CheckSettings { level, independent, allow_negative_balances, .. } = self.clone();
+        let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
+        let model = Model::named(&self.model);
+        Options { model, level, independent, initial, allow_negative_balances, ..Options::default() }
+    }
+
+    /// Returns the error in its keys, if any.
+    pub(crate) fn first_error(&self) -> Option<Diagnostic> {
+        let options = self.options();
+        if self.model == NONE {
+            return (options != Options::default())
+                .then(|| Diagnostic::error("the model `none` takes no other settings"));
+        } else if options.model.is_none() {
+            let help = suggest(&self.model, "models", Model::ALL.iter().map(|model| model.names()[0]).chain([NONE]));
+            return Some(Diagnostic::error(format!("unknown model `{}`", self.model)).help(help));
+        }
+        match jepsen::History::default().check(&options).err()? {
+            jepsen::Error::Options { title, help } => Some(Diagnostic::error(title).help(help)),
+            error => Some(Diagnostic::error(error.to_string())),
+        }
+    }
+
+    /// The name of the model, as the scenario has it.
+    pub(crate) fn model_name(&self) -> &str {
+        &self.model
+    }
+
+    pub(crate) fn isolation_level(&self) -> Option<Level> {
+        Level::named(self.level.as_ref()?)
+    }
+
+    /// The checker that the model and the level select, or `None` if the history is not checked.
+    pub(crate) fn checker(&self) -> Option<Checker> {
+        Some(match self.model()? {
+            Model::ListAppend | Model::RwRegister => Checker::Isolation,
+            Model::Bank => Checker::Other,
+            _ if self.level.as_ref().is_some_and(|level| level != "linearizable") => Checker::Other,
+            _ => Checker::Linearizability,
+        })
+    }
+}
+
+/// The kinds of check that a history can get. Each has a signature of its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Checker {
+    Linearizability,
+    /// The search for anomalies among transactions.
+    Isolation,
+    /// The rules of a bank, and of the levels `eventual` and `bounds`.
+    Other,
+}

@@ -1,0 +1,21 @@
+//! The keys of `[system]` as types, and their validation. Nothing here sends a request or starts a program.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `params`, `role` | the table `[system]`, and the table of one role |
+//! | `request`, `connect` | a step or a request with the patterns for its reply; how the client reaches the servers |
+//! | `operations`, `history` | the requests for each operation of a model; how the history is checked |
+//! | `disk` | the initial files of a server |
+//! | `events`, `folds` | lines that are events; the selectors, invariants and metrics over events |
+//! | `validation` | the errors that involve several keys |
+
+pub(crate) mod connect;
+pub(crate) mod disk;
+pub(crate) mod events;
+pub(crate) mod folds;
+pub(crate) mod history;
+pub(crate) mod operations;
+pub(crate) mod params;
+pub(crate) mod request;
+pub(crate) mod role;
+mod validation;
