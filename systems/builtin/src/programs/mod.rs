@@ -33,6 +33,7 @@ use toml::{Table, Value};
 
 use base::template::CLIENT;
 use clients::history::{HistoryFitsModel, HistoryIsLinearizable, Printed, TransactionsAreIsolated};
+use clients::replicas::{self, ReplicasAgree};
 use clients::service::{RepliesMatch, ServersServe};
 use clients::versions::VersionsHold;
 use clients::watch::WatchesHold;
@@ -94,7 +95,7 @@ impl Programs {
                 }
             }
             let handshake = role.get("connect").and_then(|connect| connect.get("handshake"));
-            let steps = ["init", "after_start", "connect"].into_iter().filter_map(|key| role.get(key));
+            let steps = ["init", "after_start", "dump", "connect"].into_iter().filter_map(|key| role.get(key));
             steps.chain(handshake).chain(tables_in("operations")).for_each(|it| add_commands(it, name, &mut commands));
         }
         let steps = self.actions().map(|(_, requests)| requests).chain(self.0.get("setup"));
@@ -137,6 +138,9 @@ impl Programs {
         }
         if has("operations") {
             m.check::<VersionsHold>().check::<WatchesHold>().check::<ServersServe>().check::<RepliesMatch>();
+        }
+        if client.is_none() || self.roles().any(|(_, role)| role.get("dump").is_some()) {
+            m.check::<ReplicasAgree>().named_event(replicas::AGREED, &[], false);
         }
         if client.is_none() || !has_program && !has("operations") {
             m.workload("connect", connect::any).workload("connect-all", connect::all).ops::<connect::Connection>();
@@ -203,7 +207,7 @@ impl Programs {
             let mut lists = role
                 .operations
                 .all()
-                .chain([&role.init, &role.after_start])
+                .chain([&role.init, &role.after_start, &role.dump])
                 .chain(role.connect.iter().map(|it| &it.handshake));
             let written = self.roles().find(|(known, _)| *known == name).map(|(_, written)| written);
             let has = |key| written.is_some_and(|written| written.get(key).is_some());

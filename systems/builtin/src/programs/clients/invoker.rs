@@ -399,8 +399,11 @@ impl<'a> Invoker<'a> {
         let mut reads = Vec::new();
         let has_begin = self.operations.has(Kind::Begin);
         assert!(has_begin || steps.len() == 1, "without `begin`, each request is a transaction");
-        if has_begin {
-            self.send(Kind::Begin, values, true).await?;
+        if has_begin && let Err(unsuccessful) = self.send(Kind::Begin, values, true).await {
+            // Its appends count as tried. Otherwise the final workload would not write after an outage of a whole run.
+            let appended = steps.iter().filter(|(_, value)| value.is_some() && !self.session.is_trial);
+            self.log.written.borrow_mut().extend(appended.map(|(key, _)| (key.clone(), false)));
+            return Err(unsuccessful);
         }
         for (key, value) in steps {
             let mut values = values.clone();

@@ -12,6 +12,7 @@ use super::history::{Answer, Printed};
 use super::keys::Keys;
 use super::locks::Leftover;
 use super::mixed::Burst;
+use super::replicas::Disagreement;
 use super::service::Service;
 use super::values::ValueFormat;
 use super::versions::Versions;
@@ -38,6 +39,8 @@ pub(crate) struct Log {
     pub(super) versions: RefCell<Versions>,
     pub(super) watches: RefCell<Watches>,
     pub(super) service: RefCell<Service>,
+    /// Why the replicas do not agree yet, while the final workload compares them.
+    pub(super) disagreement: RefCell<Option<Disagreement>>,
     /// The keys that clients have tried to write after the trial, each with whether its last write has succeeded.
     pub(super) written: RefCell<BTreeMap<String, bool>>,
     /// The number of clients that are in the middle of their final reads.
@@ -70,6 +73,7 @@ impl Log {
             versions: RefCell::default(),
             watches: RefCell::default(),
             service: RefCell::default(),
+            disagreement: RefCell::default(),
             written: RefCell::default(),
             final_readers: Cell::new(0),
         }

@@ -6,11 +6,13 @@
 //! 3. It asks each server, since the clients simply leave one that rejects them. One that has taken writes must still
 //!    do so.
 //! 4. It requires that a new subscription at each server delivers a write, and that the open ones catch up.
-//! 5. It repeats the operations that have had unmatched replies, to see whether these outlast the faults.
+//! 5. It waits until the servers that have a `dump` print the same data.
+//! 6. It repeats the operations that have had unmatched replies, to see whether these outlast the faults.
 //!
 //! The first two stages go on until they succeed, so the run fails with `liveness:final` if they do not. The
 //! workload gives up only if so many servers refuse to start after disk faults that the others need not serve.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use check::jepsen::{Model, Value};
@@ -23,7 +25,7 @@ use super::invoker::{Invoker, Unsuccessful};
 use super::keys::key;
 use super::locks::Leftovers;
 use super::log::Log;
-use super::watch;
+use super::{replicas, watch};
 use crate::programs::base::PAUSE;
 use crate::programs::base::template::Node;
 use crate::programs::config::operations::Kind;
@@ -61,7 +63,7 @@ pub(crate) async fn run(cx: Client<Params>, args: ReadAll) {
     }
 }
 
-async fn stages(params: &Params, ReadAll { settle }: ReadAll) {
+async fn stages(params: &Rc<Params>, ReadAll { settle }: ReadAll) {
     let began = history::now_ns();
     let mut client = Invoker::new(params);
     let log = client.log.clone();
@@ -102,6 +104,7 @@ async fn stages(params: &Params, ReadAll { settle }: ReadAll) {
         if client.operations.has(Kind::Watch) {
             watch_each_server(&mut client, params).await;
         }
+        replicas::await_agreement(params).await;
         repeat_unmatched(&mut client).await;
     };
     _ = time::timeout(quiet_time_left().unwrap_or_default().saturating_sub(PAUSE), further).await;

@@ -73,7 +73,8 @@ pub(crate) enum Place {
     Init,
     /// A step of `setup` or of an action.
     Step,
-    AfterStart,
+    /// A step of `after_start` or `dump`.
+    OnServer,
     Handshake,
     /// An operation that returns a value.
     Read,
@@ -131,7 +132,7 @@ impl Request {
 
     /// The first key that would have no effect, and why.
     fn unused_key(&self, place: Place) -> Option<(&'static str, &'static str)> {
-        let is_step = matches!(place, Place::Init | Place::Step | Place::AfterStart);
+        let is_step = matches!(place, Place::Init | Place::Step | Place::OnServer);
         let is_judged = self.ok.is_some() || self.fail.is_some() || self.retry;
         let rules = [
             ("send", self.send.is_some() && self.run.is_some(), "use either `run` or `send`"),
@@ -159,7 +160,7 @@ impl Request {
             ("each", self.each.is_some() && self.run.is_some(), "it needs `send` or `http`"),
             ("duplicates", self.duplicates && self.each.is_none(), "it needs `each`"),
             ("retry", self.retry && !is_step, "it applies only to steps"),
-            ("retry", self.retry && place == Place::AfterStart, "a step of `after_start` is always repeated"),
+            ("retry", self.retry && place == Place::OnServer, "a step of `after_start` or `dump` is always repeated"),
             ("cached", self.cached && place != Place::Init, "it applies only to steps of `init`"),
             ("cached", self.cached && is_judged, "a cached step cannot have `ok`, `fail` or `retry`"),
         ];

@@ -53,6 +53,10 @@ pub(crate) struct Role {
     /// Steps that run on a server after each of its starts, as soon as it is ready. Each is repeated until it succeeds.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub after_start: Requests,
+    /// Steps that run on a server after the heal, and whose last reply lists its data. In the end, all servers with
+    /// this key must print the same lines, in any order. A server whose reply matches `fail` is left out.
+    #[serde(default, skip_serializing_if = "Requests::is_empty")]
+    pub dump: Requests,
     /// Directories or files on the host that the program can read. Write `"PATH"`, or `"PATH:AT"` to make `PATH` appear
     /// at the absolute path `AT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -266,6 +270,7 @@ impl Role {
             ("disk", !self.disk.is_empty()),
             ("init", !self.init.is_empty()),
             ("after_start", !self.after_start.is_empty()),
+            ("dump", !self.dump.is_empty()),
         ];
         let [history, operations, connect, keys, value_bytes] = [
             ("history", self.history.is_some()),

@@ -19,6 +19,21 @@ impl Params {
             .or_else(|| self.nodes().iter().filter(|node| node.index == 0).find_map(|it| self.check_texts(it).err()))
             .or_else(|| self.check_requests().err())
             .or_else(|| self.unused_key_of_client())
+            .or_else(|| self.unused_dump())
+    }
+
+    /// The final workload of the built-in client compares the dumps.
+    fn unused_dump(&self) -> Option<Diagnostic> {
+        let (name, _) = self.roles.iter().find(|(_, role)| !role.dump.is_empty())?;
+        let replicas = self.nodes().iter().filter(|node| !self.roles[&node.role].dump.is_empty());
+        let help = if self.roles[CLIENT].operations.is_empty() {
+            "it needs `operations` in the role `client`"
+        } else if replicas.count() < 2 {
+            "it needs at least two servers with this key, whose replies are compared"
+        } else {
+            return None;
+        };
+        Some(Diagnostic::error("`dump` has no effect here").key(format!("roles.{name}.dump")).help(help))
     }
 
     /// Without `operations`, some keys of the role `client` serve only the steps.
@@ -62,7 +77,8 @@ impl Params {
         // A path may have dots, so it cannot be a part of a key.
         role.files.values().try_for_each(|text| check("files", text))?;
         role.disk.values().try_for_each(|entry| entry.validate(scope)).map_err(|it| it.key(format!("{table}.disk")))?;
-        role.after_start.validate(&format!("{table}.after_start"), Place::AfterStart, self.connect(), scope)?;
+        role.after_start.validate(&format!("{table}.after_start"), Place::OnServer, self.connect(), scope)?;
+        role.dump.validate(&format!("{table}.dump"), Place::OnServer, self.connect(), scope)?;
         role.init.validate(&format!("{table}.init"), Place::Init, self.connect(), scope).map(drop)
     }
 
