@@ -1,6 +1,7 @@
 //! The run that a search starts from.
 
 use anyhow::{Context, Result};
+use seedbed::scenario::ScenarioFile;
 use seedbed::{Failure, Report};
 
 use crate::base::exit::BadInput;
@@ -17,7 +18,7 @@ pub(crate) struct FailingRun {
     /// The first violation.
     pub failure: Failure,
     /// The run as a frozen scenario.
-    pub frozen: String,
+    pub frozen: ScenarioFile,
 }
 
 impl FailingRun {
@@ -42,6 +43,7 @@ impl FailingRun {
         let mut report = *report?;
         let failure = failure(task, seed, &report)?;
         let frozen = report.frozen.take().context("the report lacks the frozen run")?;
+        let frozen = ScenarioFile::read("frozen.toml", &frozen).context("the frozen run is invalid")?;
         Ok(FailingRun { report, failure, frozen })
     }
 }

@@ -8,9 +8,8 @@ use std::cmp::Reverse;
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
-use seedbed::scenario::Plan;
-use seedbed::{ListedPreemption, Outcome, Reseed, Scenario, Time};
-use toml::de::DeTable;
+use seedbed::scenario::ScenarioFile;
+use seedbed::{ListedPreemption, Outcome, Reseed, Time};
 
 use crate::analysis::failing::FailingRun;
 use crate::base::exit::BadInput;
@@ -29,9 +28,6 @@ const TRIES: u64 = 3;
 /// The most listed preemptions that are left out, beginning with the last.
 const MAX_PREEMPTIONS: usize = 16;
 
-/// The separator of the faults in a frozen file.
-const FAULT: &str = "\n[[fault]]\n";
-
 /// One of the two runs of a comparison.
 pub(crate) struct Side<'a> {
     /// The run's name in the output.
@@ -49,12 +45,11 @@ pub(crate) struct Side<'a> {
 /// If no candidate passes.
 pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<(Side<'a>, Side<'a>)> {
     let seed = failing.report.seed;
-    let frozen = Scenario::parse("frozen.toml", &failing.frozen).context("the frozen run is invalid")?;
-    let plan = frozen.plan(seed).context("the frozen run is invalid")?;
-    let mut timed = without_a_fault(subject, failing, &plan)?;
+    let frozen = failing.frozen.to_scenario("frozen.toml").context("the frozen run is invalid")?;
+    let mut timed = without_a_fault(subject, failing)?;
     timed.extend(reseeded(subject, failing));
     timed.sort_by_key(|(at_ns, _)| Reverse(*at_ns));
-    let mut candidates = without_a_preemption(subject, failing, &plan)?;
+    let mut candidates = without_a_preemption(subject, failing)?;
     candidates.extend(timed.into_iter().map(|(_, side)| side));
 
     let replay = subject.replay_line(seed);
@@ -83,40 +78,37 @@ pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batc
 }
 
 /// A candidate that is an edited copy of the frozen run. `lacks` says what the edit has removed.
-fn edited<'a>(subject: &Subject<'a>, seed: u64, text: &str, lacks: &str) -> Result<Side<'a>> {
-    let scenario = Scenario::parse("frozen.toml", text).context("the edited frozen run is invalid")?;
+fn edited<'a>(subject: &Subject<'a>, seed: u64, file: &ScenarioFile, lacks: &str) -> Result<Side<'a>> {
+    let scenario = file.to_scenario("frozen.toml").context("the edited frozen run is invalid")?;
     let name = format!("{} seed {seed} without {lacks}", subject.loaded.scenario.path());
     Ok(Side { name, task: Task::new(scenario, subject.loaded.entry.system, Vec::new()), seed })
 }
 
 /// The candidates that lack one of the preemptions that the scenario lists, the last one first.
-fn without_a_preemption<'a>(subject: &Subject<'a>, failing: &FailingRun, plan: &Plan) -> Result<Vec<Side<'a>>> {
-    let Some(listed) = &plan.run.preemptions else { return Ok(Vec::new()) };
-    let document = DeTable::parse(&failing.frozen).context("the frozen run is not valid TOML")?;
-    let without = |(index, ListedPreemption { on, at, hit, .. }): (usize, &ListedPreemption)| {
-        let entry = || document.get_ref().get("run")?.get_ref().get("preemptions")?.get_ref().get(index);
-        let number =
-            entry().and_then(|entry| entry.get_ref().get("hit")).context("the frozen run lacks a preemption")?;
-        // Removing the entry would remove its breakpoint too, and the runs would diverge at the first hit.
-        let mut text = failing.frozen.clone();
-        text.replace_range(number.span(), &i64::MAX.to_string());
-        edited(subject, failing.report.seed, &text, &format!("the preemption at hit {hit} of {at} on {on}"))
-    };
-    listed.iter().enumerate().rev().take(MAX_PREEMPTIONS).map(without).collect()
+fn without_a_preemption<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Vec<Side<'a>>> {
+    let Some(listed) = &failing.frozen.preemptions else { return Ok(Vec::new()) };
+    let mut candidates = Vec::new();
+    for (index, ListedPreemption { on, at, hit, .. }) in listed.iter().enumerate().rev().take(MAX_PREEMPTIONS) {
+        // Removing the entry would remove its breakpoint too, and the runs would diverge at the first hit. So it stays,
+        // with a hit that never comes.
+        let mut changed = listed.clone();
+        changed[index].hit = i64::MAX as u64;
+        let file = ScenarioFile { preemptions: Some(changed), ..failing.frozen.clone() };
+        let lacks = format!("the preemption at hit {hit} of {at} on {on}");
+        candidates.push(edited(subject, failing.report.seed, &file, &lacks)?);
+    }
+    Ok(candidates)
 }
 
 /// The candidates that lack one fault, each with the time of that fault.
-fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun, plan: &Plan) -> Result<Vec<(u64, Side<'a>)>> {
-    // A string may contain the separator, too. The one before the name of a fault is real.
-    let names = plan.faults.iter().filter_map(|fault| fault.name.as_ref());
-    let starts: Vec<usize> = names.filter_map(|name| failing.frozen[..name.span().start].rfind(FAULT)).collect();
+fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Vec<(u64, Side<'a>)>> {
     let mut candidates = Vec::new();
-    for (index, fault) in plan.faults.iter().enumerate() {
+    for (index, fault) in failing.frozen.faults.iter().enumerate() {
         let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
-        let mut text = failing.frozen.clone();
-        text.drain(starts[index]..starts.get(index + 1).copied().unwrap_or(text.len()));
+        let mut file = failing.frozen.clone();
+        file.faults.remove(index);
         let line = failing.report.faults.get(index).map_or("", |line| line.trim());
-        candidates.push((exact.ns, edited(subject, failing.report.seed, &text, &format!("the fault {line}"))?));
+        candidates.push((exact.ns, edited(subject, failing.report.seed, &file, &format!("the fault {line}"))?));
     }
     Ok(candidates)
 }

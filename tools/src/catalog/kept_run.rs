@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use seedbed::scenario::Replay;
 use seedbed::{Report, Scenario};
 use toml::de::DeTable;
 
@@ -18,12 +19,8 @@ use crate::base::text;
 pub(crate) fn text(scenario: &Scenario, planted: &[String], report: &Report) -> String {
     let origin = text::toml_comment(&format!("Kept from {}.", scenario.path()));
     let tables = without_replay_table(scenario.source());
-    // The table is written by hand, because TOML serializers reject seeds that do not fit into 63 bits.
-    let mut text = format!("{origin}\n{}\n\n[replay]\nseed = {}\n", tables.trim(), report.seed);
-    if !planted.is_empty() {
-        text += &format!("planted = {}\n", toml::Value::from(planted.to_vec()));
-    }
-    text + &format!("digest = \"{}\"\n", report.digest)
+    let replay = Replay { seed: report.seed, planted: planted.to_vec(), digest: Some(report.digest.clone()) };
+    format!("{origin}\n{}\n\n{replay}", tables.trim())
 }
 
 /// Removes the lines that define the `[replay]` table, whether it has a header, dotted keys or braces.

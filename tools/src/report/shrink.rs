@@ -44,8 +44,12 @@ impl Output<'_> {
             head += &format!("This scenario may not be minimal: {why}.\n");
         }
         head.extend(self.notes().iter().map(|note| format!("Note: {note}.\n")));
-        let tables = case.text(&self.subject.loaded.entry.description.suggested, &comments);
-        format!("{}\n{}\n{tables}", toml_comment(&head), case.replay_table())
+        let mut scenario = case.to_file(&self.subject.loaded.entry.description.suggested);
+        scenario.replay = Some(case.replay());
+        for (fault, comment) in scenario.faults.iter_mut().zip(comments) {
+            fault.comment = Some(comment);
+        }
+        format!("{}\n{scenario}", toml_comment(&head))
     }
 
     /// The command that replays the result.

@@ -3,16 +3,13 @@
 //! The file is written from the typed plan and includes all defaults, so a later change of a default does not change
 //! the replay.
 
-use std::fmt::Write;
-
-use seedbed_core::api::fs::DiskConfig;
-use seedbed_core::api::net::LinkConfig;
 use seedbed_core::fault::Fault;
 use serde::Serialize;
-use toml::ser::ValueSerializer;
+use toml::{Table, Value};
 
+use super::file::{FaultEntry, ScenarioFile, WorkloadEntry};
 use super::parse::Scenario;
-use super::plan::{Every, Exact, Expect, Frozen, ImagesTable, Plan, RunTable, WorkloadTable};
+use super::plan::{Every, Exact, Frozen, Plan, RunTable, WorkloadTable};
 
 /// An injected fault, with the nodes that it hit and a unique name.
 #[derive(Clone, Debug)]
@@ -24,78 +21,61 @@ pub(crate) struct FrozenFault {
     /// The time at which the fault fired.
     pub exact: Exact,
     /// The trigger that finds its moment within that nanosecond, if an occurrence has triggered it.
-    pub when: Option<toml::Table>,
+    pub when: Option<Table>,
     /// The duration, if the fault had one.
     pub lasts: Option<Every>,
 }
 
-/// The tables that are copied from the plan, in the order of the file.
-#[derive(Serialize)]
-struct Tables<'a> {
-    #[serde(skip_serializing_if = "str::is_empty")]
-    description: &'a str,
-    system: &'a toml::Table,
-    run: &'a RunTable,
-    network: &'a LinkConfig,
-    disk: &'a DiskConfig,
-    images: Option<&'a ImagesTable>,
-    expect: &'a Expect,
-    workload: &'a [WorkloadTable],
-}
-
 /// Writes a scenario that replays this run: with any seed it gives `plan`, with `faults` as its rules.
 pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
-    let tables = Tables {
-        description: &plan.description,
-        system: plan.system.get_ref(),
-        run: &plan.run,
-        network: plan.network.get_ref(),
-        disk: &plan.disk,
-        images: plan.images.as_ref(),
-        expect: &plan.expect,
-        workload: &plan.workloads,
+    let file = ScenarioFile {
+        description: plan.description.clone(),
+        replay: None,
+        system: plan.system.get_ref().clone(),
+        run: table(&RunTable { preemptions: None, ..plan.run.clone() }),
+        preemptions: plan.run.preemptions.clone(),
+        network: table(plan.network.get_ref()),
+        disk: table(&plan.disk),
+        images: plan.images.as_ref().map(table).unwrap_or_default(),
+        workloads: plan.workloads.iter().map(workload_entry).collect(),
+        faults: faults.iter().map(fault_entry).collect(),
+        expect: plan.expect.clone(),
+        frozen: Some(frozen.clone()),
     };
-    let mut text = format!(
+    format!(
         "# A frozen run of {} with seed {}. All draws are fixed, and the faults are the ones that were injected.\n\
-         # Replay it: cargo dst replay <this file>\n\n",
+         # Replay it: cargo dst replay <this file>\n\n{file}",
         scenario.path().escape_debug(),
         frozen.seed,
-    );
-    text += &toml::to_string(&tables).expect("what was read from TOML can be written as TOML");
-    text += &frozen_table(frozen);
-    faults.iter().for_each(|fault| text += &fault_table(fault));
-    text
+    )
 }
 
-fn frozen_table(frozen: &Frozen) -> String {
-    let Frozen { seed, scenario, planted, buggify, world, processor } = frozen;
-    // By hand, because a serializer of TOML refuses seeds that do not fit into 63 bits.
-    let mut text = format!("\n[frozen]\nseed = {seed}\nscenario = {}\n", inline(scenario));
-    for (key, list) in [("planted", planted), ("buggify", buggify)] {
-        let _ = writeln!(text, "{key} = {}", inline(list));
+fn workload_entry(workload: &WorkloadTable) -> WorkloadEntry {
+    WorkloadEntry {
+        name: workload.name.get_ref().clone(),
+        phase: workload.phase,
+        on: workload.on.as_ref().map(|on| on.get_ref().clone()),
+        args: workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default(),
+        restart: workload.restart,
+        enabled: None,
     }
-    let _ = writeln!(text, "world = {}", inline(world));
-    if let Some(processor) = processor {
-        let _ = writeln!(text, "processor = {}", inline(processor));
-    }
-    text
 }
 
-fn fault_table(fault: &FrozenFault) -> String {
-    let mut text = format!("\n[[fault]]\nname = {}\nexact = {}\n", inline(&fault.name), inline(&fault.exact));
-    if let Some(when) = &fault.when {
-        let _ = writeln!(text, "when = {}", inline(when));
+fn fault_entry(fault: &FrozenFault) -> FaultEntry {
+    let when = fault.when.clone().map(|when| when.try_into().expect("the injector has written a valid trigger"));
+    FaultEntry {
+        name: Some(fault.name.clone()),
+        exact: Some(fault.exact),
+        when,
+        lasts: fault.lasts,
+        ..FaultEntry::new(table(&fault.fault))
     }
-    if let Some(lasts) = &fault.lasts {
-        let _ = writeln!(text, "for = {}", inline(&lasts.to_string()));
-    }
-    let _ = writeln!(text, "do = {}", inline(&fault.fault));
-    text
 }
 
-/// A value on one line, where a serializer for documents would open a table of its own.
-fn inline(value: &(impl Serialize + ?Sized)) -> String {
-    let mut buffer = String::new();
-    value.serialize(ValueSerializer::new(&mut buffer)).expect("what was read from TOML can be written as TOML");
-    buffer
+fn table(settings: &impl Serialize) -> Table {
+    // `Table::try_from` would refuse a variant with named fields, which most faults are.
+    match Value::try_from(settings).expect("what was read from TOML can be written as TOML") {
+        Value::Table(table) => table,
+        other => unreachable!("settings and faults are tables, but this is {other}"),
+    }
 }

@@ -12,6 +12,7 @@ mod draw;
 mod entries;
 mod error;
 mod examine;
+mod file;
 pub(crate) mod freeze;
 mod known;
 mod locate;
@@ -39,6 +40,7 @@ pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_C
 pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
+pub use file::{FaultEntry, ScenarioFile, WorkloadEntry};
 pub(crate) use freeze::freeze;
 pub use known::Known;
 pub use max_down::MaxDown;

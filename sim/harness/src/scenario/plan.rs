@@ -181,7 +181,7 @@ impl Plan {
 }
 
 /// Parses a target.
-fn target(text: &str) -> Targets {
+pub(super) fn target(text: &str) -> Targets {
     Targets::deserialize(StrDeserializer::<ValueError>::new(text)).unwrap_or_else(|error| panic!("`{text}`: {error}"))
 }
 

@@ -187,7 +187,7 @@ impl Judge<'_> {
         let mut tasks = Vec::new();
         let mut runs = Vec::new();
         for (index, case) in cases.iter().enumerate() {
-            let scenario = Scenario::parse(PATH, &self.text_and_hash(case).0).map_err(|error| anyhow!("{error}"))?;
+            let scenario = self.scenario(case)?;
             tasks.push(self.task(case, &scenario));
             runs.extend(offsets.clone().map(|offset| Run { scenario: index, seed: case.seed.wrapping_add(offset) }));
         }
@@ -204,8 +204,7 @@ impl Judge<'_> {
     ///
     /// If the run cannot be made.
     pub(crate) fn observations(&self, case: &Case) -> Result<Observations> {
-        let text = case.text(&self.entry.description.suggested, &[]);
-        let scenario = Scenario::parse(PATH, &text).map_err(|error| anyhow!("{error}"))?;
+        let scenario = self.scenario(case)?;
         let observations = self.batch.with_runner(&[self.task(case, &scenario)], |runner| {
             Observations::of(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
         });
@@ -224,10 +223,15 @@ impl Judge<'_> {
         self.bound.is_none_or(|bound| Size::of(case, report, self.entry).is_within(&bound))
     }
 
-    /// The scenario of a case, and a hash of its run.
+    /// The scenario of a case that is known to be valid.
+    fn scenario(&self, case: &Case) -> Result<Scenario> {
+        case.to_file(&self.entry.description.suggested).to_scenario(PATH).map_err(|error| anyhow!("{error}"))
+    }
+
+    /// The text of a case's scenario, and a hash of its run.
     fn text_and_hash(&self, case: &Case) -> (String, u128) {
-        let text = case.text(&self.entry.description.suggested, &[]);
-        let hash = XxHash3_128::oneshot((case.replay_table() + &text).as_bytes());
+        let text = case.to_file(&self.entry.description.suggested).to_string();
+        let hash = XxHash3_128::oneshot(format!("{}{text}", case.replay()).as_bytes());
         (text, hash)
     }
 

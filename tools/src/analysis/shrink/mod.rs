@@ -2,7 +2,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `case` | the scenario under reduction, as TOML tables |
+//! | `case` | the scenario under reduction |
+//! | `values` | edits of the TOML values in a scenario |
 //! | `search` | the order of the passes |
 //! | `passes` | the ways to simplify a case |
 //! | `triggers` | event triggers in place of times, and the necessity of each fault |
@@ -21,6 +22,7 @@ mod planted;
 pub(crate) mod search;
 pub(crate) mod size;
 pub(crate) mod triggers;
+mod values;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -104,7 +106,7 @@ impl Original {
         let run = Run { scenario: 0, seed: report.seed };
         let ops = &entry.description.ops;
         let observations = batch.with_runner(&[task], |runner| Observations::of(run, runner, ops))?;
-        let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.kind, entry)?;
+        let case = Case::of_frozen(frozen, report.seed, &observations, &failure.kind, entry);
         Ok(Original { failure, report, case })
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, anyhow};
-use toml::{Table, Value};
+use seedbed::scenario::When;
 
 use crate::exec::worker::line::{Subject, TraceLine};
 use crate::exec::worker::{Run, Runner};
@@ -11,16 +11,21 @@ use crate::exec::worker::{Run, Runner};
 /// The number of trace lines per request to a worker.
 const LINES: usize = 10_000;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Event,
+    Operation,
+}
+
 /// An event of the system, or an operation that a client invoked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Observed {
     at_ns: u64,
     node: String,
-    /// `event` or `op`, as a trigger calls it.
-    key: &'static str,
+    kind: Kind,
     name: String,
     /// The number of this occurrence in the main phase, from 1.
-    nth: i64,
+    nth: u64,
 }
 
 /// The observations of a run's main phase, in order.
@@ -44,23 +49,23 @@ impl Observations {
         for from in (0..total).step_by(LINES) {
             for line in runner.lines(from..from + LINES).map_err(|why| anyhow!(why))? {
                 let TraceLine { at_ns, node, subject, .. } = line;
-                let (key, name) = match subject {
+                let (kind, name) = match subject {
                     Subject::MainPhase => {
                         in_main = true;
                         observations.main_ns = at_ns;
                         continue;
                     }
-                    Subject::Event(name) => ("event", name),
-                    Subject::Invocation(kind) if ops.contains(&kind) => ("op", kind),
+                    Subject::Event(name) => (Kind::Event, name),
+                    Subject::Invocation(kind) if ops.contains(&kind) => (Kind::Operation, kind),
                     // No trigger can name it, but it counts among the observations of its poll.
-                    Subject::Invocation(_) => ("op", String::new()),
+                    Subject::Invocation(_) => (Kind::Operation, String::new()),
                     Subject::Task { .. } | Subject::Syscall | Subject::Other => continue,
                 };
                 if in_main {
-                    let nth = counts.entry((key, name.clone())).or_insert(0);
+                    let nth = counts.entry((kind, name.clone())).or_insert(0);
                     *nth += 1;
                     let node = node.unwrap_or_default();
-                    observations.observed.push(Observed { at_ns, node, key, name, nth: *nth });
+                    observations.observed.push(Observed { at_ns, node, kind, name, nth: *nth });
                 }
             }
         }
@@ -69,7 +74,7 @@ impl Observations {
 
     /// The trigger for the given observation of the poll at `at_ns`. `None` for observation 0, which lies between
     /// polls.
-    pub(crate) fn observed(&self, at_ns: u64, observation: u64) -> Option<Table> {
+    pub(crate) fn observed(&self, at_ns: u64, observation: u64) -> Option<When> {
         let index = usize::try_from(observation).ok()?.checked_sub(1)?;
         // The simulator's own events are observed between two steps.
         let in_step = |observed: &&Observed| observed.at_ns == at_ns && !observed.name.starts_with("sim.");
@@ -79,7 +84,7 @@ impl Observations {
 
     /// Triggers for the last event of each name before `at_ns`, latest first, each with its distance in nanoseconds.
     /// `node` restricts the events to one node.
-    pub(crate) fn before(&self, at_ns: u64, node: Option<&str>, most: usize) -> Vec<(Table, u64)> {
+    pub(crate) fn before(&self, at_ns: u64, node: Option<&str>, most: usize) -> Vec<(When, u64)> {
         let mut names = Vec::new();
         let mut found = Vec::new();
         let earlier = self.observed.iter().rev().skip_while(|observed| observed.at_ns > at_ns);
@@ -97,12 +102,12 @@ impl Observations {
 }
 
 impl Observed {
-    fn trigger(&self) -> Table {
-        let mut when = Table::new();
-        when.insert(self.key.to_owned(), Value::String(self.name.clone()));
-        if self.nth > 1 {
-            when.insert("nth".to_owned(), Value::Integer(self.nth));
+    fn trigger(&self) -> When {
+        let name = Some(self.name.clone());
+        let nth = Some(self.nth).filter(|nth| *nth > 1);
+        match self.kind {
+            Kind::Event => When { event: name, nth, ..When::default() },
+            Kind::Operation => When { op: name, nth, ..When::default() },
         }
-        when
     }
 }

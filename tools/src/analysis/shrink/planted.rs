@@ -6,7 +6,6 @@ use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
 use seedbed::{Failure, Scenario};
-use toml::Value;
 
 use crate::analysis::failing::FailingRun;
 use crate::exec::batch::Batch;
@@ -79,10 +78,12 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
 
 /// The scenario of the run. A frozen file would switch its planted bugs on by itself.
 fn without_planted(subject: &Subject<'_>, failing: &FailingRun) -> Result<Scenario> {
-    let Some(frozen) = &subject.loaded.frozen else { return Ok(subject.loaded.scenario.clone()) };
-    let mut planted = frozen.planted.clone();
-    planted.sort_unstable();
-    planted.dedup();
-    let text = failing.frozen.replace(&format!("\nplanted = {}\n", Value::from(planted)), "\n");
-    Scenario::parse(subject.loaded.scenario.path(), &text).context("the frozen run is invalid")
+    if subject.loaded.frozen.is_none() {
+        return Ok(subject.loaded.scenario.clone());
+    }
+    let mut file = failing.frozen.clone();
+    if let Some(frozen) = &mut file.frozen {
+        frozen.planted.clear();
+    }
+    file.to_scenario(subject.loaded.scenario.path()).context("the frozen run is invalid")
 }

@@ -123,7 +123,7 @@ impl Search<'_> {
         self.reduce(&passes::with_other_seeds())?;
         self.reduce_preemptions()?;
         self.reduce(&passes::all())?;
-        if self.case.faults.len() > 1 && self.judge.cutoff().is_none() {
+        if self.case.file.faults.len() > 1 && self.judge.cutoff().is_none() {
             let mut alone = triggers::alone(&self.judge, &self.case)?;
             // Half of the budget is reserved for the later passes.
             alone.truncate(usize::try_from(self.judge.left / 2).unwrap_or(usize::MAX));
@@ -145,18 +145,18 @@ impl Search<'_> {
     fn reduce_preemptions(&mut self) -> Result<()> {
         let drawn = self.case.clone();
         self.reduce(&passes::preemptions::quick())?;
-        let listed = |case: &Case| case.preemptions.as_ref().map_or(0, Vec::len);
+        let listed = |case: &Case| case.file.preemptions.as_ref().map_or(0, Vec::len);
         let mut best = (self.case.clone(), self.report.clone());
         // A quarter of the budget is kept for the later passes.
         let (reserve, mut seed) = ((self.judge.left + self.withheld) / 4, drawn.seed);
-        while drawn.preemptions.is_none() && listed(&best.0) > ENOUGH_PREEMPTIONS && self.judge.left > reserve {
+        while drawn.file.preemptions.is_none() && listed(&best.0) > ENOUGH_PREEMPTIONS && self.judge.left > reserve {
             let others =
                 Vec::from_iter((1..=SEEDS_PER_RESTART).map(|n| Case { seed: seed.wrapping_add(n), ..drawn.clone() }));
             let Some((taken, report)) = self.judge.first(&others)? else { break };
             seed = others[taken].seed;
             self.take(others[taken].clone(), report);
             self.reduce(&passes::preemptions::quick())?;
-            if self.case.preemptions.is_some() && listed(&self.case) < listed(&best.0) {
+            if self.case.file.preemptions.is_some() && listed(&self.case) < listed(&best.0) {
                 best = (self.case.clone(), self.report.clone());
             }
             self.take(best.0.clone(), best.1.clone());

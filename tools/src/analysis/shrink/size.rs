@@ -23,7 +23,7 @@ impl Size {
     pub(crate) fn of(case: &Case, report: &Report, entry: &Entry<'_>) -> Size {
         let of_ops = |name: &str| report.counters.get(name).copied().unwrap_or(0);
         Size {
-            faults: case.faults.len() as u64,
+            faults: case.file.faults.len() as u64,
             preemptions: report.preemptions.len() as u64,
             nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len() as u64),
             clients: nodes::clients(case, entry) as u64,

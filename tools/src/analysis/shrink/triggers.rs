@@ -6,13 +6,15 @@
 use std::cmp::Reverse;
 
 use anyhow::Result;
-use seedbed::Report;
+use seedbed::scenario::{FaultEntry, When};
 use seedbed::system::NodeSpec;
-use toml::{Table, Value};
+use seedbed::{Report, Time};
+use toml::Value;
 
-use super::case::{Case, nanos, rename, time};
+use super::case::Case;
 use super::judge::Judge;
 use super::passes::nodes;
+use super::values::rename;
 
 /// The number of seeds over which a failure rate is measured.
 pub(crate) const SEEDS: u64 = 20;
@@ -43,12 +45,8 @@ pub(crate) struct Necessity {
 ///
 /// If the runs cannot be made.
 pub(crate) fn necessity(judge: &mut Judge<'_>, case: &Case) -> Result<Necessity> {
-    let without = |index| {
-        let mut case = case.clone();
-        case.faults.remove(index);
-        case
-    };
-    let cases: Vec<Case> = std::iter::once(case.clone()).chain((0..case.faults.len()).map(without)).collect();
+    let without = |index| case.without_fault(index);
+    let cases: Vec<Case> = std::iter::once(case.clone()).chain((0..case.file.faults.len()).map(without)).collect();
     let mut rates = judge.rates(&cases, SEEDS)?;
     let with = rates.remove(0);
     Ok(Necessity { with, without: rates })
@@ -61,12 +59,11 @@ pub(crate) fn necessity(judge: &mut Judge<'_>, case: &Case) -> Result<Necessity>
 /// If the run cannot be made.
 pub(crate) fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
     let mut all = Vec::new();
-    for index in 0..case.faults.len().min(MAX_FAULTS) {
-        let Some(at) = time_of(&case.faults[index]) else { continue };
+    for index in 0..case.file.faults.len().min(MAX_FAULTS) {
+        let Some(at) = time_of(&case.file.faults[index]) else { continue };
         for variant in by_event(judge, case, index, at)? {
-            let faults = vec![variant.faults[index].clone()];
-            let seeds = (0..ALONE_SEEDS).map(|n| case.seed.wrapping_add(n));
-            all.extend(seeds.map(|seed| Case { seed, faults: faults.clone(), ..variant.clone() }));
+            let alone = variant.with(|file| file.faults = vec![file.faults[index].clone()]);
+            all.extend((0..ALONE_SEEDS).map(|n| Case { seed: case.seed.wrapping_add(n), ..alone.clone() }));
         }
     }
     Ok(all)
@@ -79,9 +76,9 @@ pub(crate) fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
 /// If the runs cannot be made.
 pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut Report) -> Result<bool> {
     let mut has_changed = false;
-    for index in 0..case.faults.len() {
-        let Some(at) = time_of(&case.faults[index]) else { continue };
-        if case.faults.len() > MAX_FAULTS || judge.cutoff().is_some() {
+    for index in 0..case.file.faults.len() {
+        let Some(at) = time_of(&case.file.faults[index]) else { continue };
+        if case.file.faults.len() > MAX_FAULTS || judge.cutoff().is_some() {
             break;
         }
         let mut open = by_event(judge, case, index, at)?;
@@ -105,33 +102,32 @@ pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut
 }
 
 /// The time of a fault that waits for nothing else.
-fn time_of(fault: &Table) -> Option<u64> {
-    fault.get("at").filter(|_| !fault.contains_key("when")).and_then(nanos)
+fn time_of(fault: &FaultEntry) -> Option<u64> {
+    fault.at.filter(|_| fault.when.is_none()).map(Time::nanos)
 }
 
 /// The case with a fault that follows one of the last events before it, on its own nodes or on any.
 fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec<Case>> {
     let observations = judge.observations(case)?;
     let nodes = nodes::of(case, judge.entry).unwrap_or_default();
-    let hit = case.faults[index].get("do").and_then(|what| first_node(what, &nodes));
+    let hit = first_node(&case.file.faults[index].what, &nodes);
     let now = observations.main_ns + at;
     let own =
         hit.iter().flat_map(|node| observations.before(now, Some(node), EVENTS)).map(|found| (found, hit.clone()));
     let others = observations.before(now, None, EVENTS).into_iter().map(|found| (found, None));
     let mut all = Vec::new();
     for ((when, gap), node) in own.chain(others) {
-        let mut first = when.clone();
-        first.remove("nth");
+        let first = When { nth: None, ..when.clone() };
         for when in [first, when] {
             let mut case = case.clone();
-            let fault = &mut case.faults[index];
-            fault.remove("at");
-            fault.insert("when".to_owned(), Value::Table(when));
+            let fault = &mut case.file.faults[index];
+            fault.at = None;
+            fault.when = Some(when);
             if gap > 0 {
-                fault.insert("delay".to_owned(), time(gap));
+                fault.delay = Some(Time::from_nanos(gap));
             }
-            if let (Some(node), Some(what)) = (&node, fault.get_mut("do")) {
-                rename(what, node, "self");
+            if let Some(node) = &node {
+                rename(&mut fault.what, node, "self");
             }
             if !all.contains(&case) {
                 all.push(case);

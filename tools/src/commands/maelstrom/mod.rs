@@ -2,7 +2,6 @@
 
 mod script;
 
-use std::fmt::Write;
 use std::fs;
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
@@ -13,7 +12,8 @@ use clap::{Args, FromArgMatches, ValueEnum};
 use seedbed::Time;
 use seedbed::check::transactions::Level;
 use seedbed::net::LinkConfig;
-use toml::Value;
+use seedbed::scenario::{Bounds, Every, FaultEntry, ScenarioFile, WorkloadEntry};
+use toml::{Table, Value, toml};
 use twox_hash::XxHash3_64;
 
 use self::script::{Host, Needs};
@@ -161,7 +161,6 @@ Examples:
   # inject faults that Maelstrom does not have, and pass an argument to the node
   cargo dst maelstrom --bin ./caspaxos --time-limit 20 --nemesis kill,pause,crash --seeds 20 -- --durable";
 
-/// The first line of a scenario. A file without it is the user's.
 fn count() -> RangedU64ValueParser<u32> {
     RangedU64ValueParser::new().range(1..=u64::from(u32::MAX))
 }
@@ -218,7 +217,7 @@ impl Test {
     }
 
     /// The table `[system]`. The system refuses the keys that its workload does not have.
-    fn system(&self) -> Result<String> {
+    fn system(&self) -> Result<Table> {
         let mount = |path: &PathBuf| {
             let found = fs::metadata(path).and_then(|_| path::absolute(path)).map(|path| path.display().to_string());
             found.map_err(|error| {
@@ -241,6 +240,7 @@ impl Test {
         // As in Maelstrom, whose other workloads always wait for 5 seconds.
         let timeout = self.latency.filter(|ms| self.workload == "lin-kv" && *ms > 100);
         let keys: [(&str, Option<Value>); _] = [
+            ("name", Some("maelstrom".into())),
             ("workload", Some(self.workload.as_str().into())),
             ("command", Some(command.into())),
             ("args", list(self.args.clone())),
@@ -256,55 +256,65 @@ impl Test {
             ("max_txn_length", self.max_txn_length.map(Value::from)),
             ("max_writes_per_key", self.max_writes_per_key.map(Value::from)),
         ];
-        let lines = keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?)));
-        Ok(format!("[system]\nname = \"maelstrom\"\n{}", lines.collect::<String>()))
+        Ok(keys.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect())
     }
 
     /// The table `[network]`. Maelstrom delays all messages but those from and to clients, whose latency would hide
     /// anomalies.
-    fn network(&self) -> Result<Option<String>> {
-        let Some(ms @ 1..) = self.latency.map(u64::from) else { return Ok(None) };
+    fn network(&self) -> Result<Table> {
+        let Some(ms @ 1..) = self.latency.map(u64::from) else { return Ok(Table::new()) };
+        let (mean, twice) = (format!("{ms}ms"), format!("{}ms", 2 * ms));
         let latency = match self.latency_dist.as_deref() {
-            Some("uniform") => format!("uniform = [\"0ms\", \"{}ms\"]", 2 * ms),
-            Some("exponential") => format!("exponential = {{ min = \"0ms\", mean = \"{ms}ms\" }}"),
-            _ => format!("constant = \"{ms}ms\""),
+            Some("uniform") => toml! { uniform = ["0ms", twice] },
+            Some("exponential") => toml! { exponential = { min = "0ms", mean = mean } },
+            _ => toml! { constant = mean },
         };
         let usual = Value::try_from(LinkConfig::default().latency)?;
-        Ok(Some(format!("\n[network]\nlatency = {{ {latency} }}\nclients.latency = {usual}\n")))
+        Ok(toml! {
+            latency = latency
+            clients = { latency = usual }
+        })
     }
 
-    fn scenario(&self) -> Result<String> {
-        let main = Time::new(self.time_limit);
-        let rate = self.rate;
-        let mut text = self.system()?;
-        write!(text, "\n[run]\nmain = \"{main}\"\nquiet = \"60s\"\nmax_down = \"all\"\n")?;
-        text.extend(self.network()?);
-        write!(text, "\n[[workload]]\nname = \"requests\"\nargs = {{ rate = {rate:?} }}\n")?;
+    fn scenario(&self) -> Result<ScenarioFile> {
+        let (main, rate) = (Time::new(self.time_limit).to_string(), self.rate);
+        let run = toml! {
+            main = main
+            quiet = "60s"
+            max_down = "all"
+        };
+        let requests = WorkloadEntry { name: "requests".to_owned(), args: toml! { rate = rate }, ..Default::default() };
+        let (system, network) = (self.system()?, self.network()?);
+        let mut file = ScenarioFile { system, run, network, workloads: vec![requests], ..ScenarioFile::default() };
+
+        // On average, a fault begins once in an interval and lasts for half of one.
         let interval = self.nemesis_interval.unwrap_or((self.time_limit / 2).min(Duration::from_secs(10)));
-        let [least, lasts, gap] = [1, 9, 19].map(|tenths| Time::new(interval * tenths / 10));
-        let mut expected = String::new();
+        let up_to = |tenths| Every::Drawn { draw: (Time::new(interval / 10), Time::new(interval * tenths / 10)) };
         for nemesis in Nemesis::value_variants().iter().filter(|nemesis| self.nemesis.contains(nemesis)) {
             let name = format!("{nemesis:?}").to_lowercase();
-            let faults = self.faults(*nemesis, &name).into_iter().map(|fault| format!("    {{ {fault} }},\n"));
-            write!(text, "\n[[fault]]\nname = \"{name}\"\nevery.draw = [\"{least}\", \"{gap}\"]\n")?;
-            write!(text, "for.draw = [\"{least}\", \"{lasts}\"]\ndo.one_of = [\n{}]\n", faults.collect::<String>())?;
-            writeln!(expected, "\"rule.{name}\" = 1")?;
+            let faults = self.faults(*nemesis, &name);
+            let entry = FaultEntry::new(toml! { one_of = faults });
+            file.expect.sweep.insert(format!("rule.{name}"), Bounds::at_least(1));
+            file.faults.push(FaultEntry { name: Some(name), every: Some(up_to(19)), lasts: Some(up_to(9)), ..entry });
         }
-        Ok(if expected.is_empty() { text } else { format!("{text}\n[expect.sweep]\n{expected}") })
+        Ok(file)
     }
 
     /// The faults of a nemesis. As in Maelstrom, clients and services reach all sides of a partition.
-    fn faults(&self, nemesis: Nemesis, name: &str) -> Vec<String> {
-        let partitions = [
-            "halves = \"node\"",
-            "partition.groups = [\"random(node)\", \"node\"]",
-            "bridge = \"node\"",
-            "ring = \"node\"",
-        ];
-        match nemesis {
-            Nemesis::Partition => partitions.map(str::to_owned)[..(self.node_count as usize).min(4)].to_vec(),
-            _ => ["random(node)", "majority(node)", "node"].map(|nodes| format!("{name} = \"{nodes}\"")).to_vec(),
+    fn faults(&self, nemesis: Nemesis, name: &str) -> Vec<Table> {
+        if nemesis != Nemesis::Partition {
+            let strike = |nodes: &str| Table::from_iter([(name.to_owned(), nodes.into())]);
+            return vec![strike("random(node)"), strike("majority(node)"), strike("node")];
         }
+        let mut partitions = vec![
+            toml! { halves = "node" },
+            toml! { partition = { groups = ["random(node)", "node"] } },
+            toml! { bridge = "node" },
+            toml! { ring = "node" },
+        ];
+        // A bridge needs three nodes, and a ring four.
+        partitions.truncate(self.node_count as usize);
+        partitions
     }
 }
 
@@ -316,7 +326,7 @@ impl Test {
 pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let MaelstromArgs { test, seeds, output, parallel, reports, bundles } = args;
     test.check()?;
-    let text = test.scenario()?;
+    let text = test.scenario()?.to_string();
     // Other flags give another file, so that the replay lines of earlier commands stay true.
     let hash = XxHash3_64::oneshot(text.as_bytes()) >> 40;
     let file = output.unwrap_or_else(|| format!("store/{}-{hash:06x}.toml", test.workload).into());

@@ -5,10 +5,10 @@
 use std::fmt::Write;
 
 use anyhow::Result;
-use seedbed::Phase;
-use seedbed::scenario::RunTable;
-use seedbed::system::{Description, EventInfo, Instance, Suggested};
-use toml::{Table, Value};
+use seedbed::Time;
+use seedbed::scenario::{Every, FaultEntry, RunTable, When, WorkloadEntry};
+use seedbed::system::{Description, EventInfo, Instance};
+use toml::{Table, Value, toml};
 
 use crate::base::exit::BadInput;
 use crate::base::text::{WIDTH, list, toml_comment};
@@ -137,16 +137,8 @@ fn workloads(description: &Description) -> String {
             .to_owned();
     text += &comment("workloads", &description.workloads);
     text += &comment("operations", &description.ops);
-    for Suggested { phase, workload, on } in &description.suggested {
-        let _ = writeln!(text, "#[[workload]]\n#name = {}", quoted(workload));
-        text += match phase {
-            Phase::Setup => "#phase = \"setup\"\n",
-            Phase::Main => "",
-            Phase::Final => "#phase = \"final\"\n",
-        };
-        if let Some(on) = on {
-            let _ = writeln!(text, "#on = {}", quoted(on));
-        }
+    for suggested in &description.suggested {
+        text += &disabled(&WorkloadEntry::from(suggested).to_string());
         text += "\n";
     }
     text
@@ -161,37 +153,57 @@ fn faults(description: &Description, instance: &dyn Instance, target: &str) -> S
     text += &comment("nodes", &nodes);
     text += &comment("roles", &description.roles);
     text += &comment("selectors", &description.selectors);
-    let _ = write!(
-        text,
-        "[[fault]]\nname = \"crashes\"\nevery = {{ draw = [\"1s\", \"3s\"] }}\nfor = {{ draw = [\"100ms\", \"1s\"] }}\n\
-         do = {{ crash = {} }}\n\n",
-        quoted(&format!("random({target})"))
-    );
+    let any = format!("random({target})");
+    let crashes = FaultEntry {
+        name: Some("crashes".to_owned()),
+        every: Some(between(1_000, 3_000)),
+        lasts: Some(between(100, 1_000)),
+        ..FaultEntry::new(toml! { crash = any })
+    };
+    let _ = writeln!(text, "{crashes}");
+
     text += "# More examples. `when` triggers a fault on an event, and `while` restricts it to the duration of\n\
              # another fault. The target `self` is the node that reported the event.\n";
     text += &comment("events", &description.events.iter().map(|event| event.name.clone()).collect::<Vec<_>>());
-    let trigger = match own_event(&description.events) {
-        Some(event) => format!("when = {{ event = {}, nth = 3 }}", quoted(&event.name)),
-        None => "at = \"3s\"".to_owned(),
-    };
-    // The second fault strikes a node that reports an event while the first fault is active.
-    let aimed = match own_event(&description.events) {
-        Some(event) => format!(
-            "#[[fault]]\n#name = \"aimed\"\n#when = {{ event = {} }}\n#while = \"cut\"\n#for = \"200ms\"\n#do = {{ pause = \"self\" }}\n\n",
-            quoted(&event.name)
-        ),
-        None => String::new(),
-    };
-    let isolated = quoted(&format!("random({target})"));
-    let all = quoted("all");
-    let _ = write!(
-        text,
-        "#[[fault]]\n#name = \"cut\"\n#{trigger}\n#for = \"1s\"\n#do = {{ isolate = {isolated} }}\n\n{aimed}\
-         #[[fault]]\n#name = \"bad-links\"\n#enabled = {{ chance = 0.5 }}\n#every = {{ draw = [\"1s\", \"3s\"] }}\n#for = \"1s\"\n\
-         #do = {{ link = {{ from = {all}, to = {}, set = {{ loss = {{ draw = [0.1, 0.5] }} }} }} }}\n\n",
-        quoted(target)
-    );
+    for example in examples(own_event(&description.events), target) {
+        text += &disabled(&example.to_string());
+        text += "\n";
+    }
     text
+}
+
+/// Faults for the user to enable. They are aimed at the role `target`, and at an event if the system has one.
+fn examples(event: Option<&EventInfo>, target: &str) -> Vec<FaultEntry> {
+    let lasting = |name: &str, ms, what: Table| FaultEntry {
+        name: Some(name.to_owned()),
+        lasts: Some(Every::Fixed(Time::from_millis(ms))),
+        ..FaultEntry::new(what)
+    };
+    let any = format!("random({target})");
+    let cut = lasting("cut", 1_000, toml! { isolate = any });
+    let mut examples = match event {
+        None => vec![FaultEntry { at: Some(Time::from_secs(3)), ..cut }],
+        Some(event) => {
+            let when = |nth| Some(When { event: Some(event.name.clone()), nth, ..When::default() });
+            // The second fault strikes a node that reports an event while the first fault is active.
+            let aimed = lasting("aimed", 200, toml! { pause = "self" });
+            vec![
+                FaultEntry { when: when(Some(3)), ..cut },
+                FaultEntry { when: when(None), during: Some("cut".to_owned()), ..aimed },
+            ]
+        }
+    };
+    let lossy = toml! { link = { from = "all", to = target, set = { loss = { draw = [0.1, 0.5] } } } };
+    examples.push(FaultEntry {
+        enabled: Some(toml! { chance = 0.5 }.into()),
+        every: Some(between(1_000, 3_000)),
+        ..lasting("bad-links", 1_000, lossy)
+    });
+    examples
+}
+
+fn between(low_ms: u64, high_ms: u64) -> Every {
+    Every::Drawn { draw: (Time::from_millis(low_ms), Time::from_millis(high_ms)) }
 }
 
 /// An event of the system, not of the simulator.

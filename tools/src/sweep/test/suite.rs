@@ -8,26 +8,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use builtin::Runner;
+use seedbed::scenario::ScenarioFile;
 use seedbed::{Scenario, Time};
+use toml::{Table, toml};
 
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
 use crate::base::supervisor;
-
-/// What the seeds vary. None of it is a fault: a correct test meets all of it on a busy host.
-const VARIATION: &str = r#"
-schedule = { one_of = ["random", "random", "pct"] }
-wake_jitter = { one_of = ["20us", "100us", "1ms"] }
-main = "1us"
-event_budget = 1_000_000_000
-
-[disk]
-write = { one_of = [{ constant = "0ns" }, { uniform = ["1us", "100us"] }] }
-
-[network]
-order = "fifo"
-latency = { uniform = ["5us", "200us"] }
-"#;
 
 /// The length of the stall that a third of the seeds draw. A loaded CI machine suspends a thread for that long.
 pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
@@ -183,40 +170,83 @@ impl<'a> Case<'a> {
     ///
     /// If the time limit is none that a scenario can have.
     pub(crate) fn scenario(&self) -> Result<Scenario> {
+        // None of what the seeds vary is a fault: a correct test meets all of it on a busy host.
+        let disk = toml! { write = { one_of = [{ constant = "0ns" }, { uniform = ["1us", "100us"] }] } };
+        let mut network = toml! {
+            order = "fifo"
+            latency = { uniform = ["5us", "200us"] }
+        };
+        if self.settings.varies_loopback {
+            network.extend(toml! { delay_loopback = { chance = 0.5 } });
+        }
+        let (system, run) = (self.system_table()?, self.run_table());
+        let file = ScenarioFile { system, run, network, disk, ..ScenarioFile::default() };
+        Ok(file.to_scenario(&self.path().display().to_string()).map_err(BadScenarios::from)?)
+    }
+
+    /// The table `[system]`, which says what to build and to start.
+    fn system_table(&self) -> Result<Table> {
         let Suite { name, runner, flags, directory, overlays, helpers, .. } = self.suite;
-        let Settings { directory: project, time_limit, varies_loopback, .. } = self.settings;
         let own = overlays.iter().chain([directory]).map(PathBuf::as_path);
         let overlays: BTreeSet<&Path> = SYSTEM_DIRECTORIES.into_iter().map(Path::new).chain(own).collect();
-        let mut table = serde_json::json!({ "system": {
-            "name": builtin::TEST, "runner": runner, "project": project, "flags": flags, "target": name,
-            "tests": self.tests, "args": self.framework.args(self.tests), "directory": directory,
-            "cpus": { "draw": [2, 4] }, "overlays": overlays, "env": self.env(), "pass_env": self.passed_on(),
-        }});
+        let mut system = Table::try_from(serde_json::json!({
+            "name": builtin::TEST,
+            "runner": runner,
+            "project": self.settings.directory,
+            "flags": flags,
+            "target": name,
+            "tests": self.tests,
+            "args": self.framework.args(self.tests),
+            "directory": directory,
+            "cpus": { "draw": [2, 4] },
+            "overlays": overlays,
+            "env": self.env(),
+            "pass_env": self.passed_on(),
+        }))?;
         if !helpers.is_empty() {
-            table["system"]["helpers"] = serde_json::json!(helpers);
+            system.insert("helpers".to_owned(), toml::Value::try_from(helpers)?);
         }
         if let Some(patience) = self.patience {
-            table["system"]["patience"] = patience.into();
+            system.insert("patience".to_owned(), toml::Value::try_from(patience)?);
         }
-        let loopback = if *varies_loopback { "delay_loopback = { chance = 0.5 }\n" } else { "" };
-        let mut run = format!("[run]\nquiet = \"{}\"", Time::new(*time_limit));
+        Ok(system)
+    }
+
+    /// The table `[run]`. A test runs in the quiet phase, so the length of that phase is its time limit.
+    fn run_table(&self) -> Table {
+        let quiet = Time::new(self.settings.time_limit).to_string();
+        let mut run = toml! {
+            main = "1us"
+            quiet = quiet
+            schedule = { one_of = ["random", "random", "pct"] }
+            wake_jitter = { one_of = ["20us", "100us", "1ms"] }
+            event_budget = 1_000_000_000
+        };
+
         // Cargo's tests have counted atomics, which are cheaper. The others get all breakpoints, since a loop that
         // takes a lock must not hang with some seeds. Loads and stores draw preemptions away from the locks, so some
         // seeds go without them, and more so in Go, which has a race detector for most of those bugs.
-        run += match runner {
-            Runner::Cargo => "",
-            Runner::Go => "\nbreakpoints = 1.0\nmemory_breakpoints = { one_of = [0, 0, 0.2, 1] }",
-            Runner::Command => "\nbreakpoints = 1.0\nmemory_breakpoints = { one_of = [0, 0.2, 1, 1] }",
-        };
-        run += &match self.stall {
-            Some(stall) => format!("\nstall = \"{stall}\""),
-            None => format!("\nstall = {{ one_of = [\"0s\", \"0s\", \"{STALL}\"] }}"),
-        };
+        run.extend(match self.suite.runner {
+            Runner::Cargo => Table::new(),
+            Runner::Go => toml! {
+                breakpoints = 1.0
+                memory_breakpoints = { one_of = [0, 0, 0.2, 1] }
+            },
+            Runner::Command => toml! {
+                breakpoints = 1.0
+                memory_breakpoints = { one_of = [0, 0.2, 1, 1] }
+            },
+        });
+
+        let length = self.stall.unwrap_or(STALL).to_string();
+        run.extend(match self.stall {
+            Some(_) => toml! { stall = length },
+            None => toml! { stall = { one_of = ["0s", "0s", length] } },
+        });
         if !self.spin_loops.is_empty() {
-            run += &format!("\nspin_loops = {}", toml::Value::from(self.spin_loops.to_vec()));
+            run.insert("spin_loops".to_owned(), self.spin_loops.to_vec().into());
         }
-        let text = format!("{}\n{run}{VARIATION}{loopback}", toml::to_string(&table)?);
-        Ok(Scenario::parse(&self.path().display().to_string(), &text).map_err(BadScenarios::from)?)
+        run
     }
 
     /// The path of the scenario, which a shell takes without quotes. A module of Rust is a directory.

@@ -5,10 +5,11 @@
 //! up the run, and looks for the failure afresh. It keeps a few likely causes, gives them more time to act, and tries
 //! many seeds.
 
-use toml::{Table, Value};
+use seedbed::Time;
+use seedbed::scenario::FaultEntry;
 
 use super::{Context, Pass};
-use crate::analysis::shrink::case::{Case, nanos, time};
+use crate::analysis::shrink::case::Case;
 
 /// The most faults that a candidate has. A case with no more than these is left to the other passes.
 const FEW: usize = 5;
@@ -24,11 +25,11 @@ pub(crate) struct Afresh;
 
 impl Pass for Afresh {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        if case.faults.len() <= FEW {
+        if case.file.faults.len() <= FEW {
             return Vec::new();
         }
-        let mut lists: Vec<Vec<Table>> = Vec::new();
-        for list in suspects(&case.faults).into_iter().flat_map(variants) {
+        let mut lists: Vec<Vec<FaultEntry>> = Vec::new();
+        for list in suspects(&case.file.faults).into_iter().flat_map(variants) {
             if !lists.contains(&list) {
                 lists.push(list);
             }
@@ -37,7 +38,7 @@ impl Pass for Afresh {
         let of_round = |round: usize| {
             let seed = case.seed.wrapping_add(round as u64);
             let due = lists.iter().filter(move |faults| round.is_multiple_of(faults.len()));
-            due.map(move |faults| Case { seed, faults: faults.clone(), ..case.clone() })
+            due.map(move |faults| Case { seed, ..case.with(|file| file.faults = faults.clone()) })
         };
         (0..SEEDS).flat_map(of_round).collect()
     }
@@ -45,30 +46,29 @@ impl Pass for Afresh {
 
 /// The likely causes: the faults just before the failure, and the last fault of each kind, since damage may lie
 /// dormant.
-fn suspects(faults: &[Table]) -> Vec<Vec<Table>> {
-    let last = |faults: &[Table], count: usize| faults[faults.len().saturating_sub(count)..].to_vec();
+fn suspects(faults: &[FaultEntry]) -> Vec<Vec<FaultEntry>> {
+    let last = |faults: &[FaultEntry], count: usize| faults[faults.len().saturating_sub(count)..].to_vec();
     let is_last_of_its_kind =
         |index: &usize| faults[index + 1..].iter().all(|later| kind(later) != kind(&faults[*index]));
-    let kinds: Vec<Table> = (0..faults.len()).filter(is_last_of_its_kind).map(|index| faults[index].clone()).collect();
+    let kinds: Vec<FaultEntry> =
+        (0..faults.len()).filter(is_last_of_its_kind).map(|index| faults[index].clone()).collect();
     vec![last(faults, 1), last(faults, 2), last(faults, 3), last(&kinds, FEW)]
 }
 
-fn kind(fault: &Table) -> Option<&String> {
-    fault.get("do").and_then(Value::as_table)?.keys().next()
+fn kind(fault: &FaultEntry) -> Option<&String> {
+    fault.what.as_table()?.keys().next()
 }
 
 /// The faults as they are, and moved ahead with one of them lasting to the end of the main phase.
-fn variants(faults: Vec<Table>) -> Vec<Vec<Table>> {
-    let at = |fault: &Table| fault.get("at").and_then(nanos);
+fn variants(faults: Vec<FaultEntry>) -> Vec<Vec<FaultEntry>> {
+    let at = |fault: &FaultEntry| fault.at.map(Time::nanos);
     let ahead = faults.iter().filter_map(at).min().unwrap_or(0).saturating_sub(EARLY_NS);
     let lasting = |index: usize| {
         let mut faults = faults.clone();
         for fault in &mut faults {
-            if let Some(at) = at(fault) {
-                fault.insert("at".to_owned(), time(at - ahead));
-            }
+            fault.at = at(fault).map(|at| Time::from_nanos(at - ahead));
         }
-        faults[index].remove("for");
+        faults[index].lasts = None;
         faults
     };
     (0..faults.len()).map(lasting).chain([faults.clone()]).collect()

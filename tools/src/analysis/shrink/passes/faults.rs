@@ -25,14 +25,14 @@ pub(crate) struct Chunks {
 
 impl Pass for Chunks {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let count = case.faults.len();
+        let count = case.file.faults.len();
         if self.size > count && self.size < usize::MAX {
             return Vec::new();
         }
         let starts = (0..count).step_by(self.size.min(count.max(1)));
         let without = |from: usize| {
             let mut case = case.clone();
-            case.faults.drain(from..from.saturating_add(self.size).min(count));
+            case.file.faults.drain(from..from.saturating_add(self.size).min(count));
             case
         };
         // Late chunks come first, because faults after the failure are never needed.

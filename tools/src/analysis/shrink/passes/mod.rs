@@ -76,7 +76,7 @@ pub(crate) fn structural() -> Vec<Box<dyn Pass>> {
     all.push(Box::new(nodes::Renumber));
     all.push(Box::new(work::Workloads));
     all.push(Box::new(work::Operations));
-    all.push(Box::new(work::Time));
+    all.push(Box::new(work::MainPhase));
     all.push(Box::new(faults::Targets));
     all.push(Box::new(settings::Settings));
     all.push(Box::new(settings::NoJitter));

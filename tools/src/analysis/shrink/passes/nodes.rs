@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use seedbed::scenario::{FaultEntry, WorkloadEntry};
 use seedbed::system::NodeSpec;
 use toml::{Table, Value};
 
 use super::{Context, Pass};
-use crate::analysis::shrink::case::{Case, rename, unwrap_singletons};
+use crate::analysis::shrink::case::{Case, Section};
+use crate::analysis::shrink::values::{edit_as_value, rename, unwrap_singletons};
 use crate::catalog::registry::Entry;
 
 /// Lowers each parameter that counts nodes. This removes the nodes with the highest numbers.
@@ -30,11 +32,11 @@ impl Pass for Renumber {
         for (smaller, gone) in smaller_clusters(case, context.entry) {
             let [last] = &gone[..] else { continue };
             for node in of(&smaller, context.entry).into_iter().flatten().filter(|node| node.role == last.role) {
-                let mut case = without(&smaller, &BTreeSet::from([node.name.clone()]));
-                for (_, value) in case.faults.iter_mut().chain(&mut case.workloads).flatten() {
-                    rename(value, &last.name, &node.name);
-                }
-                all.push(case);
+                let case = without(&smaller, &BTreeSet::from([node.name.clone()]));
+                all.push(edit_targets(&case, &|mut value| {
+                    rename(&mut value, &last.name, &node.name);
+                    Some(value)
+                }));
             }
         }
         all
@@ -48,9 +50,8 @@ fn smaller_clusters(case: &Case, entry: &Entry<'_>) -> Vec<(Case, Vec<NodeSpec>)
     // Without a client the scenario would be vacuous once the bug is fixed.
     let min_clients = clients(case, entry).min(1);
     let mut all = Vec::new();
-    for system in lowered(case.section("system"), &instance.params()) {
-        let mut smaller = case.clone();
-        *smaller.section_mut("system") = system;
+    for system in lowered(&case.file.system, &instance.params()) {
+        let smaller = case.with_section(Section::System, system);
         let Some(after) = of(&smaller, entry) else { continue };
         if after.len() < before.len() && clients(&smaller, entry) >= min_clients {
             let gone = before.iter().filter(|node| after.iter().all(|kept| kept.name != node.name));
@@ -100,19 +101,34 @@ pub(crate) fn clients(case: &Case, entry: &Entry<'_>) -> usize {
 
 /// The case without these nodes, and without the faults and workloads that need them.
 fn without(case: &Case, gone: &BTreeSet<String>) -> Case {
-    let mut case = case.clone();
-    let without_nodes = |value: &Value, gone: &BTreeSet<String>| {
-        let mut left = without_nodes(value, gone)?;
+    edit_targets(case, &|value| {
+        let mut left = without_nodes(&value, gone)?;
         unwrap_singletons(&mut left);
         Some(left)
+    })
+}
+
+/// Applies an edit to each part of the faults and workloads that can name nodes. An entry is removed if the edit of one
+/// of its parts gives `None`.
+fn edit_targets(case: &Case, edit: &dyn Fn(Value) -> Option<Value>) -> Case {
+    let edit_fault = |mut fault: FaultEntry| {
+        fault.what = edit(fault.what)?;
+        if let Some(when) = &mut fault.when {
+            *when = edit_as_value(when, edit)?;
+        }
+        Some(fault)
     };
-    let keep = |table: &Table| -> Option<Table> {
-        let each = table.iter().map(|(key, value)| Some((key.clone(), without_nodes(value, gone)?)));
-        each.collect()
+    let edit_workload = |mut workload: WorkloadEntry| {
+        workload.args = edit_as_value(&workload.args, edit)?;
+        if let Some(on) = &mut workload.on {
+            *on = edit_as_value(on, edit)?;
+        }
+        Some(workload)
     };
-    case.faults = case.faults.iter().filter_map(keep).collect();
-    case.workloads = case.workloads.iter().filter_map(keep).collect();
-    case
+    case.with(|file| {
+        file.faults = file.faults.drain(..).filter_map(edit_fault).collect();
+        file.workloads = file.workloads.drain(..).filter_map(edit_workload).collect();
+    })
 }
 
 /// The value without the removed nodes. `None` if too few nodes remain in it.

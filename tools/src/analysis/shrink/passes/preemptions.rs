@@ -63,13 +63,13 @@ struct IfShort<P>(P);
 
 impl<P: Pass> Pass for IfShort<P> {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let is_short = case.preemptions.as_ref().is_some_and(|listed| listed.len() <= SHORT);
+        let is_short = case.file.preemptions.as_ref().is_some_and(|listed| listed.len() <= SHORT);
         if is_short { self.0.propose(case, context) } else { Vec::new() }
     }
 }
 
 fn with(case: &Case, preemptions: impl IntoIterator<Item = ListedPreemption>) -> Case {
-    Case { preemptions: Some(preemptions.into_iter().collect()), ..case.clone() }
+    case.with(|file| file.preemptions = Some(preemptions.into_iter().collect()))
 }
 
 /// The sites of a list, beginning with the one that was hit last, since a failure soon follows its race.
@@ -84,15 +84,15 @@ struct Breakpoints;
 
 impl Pass for Breakpoints {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let run = case.section("run");
+        let run = &case.file.run;
         let has_programs = !context.report.host_files.is_empty();
         let needs_schedule = run.get("schedule").and_then(Value::as_str) != Some("fifo");
-        let has_sites = run.contains_key("breakpoints") || case.preemptions.is_some();
-        if !has_programs || !needs_schedule || has_sites || !case.faults.is_empty() {
+        let has_sites = run.contains_key("breakpoints") || case.file.preemptions.is_some();
+        if !has_programs || !needs_schedule || has_sites || !case.file.faults.is_empty() {
             return Vec::new();
         }
         let mut case = case.clone();
-        case.section_mut("run").insert("breakpoints".to_owned(), Value::Float(1.0));
+        case.file.run.insert("breakpoints".to_owned(), Value::Float(1.0));
         (0..SEEDS).map(|n| Case { seed: case.seed.wrapping_add(n), ..case.clone() }).collect()
     }
 }
@@ -103,7 +103,7 @@ struct List;
 impl Pass for List {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let drawn = &context.report.preemptions;
-        match &case.preemptions {
+        match &case.file.preemptions {
             None if !drawn.is_empty() => vec![with(case, []), with(case, drawn.clone())],
             // Those that have not happened can go without any effect on the run.
             Some(listed) if drawn.len() < listed.len() => vec![with(case, drawn.clone())],
@@ -118,7 +118,7 @@ struct Prefix;
 
 impl Pass for Prefix {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.preemptions.as_deref().unwrap_or_default();
+        let listed = case.file.preemptions.as_deref().unwrap_or_default();
         let removed = (1..usize::BITS).map(|halvings| listed.len() >> halvings).take_while(|count| *count > 0);
         removed.map(|count| with(case, listed[..listed.len() - count].to_vec())).collect()
     }
@@ -129,7 +129,7 @@ struct Single;
 
 impl Pass for Single {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > 1).unwrap_or_default();
+        let listed = case.file.preemptions.as_deref().filter(|listed| listed.len() > 1).unwrap_or_default();
         listed.iter().rev().take(2 * FEW).map(|preemption| with(case, [preemption.clone()])).collect()
     }
 }
@@ -141,7 +141,8 @@ struct OtherHit;
 impl Pass for OtherHit {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         const HITS: u64 = 6;
-        let listed = case.preemptions.as_deref().filter(|listed| (2..=FEW).contains(&listed.len())).unwrap_or_default();
+        let listed =
+            case.file.preemptions.as_deref().filter(|listed| (2..=FEW).contains(&listed.len())).unwrap_or_default();
         let moved = |model: &ListedPreemption| {
             Vec::from_iter((1..=HITS).map(|hit| with(case, [ListedPreemption { hit, ..model.clone() }])))
         };
@@ -157,7 +158,7 @@ impl Pass for EveryHit {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         const MAX_SITES: usize = 48;
         const LENGTH: u64 = 1_000_000;
-        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
+        let listed = case.file.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
         let sites = Some(sites(listed)).filter(|sites| sites.len() > 1).unwrap_or_default();
         let held_open = |last: &ListedPreemption| {
             let preempt = |hit| ListedPreemption { hit, lasts: Time::from_nanos(LENGTH), ..last.clone() };
@@ -173,7 +174,7 @@ struct OneSite;
 
 impl Pass for OneSite {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.preemptions.as_deref().unwrap_or_default();
+        let listed = case.file.preemptions.as_deref().unwrap_or_default();
         let alone = |last: &ListedPreemption| with(case, listed.iter().filter(|it| it.at == last.at).cloned());
         suspects(listed).into_iter().map(alone).collect()
     }
@@ -184,7 +185,7 @@ struct Afresh;
 
 impl Pass for Afresh {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
+        let listed = case.file.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
         let (suspects, mut draws) = (suspects(listed), Sequence::of(Seed(case.seed)));
         let trial = |n: usize| {
             // Each trial has fewer sites than the case, so the search ends.
@@ -228,7 +229,7 @@ struct Sites {
 
 impl Pass for Sites {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.preemptions.as_deref().unwrap_or_default();
+        let listed = case.file.preemptions.as_deref().unwrap_or_default();
         let without = |sites: &[&str]| with(case, listed.iter().filter(|it| !sites.contains(&&*it.at)).cloned());
         let sites = sites(listed);
         if self.size < sites.len() { sites.rchunks(self.size).map(without).collect() } else { Vec::new() }
@@ -244,7 +245,7 @@ impl Pass for Chunks {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         /// Each candidate is a copy of the list, and a search has only a few hundred runs.
         const MAX_CANDIDATES: usize = 128;
-        let listed = case.preemptions.as_deref().filter(|listed| self.size <= listed.len()).unwrap_or_default();
+        let listed = case.file.preemptions.as_deref().filter(|listed| self.size <= listed.len()).unwrap_or_default();
         let without =
             |from: usize| with(case, listed[..from].iter().chain(listed.iter().skip(from + self.size)).cloned());
         (0..listed.len()).step_by(self.size).rev().take(MAX_CANDIDATES).map(without).collect()

@@ -1,15 +1,56 @@
 //! Rounds times and numbers.
 
-use toml::{Table, Value};
+use seedbed::Time;
+use seedbed::scenario::{Every, FaultEntry, When};
+use toml::Value;
 
 use super::{Context, Pass};
-use crate::analysis::shrink::case::{Case, edited, nanos, time};
+use crate::analysis::shrink::case::{Case, Section};
+use crate::analysis::shrink::values::edited;
 
 /// The units of rounding, in nanoseconds, the coarsest first.
 const UNITS: [u64; 8] = [1_000_000_000, 500_000_000, 100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1_000];
 
-/// The keys of a fault that are times.
-const KEYS: [&str; 3] = ["at", "delay", "for"];
+/// A key of a fault that is a time.
+#[derive(Clone, Copy, PartialEq)]
+enum Key {
+    At,
+    Delay,
+    For,
+}
+
+impl Key {
+    const ALL: [Key; 3] = [Key::At, Key::Delay, Key::For];
+
+    /// Its value in nanoseconds, if the fault has it and it is a fixed time.
+    fn get(self, fault: &FaultEntry) -> Option<u64> {
+        let time = match (self, fault.lasts) {
+            (Key::At, _) => fault.at,
+            (Key::Delay, _) => fault.delay,
+            (Key::For, Some(Every::Fixed(time))) => Some(time),
+            (Key::For, _) => None,
+        };
+        time.map(Time::nanos)
+    }
+
+    /// Sets its value. A delay of zero is omitted.
+    fn set(self, fault: &mut FaultEntry, ns: u64) {
+        let time = Time::from_nanos(ns);
+        match self {
+            Key::At => fault.at = Some(time),
+            Key::Delay => fault.delay = (ns > 0).then_some(time),
+            Key::For => fault.lasts = Some(Every::Fixed(time)),
+        }
+    }
+
+    /// Its value rounded to a multiple of the unit, if that has fewer digits.
+    fn rounded(self, fault: &FaultEntry, unit: u64) -> Option<u64> {
+        let before = self.get(fault)?;
+        let after = (before + unit / 2) / unit * unit;
+        let is_possible = after > 0 || self != Key::For;
+        (is_possible && digits(after) < digits(before)).then_some(after)
+    }
+}
 
 /// Rounds times: all at once, then each. Leaves out `for`, so that a fault lasts to the end.
 pub(crate) struct Round;
@@ -19,10 +60,10 @@ impl Pass for Round {
         let mut all = Vec::new();
         for unit in UNITS {
             let mut whole = case.clone();
-            for fault in &mut whole.faults {
-                for key in KEYS {
-                    if let Some(rounded) = fault.get(key).and_then(|value| rounded(key, value, unit)) {
-                        set(fault, key, Some(rounded));
+            for fault in &mut whole.file.faults {
+                for key in Key::ALL {
+                    if let Some(ns) = key.rounded(fault, unit) {
+                        key.set(fault, ns);
                     }
                 }
             }
@@ -30,18 +71,14 @@ impl Pass for Round {
                 all.push(whole);
             }
         }
-        for index in 0..case.faults.len() {
-            let with = |key: &str, value: Option<Value>| {
-                let mut case = case.clone();
-                set(&mut case.faults[index], key, value);
-                case
-            };
-            if case.faults[index].contains_key("for") {
-                all.push(with("for", None));
+        for (index, fault) in case.file.faults.iter().enumerate() {
+            if fault.lasts.is_some() {
+                all.push(case.with(|file| file.faults[index].lasts = None));
             }
-            for key in KEYS {
-                let Some(value) = case.faults[index].get(key) else { continue };
-                all.extend(UNITS.into_iter().filter_map(|unit| Some(with(key, Some(rounded(key, value, unit)?)))));
+            for key in Key::ALL {
+                for ns in UNITS.into_iter().filter_map(|unit| key.rounded(fault, unit)) {
+                    all.push(case.with(|file| key.set(&mut file.faults[index], ns)));
+                }
             }
         }
         all
@@ -57,32 +94,14 @@ const DURATIONS: [u64; 4] = [1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
 impl Pass for Durations {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let mut all = Vec::new();
-        for (index, fault) in case.faults.iter().enumerate() {
-            let Some(current) = fault.get("for").and_then(nanos) else { continue };
+        for (index, fault) in case.file.faults.iter().enumerate() {
+            let Some(current) = Key::For.get(fault) else { continue };
             for shorter in DURATIONS.into_iter().filter(|ns| *ns < current) {
-                let mut case = case.clone();
-                set(&mut case.faults[index], "for", Some(time(shorter)));
-                all.push(case);
+                all.push(case.with(|file| Key::For.set(&mut file.faults[index], shorter)));
             }
         }
         all
     }
-}
-
-/// Sets or removes a time. A delay of zero is omitted.
-fn set(fault: &mut Table, key: &str, value: Option<Value>) {
-    fault.remove(key);
-    if let Some(value) = value.filter(|value| key != "delay" || nanos(value) != Some(0)) {
-        fault.insert(key.to_owned(), value);
-    }
-}
-
-/// The time rounded to a multiple of the unit, if that has fewer digits.
-fn rounded(key: &str, value: &Value, unit: u64) -> Option<Value> {
-    let before = nanos(value)?;
-    let after = (before + unit / 2) / unit * unit;
-    let is_possible = after > 0 || key != "for";
-    (is_possible && digits(after) < digits(before)).then(|| time(after))
 }
 
 /// How many digits a time has without the zeros at its end.
@@ -97,25 +116,16 @@ pub(crate) struct Numbers;
 impl Pass for Numbers {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let mut all = case.with_faults(&rounded_floats);
-        for index in 0..case.faults.len() {
-            let Some(nth) = case.faults[index].get("when").and_then(|when| when.get("nth")?.as_integer()) else {
-                continue;
-            };
+        for (index, fault) in case.file.faults.iter().enumerate() {
+            let Some(when @ &When { nth: Some(nth), .. }) = fault.when.as_ref() else { continue };
             for earlier in [1, 2, 3, 5, 10, 20].into_iter().filter(|earlier| *earlier < nth) {
-                let mut case = case.clone();
-                let when = case.faults[index]["when"].as_table_mut().expect("it has `nth`");
-                when.insert("nth".to_owned(), Value::Integer(earlier));
-                if earlier == 1 {
-                    when.remove("nth");
-                }
-                all.push(case);
+                let when = When { nth: (earlier > 1).then_some(earlier), ..when.clone() };
+                all.push(case.with(|file| file.faults[index].when = Some(when)));
             }
         }
-        for (index, section) in case.sections.iter().enumerate() {
-            for table in edited(&Value::Table(section.clone()), &rounded_floats) {
-                let mut case = case.clone();
-                case.sections[index] = table.try_into().expect("it was a table");
-                all.push(case);
+        for section in Section::ALL {
+            for table in edited(&Value::Table(case.section(section).clone()), &rounded_floats) {
+                all.push(case.with_section(section, table.try_into().expect("it was a table")));
             }
         }
         all

@@ -1,9 +1,11 @@
 //! Fewer workloads and operations, and a shorter run.
 
-use toml::{Table, Value};
+use seedbed::Time;
+use seedbed::scenario::RunTable;
+use toml::Value;
 
 use super::{Context, Pass};
-use crate::analysis::shrink::case::{Case, nanos, time};
+use crate::analysis::shrink::case::Case;
 
 /// Leaves out single workloads. Where the system suggests others in their place, nothing would be simpler.
 pub(crate) struct Workloads;
@@ -11,18 +13,18 @@ pub(crate) struct Workloads;
 impl Pass for Workloads {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         // The last workload stays: a run without operations is vacuous.
-        if case.workloads.len() < 2 {
+        if case.file.workloads.len() < 2 {
             return Vec::new();
         }
         let suggested = &context.entry.description.suggested;
         let length = |case: &Case| case.workloads_to_write(suggested).len();
         let without = |index| {
             let mut case = case.clone();
-            case.workloads.remove(index);
+            case.file.workloads.remove(index);
             case
         };
         let is_simpler = |other: &Case| length(other) < length(case) || length(other) == 0;
-        (0..case.workloads.len()).rev().map(without).filter(is_simpler).collect()
+        (0..case.file.workloads.len()).rev().map(without).filter(is_simpler).collect()
     }
 }
 
@@ -38,22 +40,18 @@ impl Pass for Operations {
         let is_op = |name: &str| ["ops_ok", "ops_failed", "ops_unknown"].contains(&name);
         let made: u64 = context.report.counters.iter().filter(|(name, _)| is_op(name)).map(|(_, count)| count).sum();
         let mut all = Vec::new();
-        for (index, workload) in case.workloads.iter().enumerate() {
-            let args = workload.get("args").and_then(Value::as_table).cloned().unwrap_or_default();
-            let name = workload.get("name").and_then(Value::as_str).unwrap_or_default();
-            let most = match args.get("ops").and_then(Value::as_integer) {
+        for (index, workload) in case.file.workloads.iter().enumerate() {
+            let most = match workload.args.get("ops").and_then(Value::as_integer) {
                 None | Some(0) => made as i64,
                 Some(ops) => ops,
             };
             for ops in OPERATIONS.into_iter().filter(|ops| *ops < most) {
-                let mut args: Table = args.clone();
+                let mut args = workload.args.clone();
                 args.insert("ops".to_owned(), Value::Integer(ops));
-                if instance.workload_args(name, args.clone()).is_err() {
+                if instance.workload_args(&workload.name, args.clone()).is_err() {
                     break;
                 }
-                let mut case = case.clone();
-                case.workloads[index].insert("args".to_owned(), Value::Table(args));
-                all.push(case);
+                all.push(case.with(|file| file.workloads[index].args = args));
             }
         }
         all
@@ -61,25 +59,25 @@ impl Pass for Operations {
 }
 
 /// Shortens the main phase, with and without scaling the times of the faults.
-pub(crate) struct Time;
+pub(crate) struct MainPhase;
 
 /// The lengths to try, in milliseconds.
 const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 20_000];
 
-impl Pass for Time {
+impl Pass for MainPhase {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let default = seedbed::scenario::RunTable::default().main.nanos();
-        let now = case.section("run").get("main").and_then(nanos).unwrap_or(default);
+        let given = case.file.run.get("main").and_then(|main| main.as_str()?.parse::<Time>().ok());
+        let now = given.unwrap_or(RunTable::default().main).nanos();
         let shorter = LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(|ns| *ns < now);
         let with = |ns: u64| {
             let mut same = case.clone();
-            same.section_mut("run").insert("main".to_owned(), time(ns));
+            same.file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
             let mut earlier = same.clone();
-            for fault in &mut earlier.faults {
-                let Some(at) = fault.get("at").and_then(nanos) else { continue };
+            for fault in &mut earlier.file.faults {
+                let Some(at) = fault.at.map(Time::nanos) else { continue };
                 let scaled = (u128::from(at) * u128::from(ns) / u128::from(now)) as u64;
                 // Whole milliseconds are precise enough for a guess.
-                fault.insert("at".to_owned(), time(scaled / 1_000_000 * 1_000_000));
+                fault.at = Some(Time::from_nanos(scaled / 1_000_000 * 1_000_000));
             }
             if earlier == same { vec![same] } else { vec![same, earlier] }
         };

@@ -1,0 +1,284 @@
+//! The text of a [`ScenarioFile`], laid out as a person would write it.
+//!
+//! The serializer of the `toml` crate gives every nested table a header, which scatters one fault over many sections.
+//! It also rejects seeds that do not fit into 63 bits. So it writes only the values, and this module arranges them.
+
+use std::fmt::{self, Display, Formatter};
+
+use seedbed_core::base::{Phase, Time};
+use serde::Serialize;
+use toml::ser::ValueSerializer;
+use toml::{Table, Value};
+
+use super::{FaultEntry, ScenarioFile, WorkloadEntry};
+use crate::scenario::plan::{Every, Expect, Frozen, Replay};
+
+/// The longest value that shares one line with its key. With the key, such a line stays within 120 columns.
+const MAX_INLINE: usize = 80;
+
+impl Display for ScenarioFile {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        // The blocks are separated by empty lines.
+        let mut blocks = Vec::new();
+        if !self.description.is_empty() {
+            blocks.push(line("description", &self.description));
+        }
+        blocks.extend(self.replay.as_ref().map(Replay::to_string));
+        add_system_table(&mut blocks, "[system]", "system", &self.system);
+
+        let preemptions = self.preemptions.as_ref().map(|listed| one_per_line("preemptions", listed));
+        add_block(&mut blocks, "[run]", lines(&self.run) + &preemptions.unwrap_or_default());
+        add_block(&mut blocks, "[network]", lines(&self.network));
+        add_block(&mut blocks, "[disk]", lines(&self.disk));
+        add_block(&mut blocks, "[images]", lines(&self.images));
+
+        blocks.extend(self.workloads.iter().map(WorkloadEntry::to_string));
+        blocks.extend(self.frozen.as_ref().map(frozen_table));
+        blocks.extend(self.faults.iter().map(FaultEntry::to_string));
+        add_expectations(&mut blocks, &self.expect);
+        f.write_str(&blocks.join("\n"))
+    }
+}
+
+/// Writes the table `[replay]`, with its header.
+impl Display for Replay {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        writeln!(f, "[replay]\nseed = {}", self.seed)?;
+        if !self.planted.is_empty() {
+            f.write_str(&line("planted", &self.planted))?;
+        }
+        write_optional(f, "digest", self.digest.as_ref())
+    }
+}
+
+/// Writes the entry, with its header.
+impl Display for WorkloadEntry {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "[[workload]]\n{}", line("name", &self.name))?;
+        if self.phase != Phase::Main {
+            f.write_str(&line("phase", &self.phase))?;
+        }
+        write_optional(f, "on", self.on.as_ref())?;
+        if !self.args.is_empty() {
+            f.write_str(&line("args", &self.args))?;
+        }
+        if self.restart {
+            f.write_str(&line("restart", &true))?;
+        }
+        write_optional(f, "enabled", self.enabled.as_ref())
+    }
+}
+
+/// Writes the entry, with its comment and its header.
+impl Display for FaultEntry {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if let Some(comment) = &self.comment {
+            writeln!(f, "# {comment}")?;
+        }
+        writeln!(f, "[[fault]]")?;
+        write_optional(f, "name", self.name.as_ref())?;
+        write_optional(f, "enabled", self.enabled.as_ref())?;
+        write_optional(f, "exact", self.exact)?;
+        write_optional(f, "at", self.at.map(time))?;
+        write_optional(f, "every", self.every.map(duration))?;
+        write_optional(f, "when", self.when.as_ref())?;
+        write_optional(f, "while", self.during.as_ref())?;
+        write_optional(f, "delay", self.delay.map(time))?;
+        write_optional(f, "for", self.lasts.map(duration))?;
+        match self.what.get("one_of").and_then(Value::as_array) {
+            Some(alternatives) => f.write_str(&one_per_line("do.one_of", alternatives)),
+            None => f.write_str(&line("do", &self.what)),
+        }
+    }
+}
+
+fn frozen_table(frozen: &Frozen) -> String {
+    let Frozen { seed, scenario, planted, buggify, world, processor } = frozen;
+    let mut text = format!("[frozen]\nseed = {seed}\n");
+    text += &line("scenario", scenario);
+    text += &line("planted", planted);
+    text += &line("buggify", buggify);
+    text += &line("world", world);
+    if let Some(processor) = processor {
+        text += &line("processor", processor);
+    }
+    text
+}
+
+fn add_expectations(blocks: &mut Vec<String>, expect: &Expect) {
+    let mut table = Table::try_from(expect).expect("expectations are a table");
+    let mut take_bounds = |key| table.remove(key).and_then(|bounds| bounds.as_table().map(lines)).unwrap_or_default();
+    let of_runs = take_bounds("run");
+    let of_sweeps = take_bounds("sweep");
+    add_block(blocks, "[expect]", lines(&table));
+    add_block(blocks, "[expect.run]", of_runs);
+    add_block(blocks, "[expect.sweep]", of_sweeps);
+}
+
+/// Adds `[system]`, or the table at a `path` below it. The tables directly in `[system]` get headers of their own, and
+/// so do the deeper ones that would not fit on a line, such as the roles of programs and their requests.
+fn add_system_table(blocks: &mut Vec<String>, header: &str, path: &str, table: &Table) {
+    let is_long = |value: &Value| {
+        let text = inline(value);
+        text.len() > MAX_INLINE || text.contains('\n')
+    };
+    let has_header = |value: &Value| match value {
+        Value::Table(inner) => !inner.is_empty() && !is_draw(inner) && (path == "system" || is_long(value)),
+        Value::Array(elements) => elements.iter().all(Value::is_table) && is_long(value),
+        _ => false,
+    };
+    let mut entries: Vec<_> = table.iter().collect();
+    entries.sort_by_key(|(key, _)| *key != "name");
+    let (nested, plain): (Vec<_>, Vec<_>) = entries.into_iter().partition(|(_, value)| has_header(value));
+
+    // The headers of its nested tables imply a table, but they do not begin a new element of an array.
+    let body: String = plain.into_iter().map(|(key, value)| line(key, value)).collect();
+    if !body.is_empty() || header.starts_with("[[") {
+        blocks.push(format!("{header}\n{body}"));
+    }
+    for (key, value) in nested {
+        let path = format!("{path}.{}", quoted_key(key));
+        if let Value::Table(inner) = value {
+            add_system_table(blocks, &format!("[{path}]"), &path, inner);
+        }
+        for element in value.as_array().into_iter().flatten().filter_map(Value::as_table) {
+            add_system_table(blocks, &format!("[[{path}]]"), &path, element);
+        }
+    }
+}
+
+fn is_draw(table: &Table) -> bool {
+    table.len() == 1 && ["draw", "limits", "one_of", "chance"].iter().any(|kind| table.contains_key(*kind))
+}
+
+/// Adds a table with these lines, unless there are none.
+fn add_block(blocks: &mut Vec<String>, header: &str, lines: String) {
+    if !lines.is_empty() {
+        blocks.push(format!("{header}\n{lines}"));
+    }
+}
+
+fn lines(table: &Table) -> String {
+    table.iter().map(|(key, value)| line(key, value)).collect()
+}
+
+fn line(key: &str, value: &impl Serialize) -> String {
+    format!("{} = {}\n", quoted_key(key), inline(value))
+}
+
+fn write_optional(f: &mut Formatter<'_>, key: &str, value: Option<impl Serialize>) -> fmt::Result {
+    value.map_or(Ok(()), |value| f.write_str(&line(key, &value)))
+}
+
+/// Formats a list with each element on a line of its own. The key is written as it is.
+fn one_per_line(key: &str, elements: &[impl Serialize]) -> String {
+    if elements.is_empty() {
+        return format!("{key} = []\n");
+    }
+    let lines: String = elements.iter().map(|element| format!("  {},\n", inline(element))).collect();
+    format!("{key} = [\n{lines}]\n")
+}
+
+/// Formats a time. `Time` itself would write zero as `0ns`.
+fn time(time: Time) -> String {
+    if time.nanos() == 0 { "0s".to_owned() } else { time.to_string() }
+}
+
+fn duration(every: Every) -> Value {
+    match every {
+        Every::Fixed(fixed) => time(fixed).into(),
+        Every::Drawn { draw: (low, high) } => {
+            Table::from_iter([("draw".to_owned(), vec![time(low), time(high)].into())]).into()
+        }
+        Every::Forever => every.to_string().into(),
+    }
+}
+
+/// A key, quoted if necessary. Unlike a string, a key must stay on one line.
+fn quoted_key(key: &str) -> String {
+    let line = Table::from_iter([(key.to_owned(), Value::Integer(0))]).to_string();
+    line.trim_end_matches(" = 0\n").to_owned()
+}
+
+/// Formats a value without headers.
+fn inline(value: &impl Serialize) -> String {
+    let mut buffer = String::new();
+    value.serialize(ValueSerializer::new(&mut buffer)).expect("each part of a scenario can be written as TOML");
+    buffer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ScenarioFile;
+
+    fn rewritten(text: &str) -> String {
+        let file = ScenarioFile::read("in.toml", text).unwrap();
+        let written = file.to_string();
+        assert_eq!(ScenarioFile::read("out.toml", &written).unwrap(), file, "{written}");
+        written
+    }
+
+    #[test]
+    fn long_tables_of_a_system_get_headers_and_keep_their_values() {
+        let text = rewritten(
+            r#"
+            [system]
+            name = "programs"
+            events = {}
+            setup = [{ send = "a\r\n" }, { on = "server", run = "sync" }]
+            roles.server = { command = "server", ready = { port = 80 } }
+            roles.client.operations.get = [{ send = "b\r\n" }, { nested = { send = "c\r\n" } }]
+            "#,
+        );
+        assert!(text.contains("\n[[system.roles.client.operations.get]]\nsend = "), "{text}");
+        assert!(text.contains("\nserver = { command = \"server\", ready = { port = 80 } }\n"), "{text}");
+    }
+
+    #[test]
+    fn a_file_in_the_layout_of_the_writer_stays_as_it_is() {
+        let text = r#"description = "All tables"
+
+[replay]
+seed = 18446744073709551615
+planted = ["kv.stale-read"]
+
+[system]
+name = "kv"
+servers = { draw = [3, 5] }
+
+[run]
+main = "2s"
+preemptions = []
+
+[[workload]]
+name = "mixed"
+phase = "final"
+on = "client-0"
+args = { ops = 3 }
+
+[[fault]]
+at = "0s"
+when = { event = "elected", nth = 2 }
+for = "forever"
+do = { crash = "self" }
+
+[[fault]]
+every = { draw = ["1s", "2s"] }
+do.one_of = [
+  { pause = "leader" },
+  { kill = "leader" },
+]
+
+[expect]
+known = ["panic"]
+"#;
+        assert_eq!(rewritten(text), text);
+    }
+
+    #[test]
+    fn what_the_type_cannot_hold_is_an_error_and_not_dropped() {
+        for text in ["[swarm]", "[fault]\nat = '1s'", "[[fault]]\ntimes = 2\ndo = {}", "run.preemptions = 1"] {
+            assert!(ScenarioFile::read("in.toml", text).is_err(), "{text}");
+        }
+    }
+}
