@@ -1,4 +1,5 @@
-//! The numbers of errors, as [`Errno`].
+//! Linux's error numbers as [`Errno`] constants, including the kernel-internal ones that ask for a call to be
+//! restarted.
 
 use seedbed_core::base::Errno;
 
@@ -14,10 +15,11 @@ errors! {
     E2BIG ENOEXEC ENOTEMPTY
 }
 
-/// A signal has interrupted the call, which `SA_RESTART` makes again. No program sees this number, as on Linux.
+/// A signal has interrupted the call. It is restarted if the handler has `SA_RESTART`, and otherwise fails with
+/// `EINTR`. As on Linux, no program ever sees this number.
 pub(crate) const ERESTARTSYS: Errno = Errno(512);
 
-/// As [`ERESTARTSYS`], for a call that is made again after any handler.
+/// Like [`ERESTARTSYS`], but the call is restarted even if the handler lacks `SA_RESTART`.
 pub(crate) const ERESTARTNOINTR: Errno = Errno(513);
 
 /// Turns an interruption into `EINTR`, for the calls that Linux never restarts after a handler.

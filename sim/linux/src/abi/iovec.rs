@@ -1,15 +1,21 @@
-//! The buffers of a read or a write, in the memory of the caller.
+//! The buffers of a read or a write in the memory of the calling program, and the copying of bytes to and from them.
+//!
+//! The same code serves read(2), which has one buffer, and readv(2), which has an array of them.
 
 use platform::loader::Memory;
 
 use super::errno::{EFAULT, EINVAL};
 use super::{Ptr, Result, require};
 
-/// Linux transfers no more in one call.
+/// The most bytes that one call transfers: Linux's `MAX_RW_COUNT`, which read(2) documents.
 pub(crate) const MAX_TRANSFER: usize = 0x7FFF_F000;
 
-/// A longer buffer is checked before it is copied, so that a wild length cannot exhaust the simulator's memory.
+/// If a buffer is longer than this, its last byte is read before it is copied. An invalid length then fails with
+/// `EFAULT` before the simulator allocates that much memory.
 const MAX_UNCHECKED: usize = 128 << 10;
+
+/// On x86-64, the addresses of user space have 47 bits.
+pub(crate) const USER_SPACE_END: usize = 1 << 47;
 
 /// A `struct iovec`: an address and a length.
 pub(crate) type IoVec = [usize; 2];
@@ -29,11 +35,14 @@ impl Buffers {
     /// Reads an array of `struct iovec`.
     pub(crate) fn from_iovecs(memory: Memory, array: Ptr<IoVec>, count: usize) -> Result<Buffers> {
         require(count <= libc::UIO_MAXIOV as usize, EINVAL)?;
-        let read = |index| {
-            let part @ [_, len]: IoVec = memory.read(array.at(index).address)?;
-            require(isize::try_from(len).is_ok(), EINVAL).map(|()| part)
+        let read_iovec = |index| {
+            let [address, len]: IoVec = memory.read(array.at(index).address)?;
+            // Linux rejects a length that is negative as an `ssize_t`.
+            require(isize::try_from(len).is_ok(), EINVAL)?;
+            Ok([address, len])
         };
-        (0..count).map(read).collect::<Result<_>>().map(Buffers::Many)
+        let parts = (0..count).map(read_iovec).collect::<Result<_>>()?;
+        Ok(Buffers::Many(parts))
     }
 
     fn parts(&self) -> &[IoVec] {
@@ -43,6 +52,7 @@ impl Buffers {
         }
     }
 
+    /// The total length of the buffers, but at most [`MAX_TRANSFER`].
     pub(crate) fn len(&self) -> usize {
         self.parts().iter().fold(0, |sum: usize, [_, len]| sum.saturating_add(*len)).min(MAX_TRANSFER)
     }
@@ -50,14 +60,15 @@ impl Buffers {
     /// Checks that no buffer reaches into the addresses of the kernel, as Linux does before it transfers anything.
     #[inline]
     pub(crate) fn check(&self) -> Result<()> {
-        require(self.parts().iter().all(|&[address, len]| address.saturating_add(len) < 1 << 47), EFAULT)
+        require(self.parts().iter().all(|&[address, len]| address.saturating_add(len) < USER_SPACE_END), EFAULT)
     }
 
-    /// Whether the first byte can be written.
+    /// Whether the first byte of the buffers can be written. The test stores the value that the byte already has.
     #[inline]
     pub(crate) fn is_writable(&self, memory: Memory) -> bool {
-        let first = self.parts().iter().find(|[_, len]| *len > 0);
-        first.is_none_or(|&[at, _]| memory.read::<u8>(at).and_then(|byte| memory.write(at, byte)).is_ok())
+        let Some(&[address, _]) = self.parts().iter().find(|[_, len]| *len > 0) else { return true };
+        let Ok(byte) = memory.read::<u8>(address) else { return false };
+        memory.write(address, byte).is_ok()
     }
 
     /// Whether each address and each length is a multiple of the unit.
@@ -70,12 +81,14 @@ impl Buffers {
         self.parts().iter().map(move |&[address, len]| {
             let skipped = skip.min(len);
             let taken = limit.min(len - skipped);
-            (skip, limit) = (skip - skipped, limit - taken);
+            skip -= skipped;
+            limit -= taken;
             (address.wrapping_add(skipped), taken)
         })
     }
 
-    /// Replaces `into` by up to `limit` bytes, after the first `skip`.
+    /// Copies up to `limit` bytes out of the buffers, starting `skip` bytes into them. They replace the contents of
+    /// `into`.
     fn gather(&self, memory: Memory, skip: usize, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         into.clear();
         for (address, len) in self.window(skip, limit) {
@@ -87,7 +100,7 @@ impl Buffers {
         Ok(())
     }
 
-    /// Stores bytes, after the first `skip`.
+    /// Copies `bytes` into the buffers, starting `skip` bytes into them.
     pub(crate) fn scatter(&self, memory: Memory, skip: usize, mut bytes: &[u8]) -> Result<()> {
         for (address, len) in self.window(skip, bytes.len()) {
             memory.write_bytes(address, &bytes[..len])?;
@@ -97,10 +110,12 @@ impl Buffers {
     }
 }
 
-/// The bytes of a write. Those of sendfile(2) and its relatives are in the simulator's memory.
+/// The source of a write.
 #[derive(Clone, Copy)]
 pub(crate) enum Bytes<'a> {
+    /// Buffers in the memory of the calling program.
     Caller(Memory, &'a Buffers),
+    /// Bytes in the simulator's memory, which sendfile(2) or a similar call has read from another file.
     Own(&'a [u8]),
 }
 
@@ -112,7 +127,7 @@ impl<'a> Bytes<'a> {
         }
     }
 
-    /// Whether they may be written with `O_DIRECT` on a device with this unit.
+    /// Whether the bytes meet the alignment that `O_DIRECT` requires on a device with sectors of `unit` bytes.
     pub(crate) fn is_aligned(self, unit: usize) -> bool {
         match self {
             Bytes::Caller(_, buffers) => buffers.is_aligned(unit),
@@ -120,7 +135,8 @@ impl<'a> Bytes<'a> {
         }
     }
 
-    /// Up to `limit` bytes, after the first `skip`. Those of the caller are copied to `scratch`.
+    /// Returns up to `limit` bytes, starting after the first `skip`. Bytes in the caller's memory are copied to
+    /// `scratch`.
     #[inline]
     pub(crate) fn part<'b>(self, skip: usize, limit: usize, scratch: &'b mut Vec<u8>) -> Result<&'b [u8]>
     where
@@ -128,7 +144,10 @@ impl<'a> Bytes<'a> {
     {
         let limit = limit.min(self.len() - skip);
         match self {
-            Bytes::Caller(memory, buffers) => buffers.gather(memory, skip, limit, scratch).map(|()| &scratch[..]),
+            Bytes::Caller(memory, buffers) => {
+                buffers.gather(memory, skip, limit, scratch)?;
+                Ok(scratch)
+            }
             Bytes::Own(bytes) => Ok(&bytes[skip..skip + limit]),
         }
     }

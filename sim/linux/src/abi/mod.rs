@@ -29,20 +29,22 @@ use seedbed_core::base::Errno;
 /// The result of a system call.
 pub(crate) type Result<T = usize> = std::result::Result<T, Errno>;
 
-/// The user and the group of a program. Some servers refuse to run as root.
+/// The user id and the group id of every program. They are not 0, because some servers refuse to run as root.
 pub(crate) const USER: u32 = 1000;
 
-/// The process that starts all programs, and sends them the signals of faults.
+/// The id of the init process, which appears as the parent of all programs and as the sender of the signals that faults
+/// cause.
 pub(crate) const INIT: i32 = 1;
 
-/// The release of Linux that programs are told. Later calls are declined, unless the table has them.
+/// The release of Linux that uname(2) reports. System calls of later releases are declined, unless the table has a row
+/// for them.
 pub(crate) const RELEASE: &str = "6.1.0";
 
 /// The memory of a node in bytes, and how much of it is always free.
 pub(crate) const MEMORY: u64 = 4 << 30;
 pub(crate) const FREE_MEMORY: u64 = MEMORY / 8 * 7;
 
-/// What every process is told that it has in memory, in bytes. The truth would depend on the host.
+/// The resident set size that is reported for every process, in bytes. The real value would depend on the host.
 pub(crate) const RESIDENT: usize = 16 << 20;
 
 /// The number of a file descriptor.
@@ -60,9 +62,12 @@ pub(crate) fn require(condition: bool, error: Errno) -> Result<()> {
     if condition { Ok(()) } else { Err(error) }
 }
 
-/// Text in a field of fixed length that ends with a NUL.
+/// Text as a `char[N]` of C. It is truncated so that at least one NUL follows it.
 pub(crate) fn text_field<const N: usize>(text: &str) -> [u8; N] {
-    std::array::from_fn(|index| text.as_bytes().get(index).copied().filter(|_| index < N - 1).unwrap_or(0))
+    let len = text.len().min(N - 1);
+    let mut field = [0; N];
+    field[..len].copy_from_slice(&text.as_bytes()[..len]);
+    field
 }
 
 /// Declares structures that are copied to and from programs. They must not have implicit padding.

@@ -2,9 +2,10 @@
 
 use std::fmt::Write;
 
-/// The names of one kind of argument. It may have a field with one of several values, and flags beside that.
+/// The symbolic names for one kind of argument. An argument consists of an optional field that holds one of several
+/// values, such as the access mode of open(2), and of flags that can be combined with it.
 pub(crate) struct Names {
-    /// The bits of the field.
+    /// The mask of the field: 0 if the argument has only flags, and -1 if the whole argument is one value.
     field: i32,
     values: &'static [(i32, &'static str)],
     flags: &'static [(i32, &'static str)],
@@ -16,28 +17,34 @@ impl Names {
         self.values.iter().find(|(known, _)| *known == value).map(|(_, name)| *name)
     }
 
-    /// The number as strace shows it, such as `O_RDONLY|O_CLOEXEC`. What has no name is hexadecimal.
+    /// Formats a number as strace does, such as `O_RDONLY|O_CLOEXEC`. Bits without a name are shown in hexadecimal.
     pub(crate) fn show(&self, number: i32) -> String {
-        let (mut text, mut rest) = (String::new(), number);
+        let mut text = String::new();
+        let mut unnamed = number;
         if let Some(name) = self.name_of(number & self.field) {
-            (text, rest) = (name.to_owned(), number & !self.field);
+            text.push_str(name);
+            unnamed &= !self.field;
         }
         for (flag, name) in self.flags {
-            if rest & flag == *flag {
+            if unnamed & flag == *flag {
                 _ = write!(text, "|{name}");
-                rest &= !flag;
+                unnamed &= !flag;
             }
         }
-        match rest {
-            0 if !text.is_empty() => {}
-            _ if text.is_empty() && (-64..1024).contains(&rest) => return rest.to_string(),
-            _ => _ = write!(text, "|{rest:#x}"),
+
+        // A small number without any name is more likely a plain value than a set of bits, so it is shown in decimal.
+        if text.is_empty() && (-64..1024).contains(&unnamed) {
+            return unnamed.to_string();
+        }
+        if unnamed != 0 {
+            _ = write!(text, "|{unnamed:#x}");
         }
         text.trim_start_matches('|').to_owned()
     }
 }
 
-/// `NAME: FIELD [VALUES] [FLAGS];`. A flag that includes another comes before that.
+/// Defines [`Names`] from lines of the form `NAME: FIELD_MASK, [VALUES] [FLAGS];`. A flag that includes the bits of
+/// another must be listed first, as `O_SYNC` is before `O_DSYNC`.
 macro_rules! names {
     ($($name:ident: $field:expr, [$($value:ident)*] [$($flag:ident)*];)*) => {$(
         pub(crate) static $name: Names = Names {

@@ -43,7 +43,8 @@ impl<T> Ptr<T> {
         Ptr::new(self.address.wrapping_add(offset))
     }
 
-    /// The same address with another type, for an argument whose type depends on another.
+    /// The same address as a pointer to another type, for arguments such as that of ioctl(2), whose type depends on the
+    /// request.
     pub(crate) fn cast<U>(self) -> Ptr<U> {
         self.field(0)
     }

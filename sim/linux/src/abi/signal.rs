@@ -1,4 +1,4 @@
-//! Sets of signals, their actions, their information and their names.
+//! The structures of signals: `sigset_t`, `struct sigaction`, `siginfo_t` and `struct sigevent`.
 
 use libc::{SIG_DFL, SIGKILL, SIGSTOP};
 use platform::loader::Fault;
@@ -12,7 +12,8 @@ pub(crate) type SignalSet = u64;
 /// The numbers of all signals.
 pub(crate) const SIGNALS: std::ops::RangeInclusive<i32> = 1..=64;
 
-/// The first real-time signal. From it on, signals are queued.
+/// The kernel's first real-time signal. Real-time signals are queued, whereas a standard signal is pending at most
+/// once.
 pub(crate) const SIGRTMIN: i32 = 32;
 
 /// The set that has only this signal.
@@ -38,20 +39,21 @@ structures! {
         pub mask: SignalSet,
     }
 
-    /// A `siginfo_t`. The meaning of the fields after the code depends on it.
+    /// A `siginfo_t`. The fields after `code` are a union in C, and `code` determines what they mean.
     struct SigInfo {
         pub signal: i32,
         pub errno: i32,
         pub code: i32,
         pub padding: i32,
-        /// The process and the user of the sender; the id and the overrun of a timer; the halves of an address.
+        /// The sender's process id and user id; or a timer's id and overrun count; or the low and the high half of the
+        /// address of a fault.
         pub source: [u32; 2],
-        /// The `sigval` of a queued signal or a timer; the status of a child.
+        /// The `sigval` of a queued signal or a timer, or the status of a child.
         pub value: u64,
         pub rest: [u64; 12],
     }
 
-    /// A `struct sigevent`: how a timer tells of its expiration.
+    /// A `struct sigevent`, which specifies how a timer notifies its process.
     struct SigEvent {
         pub value: u64,
         pub signal: i32,
@@ -90,21 +92,25 @@ impl SigInfo {
         SigInfo { signal, code, source: [address as u32, (address >> 32) as u32], ..SigInfo::new_zeroed() }
     }
 
-    /// As a `struct signalfd_siginfo`.
+    /// Converts the information to a `struct signalfd_siginfo`, as an array of 32-bit words.
     pub(crate) fn for_signalfd(&self) -> [u32; 32] {
+        // The indices of `ssi_pid`, `ssi_uid`, `ssi_tid`, `ssi_overrun`, `ssi_status`, `ssi_int` and `ssi_ptr`.
         const SENDER: usize = 3;
+        const SENDER_USER: usize = 4;
         const TIMER: usize = 6;
         const OVERRUN: usize = 8;
         const STATUS: usize = 10;
         const INTEGER: usize = 11;
         const POINTER: usize = 12;
+
         let mut words = [0; 32];
         words[..3].copy_from_slice(&[self.signal, self.errno, self.code].map(|field| field as u32));
         if self.code == libc::SI_TIMER {
             [words[TIMER], words[OVERRUN]] = self.source;
         } else {
-            [words[SENDER], words[SENDER + 1]] = self.source;
+            [words[SENDER], words[SENDER_USER]] = self.source;
         }
+        // A positive code is one of the `CLD_` codes. A `SIGCHLD` that a process has sent has no status.
         if self.signal == libc::SIGCHLD && self.code > 0 {
             words[STATUS] = self.value as u32;
             return words;

@@ -23,9 +23,9 @@ pub(crate) enum Address {
     /// `AF_INET` or `AF_INET6`.
     Inet(SocketAddr),
     Unix(UnixName),
-    /// `AF_NETLINK`, with the port id. That of the kernel is 0.
+    /// `AF_NETLINK`, with the port id. The kernel's port id is 0.
     Netlink(u32),
-    /// A family that no socket has.
+    /// A family that is not simulated.
     Other(i32),
 }
 
@@ -39,24 +39,28 @@ pub(crate) enum UnixName {
     Abstract(Vec<u8>),
 }
 
-/// The `N` bytes at an offset.
+/// The `N` bytes at an offset. Fails with `EINVAL` if the slice is too short.
 pub(crate) fn bytes_at<const N: usize>(bytes: &[u8], offset: usize) -> Result<[u8; N]> {
     bytes.get(offset..).and_then(<[u8]>::first_chunk).copied().ok_or(EINVAL)
 }
 
 impl Address {
-    /// Reads a `struct sockaddr` of this length.
+    /// Parses a `struct sockaddr`. The slice has the length that the caller has passed with the address.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Address> {
         let port = || bytes_at(bytes, 2).map(u16::from_be_bytes);
-        Ok(match u16::from_ne_bytes(bytes_at(bytes, 0)?).into() {
+        let family = u16::from_ne_bytes(bytes_at(bytes, 0)?);
+        Ok(match family.into() {
             AF_UNSPEC => Address::Unspecified,
             AF_INET => {
                 require(bytes.len() >= size_of::<libc::sockaddr_in>(), EINVAL)?;
-                Address::Inet((Ipv4Addr::from(bytes_at::<4>(bytes, 4)?), port()?).into())
+                let ip = Ipv4Addr::from(bytes_at::<4>(bytes, 4)?);
+                Address::Inet((ip, port()?).into())
             }
-            // The scope may be missing, as in RFC 2133. No address of the simulation needs one.
+            // Linux also accepts the shorter structure of RFC 2133, which lacks `sin6_scope_id`. No address of the
+            // simulation needs a scope.
             AF_INET6 => {
-                Address::Inet(SocketAddrV6::new(Ipv6Addr::from(bytes_at::<16>(bytes, 8)?), port()?, 0, 0).into())
+                let ip = Ipv6Addr::from(bytes_at::<16>(bytes, 8)?);
+                Address::Inet(SocketAddrV6::new(ip, port()?, 0, 0).into())
             }
             AF_UNIX => Address::Unix(match &bytes[2..] {
                 path if path.len() > MAX_UNIX_PATH => return Err(EINVAL),
@@ -72,7 +76,7 @@ impl Address {
         })
     }
 
-    /// As a `struct sockaddr`, with the length that Linux reports.
+    /// Encodes the address as a `struct sockaddr`, with the length that Linux reports for it.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let with_family = |family: i32, parts: &[&[u8]]| [&(family as u16).to_ne_bytes(), &*parts.concat()].concat();
         match self {
@@ -80,6 +84,7 @@ impl Address {
             Address::Inet(SocketAddr::V4(it)) => {
                 with_family(AF_INET, &[&it.port().to_be_bytes(), &it.ip().octets(), &[0; 8]])
             }
+            // The zeros are `sin6_flowinfo` and `sin6_scope_id`.
             Address::Inet(SocketAddr::V6(it)) => {
                 with_family(AF_INET6, &[&it.port().to_be_bytes(), &[0; 4], &it.ip().octets(), &[0; 4]])
             }
@@ -129,7 +134,7 @@ structures! {
         pub padding: u32,
     }
 
-    /// `struct cmsghdr`. The length includes it.
+    /// `struct cmsghdr`. `len` counts this header and the data, but not the padding after them.
     struct ControlHeader {
         len: usize,
         level: i32,
@@ -145,7 +150,7 @@ structures! {
 }
 
 impl Credentials {
-    /// What `SO_PEERCRED` tells of a socket without a peer.
+    /// The value of `SO_PEERCRED` for a socket without a peer.
     pub(crate) const NONE: Credentials = Credentials { process: 0, user: u32::MAX, group: u32::MAX };
 
     pub(crate) fn of(process: i32) -> Credentials {
@@ -167,11 +172,13 @@ impl Control {
         Control { level, kind, data: data.to_vec() }
     }
 
-    /// Reads the control buffer of a message. Bytes at its end that are too few for a header do not count.
+    /// Parses the control buffer of a message. Trailing bytes that are too few for a header are ignored.
     pub(crate) fn parse_all(mut bytes: &[u8]) -> Result<Vec<Control>> {
         let mut messages = Vec::new();
         while let Ok((ControlHeader { len, level, kind }, _)) = ControlHeader::read_from_prefix(bytes) {
-            messages.push(Control::new(level, kind, bytes.get(Control::HEADER..len).ok_or(EINVAL)?));
+            let data = bytes.get(Control::HEADER..len).ok_or(EINVAL)?;
+            messages.push(Control::new(level, kind, data));
+            // The next header is at `CMSG_ALIGN(len)`. The last message may lack this padding.
             bytes = bytes.get(len.next_multiple_of(8)..).unwrap_or_default();
         }
         Ok(messages)
@@ -182,8 +189,8 @@ impl Control {
     pub(crate) fn append_to(&self, buffer: &mut Vec<u8>, capacity: usize) -> bool {
         let Some(room) = capacity.checked_sub(buffer.len() + Control::HEADER) else { return false };
         let data = &self.data[..room.min(self.data.len())];
-        buffer
-            .extend(ControlHeader { len: Control::HEADER + data.len(), level: self.level, kind: self.kind }.as_bytes());
+        let header = ControlHeader { len: Control::HEADER + data.len(), level: self.level, kind: self.kind };
+        buffer.extend(header.as_bytes());
         buffer.extend(data);
         buffer.resize(buffer.len().next_multiple_of(8).min(capacity), 0);
         data.len() == self.data.len()

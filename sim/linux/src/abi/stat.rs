@@ -1,4 +1,6 @@
-//! `struct stat`, `struct statx` and `struct statfs`. The process owns all files, and all files are on one device.
+//! `struct stat`, `struct statx` and `struct statfs`, and their conversion from the simulator's [`Metadata`].
+//!
+//! Every file belongs to the user of the programs. The device of a file is derived from its inode number.
 
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::devices::disk::Attributes;
@@ -13,13 +15,14 @@ pub(crate) const BLOCK: u64 = 4096;
 /// The unit of `O_DIRECT`, for offsets, lengths and addresses.
 pub(crate) const SECTOR: u64 = 512;
 
-// The inodes of the disk are numbered from 0. These bits set the others apart, and keep them below 2⁶³.
+// The inodes of the disk are numbered from 0. Each other kind of file has a range of its own, which begins at one of
+// these numbers. All ranges stay below 2⁶³.
 pub(crate) const ANONYMOUS_INODES: u64 = 1 << 40;
 pub(crate) const DEVICE_INODES: u64 = 1 << 41;
 pub(crate) const TMPFS_INODES: u64 = 1 << 42;
 pub(crate) const HASHED_INODES: u64 = 1 << 62;
 
-/// The times of the disk are in nanoseconds.
+/// One second in nanoseconds, the unit of the disk's timestamps.
 pub(crate) const SECOND: i64 = 1_000_000_000;
 
 structures! {
@@ -48,7 +51,7 @@ structures! {
         links: u32,
         user: u32,
         group: u32,
-        /// It has 16 bits, and 16 of padding follow.
+        /// `stx_mode` has 16 bits, and is followed by 16 bits of padding.
         pub mode: u32,
         inode: u64,
         pub len: u64,
@@ -59,7 +62,7 @@ structures! {
         btime: Timespec,
         ctime: Timespec,
         mtime: Timespec,
-        /// A major and a minor number each.
+        /// This field and the next each hold a major and a minor number.
         special_device: [u32; 2],
         device: [u32; 2],
         mount: u64,
@@ -85,14 +88,15 @@ structures! {
     }
 }
 
-/// The inode number that a program sees. Programs take the number 0 for no file.
+/// The inode number that a program sees. It is never 0, because programs take that to mean no file.
 pub(crate) fn inode_number(metadata: &Metadata) -> u64 {
     metadata.inode.wrapping_add(1)
 }
 
-/// The minor device number of a file's file system. What lies over the disk, such as a mount, counts as a part of it.
+/// The minor device number of a file's file system. Files that overlay the disk, such as mounts, get the disk's number.
 ///
-/// InnoDB (MariaDB 10.11) takes a log on the device of `/dev/shm` for persistent memory, and never syncs it.
+/// `/dev/shm` must have a number of its own: InnoDB (MariaDB 10.11) assumes that a log on the same device as `/dev/shm`
+/// is in persistent memory, and never syncs it.
 fn device(metadata: &Metadata) -> u32 {
     match metadata.inode {
         ..ANONYMOUS_INODES | HASHED_INODES.. => 1,
@@ -108,7 +112,7 @@ fn special_device(metadata: &Metadata) -> [u32; 2] {
     if metadata.attributes.mode & libc::S_IFMT == libc::S_IFCHR { [major.into(), minor.into()] } else { [0, 0] }
 }
 
-/// A time of the disk in seconds and nanoseconds.
+/// Converts a timestamp of the disk to seconds and nanoseconds. The nanoseconds are never negative, even before 1970.
 fn split(time: i64) -> Timespec {
     Timespec { seconds: time.div_euclid(SECOND), nanos: time.rem_euclid(SECOND) }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::errno::EINVAL;
 use super::{Result, require, structures};
 
-/// The unit of `clock_t`: `AT_CLKTCK` is 100.
+/// The unit of `clock_t`. There are 100 ticks in a second, as `AT_CLKTCK` tells programs.
 pub(crate) const TICK: Duration = Duration::from_millis(10);
 
 structures! {
@@ -36,13 +36,13 @@ structures! {
     }
 }
 
-/// Linux keeps times in 63 bits of nanoseconds, and takes any later one for the end of time.
+/// Linux keeps times as signed 64-bit nanoseconds, and clamps any later time to the largest such value, `KTIME_MAX`.
 fn saturated(seconds: i64, nanos: i64) -> Duration {
     Duration::new(seconds as u64, nanos as u32).min(Duration::from_nanos(i64::MAX as u64))
 }
 
 impl Timespec {
-    /// Fails unless both fields are in their ranges.
+    /// Fails with `EINVAL` if the time is negative, or if `nanos` is not a fraction of a second.
     pub(crate) fn duration(self) -> Result<Duration> {
         require(self.seconds >= 0 && (0..1_000_000_000).contains(&self.nanos), EINVAL)?;
         Ok(saturated(self.seconds, self.nanos))
@@ -50,13 +50,13 @@ impl Timespec {
 }
 
 impl Timeval {
-    /// Fails unless both fields are in their ranges.
+    /// Fails with `EINVAL` if the time is negative, or if `micros` is not a fraction of a second.
     pub(crate) fn duration(self) -> Result<Duration> {
         require(self.seconds >= 0 && (0..1_000_000).contains(&self.micros), EINVAL)?;
         Ok(saturated(self.seconds, self.micros * 1000))
     }
 
-    /// The same time with less than a second of microseconds, as select(2) reads it.
+    /// Carries whole seconds from `micros` over to `seconds`. Unlike other calls, select(2) accepts such a timeout.
     pub(crate) fn carried(self) -> Timeval {
         Timeval { seconds: self.seconds.saturating_add(self.micros / 1_000_000), micros: self.micros % 1_000_000 }
     }

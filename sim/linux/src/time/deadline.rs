@@ -1,4 +1,7 @@
-//! Waiting until a clock shows a certain time.
+//! Deadlines on the clocks of a node, and the future that sleeps until one is reached.
+//!
+//! The simulator's own timers know only virtual time. This module converts to it, and sets the timer again when the
+//! wall clock is stepped or a CPU-time clock lags behind.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,10 +15,10 @@ use seedbed_core::world;
 
 use super::{Clock, UPTIME};
 
-/// How often a wait looks at a CPU-time clock, which announces nothing.
+/// The shortest interval at which a wait polls a CPU-time clock. Such a clock cannot wake anybody when it advances.
 const TICK: Duration = Duration::from_millis(4);
 
-/// A reading of a clock.
+/// The moment at which a clock shows the time `at`.
 #[derive(Clone)]
 pub(crate) struct Deadline {
     pub clock: Clock,
@@ -27,7 +30,7 @@ impl Deadline {
         self.at.saturating_sub(self.clock.now())
     }
 
-    /// When to look at the clock next.
+    /// The virtual time at which the deadline is expected, and at which a wait checks the clock again.
     fn instant(&self) -> Instant {
         match self.clock {
             Clock::Monotonic => Instant::from_nanos(time::nanos(self.at).saturating_sub(UPTIME)),
@@ -43,15 +46,16 @@ pub(crate) struct Wakeup {
     /// The instant for which the sleep was set.
     instant: Instant,
     sleep: Sleep,
-    /// Where it waits for steps of the wall clock, with its waker there.
-    steps: Option<(Rc<WaitQueue>, Waker)>,
+    /// For a deadline on the wall clock: the queue that announces changes of that clock, and the waker registered
+    /// there.
+    clock_changes: Option<(Rc<WaitQueue>, Waker)>,
 }
 
 impl Wakeup {
     #[inline]
     pub(crate) fn new(deadline: Deadline) -> Wakeup {
         let instant = deadline.instant();
-        Wakeup { deadline, instant, sleep: time::sleep_until(instant), steps: None }
+        Wakeup { deadline, instant, sleep: time::sleep_until(instant), clock_changes: None }
     }
 
     fn sleep_until(&mut self, instant: Instant) {
@@ -60,12 +64,12 @@ impl Wakeup {
     }
 }
 
-/// The clock may never be set, so its queue would keep every waiter.
+/// Deregisters the waker. The wall clock may never be set, and its queue would then grow with every wait.
 impl Drop for Wakeup {
     #[inline]
     fn drop(&mut self) {
-        if let Some((steps, waker)) = &self.steps {
-            steps.forget(waker);
+        if let Some((clock_changes, waker)) = &self.clock_changes {
+            clock_changes.forget(waker);
         }
     }
 }
@@ -76,17 +80,22 @@ impl Future for Wakeup {
     #[inline]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         if let Clock::Realtime = self.deadline.clock {
-            // Without a step, the instant changes only once it has passed.
+            // The instant moves if the clock has been stepped. It also moves once the deadline has passed, but then
+            // both the old and the new instant are due, and the sleep can stay as it is.
             let instant = self.deadline.instant();
-            if instant != self.instant && instant.max(self.instant) > time::now() {
+            let are_both_due = || instant.max(self.instant) <= time::now();
+            if instant != self.instant && !are_both_due() {
                 self.sleep_until(instant);
             }
-            let steps = world::with(|world| world.node(world.kernel.here()).clock_changes.clone());
-            steps.sleep(ANY, cx.waker());
-            self.steps = Some((steps, cx.waker().clone()));
+            let clock_changes = world::with(|world| world.node(world.kernel.here()).clock_changes.clone());
+            clock_changes.sleep(ANY, cx.waker());
+            self.clock_changes = Some((clock_changes, cx.waker().clone()));
         }
+
         while Pin::new(&mut self.sleep).poll(cx).is_ready() {
-            if !matches!(self.deadline.clock, Clock::Cpu(_)) || self.deadline.remaining().is_zero() {
+            // A CPU-time clock advances only while its threads run, so it may not have reached the deadline yet.
+            let is_cpu_clock = matches!(self.deadline.clock, Clock::Cpu(_));
+            if !is_cpu_clock || self.deadline.remaining().is_zero() {
                 return Poll::Ready(());
             }
             let next = self.deadline.instant();

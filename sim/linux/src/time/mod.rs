@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `deadline` | a reading of a clock that is waited for |
+//! | `deadline` | a point in time on one of the clocks, and the future that waits for it |
 //! | `timer` | the timer behind timerfd, setitimer(2) and timer_create(2) |
 
 mod deadline;
@@ -17,17 +17,20 @@ use seedbed_core::api::time::{self, SystemTime};
 use seedbed_core::kernel::{CALL_NS, CALL_STEPS};
 pub(crate) use timer::Timer;
 
-/// What the monotonic clock shows when a run begins, in nanoseconds. Programs subtract from it.
+/// The value of the monotonic clock when a run begins, in nanoseconds: one day. It is not zero, because programs
+/// subtract durations from the current time.
 pub(crate) const UPTIME: u64 = 86_400_000_000_000;
 
 /// The number of steps that a thread or a process has taken. It stands for their processor time.
 pub(crate) type Steps = Rc<Cell<u64>>;
 
+/// The clocks that a program can read. Each `CLOCK_` constant of Linux maps to one of them.
 #[derive(Clone)]
 pub(crate) enum Clock {
     Monotonic,
     /// The wall clock, which a fault can step.
     Realtime,
+    /// The CPU time of a thread or a process.
     Cpu(Steps),
 }
 
@@ -43,7 +46,7 @@ pub(crate) fn cpu_time(steps: u64) -> Duration {
 }
 
 impl Clock {
-    /// What it shows. The clocks of the node stand still while a thread runs.
+    /// Reads the clock. The clocks of the node stand still while a thread runs.
     pub(crate) fn now(&self) -> Duration {
         match self {
             Clock::Monotonic => Duration::from_nanos(monotonic()),

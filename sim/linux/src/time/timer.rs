@@ -1,4 +1,7 @@
-//! A timer that expires once or periodically.
+//! A timer that expires once or periodically. It implements timerfd, setitimer(2) and timer_create(2).
+//!
+//! A timer calls its owner back at the first expiration, and then stays quiet until the owner has taken the count of
+//! expirations. A short period therefore costs nothing while the program ignores the timer.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -10,38 +13,55 @@ use tokio::sync::Notify;
 
 use super::{Clock, Deadline, Wakeup};
 
-/// The expirations of a timer. They are counted from the clock when somebody asks, so unread ones cost nothing.
+/// The expirations of a timer. Their number is computed from the clock on demand, so unread ones cost nothing.
 #[derive(Default)]
 pub(crate) struct Expirations {
-    /// The first one that has not been taken.
+    /// The earliest expiration that has not been taken, or `None` if the timer is disarmed.
     next: RefCell<Option<Deadline>>,
     /// Zero for a timer that expires once.
     period: Cell<Duration>,
-    /// Whether that first one has been announced. It then counts even if the clock is set back.
+    /// Whether the callback has been called for `next`. That expiration then counts even if the clock is set back.
     has_fired: Cell<bool>,
+    /// Wakes the timer's task when `next` has changed.
     changed: Notify,
 }
 
 impl Expirations {
-    /// The number of those that have not been taken, and the next one after them.
+    /// Returns the number of expirations that have occurred and have not been taken, and the first one that is still to
+    /// come.
     fn count(&self) -> (u64, Option<Deadline>) {
         let Some(next) = self.next.borrow().clone() else { return (0, None) };
-        let late = next.clock.now().checked_sub(next.at).or(self.has_fired.get().then_some(Duration::ZERO));
-        match (late, nanos(self.period.get())) {
-            (None, _) => (0, Some(next)),
-            (Some(_), 0) => (1, None),
-            (Some(late), period) => {
-                let count = 1 + nanos(late) / period;
-                (count, Some(Deadline { at: next.at + Duration::from_nanos(count.saturating_mul(period)), ..next }))
-            }
+        let overdue = match next.clock.now().checked_sub(next.at) {
+            Some(overdue) => overdue,
+            // The clock was set back after the timer had fired.
+            None if self.has_fired.get() => Duration::ZERO,
+            None => return (0, Some(next)),
+        };
+
+        let period = nanos(self.period.get());
+        if period == 0 {
+            return (1, None);
+        }
+        let count = 1 + nanos(overdue) / period;
+        let at = next.at + Duration::from_nanos(count.saturating_mul(period));
+        (count, Some(Deadline { at, ..next }))
+    }
+
+    /// Whether the timer has expired since the expirations were last taken.
+    pub(crate) fn any(&self) -> bool {
+        let (count, _) = self.count();
+        count > 0
+    }
+
+    /// Calls the callback, unless that has already been done since the expirations were last taken.
+    fn fire_once(&self, on_expiry: &OnExpiry) {
+        if !self.has_fired.get() {
+            self.has_fired.set(true);
+            on_expiry();
         }
     }
 
-    pub(crate) fn any(&self) -> bool {
-        self.count().0 > 0
-    }
-
-    /// Returns their number. The next expiration is then announced again.
+    /// Returns the number of expirations, and resets it to zero. The callback is called again at the next expiration.
     pub(crate) fn take(&self) -> u64 {
         let (count, next) = self.count();
         self.next.replace(next);
@@ -57,12 +77,14 @@ type OnExpiry = Rc<dyn Fn()>;
 pub(crate) struct Timer {
     pub expirations: Rc<Expirations>,
     on_expiry: OnExpiry,
-    /// Started when the timer is first set on a clock of the node.
+    /// The task that waits for expirations. It starts when the timer is first armed on the monotonic or the wall clock.
+    /// A timer on a CPU-time clock relies on [`Timer::tick`] instead.
     task: OnceCell<AbortHandle>,
 }
 
 impl Timer {
-    /// A disarmed timer. It calls `on_expiry` at the first expiration after each setting and each taking.
+    /// Creates a disarmed timer. It calls `on_expiry` at the first expiration after each [`Timer::set`] and each
+    /// [`Expirations::take`].
     pub(crate) fn new(on_expiry: impl Fn() + 'static) -> Timer {
         Timer { expirations: Rc::default(), on_expiry: Rc::new(on_expiry), task: OnceCell::new() }
     }
@@ -84,31 +106,35 @@ impl Timer {
 
     /// The time until the next expiration; zero if there is none.
     pub(crate) fn remaining(&self) -> Duration {
-        self.expirations.count().1.map_or(Duration::ZERO, |next| next.remaining())
+        let (_, next) = self.expirations.count();
+        next.map_or(Duration::ZERO, |next| next.remaining())
     }
 
+    /// Whether the timer is on a CPU-time clock, or `None` if it is disarmed.
     fn counts_cpu_time(&self) -> Option<bool> {
         self.expirations.next.borrow().as_ref().map(|next| matches!(next.clock, Clock::Cpu(_)))
     }
 
-    /// Whether it will announce an expiration even if no thread runs.
+    /// Whether the timer will fire even if no thread runs.
     pub(crate) fn is_running(&self) -> bool {
         self.counts_cpu_time() == Some(false) && !self.has_fired()
     }
 
-    /// Whether it has announced an expiration that has not been taken.
+    /// Whether the callback has been called for an expiration that has not been taken.
     pub(crate) fn has_fired(&self) -> bool {
         self.expirations.has_fired.get()
     }
 
-    /// Lets a timer on a CPU-time clock expire. As Linux does at each tick, a thread calls this after each time slice.
+    /// Fires a timer on a CPU-time clock if it is due. A thread calls this after each time slice, much as Linux checks
+    /// such timers at each tick.
     pub(crate) fn tick(&self) {
-        if self.counts_cpu_time() == Some(true) && self.expirations.any() && !self.expirations.has_fired.replace(true) {
-            (self.on_expiry)();
+        if self.counts_cpu_time() == Some(true) && self.expirations.any() {
+            self.expirations.fire_once(&self.on_expiry);
         }
     }
 }
 
+/// The task of a timer. It waits for the next expiration, fires, and then waits until the timer is read or set again.
 async fn run(expirations: Rc<Expirations>, on_expiry: OnExpiry) {
     loop {
         let next = expirations.next.borrow().clone();
@@ -118,12 +144,11 @@ async fn run(expirations: Rc<Expirations>, on_expiry: OnExpiry) {
                 () = expirations.changed.notified() => continue,
                 () = Wakeup::new(next) => {}
             }
+            // Wait again if the clock does not show the deadline after all.
             if !expirations.any() {
                 continue;
             }
-            if !expirations.has_fired.replace(true) {
-                on_expiry();
-            }
+            expirations.fire_once(&on_expiry);
         }
         expirations.changed.notified().await;
     }
