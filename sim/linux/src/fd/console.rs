@@ -15,7 +15,7 @@ use super::terminal::Terminal;
 use crate::abi::Result;
 use crate::host::declined;
 
-/// The number of lines that a failure shows.
+/// The number of last lines of output that the report of a failure shows.
 const TAIL: usize = 12;
 
 /// Output without a line break is cut into lines of this many bytes.
@@ -40,7 +40,8 @@ pub(crate) struct Console {
     stdout_use: StdoutUse,
     /// The last lines of both streams.
     pub tail: RefCell<VecDeque<String>>,
-    /// The last line before these that is not indented. A long stack trace displaces its own message from the tail.
+    /// The last unindented line that has dropped out of the tail. A long stack trace pushes its own message out of the
+    /// tail, and this field keeps that message.
     pub heading: RefCell<String>,
     /// The unread lines of standard output. It is empty if that is a log.
     pub unread: RefCell<VecDeque<String>>,
@@ -48,7 +49,7 @@ pub(crate) struct Console {
     pub changed: WaitQueue,
     pub watcher: RefCell<Option<Watcher>>,
     pub terminal: Terminal,
-    /// The beginning of the next line of each stream.
+    /// The incomplete last line of each stream.
     partial_stdout: RefCell<Vec<u8>>,
     partial_stderr: RefCell<Vec<u8>>,
 }
@@ -78,7 +79,8 @@ impl Console {
             OutputStream::Stderr => &self.partial_stderr,
         };
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
-            // The buffer is not borrowed during the line, whose watcher may trigger a fault that ends the process.
+            // The buffer is taken out instead of borrowed, because the watcher of a line may trigger a fault that ends
+            // the process.
             let mut line = partial.take();
             line.extend(part);
             if part.ends_with(b"\n") || line.len() >= MAX_LINE {
@@ -89,13 +91,13 @@ impl Console {
         }
     }
 
-    /// Whether a log ends in the middle of a line.
+    /// Whether either stream ends in the middle of a line. Always false if the output consists of messages.
     pub(crate) fn has_partial_line(&self) -> bool {
         let is_complete = self.partial_stdout.borrow().is_empty() && self.partial_stderr.borrow().is_empty();
         self.stdout_use != StdoutUse::Messages && !is_complete
     }
 
-    /// Ends the lines that have no line break yet.
+    /// Treats the incomplete last line of each stream as a complete line.
     pub(crate) fn flush(&self) {
         let partial =
             [(OutputStream::Stdout, self.partial_stdout.take()), (OutputStream::Stderr, self.partial_stderr.take())];
@@ -109,8 +111,9 @@ impl Console {
     /// Passes a line to the digest, the trace, the reader, the tail and the watcher.
     fn take_line(&self, stream: OutputStream, bytes: &[u8]) {
         let line = bytes.strip_suffix(b"\n").unwrap_or(bytes);
-        // The strict conversion is several times as fast.
+        // The strict conversion is several times as fast as the lossy one, so it is tried first.
         let line = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
+
         world::with(|world| {
             let node = world.kernel.here();
             world.kernel.hash(Tag::Output, u64::from(node.0), hash_bytes(bytes));
@@ -122,6 +125,7 @@ impl Console {
                 });
             }
         });
+
         if stream == OutputStream::Stdout && self.stdout_use != StdoutUse::Log {
             self.unread.borrow_mut().push_back(line.to_string());
             announce(&self.changed, IN);
@@ -133,7 +137,7 @@ impl Console {
 
     fn add_to_tail(&self, line: &str) {
         let mut tail = self.tail.borrow_mut();
-        // The oldest line gives its buffer to the newest.
+        // The new line reuses the allocation of the line that it displaces, or that of the old heading.
         let mut kept = if tail.len() == TAIL { tail.pop_front().unwrap_or_default() } else { String::new() };
         if kept.starts_with(|c: char| !c.is_whitespace()) {
             std::mem::swap(&mut kept, &mut self.heading.borrow_mut());
@@ -154,6 +158,7 @@ impl Console {
 pub(crate) fn printable(line: &str) -> String {
     let mut parts = line.split("\x1b[");
     let first = parts.next().unwrap_or_default();
+    // An escape sequence begins with `ESC [`, and is taken to end at the first letter.
     let rest = parts.map(|part| part.split_once(|c: char| c.is_ascii_alphabetic()).map_or("", |(_, text)| text));
     first.chars().chain(rest.flat_map(str::chars)).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
@@ -185,7 +190,7 @@ impl Stream for Output {
 
     fn write(&self, thread: &dyn CallingThread, bytes: &[u8]) -> Result {
         let print = || self.console.print(self.stream, bytes);
-        // No panic is reported among messages.
+        // The monitor searches logs for reports of panics, but not the messages of a server.
         if self.console.has_messages(self.stream) {
             print()
         } else {

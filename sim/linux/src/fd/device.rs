@@ -1,10 +1,10 @@
-//! Character devices.
+//! The character devices in `/dev`, such as `/dev/null` and `/dev/urandom`.
 
 use super::stream::{CallingThread, Pollable, Stream, StreamKind};
 use crate::abi::Result;
 use crate::abi::errno::ENOSPC;
 
-/// The most that one read of a device returns.
+/// The most bytes that one read of a device returns. It bounds the buffer that the simulator allocates for the read.
 const MAX_READ: usize = 32 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(crate) enum Device {
     Full,
     Random,
     Urandom,
-    /// The file of Antithesis' SDK.
+    /// The file to which Antithesis' SDK writes the results of assertions.
     Assertions,
 }
 

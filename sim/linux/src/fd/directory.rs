@@ -1,4 +1,4 @@
-//! Open directories. A descriptor stands for the directory itself, wherever that is moved.
+//! Open directories. As on Linux, a descriptor keeps referring to the same directory if that is renamed.
 
 use std::cell::RefCell;
 
@@ -9,17 +9,19 @@ use seedbed_core::world;
 use crate::abi::Result;
 use crate::abi::errno::ENOENT;
 
+/// Where a directory is stored.
 #[derive(Clone)]
 pub(crate) enum Place {
     Disk(DirNo),
-    /// A directory that was not on the disk when it was opened, by its path.
+    /// A directory that was not on the disk when it was opened, such as one in `/proc` or one of the host. It is
+    /// identified by its path.
     Over(String, Metadata),
 }
 
 #[derive(Clone)]
 pub(crate) struct Directory {
     place: Place,
-    /// The entries, as they were when the first one was read.
+    /// A snapshot of the entries, taken whenever the directory is read from its beginning.
     pub entries: RefCell<Vec<Dirent>>,
 }
 
@@ -47,7 +49,7 @@ impl Directory {
         Directory { place: Place::Over(path, metadata), ..Directory::default() }
     }
 
-    /// The path that it has now, without the first `/`; `ENOENT` once it is removed.
+    /// The current path of the directory, without the leading `/`. Fails with `ENOENT` if it has been removed.
     pub(crate) fn path(&self) -> Result<String> {
         match &self.place {
             Place::Disk(number) => world::with(|world| world.disk().namespace().path_of(*number)).ok_or(ENOENT),
@@ -55,13 +57,19 @@ impl Directory {
         }
     }
 
-    /// `ENOENT` once it is removed.
+    /// Where the directory is stored now. Fails with `ENOENT` if it has been removed.
     pub(crate) fn place(&self) -> Result<Place> {
-        self.path().map(|_| self.number().map_or_else(|| self.place.clone(), Place::Disk))
+        self.path()?;
+        Ok(match self.number() {
+            Some(number) => Place::Disk(number),
+            None => self.place.clone(),
+        })
     }
 
-    /// Its number, if it is on the disk. One of the lower layer is copied there when a file is created in it, and its
-    /// sync must then save that file.
+    /// The directory's number on the disk, if it is there now.
+    ///
+    /// A directory of the lower layer is copied to the disk when a file is created in it. A descriptor that was opened
+    /// earlier must then refer to the copy, so that its fsync(2) makes the new file durable.
     pub(crate) fn number(&self) -> Option<DirNo> {
         match &self.place {
             Place::Disk(number) => Some(*number),

@@ -1,7 +1,8 @@
 //! epoll(7), with a ready list as in Linux's `fs/eventpoll.c`.
 //!
-//! An announcement of a file puts its item on the list. A wait looks at the listed files again, and reports the events
-//! that hold then. A level-triggered item goes back to the end of the list.
+//! When a watched file announces an event, its item joins the ready list. epoll_wait(2) polls each listed file again,
+//! and reports the events that hold at that moment. A level-triggered item then goes back to the end of the list, so
+//! that the next wait polls it too. An edge-triggered item leaves the list until the next announcement.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -25,14 +26,15 @@ const MAX_DEPTH: usize = 4;
 /// on addresses of the simulator, so no result may depend on it.
 type Key = (Fd, *const OpenFile);
 
-/// The interest in one descriptor.
+/// An entry of the interest list: Linux's `struct epitem`.
 struct Item {
     epoll: Weak<Epoll>,
-    /// The item ends when the last descriptor of the file is closed.
+    /// The reference is weak, because the item lapses when the last descriptor of the file is closed.
     file: Weak<OpenFile>,
     /// The events and the flags; 0 after a one-shot item was reported, and after its deletion.
     wanted: Cell<Events>,
     data: Cell<[u8; 8]>,
+    /// Whether the item is on the ready list.
     is_listed: Cell<bool>,
 }
 
@@ -43,6 +45,7 @@ impl Item {
 
     /// Sets the interest, and lists the item if its file has some of the events already.
     fn set(self: Rc<Self>, EpollEvent { events, data }: EpollEvent) {
+        // Errors and hang-ups are always reported, whether or not the caller asks for them: see epoll_ctl(2).
         self.wanted.set(events | ERR | HUP);
         self.data.set(data);
         let events = self.events();
@@ -54,21 +57,27 @@ impl Item {
 
 impl Watcher for Item {
     fn notify(self: Rc<Self>, events: Events, wake: &mut dyn FnMut(Waker)) {
-        // A file that is being closed has left the instance already.
+        // A file may announce events while it is being closed. By then it no longer counts as watched.
         let is_wanted = self.file.strong_count() > 0 && with_aliases(events) & self.wanted.get() != 0;
-        let Some(epoll) = self.epoll.upgrade().filter(|_| is_wanted) else { return };
-        if !self.is_listed.replace(true) {
+        if !is_wanted {
+            return;
+        }
+        let Some(epoll) = self.epoll.upgrade() else { return };
+        if !self.is_listed.get() {
+            self.is_listed.set(true);
             epoll.ready.borrow_mut().push_back(self);
         }
         epoll.queue.wake(IN, wake);
     }
 }
 
+/// An epoll instance.
 #[derive(Default)]
 pub(crate) struct Epoll {
     items: RefCell<BTreeMap<Key, Rc<Item>>>,
-    /// The number of items at which those of closed files are removed next.
-    tidy_at: Cell<usize>,
+    /// The number of items at which those of closed files are next removed. It is twice the number that the last
+    /// removal left, so the amortized cost is constant.
+    prune_at: Cell<usize>,
     ready: RefCell<VecDeque<Rc<Item>>>,
     pub queue: WaitQueue,
 }
@@ -80,7 +89,8 @@ impl Stream for Rc<Epoll> {
 }
 
 impl Pollable for Rc<Epoll> {
-    /// The items before the first one with events leave the list.
+    /// An instance is readable if a listed item has events. As on Linux, polling it removes the items before the first
+    /// such item from the ready list.
     fn events(&self) -> Events {
         let mut ready = self.ready.borrow_mut();
         while let Some(item) = ready.pop_front_if(|item| item.events() == 0) {
@@ -102,15 +112,22 @@ impl Epoll {
     /// `EPOLL_CTL_ADD`. `EPOLLEXCLUSIVE` wakes all instances, which its manual allows.
     pub(crate) fn add(self: &Rc<Self>, fd: Fd, file: &Rc<OpenFile>, event: EpollEvent) -> Result<()> {
         let inner = file.downcast::<Rc<Epoll>>();
-        let fits_exclusive = IN | OUT | ERR | HUP | (libc::EPOLLWAKEUP | EPOLLET | EPOLLEXCLUSIVE) as Events;
-        require(!is_exclusive(event.events) || inner.is_none() && event.events & !fits_exclusive == 0, EINVAL)?;
-        require(inner.is_none_or(|inner| !inner.reaches(self, MAX_DEPTH)), ELOOP)?;
+        if is_exclusive(event.events) {
+            // epoll_ctl(2) allows this flag only with these others, and not for watching another instance.
+            let allowed = IN | OUT | ERR | HUP | (libc::EPOLLWAKEUP | EPOLLET | EPOLLEXCLUSIVE) as Events;
+            require(inner.is_none() && event.events & !allowed == 0, EINVAL)?;
+        }
+        if let Some(inner) = inner {
+            require(!inner.reaches(self, MAX_DEPTH), ELOOP)?;
+        }
+
         let mut items = self.items.borrow_mut();
         require(!items.contains_key(&(fd, Rc::as_ptr(file))), EEXIST)?;
-        if items.len() >= self.tidy_at.get() {
+        if items.len() >= self.prune_at.get() {
             items.retain(|_, item| item.file.strong_count() > 0);
-            self.tidy_at.set(2 * items.len());
+            self.prune_at.set(2 * items.len());
         }
+
         let item = Rc::new(Item {
             epoll: Rc::downgrade(self),
             file: Rc::downgrade(file),
@@ -126,7 +143,7 @@ impl Epoll {
         Ok(())
     }
 
-    /// `EPOLL_CTL_MOD`.
+    /// `EPOLL_CTL_MOD`. It can neither set `EPOLLEXCLUSIVE` nor change an item that has it.
     pub(crate) fn modify(&self, fd: Fd, file: &OpenFile, event: EpollEvent) -> Result<()> {
         require(!is_exclusive(event.events), EINVAL)?;
         let item = self.items.borrow().get(&(fd, file)).cloned().ok_or(ENOENT)?;
@@ -137,11 +154,13 @@ impl Epoll {
 
     /// `EPOLL_CTL_DEL`. The item leaves the ready list when a wait next looks at it.
     pub(crate) fn delete(&self, fd: Fd, file: &OpenFile) -> Result<()> {
-        self.items.borrow_mut().remove(&(fd, file)).ok_or(ENOENT)?.wanted.set(0);
+        let item = self.items.borrow_mut().remove(&(fd, file)).ok_or(ENOENT)?;
+        item.wanted.set(0);
         Ok(())
     }
 
-    /// Whether it watches `other`, directly or through further instances, or has a chain of them longer than `depth`.
+    /// Whether this instance is `other`, watches it directly or through further instances, or heads a chain of more
+    /// than `depth` instances. In each case, `other` must not watch this instance.
     fn reaches(&self, other: &Epoll, depth: usize) -> bool {
         let items = self.items.borrow();
         let mut files = items.values().filter_map(|item| item.file.upgrade());
@@ -149,23 +168,32 @@ impl Epoll {
         std::ptr::eq(self, other) || files.any(|file| file.downcast().is_some_and(continues))
     }
 
-    /// Writes up to `most` events, and returns their number.
+    /// Stores up to `most` events of the ready list in the caller's array, and returns their number.
     pub(crate) fn report(&self, memory: Memory, events_at: Ptr<EpollEvent>, most: usize) -> Result {
         let mut ready = self.ready.borrow_mut();
         let mut count = 0;
         // An item that goes back to the end of the list is not looked at again in this call.
         for _ in 0..ready.len() {
-            let Some(item) = ready.front().filter(|_| count < most) else { break };
-            let (events, wanted) = (item.events(), item.wanted.get());
+            if count == most {
+                break;
+            }
+            let Some(item) = ready.front() else { break };
+            let events = item.events();
+            let wanted = item.wanted.get();
             if events != 0 {
                 match memory.write(events_at.at(count).address, EpollEvent { events, data: item.data.get() }) {
+                    // Like Linux's `ep_send_events`, report `EFAULT` only if no event has been stored.
                     Err(_) if count > 0 => break,
                     written => written?,
                 }
                 count += 1;
-                item.wanted.set(if wanted & EPOLLONESHOT as Events == 0 { wanted } else { 0 });
+                if wanted & EPOLLONESHOT as Events != 0 {
+                    item.wanted.set(0);
+                }
             }
-            if events != 0 && wanted & (EPOLLET | EPOLLONESHOT) as Events == 0 {
+
+            let is_level_triggered = wanted & (EPOLLET | EPOLLONESHOT) as Events == 0;
+            if events != 0 && is_level_triggered {
                 ready.rotate_left(1);
             } else {
                 item.is_listed.set(false);

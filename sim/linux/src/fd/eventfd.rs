@@ -8,6 +8,9 @@ use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when}
 use crate::abi::errno::*;
 use crate::abi::{Result, require};
 
+/// The largest value of the counter.
+const MAX_COUNT: u64 = u64::MAX - 1;
+
 pub(crate) struct EventFd {
     count: Cell<u64>,
     is_semaphore: bool,
@@ -27,7 +30,7 @@ impl Stream for EventFd {
     }
 
     fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
-        require(limit >= 8, EINVAL)?;
+        require(limit >= size_of::<u64>(), EINVAL)?;
         require(self.count.get() > 0, EAGAIN)?;
         let taken = if self.is_semaphore { 1 } else { self.count.get() };
         self.count.update(|count| count - taken);
@@ -38,8 +41,10 @@ impl Stream for EventFd {
 
     fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
         let added = u64::from_ne_bytes(bytes.try_into().map_err(|_| EINVAL)?);
-        require(added < u64::MAX, EINVAL)?;
-        self.count.set(self.count.get().checked_add(added).filter(|count| *count < u64::MAX).ok_or(EAGAIN)?);
+        require(added <= MAX_COUNT, EINVAL)?;
+        // A write that would overflow the counter has to wait for a read.
+        require(added <= MAX_COUNT - self.count.get(), EAGAIN)?;
+        self.count.update(|count| count + added);
         announce(&self.queue, IN);
         Ok(bytes.len())
     }
@@ -47,7 +52,7 @@ impl Stream for EventFd {
 
 impl Pollable for EventFd {
     fn events(&self) -> Events {
-        when(self.count.get() > 0, IN) | when(self.count.get() < u64::MAX - 1, OUT)
+        when(self.count.get() > 0, IN) | when(self.count.get() < MAX_COUNT, OUT)
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {

@@ -23,7 +23,7 @@ const HEADER: usize = 16;
 #[derive(Default)]
 pub(crate) struct Instances {
     all: RefCell<Vec<Weak<Inotify>>>,
-    /// The last number that has tied the two events of a rename together.
+    /// The last cookie that was issued. A cookie connects the `IN_MOVED_FROM` and the `IN_MOVED_TO` of one rename.
     cookie: Cell<u32>,
 }
 
@@ -31,13 +31,20 @@ seedbed_core::node_local! {
     static INSTANCES: Rc<Instances> = Rc::default();
 }
 
-/// A file under one of its names.
+/// The file that an event is about, together with the name by which it was reached.
 #[derive(Clone)]
 pub(crate) struct Subject {
     pub inode: u64,
     pub is_directory: bool,
     /// The inode of its directory, and its name there.
     pub entry: Option<(u64, String)>,
+}
+
+impl Subject {
+    /// `IN_ISDIR` for a directory, and otherwise 0.
+    fn directory_flag(&self) -> u32 {
+        if self.is_directory { IN_ISDIR } else { 0 }
+    }
 }
 
 impl Instances {
@@ -65,18 +72,20 @@ impl Instances {
 
     fn each(&self, act: impl Fn(&Inotify)) {
         let all = Vec::from_iter(self.all.borrow().iter().filter_map(Weak::upgrade));
-        all.iter().for_each(|instance| act(instance));
+        for instance in &all {
+            act(instance);
+        }
     }
 
     /// Reports an event to the watchers of a file's directory, and then to those of the file.
     pub(crate) fn notify(&self, subject: &Subject, mask: u32) {
         self.notify_directory(subject, mask, 0);
-        self.notify_file(subject, mask | if subject.is_directory { IN_ISDIR } else { 0 });
+        self.notify_file(subject, mask | subject.directory_flag());
     }
 
     /// Reports an event to the watchers of a file's directory.
     pub(crate) fn notify_directory(&self, subject: &Subject, mask: u32, cookie: u32) {
-        let mask = mask | if subject.is_directory { IN_ISDIR } else { 0 };
+        let mask = mask | subject.directory_flag();
         if let Some((directory, name)) = &subject.entry {
             self.each(|instance| instance.report(*directory, mask, cookie, name));
         }
@@ -114,13 +123,13 @@ struct Watch {
     mask: u32,
 }
 
-/// One instance.
+/// An inotify instance.
 #[derive(Default)]
 pub(crate) struct Inotify {
-    /// By their inodes.
+    /// The watches, by the inode that each one watches.
     watches: RefCell<BTreeMap<u64, Watch>>,
     last_descriptor: Cell<i32>,
-    /// Each is a `struct inotify_event`.
+    /// The queued events, each encoded as a `struct inotify_event`.
     unread: RefCell<VecDeque<Vec<u8>>>,
     queue: WaitQueue,
 }
@@ -134,7 +143,12 @@ impl Inotify {
             self.last_descriptor.update(|last| last + 1);
             Watch { descriptor: self.last_descriptor.get(), mask: 0 }
         });
-        watch.mask = mask | if mask & IN_MASK_ADD == 0 { 0 } else { watch.mask };
+        // A second watch of an inode replaces the mask of the first, unless it has `IN_MASK_ADD`.
+        if mask & IN_MASK_ADD == 0 {
+            watch.mask = mask;
+        } else {
+            watch.mask |= mask;
+        }
         Ok(watch.descriptor)
     }
 
@@ -142,14 +156,20 @@ impl Inotify {
     pub(crate) fn remove_watch(&self, descriptor: i32) -> Result<()> {
         let inode =
             self.watches.borrow().iter().find(|(_, watch)| watch.descriptor == descriptor).map(|(inode, _)| *inode);
-        inode.map(|inode| self.remove_watch_of(inode)).ok_or(EINVAL)
+        self.remove_watch_of(inode.ok_or(EINVAL)?);
+        Ok(())
     }
 
+    /// Removes the watch of an inode. As inotify(7) says, that queues `IN_IGNORED`, whatever the reason for the
+    /// removal.
     fn remove_watch_of(&self, inode: u64) {
         let removed = self.watches.borrow_mut().remove(&inode);
-        removed.inspect(|watch| self.push(watch.descriptor, IN_IGNORED, 0, ""));
+        if let Some(watch) = removed {
+            self.push(watch.descriptor, IN_IGNORED, 0, "");
+        }
     }
 
+    /// Queues an event if the instance watches the inode for it.
     fn report(&self, inode: u64, mask: u32, cookie: u32, name: &str) {
         let watch = self.watches.borrow().get(&inode).copied();
         if let Some(watch) = watch.filter(|watch| watch.mask & mask & libc::IN_ALL_EVENTS != 0) {
@@ -162,11 +182,13 @@ impl Inotify {
 
     fn push(&self, descriptor: i32, mask: u32, cookie: u32, name: &str) {
         let mut unread = self.unread.borrow_mut();
-        let event = match unread.len() {
-            ..MAX_QUEUED => encode(descriptor, mask, cookie, name),
-            _ => encode(-1, IN_Q_OVERFLOW, 0, ""),
+        let event = if unread.len() < MAX_QUEUED {
+            encode(descriptor, mask, cookie, name)
+        } else {
+            encode(-1, IN_Q_OVERFLOW, 0, "")
         };
-        // Linux merges an event with the last unread one if the two are equal.
+        // Linux merges an event with the last unread one if the two are equal. So a full queue gets only one
+        // `IN_Q_OVERFLOW`.
         if unread.back() != Some(&event) {
             unread.push_back(event);
         }
@@ -175,6 +197,7 @@ impl Inotify {
     }
 }
 
+/// Builds a `struct inotify_event`.
 fn encode(descriptor: i32, mask: u32, cookie: u32, name: &str) -> Vec<u8> {
     let mut name = path_to_bytes(name);
     if !name.is_empty() {
@@ -189,8 +212,11 @@ impl Stream for Rc<Inotify> {
     }
 
     fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
-        let (mut unread, end) = (self.unread.borrow_mut(), into.len() + limit);
-        require(unread.front().ok_or(EAGAIN)?.len() <= limit, EINVAL)?;
+        let mut unread = self.unread.borrow_mut();
+        let end = into.len() + limit;
+        // A read returns only whole events, and fails if the buffer is too small for the first one.
+        let first = unread.front().ok_or(EAGAIN)?;
+        require(first.len() <= limit, EINVAL)?;
         while let Some(event) = unread.pop_front_if(|event| into.len() + event.len() <= end) {
             into.extend(event);
         }

@@ -1,6 +1,7 @@
-//! Locks of files. Those of flock(2) and the `F_OFD_` locks of fcntl(2) belong to an open file description.
+//! The advisory file locks of a node, and the rules by which they conflict.
 //!
-//! POSIX record locks belong to a process, which loses them when it closes any descriptor of their file.
+//! The locks of flock(2) and the `F_OFD_` locks of fcntl(2) belong to an open file description. POSIX record locks
+//! belong to a process, which loses them when it closes any descriptor of their file.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -39,7 +40,7 @@ pub(crate) struct Lock {
 }
 
 impl Lock {
-    /// What `F_GETLK` tells of it.
+    /// The lock as `F_GETLK` reports it. A length of 0 means that it extends to the end of the file.
     pub(crate) fn describe(&self) -> Flock {
         let Range { start, end } = self.range;
         let kind = if self.mode == Mode::Exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
@@ -60,6 +61,7 @@ impl Lock {
 #[derive(Default)]
 struct Locks {
     held: RefCell<Vec<Lock>>,
+    /// The number of owners that have been created, from which each gets its id.
     owners: Cell<u64>,
     released: WaitQueue,
 }
@@ -68,11 +70,11 @@ seedbed_core::node_local! {
     static LOCKS: Rc<Locks> = Rc::default();
 }
 
-/// The locks of an open file or of a process on one file, which end with it.
+/// A holder of locks on one file: an open file description, or a process. Dropping it releases its locks.
 pub(crate) struct Owner {
     locks: Rc<Locks>,
     number: u64,
-    /// -1 for an open file.
+    /// The process id that `F_GETLK` reports. As on Linux, it is -1 for an open file description.
     process: i32,
     pub inode: u64,
 }
@@ -84,9 +86,12 @@ impl Owner {
 
     fn process(process: i32, inode: u64) -> Owner {
         let locks = LOCKS.with(Rc::clone);
-        Owner { number: locks.owners.replace(locks.owners.get() + 1), locks, process, inode }
+        let number = locks.owners.get();
+        locks.owners.set(number + 1);
+        Owner { locks, number, process, inode }
     }
 
+    /// Describes a lock that this owner wants, without taking it.
     pub(crate) fn request(&self, family: Family, range: Range<u64>, mode: Mode) -> Lock {
         Lock { owner: self.number, process: self.process, inode: self.inode, family, range, mode }
     }
@@ -101,7 +106,8 @@ impl Owner {
         self.locks.released.sleep(ANY, waker);
     }
 
-    /// Takes a lock that has no conflict, in place of the owner's own locks in its range.
+    /// Takes a lock, which must not conflict with that of another owner. It replaces this owner's locks in the same
+    /// range.
     pub(crate) fn acquire(&self, wanted: Lock) {
         assert!(self.conflict(&wanted).is_none(), "two owners would hold conflicting locks");
         self.release(wanted.family, &wanted.range);
@@ -114,8 +120,13 @@ impl Owner {
         let own: Vec<Lock> = held.extract_if(.., |lock| (lock.owner, lock.family) == (self.number, family)).collect();
         for lock in &own {
             let Range { start, end } = lock.range;
-            let parts = [start..end.min(range.start), start.max(range.end)..end].into_iter();
-            held.extend(parts.filter(|part| !part.is_empty()).map(|range| Lock { range, ..lock.clone() }));
+            let before = start..end.min(range.start);
+            let after = start.max(range.end)..end;
+            for part in [before, after] {
+                if !part.is_empty() {
+                    held.push(Lock { range: part, ..lock.clone() });
+                }
+            }
         }
         if !own.is_empty() {
             announce(&self.locks.released, ANY);

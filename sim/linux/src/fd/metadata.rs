@@ -1,4 +1,4 @@
-//! The status of files that are not on the node's disk.
+//! The metadata that stat(2) reports for files that are not on the node's disk, and their inode numbers.
 
 use std::cell::Cell;
 
@@ -16,7 +16,10 @@ seedbed_core::node_local! {
 
 /// The inode of a new pipe, socket or other file without a name.
 pub(super) fn new_anonymous_inode() -> u64 {
-    LAST_ANONYMOUS_INODE.with(|last| last.replace(last.get() + 1) + 1)
+    LAST_ANONYMOUS_INODE.with(|last| {
+        last.update(|inode| inode + 1);
+        last.get()
+    })
 }
 
 /// The inode of a file that is known by a hash, such as that of its path.
@@ -39,7 +42,8 @@ pub(crate) fn of_tmpfs_root() -> Metadata {
     new(libc::S_IFDIR | 0o1777, 0, 2 * TMPFS_INODES - 1, 0)
 }
 
-/// A device has the same status wherever it is open. Any other stream has the inode of its open file.
+/// The status of a stream. `inode` is that of its open file. A device ignores it, and derives its inode from its major
+/// and minor number, so that it has the same status wherever it is open.
 pub(crate) fn of_stream(kind: StreamKind, inode: u64) -> Metadata {
     const FIRST_PSEUDOTERMINAL: StreamKind = StreamKind::Device(136, 0);
     match kind {
@@ -48,6 +52,7 @@ pub(crate) fn of_stream(kind: StreamKind, inode: u64) -> Metadata {
         StreamKind::Device(major, minor) => {
             new(S_IFCHR | 0o666, 0, DEVICE_INODES | u64::from(u16::from_le_bytes([minor, major])), 0)
         }
+        // As on Linux, the mode of an anonymous inode has no file type.
         StreamKind::Anonymous(_) => new(0o600, 0, inode, 0),
     }
 }

@@ -1,4 +1,7 @@
-//! Open files of all kinds, and the table of descriptors. Nothing here knows a process or blocks a thread.
+//! Open files of all kinds, and the table of descriptors.
+//!
+//! This layer does not know about processes. An operation on a stream or a socket never blocks: it fails with `EAGAIN`,
+//! and the handler of the system call waits and tries again.
 //!
 //! | file | contents |
 //! |---|---|
@@ -47,12 +50,16 @@ use tmpfs::MemoryFile;
 use crate::abi::Result;
 use crate::abi::errno::*;
 
-/// What is open.
+/// The thing that an open file description refers to.
 pub(crate) enum Object {
+    /// A file on the node's disk.
     Regular(Regular),
+    /// A file in `/dev/shm`, a memfd, or shared memory.
     Memory(Rc<MemoryFile>),
+    /// A file of the host, or one that the simulator generates.
     ReadOnly(ReadOnly),
     Directory(Directory),
+    /// A pipe, a device, or an anonymous inode such as an eventfd.
     Stream(Box<dyn Stream>),
     Socket(Box<dyn Socket>),
 }
@@ -81,22 +88,26 @@ pub(crate) struct OpenFile {
     pub flags: Cell<i32>,
     /// The file offset, or the next entry of a directory.
     pub offset: Cell<u64>,
-    /// Held by a call that uses the offset while it waits for the disk.
+    /// Serializes the calls that use the offset, since they may wait for the disk. It corresponds to Linux's
+    /// `f_pos_lock`.
     pub offset_lock: tokio::sync::Mutex<()>,
+    /// The owner of this description's flock(2) and `F_OFD_` locks. It is created by the first call that needs it.
     pub locks: OnceCell<Owner>,
     pub timeouts: Cell<Timeouts>,
     /// The process of `F_SETOWN`, or the negated id of a process group.
     pub owner: Cell<i32>,
-    /// What signals the owner, while the file has `O_ASYNC`.
+    /// Sends `SIGIO` to the owner. It is present while the file has `O_ASYNC`.
     pub notifier: Cell<Option<Rc<dyn Watcher>>>,
-    /// What tells inotify of its closing, once the node has an instance.
+    /// Reports the closing of the file to inotify. It is set only if the node has an inotify instance.
     pub close_notice: OnceCell<inotify::CloseNotice>,
-    /// The inode of a stream or a socket, once somebody has asked for it.
+    /// The inode number of a stream or a socket, which is assigned when it is first needed.
     anonymous_inode: OnceCell<u64>,
 }
 
 impl OpenFile {
     pub(crate) fn new(object: Object, flags: i32) -> Rc<OpenFile> {
+        // `O_CLOEXEC` belongs to the descriptor, and the others only affect the opening. `F_GETFL` returns none of
+        // them.
         let flags = flags & !(O_CLOEXEC | libc::O_CREAT | libc::O_EXCL | libc::O_TRUNC | libc::O_NOCTTY);
         Rc::new(OpenFile {
             object,
@@ -118,6 +129,7 @@ impl OpenFile {
     }
 
     pub(crate) fn is_readable(&self) -> bool {
+        // `O_RDONLY` is 0, so a file opened with `O_PATH` has that access mode too, but cannot be read.
         matches!(self.flags.get() & (O_ACCMODE | O_PATH), O_RDONLY | O_RDWR)
     }
 
@@ -125,7 +137,7 @@ impl OpenFile {
         matches!(self.flags.get() & O_ACCMODE, O_WRONLY | O_RDWR)
     }
 
-    /// The stream or the socket.
+    /// The object, if it is a stream or a socket. Only these can be waited for.
     #[inline]
     pub(crate) fn pollable(&self) -> Option<&dyn Pollable> {
         match &self.object {
@@ -163,7 +175,7 @@ impl OpenFile {
         self.pollable().map_or(IN | OUT, Pollable::events)
     }
 
-    /// Appends up to `limit` bytes of a file.
+    /// Reads up to `limit` bytes of a regular file at an offset, and appends them to `into`.
     pub(crate) async fn read_at(&self, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         match &self.object {
             Object::Regular(regular) => {

@@ -1,4 +1,4 @@
-//! Pipes and FIFOs.
+//! Pipes and FIFOs, as pipe(7) describes them. The capacity is counted in bytes, whereas Linux counts it in pages.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -22,11 +22,12 @@ struct Pipe {
     writers: Side,
 }
 
-/// The ends of a pipe that read, or those that write.
+/// All reading ends of a pipe, or all writing ends.
 #[derive(Default)]
 struct Side {
+    /// The wait queue of each end that is open.
     queues: RefCell<Vec<Rc<WaitQueue>>>,
-    /// How many there have ever been.
+    /// The number of ends that have ever been opened: Linux's `r_counter` and `w_counter`.
     opened: Cell<u64>,
 }
 
@@ -36,7 +37,9 @@ impl Side {
     }
 
     fn announce(&self, events: Events) {
-        self.queues.borrow().iter().for_each(|queue| announce(queue, events));
+        for queue in self.queues.borrow().iter() {
+            announce(queue, events);
+        }
     }
 }
 
@@ -45,30 +48,36 @@ seedbed_core::node_local! {
     static FIFOS: RefCell<BTreeMap<u64, Weak<Pipe>>> = RefCell::default();
 }
 
-/// An open file of a pipe. That of a FIFO may both read and write.
+/// An open file description of a pipe. It either reads or writes, except that a FIFO opened with `O_RDWR` does both.
 pub(crate) struct PipeEnd {
     pipe: Rc<Pipe>,
     reads: bool,
     writes: bool,
     queue: Rc<WaitQueue>,
-    /// The ends of the other side that had come and gone when this one was opened.
+    /// The number of ends on the other side that had already been closed when this one was opened.
     former_partners: u64,
 }
 
 impl Pipe {
     fn new() -> Rc<Pipe> {
-        let (bytes, capacity) = (RefCell::default(), Cell::new(DEFAULT_CAPACITY));
-        Rc::new(Pipe { bytes, capacity, readers: Side::default(), writers: Side::default() })
+        Rc::new(Pipe {
+            bytes: RefCell::default(),
+            capacity: Cell::new(DEFAULT_CAPACITY),
+            readers: Side::default(),
+            writers: Side::default(),
+        })
     }
 
     fn open(self: &Rc<Self>, flags: i32) -> PipeEnd {
-        let (reads, writes) = (flags & O_ACCMODE != O_WRONLY, flags & O_ACCMODE != O_RDONLY);
+        let reads = flags & O_ACCMODE != O_WRONLY;
+        let writes = flags & O_ACCMODE != O_RDONLY;
         let partners = if reads { &self.writers } else { &self.readers };
         let former_partners = partners.opened.get() - partners.queues.borrow().len() as u64;
         let end = PipeEnd { pipe: self.clone(), reads, writes, queue: Rc::default(), former_partners };
         for (side, other) in end.sides() {
             side.queues.borrow_mut().push(end.queue.clone());
             side.opened.update(|opened| opened + 1);
+            // An open(2) of the FIFO may be waiting for this end.
             other.announce(ANY);
         }
         end
@@ -96,13 +105,16 @@ impl PipeEnd {
         self.pipe.open(flags)
     }
 
-    /// Each side to which it belongs, with the other one.
+    /// The sides to which this end belongs, each paired with the opposite side.
     fn sides(&self) -> impl Iterator<Item = (&Side, &Side)> {
         let Pipe { readers, writers, .. } = &*self.pipe;
-        self.reads.then_some((readers, writers)).into_iter().chain(self.writes.then_some((writers, readers)))
+        let as_reader = self.reads.then_some((readers, writers));
+        let as_writer = self.writes.then_some((writers, readers));
+        as_reader.into_iter().chain(as_writer)
     }
 
-    /// Whether the other side has been open since this end was opened.
+    /// Whether an end of the other side has been open at any time since this end was opened. A blocking open(2) of a
+    /// FIFO waits for that.
     pub(crate) fn has_met_partner(&self) -> bool {
         self.sides().all(|(_, other)| other.opened.get() > self.former_partners)
     }
@@ -117,6 +129,7 @@ impl PipeEnd {
 
     /// `F_SETPIPE_SZ`. Returns the new capacity, which is a power of two.
     pub(crate) fn set_capacity(&self, wanted: u32) -> Result {
+        // As fcntl(2) describes, the capacity is at least a page, and exceeding `fs.pipe-max-size` needs privileges.
         require(wanted <= 1 << 31, EINVAL)?;
         let capacity = (wanted as usize).max(PIPE_BUF).next_power_of_two();
         require(capacity <= MAX_CAPACITY, EPERM)?;
@@ -131,16 +144,18 @@ impl PipeEnd {
         self.capacity().saturating_sub(self.pipe.bytes.borrow().len())
     }
 
-    /// Writes, however full the pipe is.
+    /// Appends bytes without regard to the capacity.
     pub(crate) fn push(&self, bytes: &[u8]) {
         self.pipe.bytes.borrow_mut().extend(bytes);
         self.pipe.readers.announce(IN);
     }
 
-    /// Returns bytes that were taken to the front of the pipe.
+    /// Puts bytes back at the front of the pipe, after a call has removed them and could not deliver them.
     pub(crate) fn put_back(&self, bytes: &[u8]) {
         if !bytes.is_empty() {
-            bytes.iter().rev().for_each(|byte| self.pipe.bytes.borrow_mut().push_front(*byte));
+            for byte in bytes.iter().rev() {
+                self.pipe.bytes.borrow_mut().push_front(*byte);
+            }
             self.pipe.readers.announce(IN);
         }
     }
@@ -148,8 +163,10 @@ impl PipeEnd {
     /// Appends up to `limit` bytes, and leaves them in the pipe.
     pub(crate) fn peek(&self, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         let bytes = self.pipe.bytes.borrow();
+        // An empty pipe without writers is at its end, and yields no bytes.
         require(!bytes.is_empty() || self.pipe.writers.is_empty(), EAGAIN)?;
-        let ((front, back), len) = (bytes.as_slices(), limit.min(bytes.len()));
+        let (front, back) = bytes.as_slices();
+        let len = limit.min(bytes.len());
         into.extend(&front[..len.min(front.len())]);
         into.extend(&back[..len.saturating_sub(front.len())]);
         Ok(())
@@ -161,6 +178,7 @@ impl PipeEnd {
         let mut bytes = self.pipe.bytes.borrow_mut();
         let len = len.min(bytes.len());
         bytes.drain(..len);
+        // Like Linux's `pipe_read`, wake the writers only if the pipe was full.
         if was_full {
             self.pipe.writers.announce(OUT);
         }
@@ -181,6 +199,7 @@ impl Drop for PipeEnd {
 impl Pollable for PipeEnd {
     fn events(&self) -> Events {
         let Pipe { bytes, readers, writers, .. } = &*self.pipe;
+        // As in Linux's `pipe_poll`, the reader of a FIFO sees no hang-up before it has seen a writer.
         let reading = when(!bytes.borrow().is_empty(), IN) | when(writers.is_empty() && self.has_met_partner(), HUP);
         let writing = when(self.room() >= PIPE_BUF, OUT) | when(readers.is_empty(), ERR);
         when(self.reads, reading) | when(self.writes, writing)
@@ -190,7 +209,7 @@ impl Pollable for PipeEnd {
         Some(&self.queue)
     }
 
-    /// Both ends of a pipe tell what it holds.
+    /// `FIONREAD` works on both ends of a pipe.
     fn readable_bytes(&self) -> Result {
         Ok(self.pipe.bytes.borrow().len())
     }
@@ -213,8 +232,10 @@ impl Stream for PipeEnd {
         }
         require(!self.pipe.readers.is_empty(), EPIPE)?;
         let len = bytes.len().min(self.room());
-        // A small write is atomic.
-        require(len == bytes.len() || len > 0 && bytes.len() > PIPE_BUF, EAGAIN)?;
+        // A write of at most `PIPE_BUF` bytes is atomic, so it waits until all of it fits. A longer one may be partial.
+        let is_atomic = bytes.len() <= PIPE_BUF;
+        let needed = if is_atomic { bytes.len() } else { 1 };
+        require(len >= needed, EAGAIN)?;
         self.push(&bytes[..len]);
         Ok(len)
     }

@@ -18,7 +18,7 @@ pub(crate) struct Regular {
     pub file: fs::File,
 }
 
-/// A file that lies over the node's disk.
+/// A read-only file that is not on the node's disk: a file of the host, or one that the simulator generates.
 #[derive(Clone)]
 pub(crate) struct ReadOnly {
     /// The path by which the process knows it, without the first `/`.
@@ -35,7 +35,8 @@ pub(crate) enum Contents {
 }
 
 impl ReadOnly {
-    /// A file as the dynamic linker sees it. It recognizes a library that has several paths by its inode number.
+    /// A shared library as the dynamic linker sees it. The inode number is a hash of the contents, because the linker
+    /// uses that number to recognize a library that it reaches by several paths.
     pub(crate) fn library(path: &str, file: files::File) -> Result<ReadOnly> {
         let inode = metadata::hashed_inode(file.hash()?.unwrap_or_default() as u64);
         let metadata = metadata::new(S_IFREG | 0o555, file.len, inode, 0);
@@ -51,7 +52,8 @@ impl ReadOnly {
 
     /// A file that the simulator has written at the start of the run.
     pub(crate) fn generated(path: &str, text: impl Into<Vec<u8>>) -> ReadOnly {
-        let (text, start) = (text.into(), world::with(|world| world.date.nanos()));
+        let text = text.into();
+        let start = world::with(|world| world.date.nanos());
         let metadata = metadata::at_path(path, S_IFREG | 0o444, text.len() as u64, start);
         ReadOnly { path: path.to_owned(), metadata, contents: Contents::Generated(RefCell::new(text)) }
     }
@@ -71,18 +73,21 @@ impl ReadOnly {
 }
 
 impl Regular {
-    /// Checks a read with `O_DIRECT`, and evicts the page cache, which such a read does not see. As on ext4 and XFS, a
-    /// direct transfer must be of whole sectors.
+    /// Prepares a read of a file that may have `O_DIRECT`. As on ext4 and XFS, a direct transfer must consist of whole
+    /// sectors. It also bypasses the page cache, so the pages that differ from the disk after a failed sync are
+    /// evicted.
     pub(crate) async fn prepare_read(&self, open: &OpenFile, buffers: &Buffers, offset: u64) -> Result<()> {
         if open.has(O_DIRECT) && buffers.len() > 0 {
             let len = self.file.metadata().await?.len;
-            require(offset.is_multiple_of(SECTOR) && buffers.is_aligned(SECTOR as usize) || offset >= len, EINVAL)?;
+            let is_aligned = offset.is_multiple_of(SECTOR) && buffers.is_aligned(SECTOR as usize);
+            // A read at or beyond the end of the file returns 0, even if it is misaligned.
+            require(is_aligned || offset >= len, EINVAL)?;
             self.file.evict().await?;
         }
         Ok(())
     }
 
-    /// Checks a write with `O_DIRECT`.
+    /// Checks the alignment of a write, if `flags` has `O_DIRECT`.
     pub(crate) async fn prepare_write(&self, flags: i32, bytes: Bytes<'_>, offset: u64) -> Result<()> {
         if flags & O_DIRECT != 0 && bytes.len() > 0 {
             let len = self.file.metadata().await?.len;
@@ -92,29 +97,32 @@ impl Regular {
         Ok(())
     }
 
-    /// The first offset from `from` on that has data (`SEEK_DATA`), or that is in a hole (`SEEK_HOLE`). The end of
-    /// the file is a hole.
+    /// The first offset at or after `from` that has data (`SEEK_DATA`) or is in a hole (`SEEK_HOLE`). As lseek(2)
+    /// specifies, the end of the file counts as a hole, and an offset beyond the last byte fails with `ENXIO`.
     pub(crate) async fn seek(&self, from: i64, whence: i32) -> Result<u64> {
         let is_data = whence == libc::SEEK_DATA;
         let len = self.file.metadata().await?.len;
         let from = u64::try_from(from).ok().filter(|from| *from < len).ok_or(ENXIO)?;
         let mut blocks = (from / BLOCK * BLOCK..len).step_by(BLOCK as usize);
         match blocks.find(|block| self.file.has_data_at(*block) == is_data) {
+            Some(block) => Ok(block.max(from)),
             None if is_data => Err(ENXIO),
-            found => Ok(found.unwrap_or(len).max(from)),
+            None => Ok(len),
         }
     }
 
-    /// Writes as the flags of open(2) say. Returns where it has written, and how much.
+    /// Writes bytes, honouring `O_APPEND` and `O_DSYNC` in `flags`. Returns the offset at which they were written, and
+    /// their number.
     pub(crate) async fn write(&self, bytes: &[u8], offset: u64, flags: i32) -> Result<(u64, usize)> {
-        let written = match flags & O_APPEND != 0 {
-            true => self.file.append_part(bytes).await?,
-            false => (offset, self.file.write_at(bytes, offset).await?),
+        let (start, len) = if flags & O_APPEND != 0 {
+            self.file.append_part(bytes).await?
+        } else {
+            (offset, self.file.write_at(bytes, offset).await?)
         };
         // `O_SYNC` includes this bit.
         if flags & O_DSYNC != 0 {
-            self.file.sync_range(written.0..written.0 + written.1 as u64).await?;
+            self.file.sync_range(start..start + len as u64).await?;
         }
-        Ok(written)
+        Ok((start, len))
     }
 }

@@ -1,4 +1,5 @@
-//! Files without an offset, whose readiness can be waited for.
+//! The traits of open files that have no offset and can be polled, such as pipes, devices and eventfds. This crate
+//! calls them streams.
 
 use std::any::Any;
 use std::task::Waker;
@@ -16,7 +17,8 @@ pub(crate) trait CallingThread {
     /// Takes bytes that the thread has written to the file of assertions.
     fn write_assertions(&self, bytes: &[u8]);
 
-    /// Looks for the report of a panic in the thread's output, and calls `print` before it reports one.
+    /// Passes the thread's output to the monitor, which looks for the report of a panic. The monitor calls `print` to
+    /// emit the bytes before it reports a failure.
     fn print(&self, bytes: &[u8], print: &dyn Fn());
 }
 
@@ -38,7 +40,7 @@ pub(crate) trait Pollable: Any {
     }
 }
 
-/// What a stream is.
+/// The type of a stream, which determines how stat(2) and `/proc/self/fd` show it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StreamKind {
     Pipe,
@@ -49,7 +51,7 @@ pub(crate) enum StreamKind {
     Anonymous(&'static str),
 }
 
-/// What Linux calls the file operations. No method blocks: it gives `EAGAIN` instead.
+/// The operations of a stream: Linux's `struct file_operations`. A method that would block fails with `EAGAIN` instead.
 pub(crate) trait Stream: Pollable {
     fn kind(&self) -> StreamKind;
 
@@ -64,7 +66,7 @@ pub(crate) trait Stream: Pollable {
     }
 }
 
-/// Wakes those who wait for these events. The world must be released.
+/// Wakes the threads and the epoll instances that wait for these events. The caller must not be inside `world::with`.
 pub(crate) fn announce(queue: &WaitQueue, events: Events) {
     queue.wake(events, &mut Waker::wake);
 }
@@ -75,7 +77,10 @@ pub(crate) fn when(holds: bool, events: Events) -> Events {
     if holds { events } else { 0 }
 }
 
+/// `POLLRDNORM` and `POLLWRNORM` are `POLLIN` and `POLLOUT`, shifted left by this many bits.
+pub(crate) const ALIAS_SHIFT: u32 = 6;
+
 /// Adds `POLLRDNORM` to `POLLIN`, and `POLLWRNORM` to `POLLOUT`.
 pub(crate) fn with_aliases(events: Events) -> Events {
-    events | (events & (IN | OUT)) << 6
+    events | ((events & (IN | OUT)) << ALIAS_SHIFT)
 }

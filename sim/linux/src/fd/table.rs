@@ -1,4 +1,4 @@
-//! The table of descriptors of a process.
+//! The file descriptor table of a process, which maps numbers to open file descriptions.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ impl Descriptor {
 #[derive(Clone, Default)]
 pub(crate) struct Descriptors {
     entries: Vec<Option<Descriptor>>,
-    /// No lower number is free.
+    /// A hint that speeds up the search for a free number: all lower numbers are in use.
     first_free: usize,
 }
 
@@ -40,6 +40,7 @@ impl Descriptors {
     pub(crate) fn lowest_free(&mut self, numbers: Range<usize>) -> Result<Fd> {
         let is_free = |number: &usize| self.entries.get(*number).is_none_or(Option::is_none);
         let number = (numbers.start.max(self.first_free)..numbers.end).find(is_free).ok_or(EMFILE)?;
+        // A search that began above the hint says nothing about the numbers that it skipped.
         if numbers.start <= self.first_free {
             self.first_free = number;
         }
@@ -60,8 +61,13 @@ impl Descriptors {
 
     /// The descriptors that have `FD_CLOEXEC`.
     pub(crate) fn closing_on_exec(&self) -> Vec<Fd> {
-        let closes = |(number, entry): (i32, &Option<Descriptor>)| entry.as_ref()?.closes_on_exec.then_some(Fd(number));
-        (0..).zip(&self.entries).filter_map(closes).collect()
+        let mut closing = Vec::new();
+        for (number, entry) in (0..).zip(&self.entries) {
+            if entry.as_ref().is_some_and(|descriptor| descriptor.closes_on_exec) {
+                closing.push(Fd(number));
+            }
+        }
+        closing
     }
 
     /// The open files, each with its descriptor.

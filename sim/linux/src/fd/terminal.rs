@@ -1,5 +1,7 @@
-//! The settings of the only terminal, which is the standard output of a program, so that its runtime does not buffer
-//! lines. They can be changed and read back, but have no effect: the terminal passes bytes on unchanged and has no
+//! The settings of the only terminal. A program's standard output can be a terminal, so that its runtime does not
+//! buffer lines.
+//!
+//! The settings can be changed and read back, but have no effect. The terminal passes bytes on unchanged and has no
 //! input, like a pseudoterminal after cfmakeraw(3).
 
 use std::cell::Cell;

@@ -17,8 +17,8 @@ pub(crate) struct TimerFd {
     pub timer: Timer,
     pub clock: Clock,
     queue: Rc<WaitQueue>,
-    /// Present with `TFD_TIMER_CANCEL_ON_SET`.
-    steps: RefCell<Option<Rc<StepWatcher>>>,
+    /// Present while the timer is set with `TFD_TIMER_CANCEL_ON_SET`.
+    step_watcher: RefCell<Option<Rc<StepWatcher>>>,
 }
 
 /// Notices that a fault has set the wall clock.
@@ -38,12 +38,12 @@ impl TimerFd {
     pub(crate) fn new(clock: Clock) -> TimerFd {
         let queue = Rc::<WaitQueue>::default();
         let readers = queue.clone();
-        TimerFd { timer: Timer::new(move || announce(&readers, IN)), clock, queue, steps: RefCell::default() }
+        TimerFd { timer: Timer::new(move || announce(&readers, IN)), clock, queue, step_watcher: RefCell::default() }
     }
 
     /// As [`Timer::set`]. It ends the effect of [`TimerFd::cancel_on_step`].
     pub(crate) fn set(&self, first: Option<Deadline>, period: Duration) {
-        self.steps.take();
+        self.step_watcher.take();
         self.timer.set(first, period);
     }
 
@@ -52,13 +52,13 @@ impl TimerFd {
         let watcher = Rc::new(StepWatcher { has_stepped: Cell::new(false), queue: self.queue.clone() });
         let changes = world::with(|world| world.node(world.kernel.here()).clock_changes.clone());
         changes.watch(Rc::<StepWatcher>::downgrade(&watcher));
-        self.steps.replace(Some(watcher));
+        self.step_watcher.replace(Some(watcher));
     }
 }
 
 impl Pollable for TimerFd {
     fn events(&self) -> Events {
-        let has_stepped = self.steps.borrow().as_ref().is_some_and(|steps| steps.has_stepped.get());
+        let has_stepped = self.step_watcher.borrow().as_ref().is_some_and(|watcher| watcher.has_stepped.get());
         when(has_stepped || self.timer.expirations.any(), IN)
     }
 
@@ -73,8 +73,14 @@ impl Stream for TimerFd {
     }
 
     fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
-        require(limit >= 8, EINVAL)?;
-        require(!self.steps.borrow().as_ref().is_some_and(|steps| steps.has_stepped.take()), ECANCELED)?;
+        require(limit >= size_of::<u64>(), EINVAL)?;
+        // A step of the clock is reported by one read only.
+        if let Some(watcher) = &*self.step_watcher.borrow()
+            && watcher.has_stepped.get()
+        {
+            watcher.has_stepped.set(false);
+            return Err(ECANCELED);
+        }
         require(self.timer.expirations.any(), EAGAIN)?;
         into.extend(self.timer.expirations.take().to_ne_bytes());
         Ok(())

@@ -1,6 +1,6 @@
-//! Files in memory: those of memfd_create(2) and `/dev/shm`, and shared memory. No fault of the disk acts on them.
+//! Files in memory: those of memfd_create(2) and `/dev/shm`, and shared memory. Disk faults do not affect them.
 //!
-//! Each is a file in the host's memory, which programs map directly.
+//! Each is backed by a file in the host's memory, which programs map directly.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -30,7 +30,8 @@ const MAX_LEN: u64 = 1 << 44;
 /// The files of a node in `/dev/shm`. They outlive a kill, but not a power loss.
 #[derive(Default)]
 pub(crate) struct Tmpfs {
-    /// By their normalized paths below `/dev/shm`.
+    /// The files, by their normalized paths relative to `/dev/shm`. There is no tree: the entries of a directory are
+    /// the paths that begin with its own.
     names: RefCell<BTreeMap<String, Rc<MemoryFile>>>,
     pub segments: RefCell<Vec<Rc<Segment>>>,
     /// The number of files that have ever been created.
@@ -49,7 +50,8 @@ impl Segment {
     }
 }
 
-/// A file of any type. The contents of a symbolic link are its target, and only a regular file has any others.
+/// An inode of any type. `contents` holds the data of a regular file or the target of a symbolic link, and is empty for
+/// other types.
 pub(crate) struct MemoryFile {
     pub contents: File,
     /// What `/proc/self/fd` and `/proc/self/maps` show.
@@ -62,8 +64,9 @@ pub(crate) struct MemoryFile {
     links: Cell<u32>,
 }
 
-/// Voids the run, since a program must not learn that the host lacks memory or descriptors.
-fn blame_host(error: io::Error) -> Errno {
+/// Ends the run with an error of the host. A program must not see that the host lacks memory or descriptors, since its
+/// run would then depend on the host.
+fn host_failure(error: io::Error) -> Errno {
     world::fail_host(LoadError::denied("memfd_create for each in-memory file", &error));
     EIO
 }
@@ -77,25 +80,27 @@ impl Tmpfs {
 
     /// An empty file without a name. It is a regular one unless `mode` has another type.
     pub(crate) fn create(&self, path: String, mode: u32, seals: i32) -> Result<Rc<MemoryFile>> {
+        let contents = memory_file().map_err(host_failure)?;
+        let inode = TMPFS_INODES + self.created.get();
+        self.created.update(|created| created + 1);
+        let mode = if mode & S_IFMT == 0 { S_IFREG | mode } else { mode };
         Ok(Rc::new(MemoryFile {
-            contents: memory_file().map_err(blame_host)?,
+            contents,
             path,
-            inode: TMPFS_INODES + self.created.replace(self.created.get() + 1),
-            attributes: Cell::new(Attributes::new(
-                if mode & S_IFMT == 0 { S_IFREG | mode } else { mode },
-                world::with(wall_clock),
-            )),
+            inode,
+            attributes: Cell::new(Attributes::new(mode, world::with(wall_clock))),
             seals: Cell::new(seals),
             len: Cell::new(0),
             links: Cell::new(0),
         }))
     }
 
-    /// A file without a name that stands behind this many bytes of shared memory.
+    /// Creates the unnamed file that backs `len` bytes of shared memory. `/proc/self/maps` shows it as `shown_as`.
     pub(crate) fn zeros(&self, shown_as: &str, len: u64) -> Result<Rc<MemoryFile>> {
         require(len <= MAX_LEN, ENOMEM)?;
         let file = self.create(format!("{shown_as} (deleted)"), 0o600, F_SEAL_SEAL)?;
-        file.set_len(len.next_multiple_of(PAGE as u64)).map(|()| file)
+        file.set_len(len.next_multiple_of(PAGE as u64))?;
+        Ok(file)
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<Rc<MemoryFile>> {
@@ -103,6 +108,7 @@ impl Tmpfs {
         self.names.borrow().get(name).cloned().ok_or(ENOENT)
     }
 
+    /// Checks that the parent of a name exists and is a directory.
     fn check_directory_of(&self, name: &str) -> Result<()> {
         let Some((directory, _)) = name.rsplit_once('/') else { return Ok(()) };
         require(self.get(directory)?.metadata().is_dir(), ENOTDIR)
@@ -123,7 +129,8 @@ impl Tmpfs {
     /// Creates an empty file, as [`Tmpfs::create`] does, with a name that is not in use.
     pub(crate) fn create_at(&self, name: &str, mode: u32) -> Result<Rc<MemoryFile>> {
         let file = self.create(format!("/dev/shm/{name}"), mode, F_SEAL_SEAL)?;
-        self.link(name, file.clone()).map(|()| file)
+        self.link(name, file.clone())?;
+        Ok(file)
     }
 
     /// Gives a file a name that is not in use.
@@ -135,7 +142,7 @@ impl Tmpfs {
         Ok(())
     }
 
-    /// Removes the name of an empty directory, or else that of any other file.
+    /// rmdir(2) if `is_directory` is set, and otherwise unlink(2).
     pub(crate) fn remove(&self, name: &str, is_directory: bool) -> Result<()> {
         let file = self.get(name)?;
         require(file.metadata().is_dir() == is_directory, if is_directory { ENOTDIR } else { EISDIR })?;
@@ -150,15 +157,19 @@ impl Tmpfs {
         let moved = self.get(from)?;
         self.check_directory_of(to)?;
         let is_below = |inner: &str, outer: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.starts_with('/'));
+        // A directory cannot be moved into itself.
         require(!is_below(to, from), EINVAL)?;
         match (self.get(to), how) {
             (Ok(_), Rename::NoReplace) => return Err(EEXIST),
+            // rename(2) does nothing if both names are links to the same file.
             (Ok(other), _) if Rc::ptr_eq(&other, &moved) => return Ok(()),
             (Ok(_), Rename::Replace) => self.remove(to, moved.metadata().is_dir())?,
             (Ok(_), Rename::Exchange) => require(!is_below(from, to), EINVAL)?,
             (Err(error), Rename::Exchange) => return Err(error),
             (Err(_), _) => {}
         }
+
+        // Only an exchange still has something at `to`. Otherwise the second subtree is empty.
         let subtrees = [(self.take_subtree(from), to), (self.take_subtree(to), from)];
         for (subtree, name) in subtrees {
             self.names.borrow_mut().extend(subtree.into_iter().map(|(rest, file)| (format!("{name}{rest}"), file)));
@@ -166,11 +177,17 @@ impl Tmpfs {
         Ok(())
     }
 
-    /// Takes out what is at and below a name, each with the rest of its path.
+    /// Removes a name and everything below it. Returns each file with the suffix of its path after `name`.
     fn take_subtree(&self, name: &str) -> Vec<(String, Rc<MemoryFile>)> {
-        let rests = self.descendants(name).into_iter().map(|rest| format!("/{rest}")).chain([String::new()]);
+        let suffixes = self.descendants(name).into_iter().map(|below| format!("/{below}")).chain([String::new()]);
         let mut names = self.names.borrow_mut();
-        rests.filter_map(|rest| Some((rest.clone(), names.remove(&format!("{name}{rest}"))?))).collect()
+        let mut subtree = Vec::new();
+        for suffix in suffixes {
+            if let Some(file) = names.remove(&format!("{name}{suffix}")) {
+                subtree.push((suffix, file));
+            }
+        }
+        subtree
     }
 }
 
@@ -182,8 +199,11 @@ impl MemoryFile {
 
     /// What it points to, if it is a symbolic link.
     pub(crate) fn target(&self) -> Option<String> {
+        if !self.metadata().is_symlink() {
+            return None;
+        }
         let mut bytes = Vec::new();
-        self.metadata().is_symlink().then(|| self.read_at(0, usize::MAX, &mut bytes))?.ok()?;
+        self.read_at(0, usize::MAX, &mut bytes).ok()?;
         Some(path_from_bytes(&bytes))
     }
 
@@ -194,10 +214,8 @@ impl MemoryFile {
 
     /// `F_ADD_SEALS`.
     pub(crate) fn add_seals(&self, seals: i32) -> Result<()> {
-        require(
-            seals & !(F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) == 0,
-            EINVAL,
-        )?;
+        const ALL_SEALS: i32 = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_FUTURE_WRITE;
+        require(seals & !ALL_SEALS == 0, EINVAL)?;
         require(self.seals.get() & F_SEAL_SEAL == 0, EPERM)?;
         self.seals.update(|known| known | seals);
         Ok(())
@@ -205,9 +223,10 @@ impl MemoryFile {
 
     /// Appends up to `limit` bytes.
     pub(crate) fn read_at(&self, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
-        let (start, len) = (into.len(), limit.min(self.len.get().saturating_sub(offset) as usize));
+        let start = into.len();
+        let len = limit.min(self.len.get().saturating_sub(offset) as usize);
         into.resize(start + len, 0);
-        self.contents.read_exact_at(&mut into[start..], offset).map_err(blame_host)
+        self.contents.read_exact_at(&mut into[start..], offset).map_err(host_failure)
     }
 
     pub(crate) fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
@@ -215,14 +234,16 @@ impl MemoryFile {
         if !bytes.is_empty() {
             self.set_len(self.len.get().max(offset.saturating_add(bytes.len() as u64)))?;
         }
-        self.contents.write_all_at(bytes, offset).map_err(blame_host)
+        self.contents.write_all_at(bytes, offset).map_err(host_failure)
     }
 
+    /// Sets the length, and updates the modification time even if the length stays the same. Writes rely on that.
     pub(crate) fn set_len(&self, len: u64) -> Result<()> {
         require(len <= MAX_LEN, EFBIG)?;
         if len != self.len.get() {
-            require(self.seals.get() & if len < self.len.get() { F_SEAL_SHRINK } else { F_SEAL_GROW } == 0, EPERM)?;
-            self.contents.set_len(len).map_err(blame_host)?;
+            let forbidding_seal = if len < self.len.get() { F_SEAL_SHRINK } else { F_SEAL_GROW };
+            require(self.seals.get() & forbidding_seal == 0, EPERM)?;
+            self.contents.set_len(len).map_err(host_failure)?;
             self.len.set(len);
         }
         let now = world::with(wall_clock);

@@ -1,4 +1,5 @@
-//! TCP and UDP sockets as open files: their addresses, control messages and options, in Linux's formats.
+//! TCP and UDP sockets as open files. The protocols are implemented in [`seedbed_core::api::net`]. This module
+//! translates addresses, control messages and options between that API and Linux's formats.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 
@@ -22,7 +23,8 @@ const CONGESTION_CONTROL: [u8; 16] = *b"reno\0\0\0\0\0\0\0\0\0\0\0\0";
 
 pub(crate) struct InetSocket(pub net::Socket);
 
-/// Notes an error that is due to an address outside of the simulation.
+/// Returns a function for `map_err` that lists the address as declined, if the error means that it is outside the
+/// simulated network.
 fn note_outside(address: Option<SocketAddr>) -> impl Fn(Errno) -> Errno {
     move |error| match (error, address) {
         (ENETUNREACH | EADDRNOTAVAIL, Some(address)) => decline(format_args!("the address {}", address.ip()), error),
@@ -42,25 +44,41 @@ fn ipv6_at(value: &[u8], offset: usize) -> Result<IpAddr> {
     Ok(Ipv6Addr::from(bytes_at::<16>(value, offset)?).to_canonical())
 }
 
+/// Parses the time to live or the type of service in a control message. It is an `int` from `least` to 255.
+fn header_byte(data: &[u8], least: i32) -> Result<Option<u8>> {
+    // Only `IP_TOS`, whose least value is 0, may also be given as one byte.
+    if least == 0
+        && let [byte] = data
+    {
+        return Ok(Some(*byte));
+    }
+    require(data.len() == size_of::<i32>(), EINVAL)?;
+    let value = integer(data)?;
+    require((least..=255).contains(&value), EINVAL)?;
+    // For IPv6, -1 selects the socket's own value.
+    Ok(u8::try_from(value).ok())
+}
+
 impl InetSocket {
     fn is_udp(&self) -> bool {
         self.0.protocol() == Protocol::Udp
     }
 
-    /// An address that the caller has given. An IPv4-mapped one becomes one of IPv4.
+    /// Converts an address that the caller has passed. An IPv4-mapped IPv6 address becomes the plain IPv4 address.
     fn incoming(&self, address: &Address) -> Result<SocketAddr> {
         match (self.0.family(), address) {
             (Family::Ipv4, Address::Inet(address @ SocketAddr::V4(_))) => Ok(*address),
             (Family::Ipv6, Address::Inet(address @ SocketAddr::V6(_))) => {
                 Ok(SocketAddr::new(address.ip().to_canonical(), address.port()))
             }
-            // Such an address is too short for this family.
+            // Linux checks the length before the family, and a `sockaddr_in` is too short for an IPv6 socket.
             (Family::Ipv6, Address::Inet(_)) => Err(EINVAL),
             _ => Err(EAFNOSUPPORT),
         }
     }
 
-    /// As [`InetSocket::incoming`], for a peer. A UDP socket of IPv6 also takes a plain IPv4 address for that.
+    /// Like [`InetSocket::incoming`], for the address of a peer. As on Linux, an IPv6 UDP socket also accepts a
+    /// `sockaddr_in` here.
     fn destination(&self, address: &Address) -> Result<SocketAddr> {
         let destination = match address {
             Address::Inet(address @ SocketAddr::V4(_)) if self.is_udp() => *address,
@@ -70,7 +88,7 @@ impl InetSocket {
         Ok(destination)
     }
 
-    /// An address as the caller sees it.
+    /// Converts an address for the caller. An IPv6 socket shows an IPv4 address in its IPv4-mapped form.
     fn outgoing(&self, address: SocketAddr) -> Address {
         Address::Inet(match (self.0.family(), address.ip()) {
             (Family::Ipv6, IpAddr::V4(ip)) => SocketAddr::new(ip.to_ipv6_mapped().into(), address.port()),
@@ -78,24 +96,21 @@ impl InetSocket {
         })
     }
 
+    /// Translates the destination, the flags and the control messages of a datagram: see ip(7) and ipv6(7).
     fn send_options(&self, envelope: &Envelope) -> Result<SendOptions> {
         let to = envelope.to.as_ref().map(|to| self.destination(&to.address)).transpose()?;
         let mut options = SendOptions { to, has_more: envelope.flags & libc::MSG_MORE != 0, ..SendOptions::default() };
-        // For IPv6, -1 stands for the socket's own value.
-        let byte = |data: &[u8], least: i32| match data {
-            [byte] if least == 0 => Ok(Some(*byte)),
-            _ if data.len() != 4 || !(least..=255).contains(&integer(data)?) => Err(EINVAL),
-            _ => Ok(u8::try_from(integer(data)?).ok()),
-        };
-        let given = |ip: IpAddr| Some(ip).filter(|ip| !ip.is_unspecified());
+        // An unspecified source address leaves the choice to the kernel.
+        let given = |ip: IpAddr| if ip.is_unspecified() { None } else { Some(ip) };
         for Control { level, kind, data } in &envelope.control {
             match (*level, *kind) {
+                // In `struct in_pktinfo`, the source `ipi_spec_dst` follows the index of the interface.
                 (SOL_IP, libc::IP_PKTINFO) => options.source = given(ipv4_at(data, 4)?),
-                (SOL_IP, libc::IP_TTL) => options.ttl = byte(data, 1)?,
-                (SOL_IP, libc::IP_TOS) => options.tos = byte(data, 0)?,
+                (SOL_IP, libc::IP_TTL) => options.ttl = header_byte(data, 1)?,
+                (SOL_IP, libc::IP_TOS) => options.tos = header_byte(data, 0)?,
                 (SOL_IPV6, libc::IPV6_PKTINFO) => options.source = given(ipv6_at(data, 0)?),
-                (SOL_IPV6, libc::IPV6_HOPLIMIT) => options.ttl = byte(data, -1)?,
-                (SOL_IPV6, libc::IPV6_TCLASS) => options.tos = byte(data, -1)?,
+                (SOL_IPV6, libc::IPV6_HOPLIMIT) => options.ttl = header_byte(data, -1)?,
+                (SOL_IPV6, libc::IPV6_TCLASS) => options.tos = header_byte(data, -1)?,
                 (SOL_IP | SOL_IPV6 | libc::SOL_UDP, _) => {
                     return Err(decline(format_args!("the control message {kind} of level {level}"), EINVAL));
                 }
@@ -106,17 +121,22 @@ impl InetSocket {
         Ok(options)
     }
 
-    /// The control messages about a datagram that the socket has asked for.
+    /// The control messages that accompany a received datagram. The socket's options determine which of them it gets.
     fn describe(&self, header: IpHeader) -> Vec<Control> {
-        let (ttl, tos) = (i32::from(header.ttl), i32::from(header.tos));
+        let ttl = i32::from(header.ttl);
+        let tos = i32::from(header.tos);
         let is_looped_back = header.source.is_loopback() || header.destination.is_loopback();
         let interface = if is_looped_back { LOOPBACK_INDEX } else { ETHERNET_INDEX };
+
         let mut control = Vec::new();
         let mut add = |setting: Setting, kind: i32, parts: &[&[u8]]| {
             if self.0.get(setting).is_ok_and(|value| value != 0) {
-                control.push(Control::new(setting.name().0, kind, &parts.concat()));
+                let (level, _) = setting.name();
+                control.push(Control::new(level, kind, &parts.concat()));
             }
         };
+
+        // An IPv6 socket gets `IPV6_PKTINFO` for IPv4 datagrams too, with a mapped address.
         let mapped = match header.destination {
             IpAddr::V4(destination) => destination.to_ipv6_mapped(),
             IpAddr::V6(destination) => destination,
@@ -135,13 +155,15 @@ impl InetSocket {
         control
     }
 
-    /// The next entry of the error queue, without the bytes of its datagram.
+    /// Takes the next entry of the error queue (`MSG_ERRQUEUE`). Unlike on Linux, it lacks the payload of the datagram
+    /// that caused the error.
     fn receive_error(&self) -> Result<Received> {
         let refused = self.0.take_refused().ok_or(EAGAIN)?;
         // The origin, the type and the code of "port unreachable" in ICMP and in ICMPv6.
         let icmp =
             if refused.is_ipv4() { [libc::SO_EE_ORIGIN_ICMP, 3, 3, 0] } else { [libc::SO_EE_ORIGIN_ICMP6, 1, 4, 0] };
         let offender = self.outgoing(SocketAddr::new(refused.ip(), 0)).to_bytes();
+        // A `struct sock_extended_err`, followed by the address of the node that reported the error.
         let error = [ECONNREFUSED.0.as_bytes(), &icmp, &[0; 8], &offender].concat();
         let control = match self.0.family() {
             Family::Ipv4 => Control::new(SOL_IP, libc::IP_RECVERR, &error),
@@ -152,13 +174,17 @@ impl InetSocket {
 
     /// A `struct tcp_info` as Linux 2.6 had it. Its counters are zero.
     fn tcp_info(&self) -> Result<Vec<u8>> {
+        // The indices of `tcpi_snd_mss`, `tcpi_rcv_mss` and `tcpi_rtt`, in 32-bit words.
         const SEND_MSS: usize = 4;
         const RECEIVE_MSS: usize = 5;
         const ROUND_TRIP: usize = 17;
+
         let info = self.0.tcp_info()?;
         let mut words = [0u32; 26];
         words[0] = info.state.into();
-        (words[SEND_MSS], words[RECEIVE_MSS]) = (info.mss as u32, info.mss as u32);
+        words[SEND_MSS] = info.mss as u32;
+        words[RECEIVE_MSS] = info.mss as u32;
+        // Linux reports microseconds.
         words[ROUND_TRIP] = (info.round_trip / 1000) as u32;
         Ok(words.as_bytes().to_vec())
     }
@@ -167,12 +193,17 @@ impl InetSocket {
     fn change_membership(&self, (level, name): OptionName, value: &[u8]) -> Result<()> {
         let membership = match name {
             _ if level == SOL_IPV6 => {
-                Membership { group: bytes_at::<20>(value, 0).and(ipv6_at(value, 0))?, source: None }
+                require(value.len() >= size_of::<libc::ipv6_mreq>(), EINVAL)?;
+                Membership { group: ipv6_at(value, 0)?, source: None }
             }
+            // A `struct ip_mreq_source` has the group, the interface and the source.
             libc::IP_ADD_SOURCE_MEMBERSHIP | libc::IP_DROP_SOURCE_MEMBERSHIP => {
                 Membership { group: ipv4_at(value, 0)?, source: Some(ipv4_at(value, 8)?) }
             }
-            _ => Membership { group: ipv4_at(value, 4).and(ipv4_at(value, 0))?, source: None },
+            _ => {
+                require(value.len() >= size_of::<libc::ip_mreq>(), EINVAL)?;
+                Membership { group: ipv4_at(value, 0)?, source: None }
+            }
         };
         match name {
             libc::IP_ADD_MEMBERSHIP | libc::IP_ADD_SOURCE_MEMBERSHIP | libc::IPV6_ADD_MEMBERSHIP => {
@@ -184,6 +215,8 @@ impl InetSocket {
 
     /// `IP_MULTICAST_IF`, from a `struct in_addr`, `struct ip_mreq` or `struct ip_mreqn`.
     fn set_multicast_interface(&self, value: &[u8]) -> Result<()> {
+        // The length tells the structures apart. Only `ip_mreqn` has the index of an interface, at offset 8. The
+        // address is at offset 4, except in a bare `in_addr`.
         let address = match bytes_at(value, 8).map(i32::from_ne_bytes) {
             Ok(LOOPBACK_INDEX) => Ipv4Addr::LOCALHOST,
             _ => Ipv4Addr::from(bytes_at::<4>(value, 4).or(bytes_at(value, 0))?),
@@ -258,7 +291,8 @@ impl Socket for InetSocket {
         }
         let options = self.send_options(envelope)?;
         let sent = self.0.send_with(bytes, &options).map_err(note_outside(options.to))?;
-        // Linux 7.3 gives an edge for each datagram that has left, though the buffer never was full.
+        // Linux 7.3 signals `EPOLLOUT` after each datagram that has left, even if the send buffer was never full.
+        // Edge-triggered epoll makes that visible.
         if !options.has_more {
             announce(self.0.wait_queue(), OUT);
         }

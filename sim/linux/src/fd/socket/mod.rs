@@ -1,4 +1,4 @@
-//! Sockets of all families.
+//! The [`Socket`] trait, through which the system calls reach sockets of all families, and its implementations.
 //!
 //! | file | contents |
 //! |---|---|
@@ -30,7 +30,7 @@ use crate::abi::socket::{Address, Control};
 #[derive(Clone, Copy)]
 pub(crate) struct SocketKind {
     pub family: i32,
-    /// `SOCK_STREAM` or another type.
+    /// The type of the socket, such as `SOCK_STREAM`. The manual of the GNU C library calls it the communication style.
     pub style: i32,
     pub protocol: i32,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Target {
     pub inode: Option<u64>,
 }
 
-/// What accompanies the bytes of a send.
+/// Everything that a send specifies apart from the data: the destination, the flags and the control messages.
 #[derive(Default)]
 pub(crate) struct Envelope {
     pub to: Option<Target>,
@@ -55,16 +55,18 @@ pub(crate) struct Envelope {
     pub flags: i32,
     /// The process that sends.
     pub process: i32,
-    /// The files of `SCM_RIGHTS`. A socket takes them with the first bytes.
+    /// The files that are passed with `SCM_RIGHTS`. A socket removes them from here, and attaches them to the first
+    /// bytes that it sends.
     pub rights: Vec<Rc<OpenFile>>,
     /// The other control messages.
     pub control: Vec<Control>,
 }
 
-/// What accompanies the bytes that were received.
+/// Everything that a receive returns apart from the data.
 #[derive(Default)]
 pub(crate) struct Received {
-    /// The bytes that were taken from a stream, where 0 is its end; the full length of a datagram.
+    /// For a stream, the number of bytes that were received, which is 0 at its end. For a datagram, its full length,
+    /// even if it was truncated.
     pub len: usize,
     pub from: Option<Address>,
     pub rights: Vec<Rc<OpenFile>>,
@@ -74,13 +76,13 @@ pub(crate) struct Received {
 /// The level and the name of an option.
 pub(crate) type OptionName = (i32, i32);
 
-/// What Linux calls the protocol operations. No method blocks: it gives `EAGAIN` instead.
+/// The operations of a socket: Linux's `struct proto_ops`. A method that would block fails with `EAGAIN` instead.
 pub(crate) trait Socket: Pollable {
     fn kind(&self) -> SocketKind;
 
     fn bind(&self, to: Target) -> Result<()>;
 
-    /// `process` is the caller, whom `SO_PEERCRED` names.
+    /// listen(2). `process` is the caller, which `SO_PEERCRED` reports to those who connect.
     fn listen(&self, _backlog: u32, _process: i32) -> Result<()> {
         Err(EOPNOTSUPP)
     }
@@ -103,10 +105,11 @@ pub(crate) trait Socket: Pollable {
     /// Takes some of the bytes of a stream, or a whole datagram, and returns their number.
     fn send(&self, bytes: &[u8], envelope: &mut Envelope) -> Result;
 
-    /// Appends up to `limit` bytes. Of the flags it follows `MSG_PEEK` and `MSG_ERRQUEUE`.
+    /// Appends up to `limit` bytes to `into`. It handles `MSG_PEEK` and `MSG_ERRQUEUE`, and leaves the other flags to
+    /// the caller.
     fn receive(&self, limit: usize, flags: i32, into: &mut Vec<u8>) -> Result<Received>;
 
-    /// The pending error, which is reported once.
+    /// Returns the pending error and clears it, as `SO_ERROR` does.
     fn take_error(&self) -> Option<Errno> {
         None
     }

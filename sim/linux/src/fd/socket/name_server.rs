@@ -42,6 +42,9 @@ const RECURSION_DESIRED: u16 = 0x0100;
 const RECURSION_AVAILABLE: u16 = 0x0080;
 const NAME_ERROR: u16 = 3;
 
+/// The bits that mark a name as a pointer to an offset in the message: see section 4.1.4 of RFC 1035.
+const POINTER: u16 = 0xC000;
+
 seedbed_core::node_local! {
     static IS_STARTED: Cell<bool> = Cell::new(false);
 }
@@ -50,10 +53,13 @@ seedbed_core::node_local! {
 /// address itself, it gets the queries.
 #[inline]
 pub(super) fn start_for(destination: SocketAddr) {
-    if destination != ADDRESS || IS_STARTED.with(|is_started| is_started.replace(true)) {
+    if destination != ADDRESS || IS_STARTED.with(Cell::get) {
         return;
     }
-    let [udp, tcp] = [Protocol::Udp, Protocol::Tcp].map(|protocol| Socket::new(Family::Ipv4, protocol));
+    IS_STARTED.with(|is_started| is_started.set(true));
+
+    let udp = Socket::new(Family::Ipv4, Protocol::Udp);
+    let tcp = Socket::new(Family::Ipv4, Protocol::Tcp);
     if udp.bind(ADDRESS).is_ok() {
         task::spawn(serve_datagrams(udp));
     }
@@ -66,7 +72,7 @@ pub(super) fn start_for(destination: SocketAddr) {
     }
 }
 
-/// Repeats an attempt at each of the events while it gives `EAGAIN`.
+/// Repeats an attempt until it no longer fails with `EAGAIN`, and waits for one of the events in between.
 async fn until_ready<T>(socket: &Socket, events: Events, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     poll_fn(|cx| match attempt() {
         Err(EAGAIN) => {
@@ -90,7 +96,8 @@ async fn serve_datagrams(socket: Socket) {
     }
 }
 
-/// Over TCP, two bytes of length precede each message.
+/// Answers the queries of a TCP connection, until it ends or a query is malformed. Two bytes of length precede each
+/// message.
 async fn serve_connection(socket: Socket) -> Option<()> {
     let mut input = Vec::new();
     while until_ready(&socket, IN, || socket.recv(MAX_MESSAGE, false, &mut input)).await.ok()?.len > 0 {
@@ -112,15 +119,19 @@ async fn serve_connection(socket: Socket) -> Option<()> {
 /// The response to a query, of at most `limit` bytes. A malformed query gets none.
 fn respond(query: &[u8], limit: usize) -> Option<Vec<u8>> {
     let word = |at: usize| Some(u16::from_be_bytes(*query.get(at..)?.first_chunk()?));
-    let (mut labels, mut at) = (Vec::new(), HEADER);
+    // The name in the question is a sequence of labels, each preceded by its length.
+    let mut labels = Vec::new();
+    let mut at = HEADER;
     while let len @ 1.. = usize::from(*query.get(at)?) {
         labels.push(String::from_utf8_lossy(query.get(at + 1..at + 1 + len)?).to_ascii_lowercase());
         at += 1 + len;
     }
     // The type and the class follow the empty label that ends the name.
-    let (wanted, question) = (word(at + 1)?, query.get(HEADER..at + 5)?);
+    let wanted = word(at + 1)?;
+    let question = query.get(HEADER..at + 5)?;
+
     let known = records(&labels.join("."));
-    let mut flags = RESPONSE | AUTHORITATIVE | RECURSION_AVAILABLE | word(2)? & RECURSION_DESIRED;
+    let mut flags = RESPONSE | AUTHORITATIVE | RECURSION_AVAILABLE | (word(2)? & RECURSION_DESIRED);
     if known.is_empty() {
         flags |= NAME_ERROR;
     }
@@ -128,32 +139,48 @@ fn respond(query: &[u8], limit: usize) -> Option<Vec<u8>> {
     let mut answers = Vec::new();
     for (kind, data) in known.into_iter().filter(|(kind, _)| [*kind, ANY].contains(&wanted)) {
         // The name is a pointer to that of the question.
-        let start = [0xC000 | HEADER as u16, kind, INTERNET].map(u16::to_be_bytes).concat();
+        let start = [POINTER | HEADER as u16, kind, INTERNET].map(u16::to_be_bytes).concat();
         answers.push([&start[..], &TIME_TO_LIVE.to_be_bytes(), &(data.len() as u16).to_be_bytes(), &data].concat());
     }
+
+    // A resolver repeats the query over TCP if the response is marked as truncated.
     if HEADER + question.len() + answers.iter().map(Vec::len).sum::<usize>() > limit {
         flags |= TRUNCATED;
         answers.clear();
     }
+    // The id of the query, the flags, and the numbers of questions, answers, authority records and additional records.
     let header = [word(0)?, flags, 1, answers.len() as u16, 0, 0].map(u16::to_be_bytes).concat();
     Some([&header[..], question, &answers.concat()].concat())
+}
+
+/// A name in the wire format: each label is preceded by its length, and an empty label ends the name.
+fn encode_name(name: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for label in name.split('.').chain([""]) {
+        bytes.push(label.len() as u8);
+        bytes.extend(label.as_bytes());
+    }
+    bytes
 }
 
 /// The type and the data of each record of a name. As in `/etc/hosts`, a node has only its IPv4 address. The name of a
 /// role stands for all of its nodes, whether they are up or not.
 fn records(name: &str) -> Vec<(u16, Vec<u8>)> {
+    // A reverse lookup asks for a name such as `4.3.2.1.in-addr.arpa`, which stands for the address 1.2.3.4.
     let reversed = name.strip_suffix(".in-addr.arpa").and_then(|octets| octets.parse::<Ipv4Addr>().ok());
     let address = reversed.map(|reversed| Ipv4Addr::from_bits(reversed.to_bits().swap_bytes()));
     let is_name = |known: &str| known.eq_ignore_ascii_case(name);
-    let mut records = Vec::from_iter(is_name("localhost").then(|| (A, Ipv4Addr::LOCALHOST.octets().to_vec())));
+
+    let mut records = Vec::new();
+    if is_name("localhost") {
+        records.push((A, Ipv4Addr::LOCALHOST.octets().to_vec()));
+    }
     world::with(|world| {
         for node in &world.nodes {
             if is_name(&node.name) || is_name(&node.role) {
                 records.push((A, node.id.ip().octets().to_vec()));
             } else if address == Some(node.id.ip()) {
-                let labels = node.name.split('.').chain([""]);
-                records
-                    .push((PTR, labels.flat_map(|label| [&[label.len() as u8], label.as_bytes()].concat()).collect()));
+                records.push((PTR, encode_name(&node.name)));
             }
         }
     });

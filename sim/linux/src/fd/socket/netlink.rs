@@ -19,7 +19,7 @@ use crate::abi::{Result, require, structures};
 use crate::fd::stream::{Pollable, announce, when};
 use crate::host::declined::decline;
 
-/// The number of datagrams that may be unread.
+/// A request fails with `ENOBUFS` while this many datagrams are unread. The limit stands in for Linux's receive buffer.
 const MAX_UNREAD: usize = 64;
 
 structures! {
@@ -36,7 +36,8 @@ structures! {
 pub(crate) struct NetlinkSocket {
     style: i32,
     port: Cell<u32>,
-    /// The port that it gets unless it binds another: the id of its process.
+    /// The port id that the socket gets unless it binds another. As netlink(7) describes, that is the id of its
+    /// process.
     default_port: u32,
     options: Cell<Options>,
     unread: RefCell<VecDeque<Vec<u8>>>,
@@ -45,6 +46,7 @@ pub(crate) struct NetlinkSocket {
 
 /// Appends a `struct rtattr` with its value.
 fn add_attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
+    // The length includes the header of 4 bytes, but not the padding.
     body.extend([4 + value.len() as u16, kind].as_bytes());
     body.extend(value);
     body.resize(body.len().next_multiple_of(4), 0);
@@ -53,13 +55,15 @@ fn add_attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
 /// A `struct ifinfomsg` with its attributes.
 fn link(interface: &Interface) -> Vec<u8> {
     const IF_OPER_UP: u8 = 6;
+    // The fields are the family, the type, the index, the flags, and the mask of changed flags.
     let mut body = [0, interface.hardware_type].as_bytes().to_vec();
     body.extend([interface.index, interface.flags | libc::IFF_LOWER_UP, 0].as_bytes());
     add_attribute(&mut body, libc::IFLA_IFNAME, format!("{}\0", interface.name).as_bytes());
     add_attribute(&mut body, libc::IFLA_MTU, interface.mtu.as_bytes());
     add_attribute(&mut body, libc::IFLA_OPERSTATE, &[IF_OPER_UP]);
     add_attribute(&mut body, libc::IFLA_ADDRESS, &interface.hardware_address);
-    add_attribute(&mut body, libc::IFLA_BROADCAST, &[if interface.broadcast.is_some() { 0xFF } else { 0 }; 6]);
+    let broadcast = if interface.broadcast.is_some() { [0xFF; 6] } else { [0; 6] };
+    add_attribute(&mut body, libc::IFLA_BROADCAST, &broadcast);
     body
 }
 
@@ -98,6 +102,7 @@ impl NetlinkSocket {
         }
     }
 
+    /// Binds the socket unless it is bound already. If `wanted` is 0, it gets its default port id.
     fn ensure_port(&self, wanted: u32) {
         if self.port.get() == 0 {
             self.port.set(if wanted == 0 { self.default_port } else { wanted });
@@ -108,13 +113,11 @@ impl NetlinkSocket {
     fn answer(&self, request: Header, family: i32) -> Vec<Vec<u8>> {
         let message = |kind: u16, flags: i32, body: &[u8]| {
             let len = (size_of::<Header>() + body.len()) as u32;
-            [
-                Header { len, kind, flags: flags as u16, sequence: request.sequence, port: self.port.get() }.as_bytes(),
-                body,
-            ]
-            .concat()
+            let header = Header { len, kind, flags: flags as u16, sequence: request.sequence, port: self.port.get() };
+            [header.as_bytes(), body].concat()
         };
-        let (interfaces, is_dump) = (interfaces::all(), i32::from(request.flags) & NLM_F_DUMP != 0);
+        let interfaces = interfaces::all();
+        let is_dump = i32::from(request.flags) & NLM_F_DUMP != 0;
         let parts: Vec<Vec<u8>> = match request.kind {
             RTM_GETLINK if is_dump => {
                 interfaces.iter().map(|interface| message(libc::RTM_NEWLINK, NLM_F_MULTI, &link(interface))).collect()
@@ -125,10 +128,14 @@ impl NetlinkSocket {
                 addresses.map(|body| message(libc::RTM_NEWADDR, NLM_F_MULTI, &body)).collect()
             }
             kind => {
-                let error = -decline(format_args!("the netlink request {kind}"), EOPNOTSUPP).0;
-                return vec![message(libc::NLMSG_ERROR as u16, 0, &[error.as_bytes(), request.as_bytes()].concat())];
+                // A `struct nlmsgerr` has the negated error number, and the header of the request.
+                let error = decline(format_args!("the netlink request {kind}"), EOPNOTSUPP);
+                let body = [(-error.0).as_bytes(), request.as_bytes()].concat();
+                return vec![message(libc::NLMSG_ERROR as u16, 0, &body)];
             }
         };
+
+        // All parts of a dump share one datagram, and `NLMSG_DONE` follows in a second one.
         let done = message(libc::NLMSG_DONE as u16, NLM_F_MULTI, &[0; 4]);
         [parts.concat(), done].into_iter().filter(|datagram| !datagram.is_empty()).collect()
     }
@@ -170,6 +177,7 @@ impl Socket for NetlinkSocket {
     }
 
     fn send(&self, bytes: &[u8], envelope: &mut Envelope) -> Result {
+        // A process without privileges can send only to the kernel.
         require(envelope.to.as_ref().is_none_or(|to| to.address == Address::Netlink(0)), EPERM)?;
         self.ensure_port(0);
         if let Ok((request, body)) = Header::read_from_prefix(bytes) {
@@ -193,7 +201,8 @@ impl Socket for NetlinkSocket {
     }
 
     fn get(&self, setting: Setting) -> Result<i32> {
-        require(setting.name().0 == libc::SOL_SOCKET, ENOPROTOOPT)?;
+        let (level, _) = setting.name();
+        require(level == libc::SOL_SOCKET, ENOPROTOOPT)?;
         Ok(match (setting, self.options.get()[setting]) {
             (Setting::SendBuffer | Setting::ReceiveBuffer, 0) => DEFAULT_BUFFER as i32,
             (_, value) => value,
@@ -201,8 +210,11 @@ impl Socket for NetlinkSocket {
     }
 
     fn set(&self, setting: Setting, value: i32) -> Result<()> {
-        require(setting.name().0 == libc::SOL_SOCKET, ENOPROTOOPT)?;
+        let (level, _) = setting.name();
+        require(level == libc::SOL_SOCKET, ENOPROTOOPT)?;
         let mut options = self.options.get();
-        options.set(setting, value).map(|()| self.options.set(options))
+        options.set(setting, value)?;
+        self.options.set(options);
+        Ok(())
     }
 }

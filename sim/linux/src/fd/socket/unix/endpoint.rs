@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::net::Shutdown;
 use std::rc::{Rc, Weak};
 
 use libc::SOCK_DGRAM;
@@ -27,6 +28,7 @@ pub(super) enum State {
     Connected(Rc<Endpoint>),
 }
 
+/// The state of a socket. Peers and unread messages refer to it, so it can outlive the [`UnixSocket`] that owns it.
 pub(super) struct Endpoint {
     /// `SOCK_STREAM`, `SOCK_DGRAM` or `SOCK_SEQPACKET`.
     pub style: i32,
@@ -40,22 +42,24 @@ pub(super) struct Endpoint {
     pub options: Cell<Options>,
     /// `SO_PASSCRED`.
     pub passes_credentials: Cell<bool>,
-    /// `SO_PEERCRED`. A listener has its own, and hands them to those who connect.
+    /// `SO_PEERCRED`. A listening socket stores its own credentials here, and each socket that connects gets a copy.
     pub peer_credentials: Cell<Credentials>,
-    /// What the unread messages that it has sent take of its send buffer.
+    /// The bytes of the send buffer that are taken up by messages which this socket has sent and nobody has read yet:
+    /// Linux's `sk_wmem_alloc`.
     pub charged: Cell<usize>,
     pub waiters: WaitQueue,
     /// The sockets that have found no room in its queue or its backlog.
     blocked: RefCell<Vec<Weak<Endpoint>>>,
 }
 
-/// One write, or a part of a long one. It is charged to its sender until it is dropped.
+/// One write, or a part of a long one: Linux's `struct sk_buff`. It counts against its sender's buffer until it is
+/// dropped.
 pub(super) struct Message {
     pub bytes: Vec<u8>,
     /// How many of the bytes have been read from a stream.
     pub consumed: usize,
     pub rights: Vec<Rc<OpenFile>>,
-    /// Counts it among the messages with descriptors.
+    /// For a message with descriptors, the token from `Namespace::admit_rights`, which counts such messages.
     pub in_flight: Option<Rc<()>>,
     pub process: i32,
     pub sender: Rc<Endpoint>,
@@ -63,13 +67,14 @@ pub(super) struct Message {
 
 impl Message {
     pub(super) fn new(sender: &Rc<Endpoint>, bytes: &[u8], rights: Vec<Rc<OpenFile>>, process: i32) -> Message {
-        let (bytes, in_flight) = (bytes.to_vec(), None);
-        let message = Message { bytes, consumed: 0, rights, in_flight, process, sender: sender.clone() };
+        let message =
+            Message { bytes: bytes.to_vec(), consumed: 0, rights, in_flight: None, process, sender: sender.clone() };
         sender.charged.update(|charged| charged + message.charge());
         message
     }
 
-    /// The memory of a socket buffer. With it the default buffer takes 278 short writes, as on Linux 7.3.
+    /// The bytes that the message takes of its sender's buffer, including the kernel's overhead: Linux's `truesize`.
+    /// With these numbers the default buffer holds 278 short writes, as on Linux 7.3.
     fn charge(&self) -> usize {
         (self.bytes.len() + 576).max(768)
     }
@@ -79,7 +84,8 @@ impl Message {
     }
 }
 
-/// Linux 7.3 gives the sender an edge for each message that was read, although its buffer never was full.
+/// Frees the message's share of its sender's buffer. Linux 7.3 signals `EPOLLOUT` to the sender for each message that
+/// was read, even if the buffer was never full.
 impl Drop for Message {
     fn drop(&mut self) {
         self.sender.charged.update(|charged| charged - self.charge());
@@ -109,6 +115,7 @@ impl Endpoint {
         })
     }
 
+    /// Whether the socket is connection-oriented: `SOCK_STREAM` or `SOCK_SEQPACKET`.
     pub(super) fn has_connections(&self) -> bool {
         self.style != SOCK_DGRAM
     }
@@ -135,12 +142,13 @@ impl Endpoint {
         self.charged.get() * 4 < self.buffer(Setting::SendBuffer)
     }
 
-    /// Whether a datagram of a sender has to wait. That of the socket's own peer never does.
+    /// Whether a datagram from `sender` has to wait for room in this socket's queue. As on Linux, the limit on the
+    /// queue does not apply to the socket's own peer.
     pub(super) fn is_full_for(&self, sender: &Endpoint) -> bool {
         !self.is_connected_to(sender) && self.queue.borrow().len() > MAX_DATAGRAMS
     }
 
-    /// Gives another socket an edge once there is room in the queue or the backlog.
+    /// Registers another socket, which gets an `EPOLLOUT` event once this socket has room in its queue or its backlog.
     pub(super) fn wake_on_room(&self, other: &Rc<Endpoint>) {
         let mut blocked = self.blocked.borrow_mut();
         if blocked.iter().all(|known| known.as_ptr() != Rc::as_ptr(other)) {
@@ -158,6 +166,7 @@ impl Endpoint {
     pub(super) fn events(self: &Rc<Self>) -> Events {
         let of_state = match &*self.state.borrow() {
             State::Listening { pending, .. } => when(!pending.is_empty(), IN),
+            // A connection-oriented socket that was never connected reports a hang-up.
             State::Unconnected => when(self.has_connections(), HUP) | when(self.is_writable(), OUT),
             State::Connected(peer) if peer.is_full_for(self) => {
                 peer.wake_on_room(self);
@@ -172,9 +181,14 @@ impl Endpoint {
             | when(self.is_read_shut.get() && self.is_write_shut.get(), HUP)
     }
 
-    pub(super) fn shut_down(&self, reading: bool, writing: bool) {
-        self.is_read_shut.update(|is_shut| is_shut || reading);
-        self.is_write_shut.update(|is_shut| is_shut || writing);
+    /// Shuts down one or both directions, and wakes all waiters.
+    pub(super) fn shut_down(&self, how: Shutdown) {
+        if how != Shutdown::Write {
+            self.is_read_shut.set(true);
+        }
+        if how != Shutdown::Read {
+            self.is_write_shut.set(true);
+        }
         announce(&self.waiters, ANY);
     }
 
@@ -182,17 +196,19 @@ impl Endpoint {
     pub(super) fn close(&self) {
         self.is_closed.set(true);
         self.is_read_shut.set(true);
-        let (state, unread) = (self.state.replace(State::Unconnected), self.queue.take());
+        let state = self.state.replace(State::Unconnected);
+        let unread = self.queue.take();
         match &state {
             State::Connected(peer) if self.has_connections() => {
-                // Linux 7.3 overlooks one empty message.
+                // On Linux 7.3, a single empty message does not count as unread data.
                 if unread.len() > 1 || unread.iter().any(|message| !message.unread().is_empty()) {
                     peer.error.set(Some(Errno(libc::ECONNRESET)));
                 }
-                peer.shut_down(true, true);
+                peer.shut_down(Shutdown::Both);
             }
+            // The connections that were never accepted are reset.
             State::Listening { pending, .. } => {
-                for peer in pending.iter().filter_map(|socket| socket.0.peer()) {
+                for peer in pending.iter().filter_map(|socket| socket.endpoint.peer()) {
                     peer.error.set(Some(Errno(libc::ECONNRESET)));
                 }
             }

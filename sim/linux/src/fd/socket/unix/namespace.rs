@@ -1,4 +1,5 @@
-//! The names that the Unix sockets of a node have bound.
+//! The state that the Unix sockets of a node share: the names that they have bound, and the count of descriptors in
+//! flight.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -11,10 +12,13 @@ use crate::abi::Result;
 use crate::abi::errno::{EADDRINUSE, ECONNREFUSED};
 use crate::host::declined::decline;
 
-/// Linux's limit with the usual `RLIMIT_NOFILE`. Sockets can hold each other in a chain, which is closed recursively.
+/// The most unread messages with descriptors on a node. Linux limits the descriptors in flight to `RLIMIT_NOFILE`,
+/// which is usually this number. The limit also bounds the recursion when a chain of sockets that hold each other is
+/// closed.
 const MAX_IN_FLIGHT: usize = 1024;
 
-/// What a socket is found by. A path counts only through its inode, so the file can be renamed and linked.
+/// The key under which a bound socket is found. A path is represented by its inode, so the socket stays reachable if
+/// its file is renamed or linked.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
     Inode(u64),
@@ -25,11 +29,11 @@ pub(super) enum Key {
 #[derive(Default)]
 pub(super) struct Namespace {
     bound: RefCell<BTreeMap<Key, Weak<Endpoint>>>,
-    /// The number of names that the kernel has chosen.
+    /// The number of names that autobinding has tried.
     autobound: Cell<u32>,
     /// The sockets to which descriptors were sent.
     holders: RefCell<Vec<Weak<Endpoint>>>,
-    /// Each unread message with descriptors has a clone of this.
+    /// Each unread message with descriptors holds a clone of this, so the reference count tells how many there are.
     in_flight: Rc<()>,
 }
 
@@ -52,7 +56,7 @@ impl Namespace {
             return Err(EADDRINUSE);
         }
         let mut bound = self.bound.borrow_mut();
-        // Closed sockets leave whenever the table has doubled, which takes constant time for each.
+        // The entries of closed sockets are removed only at these sizes, to amortize the cost.
         if bound.len().is_power_of_two() {
             bound.retain(|_, endpoint| endpoint.strong_count() > 0);
         }
@@ -62,12 +66,18 @@ impl Namespace {
 
     /// A free abstract name of five hexadecimal digits: see "Autobind feature" in unix(7).
     pub(super) fn free_name(&self, style: i32) -> Vec<u8> {
-        let names = std::iter::repeat_with(|| self.autobound.replace(self.autobound.get() + 1) % 0x10_0000);
-        let mut names = names.map(|number| format!("{number:05x}").into_bytes());
-        names.find(|name| self.find(&Key::Abstract(style, name.clone())).is_err()).expect("the names never end")
+        loop {
+            let number = self.autobound.get();
+            self.autobound.set(number + 1);
+            let name = format!("{:05x}", number % 0x10_0000).into_bytes();
+            if self.find(&Key::Abstract(style, name.clone())).is_err() {
+                return name;
+            }
+        }
     }
 
-    /// Notes that descriptors are sent to a socket, and returns what their message has to keep until it is dropped.
+    /// Accounts for a message that passes descriptors to `endpoint`. Returns a token, which the message must hold until
+    /// it is dropped.
     pub(super) fn admit_rights(&self, endpoint: &Rc<Endpoint>) -> Result<Rc<()>> {
         if Rc::strong_count(&self.in_flight) > MAX_IN_FLIGHT {
             return Err(decline("more than 1,024 unread messages with descriptors", Errno(libc::ETOOMANYREFS)));
@@ -79,8 +89,8 @@ impl Namespace {
     }
 }
 
-/// A socket that waits in its own queue is never closed. Linux collects such garbage at once; here it ends with the
-/// incarnation, so that no run leaks memory.
+/// A socket whose descriptor is in its own receive queue forms a reference cycle, and is never closed. Linux has a
+/// garbage collector for such cycles. Here they are broken when the incarnation ends, so that no run leaks memory.
 impl Drop for Namespace {
     fn drop(&mut self) {
         for holder in self.holders.take().iter().filter_map(Weak::upgrade) {
