@@ -1,4 +1,7 @@
-//! execve(2). The handler only loads the new program, so the old one goes on after any error.
+//! execve(2) and execveat(2).
+//!
+//! The handler only loads the new program. The loop that runs the thread switches to it afterwards, so the old program
+//! continues after any error.
 
 use libc::{AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, O_RDONLY, S_IFLNK, S_IFMT};
 use platform::loader::{LoadError, MAX_ARGUMENTS, PAGE};
@@ -25,23 +28,34 @@ const MAX_COPY: u64 = 1 << 30;
 pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<usize>; 2], flags: i32) -> Result<()> {
     require(flags & !(AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) == 0, EINVAL)?;
     let file = open(thread, name.existing(thread, flags)?).await?;
-    let (named, last) = match paths::read_path(thread, name.path) {
+
+    // `named` is the path that an interpreter gets for its script. execveat(2) specifies the forms with `/dev/fd`.
+    let (named, path) = match paths::read_path(thread, name.path) {
         Ok(path) if name.at == Fd::CWD || path.starts_with('/') => (path.clone(), path),
         Ok(path) => (format!("/dev/fd/{}/{path}", name.at.0), path),
+        // The file was found, so the call has `AT_EMPTY_PATH` and no path.
         Err(_) => (format!("/dev/fd/{}", name.at.0), file.path.clone()),
     };
+
+    // The arguments and the environment share one limit.
     let mut room = MAX_ARGUMENTS;
-    let (mut args, env) = (read_strings(thread, args, &mut room)?, read_strings(thread, env, &mut room)?);
-    // Since Linux 5.18 a program always gets a name.
-    args.resize(args.len().max(1), Vec::new());
-    let exe = Exe { name: last.rsplit('/').next().unwrap_or_default().into(), file, env };
-    let (mut invocation, process) = (Invocation { exe, named, args }, &thread.process);
+    let mut args = read_strings(thread, args, &mut room)?;
+    let env = read_strings(thread, env, &mut room)?;
+    // Since Linux 5.18, an empty list of arguments gets an empty string as `argv[0]`.
+    if args.is_empty() {
+        args.push(Vec::new());
+    }
+
+    let exe = Exe { name: path.rsplit('/').next().unwrap_or_default().into(), file, env };
+    let mut invocation = Invocation { exe, named, args };
+    let process = &thread.process;
+    // The interpreter of a script may be a script itself, up to a limit.
     for _ in 0..=MAX_SCRIPTS {
         let Some(interpreter) = invocation.pass_to_interpreter() else {
             let stream = random_stream(process.id, process.execs.get() + 1);
             let is_sanitized = invocation.exe.file.contents.sanitizer().is_some();
             let loaded = match invocation.load(&process.tree, stream, process.limits.soft(libc::RLIMIT_STACK)) {
-                // Linux would have run it, so the report must say why it has not.
+                // Linux would have run this executable, so the report must say why the simulator has not.
                 Err(LoadError::Program(why)) if is_sanitized => return Err(decline(why, EPERM)),
                 loaded => loaded.map_err(errno_of)?,
             };
@@ -53,23 +67,27 @@ pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<u
     Err(ELOOP)
 }
 
-/// Reads an array of strings that ends with a null pointer, and takes their size from `room`.
+/// Reads a null-terminated array of strings, such as `argv`, and subtracts their size from `room`. As on Linux, a null
+/// `array` counts as empty.
 fn read_strings(thread: &Thread, array: Ptr<usize>, room: &mut usize) -> Result<Vec<Vec<u8>>> {
     let mut strings = Vec::new();
     while let Some(address @ 1..) = thread.read_optional(array.at(strings.len()))? {
         let string = thread.memory.read_string(address, MAX_STRING)?;
         require(string.len() < MAX_STRING, E2BIG)?;
+        // Each string also needs its NUL and a pointer on the new stack.
         *room = room.checked_sub(string.len() + 1 + size_of::<usize>()).ok_or(E2BIG)?;
         strings.push(string);
     }
     Ok(strings)
 }
 
-/// Reads a file that the process may execute.
+/// Checks that the process may execute a file, and reads it.
 async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
     let metadata = resolved.metadata().await?;
+    // Only a regular file can be executed. A symbolic link gets here only with `AT_SYMLINK_NOFOLLOW`.
     require(metadata.is_file(), if metadata.attributes.mode & S_IFMT == S_IFLNK { ELOOP } else { EACCES })?;
     caller().may(libc::X_OK, metadata.attributes)?;
+
     let open = open_existing(thread, resolved, O_RDONLY).await?;
     let path = match &open.object {
         Object::ReadOnly(ReadOnly { path, contents: Contents::Host(file), .. }) => {
@@ -86,7 +104,7 @@ async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
     binfmt::of_node(&path, &bytes).map_err(errno_of)
 }
 
-/// Trouble on the host also voids the run.
+/// The error for an executable that cannot be loaded. If the host is at fault, the run also ends with an error.
 fn errno_of(error: LoadError) -> Errno {
     if let LoadError::Host(why) = error {
         world::fail_host(why);

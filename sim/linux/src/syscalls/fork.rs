@@ -1,4 +1,4 @@
-//! The creation of threads and processes.
+//! clone(2), fork(2) and vfork(2), and the calls with which the C library sets up a new thread.
 
 use std::rc::Rc;
 
@@ -14,11 +14,12 @@ use crate::abi::{Ptr, Result, names, require};
 use crate::host::declined::decline;
 use crate::process::{Process, Sequel, Thread};
 
-/// What the threads of a process must share.
-const SHARED: i32 = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
+/// The flags that must accompany `CLONE_THREAD`. Linux requires only `CLONE_VM` and `CLONE_SIGHAND`, but here the
+/// threads of a process also share their descriptors and their working directory.
+const THREAD_FLAGS: i32 = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
 
-/// The flags that a new process may have.
-const OF_PROCESS: i32 = CSIGNAL
+/// The flags that are simulated for a new process. Any other is declined.
+const PROCESS_FLAGS: i32 = CSIGNAL
     | CLONE_VM
     | CLONE_VFORK
     | CLONE_PIDFD
@@ -27,7 +28,7 @@ const OF_PROCESS: i32 = CSIGNAL
     | CLONE_CHILD_SETTID
     | CLONE_CHILD_CLEARTID;
 
-/// fork(2), and vfork(2) with its flags.
+/// fork(2), or vfork(2) if `flags` has `CLONE_VM` and `CLONE_VFORK`.
 pub(super) fn fork(thread: &Thread, flags: i32) -> Result<i32> {
     clone(thread, flags | libc::SIGCHLD, 0, [Ptr::NULL; 2], 0)
 }
@@ -40,49 +41,67 @@ pub(super) fn clone(
     [parent_tid, child_tid]: [Ptr<i32>; 2],
     tls: usize,
 ) -> Result<i32> {
-    let (has, table) = (|flag| flags & flag == flag, thread.process.table());
-    require(!has(CLONE_THREAD) || has(SHARED) && stack != 0 && !has(CLONE_PIDFD), EINVAL)?;
+    let has = |flag| flags & flag == flag;
+    let table = thread.process.table();
+    if has(CLONE_THREAD) {
+        require(has(THREAD_FLAGS) && stack != 0 && !has(CLONE_PIDFD), EINVAL)?;
+    }
     table.check_room_for_thread(&thread.process)?;
+
+    // Without a stack of its own, as after fork(2), the child starts with the caller's stack pointer.
     let stack = if stack == 0 { thread.context().stack() } else { stack };
     let mut context = thread.context().child(stack);
     if has(CLONE_SETTLS) {
         context.set_thread_pointer(thread.memory, tls).map_err(|_| EPERM)?;
     }
+
     let id = table.next_id();
     let process = if has(CLONE_THREAD) { thread.process.clone() } else { new_process(thread, id, flags, parent_tid)? };
     let child = Thread::new(process, id, context);
-    // Linux ignores a bad pointer here.
-    for (flag, owner, place) in [(CLONE_PARENT_SETTID, thread, parent_tid), (CLONE_CHILD_SETTID, &child, child_tid)] {
-        if has(flag) {
-            _ = owner.write(place, id);
-        }
+
+    // Linux ignores a bad pointer in both cases. The second store goes to the child's memory.
+    if has(CLONE_PARENT_SETTID) {
+        _ = thread.write(parent_tid, id);
+    }
+    if has(CLONE_CHILD_SETTID) {
+        _ = child.write(child_tid, id);
     }
     if has(CLONE_CHILD_CLEARTID) {
         child.clear_on_exit.set(child_tid.cast());
     }
     child.inherit_from(thread);
+    // A child that runs beside its parent in the same memory must not use the same signal stack: see sigaltstack(2).
     if !has(CLONE_VM) || has(CLONE_VFORK) {
         child.inherit_alternate_stack(thread);
     }
     thread.call.sequel.set(Some(Sequel::Child(child)));
-    // The slice may be that of a thread which was alone. With sites all slices are that long, and the loop of the
-    // thread only yields, so that the priorities decide whether the child runs first.
+
+    // A thread that was alone has the longest time slice, which would keep its child waiting, so the slice ends here.
+    // If the run preempts at sites, all slices are that long. The thread's loop then only yields after this call, so
+    // that the priorities decide whether the child runs first.
     if !world::with(|world| world.preemptions.are_at_sites()) {
         thread.cpu.end_slice();
     }
     Ok(id)
 }
 
-/// A child of the caller's process. With `CLONE_PIDFD`, a descriptor for it is stored at `pidfd`.
+/// Creates a child of the caller's process. With `CLONE_PIDFD`, a descriptor for the child is stored at `pidfd`.
 fn new_process(thread: &Thread, id: i32, flags: i32, pidfd: Ptr<i32>) -> Result<Rc<Process>> {
-    let (parent, has) = (&thread.process, |flag| flags & flag == flag);
-    if flags & !OF_PROCESS != 0 {
-        return Err(decline(format_args!("clone({})", names::CLONE.show(flags & !OF_PROCESS)), EPERM));
+    let parent = &thread.process;
+    let has = |flag| flags & flag == flag;
+    if flags & !PROCESS_FLAGS != 0 {
+        return Err(decline(format_args!("clone({})", names::CLONE.show(flags & !PROCESS_FLAGS)), EPERM));
     }
-    require(flags & CSIGNAL <= *SIGNALS.end() && !has(CLONE_PIDFD | CLONE_PARENT_SETTID), EINVAL)?;
+    // The low byte is the signal that the parent gets when the child ends.
+    require(flags & CSIGNAL <= *SIGNALS.end(), EINVAL)?;
+    // Both of these flags store their result at `parent_tid`.
+    require(!has(CLONE_PIDFD | CLONE_PARENT_SETTID), EINVAL)?;
     parent.table().check_room_for_process()?;
+
     let memory = if has(CLONE_VM) { parent.memory() } else { parent.memory().fork()? };
     if has(CLONE_PIDFD) {
+        // The store can fail, so it comes before the child is created. The descriptor itself is opened after the fork,
+        // so that the child does not inherit it.
         thread.write(pidfd, parent.free_descriptor(0)?.0)?;
     }
     let child = parent.fork(id, memory);
@@ -100,6 +119,7 @@ pub(super) fn set_tid_address(thread: &Thread, word: Ptr<u32>) -> Result<i32> {
     Ok(thread.id)
 }
 
+/// arch_prctl(2). The base of the FS segment is the thread pointer, through which a thread finds its thread-locals.
 pub(super) fn arch_prctl(thread: &Thread, operation: i32, address: usize) -> Result<()> {
     const ARCH_SET_FS: i32 = 0x1002;
     const ARCH_GET_FS: i32 = 0x1003;
@@ -107,7 +127,7 @@ pub(super) fn arch_prctl(thread: &Thread, operation: i32, address: usize) -> Res
     match operation {
         ARCH_SET_FS => thread.context().set_thread_pointer(thread.memory, address).map_err(|_| EPERM),
         ARCH_GET_FS => thread.write(Ptr::new(address), base),
-        // The C library probes for shadow stacks.
+        // This is not listed as declined, because the C library probes for shadow stacks.
         _ => Err(EINVAL),
     }
 }

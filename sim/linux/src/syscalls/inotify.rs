@@ -1,7 +1,8 @@
 //! The calls of inotify(7), and the events that the other calls cause.
 //!
-//! No other handler knows of inotify. Once a node has an instance, each call is [observed](Observed) from outside:
-//! which files its arguments name before it, and whether it succeeds.
+//! The other handlers do not know about inotify. Instead, once a node has an instance, each call is wrapped in an
+//! [`Observed`]. That looks up the files which the arguments name before the call, and derives the events if the call
+//! succeeds.
 
 use std::rc::Rc;
 
@@ -30,10 +31,13 @@ pub(super) fn init(thread: &Thread, flags: i32) -> Result<Fd> {
 pub(super) async fn add_watch(thread: &Thread, fd: Fd, name: PathArg, mask: u32) -> Result<i32> {
     require(mask != 0, EINVAL)?;
     let file = thread.open_file(fd)?;
+    // inotify_add_watch(2) forbids this combination.
     require(mask & (IN_MASK_ADD | IN_MASK_CREATE) != IN_MASK_ADD | IN_MASK_CREATE, EINVAL)?;
     let instance: &Rc<Inotify> = file.downcast().ok_or(EINVAL)?;
+
     let flags = if mask & IN_DONT_FOLLOW == 0 { 0 } else { libc::AT_SYMLINK_NOFOLLOW };
-    // A file of the lower layer would get another inode at its first change.
+    // A file of the lower layer is copied to the disk now. Otherwise its first change would give it another inode, and
+    // the watch would miss that change.
     let status = writable(thread, name.existing(thread, flags)?)?.metadata().await?;
     require(mask & IN_ONLYDIR == 0 || status.is_dir(), ENOTDIR)?;
     caller().may(libc::R_OK, status.attributes)?;
@@ -47,17 +51,20 @@ pub(super) fn rm_watch(thread: &Thread, fd: Fd, descriptor: i32) -> Result<()> {
 /// What a successful call does to the files that it names.
 #[derive(Clone, Copy)]
 enum Effect {
-    /// It opens one with these flags.
+    /// Opens a file with these flags.
     Open(i32),
-    /// It transfers data from the descriptor with the first index among its arguments, and to that with the second.
-    Transfer(Option<usize>, Option<usize>),
-    /// It causes this event on one file.
+    /// Reads from one descriptor, writes to one, or both. The numbers are the indices of those arguments.
+    Transfer {
+        from: Option<usize>,
+        to: Option<usize>,
+    },
+    /// Causes this event on one file.
     Change(u32),
-    /// It creates the last one.
+    /// Creates a file at its last path. The first string of symlink(2) is only the target.
     Create,
     Link,
     Remove,
-    /// With the flags of renameat2(2).
+    /// Renames a file, with these flags of renameat2(2).
     Rename(u32),
 }
 
@@ -67,12 +74,13 @@ impl Effect {
         Some(match call {
             open => Effect::Open(args[1] as i32),
             openat => Effect::Open(args[2] as i32),
+            // The flags are the first field of `struct open_how`.
             openat2 => Effect::Open(thread.read(Ptr::new(args[2])).ok()?),
             creat => Effect::Open(libc::O_CREAT | libc::O_TRUNC),
-            read | pread64 | readv | preadv | preadv2 | getdents64 => Effect::Transfer(Some(0), None),
-            write | pwrite64 | writev | pwritev | pwritev2 => Effect::Transfer(None, Some(0)),
-            sendfile => Effect::Transfer(Some(1), Some(0)),
-            splice | copy_file_range => Effect::Transfer(Some(0), Some(2)),
+            read | pread64 | readv | preadv | preadv2 | getdents64 => Effect::Transfer { from: Some(0), to: None },
+            write | pwrite64 | writev | pwritev | pwritev2 => Effect::Transfer { from: None, to: Some(0) },
+            sendfile => Effect::Transfer { from: Some(1), to: Some(0) },
+            splice | copy_file_range => Effect::Transfer { from: Some(0), to: Some(2) },
             truncate | ftruncate | fallocate => Effect::Change(IN_MODIFY),
             chmod | fchmod | fchmodat | fchmodat2 | utime | utimes | futimesat | utimensat => Effect::Change(IN_ATTRIB),
             mkdir | mkdirat | mknod | mknodat | symlink | symlinkat => Effect::Create,
@@ -93,13 +101,20 @@ pub(crate) struct Observed {
     named: Vec<(String, Option<Named>)>,
 }
 
-/// A file under one of its names, and the number of its names.
-type Named = (Subject, u32);
+/// A file under one of its names, with its number of hard links.
+struct Named {
+    subject: Subject,
+    links: u32,
+}
 
-/// What is at an absolute path now.
+/// Looks up the file that is at an absolute path now, and the directory that contains it.
 fn look_up(thread: &Thread, path: &str, follow: Follow) -> Option<Named> {
     let status_of = |resolved: Resolved| -> Option<Metadata> {
-        (!matches!(resolved, Resolved::Open(_))).then(|| resolved.metadata_of_name().ok())?
+        match resolved {
+            // A link in `/proc/self/fd` has led to a file without a name.
+            Resolved::Open(_) => None,
+            resolved => resolved.metadata_of_name().ok(),
+        }
     };
     let resolved = paths::resolve(thread, Fd::CWD, path, follow).ok()?;
     // A link may have led to another directory.
@@ -109,17 +124,24 @@ fn look_up(thread: &Thread, path: &str, follow: Follow) -> Option<Named> {
         let parent = paths::resolve(thread, Fd::CWD, &format!("{parent}/"), Follow::Always).ok()?;
         Some((status_of(parent)?.inode, name.to_owned()))
     });
-    Some((Subject { inode: status.inode, is_directory: status.is_dir(), entry }, status.links))
+    let subject = Subject { inode: status.inode, is_directory: status.is_dir(), entry };
+    Some(Named { subject, links: status.links })
 }
 
 impl Observed {
     /// Looks at a call before it is made. `None` if it causes no events.
     pub(crate) fn before(thread: &Thread, call: Sysno, args: [usize; 6]) -> Option<Observed> {
-        let effect = Effect::of(thread, call, args).filter(|_| !thread.is_in_linker())?;
-        let follow =
-            if let Effect::Open(_) | Effect::Change(_) = effect { Follow::Always } else { Follow::BeforeSlash };
+        let effect = Effect::of(thread, call, args)?;
+        if thread.is_in_linker() {
+            return None;
+        }
+        // The calls that create, remove or move a name act on a symbolic link itself.
+        let follow = match effect {
+            Effect::Open(_) | Effect::Change(_) => Follow::Always,
+            _ => Follow::BeforeSlash,
+        };
         let paths = match effect {
-            Effect::Transfer(..) => Vec::new(),
+            Effect::Transfer { .. } => Vec::new(),
             // futimens(3) passes no path.
             _ if call == Sysno::utimensat && args[1] == 0 => {
                 Vec::from_iter(paths::path_of_descriptor(thread, Fd(args[0] as i32)))
@@ -133,7 +155,7 @@ impl Observed {
     /// Reports the events of a call that has succeeded with this result, in the order in which Linux reports them.
     pub(crate) fn report(self, thread: &Thread, result: usize) {
         let instances = &thread.process.inotify;
-        let now = |path: &str| look_up(thread, path, Follow::BeforeSlash).map(|(subject, _)| subject);
+        let now = |path: &str| look_up(thread, path, Follow::BeforeSlash).map(|named| named.subject);
         match (self.effect, &self.named[..]) {
             (Effect::Open(flags), [(_, before)]) if flags & libc::O_PATH == 0 => {
                 let Some(subject) = open_file(thread, Fd(result as i32)) else { return };
@@ -141,19 +163,24 @@ impl Observed {
                     instances.notify_directory(&subject, IN_CREATE, 0);
                 }
                 instances.notify(&subject, IN_OPEN);
+                // `O_TRUNC` does not modify a file that the call has just created.
                 if before.is_some() && flags & libc::O_TRUNC != 0 {
                     instances.notify(&subject, IN_MODIFY);
                 }
             }
-            (Effect::Transfer(from, to), _) if result > 0 => {
+            (Effect::Transfer { from, to }, _) if result > 0 => {
                 for (index, mask) in [(from, IN_ACCESS), (to, IN_MODIFY)] {
-                    let subject = index.and_then(|index| open_file(thread, Fd(self.args[index] as i32)));
-                    subject.inspect(|subject| instances.notify(subject, mask));
+                    if let Some(index) = index
+                        && let Some(subject) = open_file(thread, Fd(self.args[index] as i32))
+                    {
+                        instances.notify(&subject, mask);
+                    }
                 }
             }
-            (Effect::Change(mask), [(_, Some((subject, _)))]) => instances.notify(subject, mask),
+            (Effect::Change(mask), [(_, Some(changed))]) => instances.notify(&changed.subject, mask),
             (Effect::Create | Effect::Link, [.., (path, _)]) => {
                 let Some(subject) = now(path) else { return };
+                // The link count is an attribute of the file.
                 if let Effect::Link = self.effect {
                     instances.notify_file(&subject, IN_ATTRIB);
                 }
@@ -161,13 +188,17 @@ impl Observed {
             }
             (Effect::Remove, [(_, Some(removed))]) => {
                 report_lost_name(thread, removed);
-                instances.notify_directory(&removed.0, IN_DELETE, 0);
+                instances.notify_directory(&removed.subject, IN_DELETE, 0);
             }
-            (Effect::Rename(flags), [(from, Some((moved, _))), (to, replaced)]) => {
-                let is_exchange = flags & libc::RENAME_EXCHANGE != 0;
-                report_move(thread, moved, now(to), replaced.as_ref().filter(|_| !is_exchange));
-                if let Some((other, _)) = replaced.as_ref().filter(|_| is_exchange) {
-                    report_move(thread, other, now(from), None);
+            (Effect::Rename(flags), [(from, Some(moved)), (to, other)]) => {
+                if flags & libc::RENAME_EXCHANGE == 0 {
+                    report_move(thread, &moved.subject, now(to), other.as_ref());
+                    return;
+                }
+                // An exchange is reported as two moves, neither of which replaces a file.
+                report_move(thread, &moved.subject, now(to), None);
+                if let Some(other) = other {
+                    report_move(thread, &other.subject, now(from), None);
                 }
             }
             _ => {}
@@ -175,22 +206,24 @@ impl Observed {
     }
 }
 
-/// The file of a descriptor, unless it has no path. Its closing will be reported from now on.
+/// The file that a descriptor refers to, or `None` if it has no path. This also arranges for its closing to be
+/// reported.
 fn open_file(thread: &Thread, fd: Fd) -> Option<Subject> {
     let file = thread.file(fd).ok()?;
     let path = match &file.object {
         Object::Memory(memory) => memory.path.clone(),
         _ => paths::path_of_descriptor(thread, fd)?,
     };
-    let (subject, _) = look_up(thread, &path, Follow::BeforeSlash)?;
+    let Named { subject, .. } = look_up(thread, &path, Follow::BeforeSlash)?;
     let mask = if file.is_writable() { IN_CLOSE_WRITE } else { IN_CLOSE_NOWRITE };
     let instances = thread.process.inotify.clone();
     file.close_notice.get_or_init(|| CloseNotice { instances, subject: subject.clone(), mask });
     Some(subject)
 }
 
-/// Linux reports the deletion of a file only once it is closed too. Here that does not wait.
-fn report_lost_name(thread: &Thread, (subject, links): &Named) {
+/// Reports that a file has lost a name, and that it is deleted if that was its last one. Linux delays `IN_DELETE_SELF`
+/// until the file is also closed, whereas here it is reported at once.
+fn report_lost_name(thread: &Thread, Named { subject, links }: &Named) {
     if !subject.is_directory {
         thread.process.inotify.notify_file(subject, IN_ATTRIB);
     }
@@ -199,12 +232,20 @@ fn report_lost_name(thread: &Thread, (subject, links): &Named) {
     }
 }
 
+/// Reports the move of a file. `replaced` is the file that had the new name before.
 fn report_move(thread: &Thread, from: &Subject, to: Option<Subject>, replaced: Option<&Named>) {
+    let Some(to) = to else { return };
     // A rename between two names of one file does nothing.
-    let Some(to) = to.filter(|_| replaced.is_none_or(|(other, _)| other.inode != from.inode)) else { return };
-    let (instances, cookie) = (&thread.process.inotify, thread.process.inotify.next_cookie());
+    if replaced.is_some_and(|replaced| replaced.subject.inode == from.inode) {
+        return;
+    }
+
+    let instances = &thread.process.inotify;
+    let cookie = instances.next_cookie();
     instances.notify_directory(from, IN_MOVED_FROM, cookie);
     instances.notify_directory(&to, IN_MOVED_TO, cookie);
-    replaced.inspect(|replaced| report_lost_name(thread, replaced));
+    if let Some(replaced) = replaced {
+        report_lost_name(thread, replaced);
+    }
     instances.notify_file(&to, IN_MOVE_SELF);
 }

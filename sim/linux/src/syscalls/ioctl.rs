@@ -32,17 +32,22 @@ structures! {
 }
 
 pub(super) async fn ioctl(thread: &Thread, fd: Fd, request: u32, argument: Ptr<i32>) -> Result<()> {
-    let (file, request) = (thread.open_file(fd)?, Ioctl::from(request));
-    let driver = |request: Ioctl| request >> 8 & 0xFF;
+    let file = thread.open_file(fd)?;
+    let request = Ioctl::from(request);
+    // The second byte of a request, `_IOC_TYPE`, identifies the driver that it is meant for.
+    let driver = |request: Ioctl| (request >> 8) & 0xFF;
+    // Sets or clears a status flag, depending on the integer that the argument points to.
     let switch = |flag: i32| {
         let set = if thread.read(argument)? == 0 { 0 } else { flag };
-        set_status_flags(&file, file.flags.get() & !flag | set)
+        set_status_flags(&file, (file.flags.get() & !flag) | set)
     };
+
     match (request, file.socket()) {
         (libc::FIONBIO, _) => switch(O_NONBLOCK),
         (libc::FIOASYNC, _) => switch(O_ASYNC),
         (libc::FIOCLEX, _) => set_descriptor_flags(thread, fd, FD_CLOEXEC),
         (libc::FIONCLEX, _) => set_descriptor_flags(thread, fd, 0),
+        // For a regular file it is the distance from the offset to the end, which can be negative.
         (libc::FIONREAD, _) if file.is_file() => {
             thread.write(argument, file.metadata().await?.len.wrapping_sub(file.offset.get()) as i32)
         }
@@ -50,13 +55,14 @@ pub(super) async fn ioctl(thread: &Thread, fd: Fd, request: u32, argument: Ptr<i
         // As on ext4, where files cannot share extents. Callers copy the bytes instead.
         (libc::FICLONE | libc::FICLONERANGE, _) if file.is_file() => Err(EOPNOTSUPP),
         _ if file.stream().is_some_and(|stream| stream.kind() == StreamKind::Terminal) => {
-            of_terminal(thread, request, argument.cast())
+            terminal_ioctl(thread, request, argument.cast())
         }
-        // Sockets know it as `SIOCOUTQ`.
+        // `SIOCOUTQ` has the same number as this request for terminals.
         (libc::TIOCOUTQ, Ok(socket)) => thread.write(argument, socket.unsent_bytes() as i32),
+        // A request for terminals fails on any other file on Linux too, which is how isatty(3) works.
         _ if driver(request) == driver(libc::TCGETS) => Err(ENOTTY),
         (libc::SIOCGIFCONF, Ok(_)) => list_interfaces(thread, argument.cast()),
-        (_, Ok(_)) => of_interface(thread, request, argument.cast()),
+        (_, Ok(_)) => interface_ioctl(thread, request, argument.cast()),
         (_, Err(_)) => Err(unknown(request)),
     }
 }
@@ -66,14 +72,18 @@ fn unknown(request: Ioctl) -> seedbed_core::base::Errno {
 }
 
 /// The requests of ioctl_tty(2). The terminal is not a controlling one, so it has no foreground group.
-fn of_terminal(thread: &Thread, request: Ioctl, argument: Ptr<u32>) -> Result<()> {
+fn terminal_ioctl(thread: &Thread, request: Ioctl, argument: Ptr<u32>) -> Result<()> {
     let Terminal { settings, size } = &thread.process.tree.console.terminal;
     let get = |words: &[Cell<u32>]| {
-        thread.write_bytes(argument.cast(), Vec::from_iter(words.iter().map(Cell::get)).as_bytes())
+        let values: Vec<u32> = words.iter().map(Cell::get).collect();
+        thread.write_bytes(argument.cast(), values.as_bytes())
     };
     let set = |words: &[Cell<u32>]| {
+        // All words are read first, so that `EFAULT` changes nothing.
         let new = (0..words.len()).map(|index| thread.read(argument.at(index))).collect::<Result<Vec<u32>>>()?;
-        words.iter().zip(new).for_each(|(word, value)| word.set(value));
+        for (word, value) in words.iter().zip(new) {
+            word.set(value);
+        }
         Ok(())
     };
     match request {
@@ -91,6 +101,7 @@ fn of_terminal(thread: &Thread, request: Ioctl, argument: Ptr<u32>) -> Result<()
 }
 
 impl InterfaceRequest {
+    /// The reply about an interface. The value is padded with zeros to the size of the union.
     fn answer(interface: &Interface, value: &[u8]) -> InterfaceRequest {
         let value = std::array::from_fn(|index| value.get(index).copied().unwrap_or(0));
         InterfaceRequest { name: text_field(interface.name), value }
@@ -101,10 +112,14 @@ fn sockaddr(ip: Ipv4Addr) -> Vec<u8> {
     Address::Inet((ip, 0).into()).to_bytes()
 }
 
-/// `SIOCGIFCONF`. Without a buffer it tells the length that it needs.
+/// `SIOCGIFCONF`, which lists the IPv4 address of each interface. If the buffer is null, it only stores the length that
+/// is needed: see netdevice(7).
 fn list_interfaces(thread: &Thread, at: Ptr<InterfaceList>) -> Result<()> {
     let list = thread.read(at)?;
-    let requests = interfaces::all().map(|interface| InterfaceRequest::answer(&interface, &sockaddr(interface.ipv4.0)));
+    let requests = interfaces::all().map(|interface| {
+        let (ip, _) = interface.ipv4;
+        InterfaceRequest::answer(&interface, &sockaddr(ip))
+    });
     let mut count = requests.len();
     if list.requests != 0 {
         count = count.min(list.len.max(0) as usize / size_of::<InterfaceRequest>());
@@ -114,18 +129,23 @@ fn list_interfaces(thread: &Thread, at: Ptr<InterfaceList>) -> Result<()> {
 }
 
 /// The requests of netdevice(7) that read a property.
-fn of_interface(thread: &Thread, request: Ioctl, at: Ptr<InterfaceRequest>) -> Result<()> {
+fn interface_ioctl(thread: &Thread, request: Ioctl, at: Ptr<InterfaceRequest>) -> Result<()> {
     let property: fn(&Interface) -> Vec<u8> = match request {
         libc::SIOCGIFNAME | libc::SIOCGIFINDEX => |it| it.index.as_bytes().to_vec(),
         libc::SIOCGIFFLAGS => |it| (it.flags as u16).as_bytes().to_vec(),
         libc::SIOCGIFMTU => |it| it.mtu.as_bytes().to_vec(),
         libc::SIOCGIFADDR => |it| sockaddr(it.ipv4.0),
         libc::SIOCGIFBRDADDR => |it| sockaddr(it.broadcast.unwrap_or(Ipv4Addr::UNSPECIFIED)),
-        libc::SIOCGIFNETMASK => |it| sockaddr(Ipv4Addr::from_bits(u32::MAX << (32 - it.ipv4.1))),
+        libc::SIOCGIFNETMASK => |it| {
+            let (_, prefix_len) = it.ipv4;
+            sockaddr(Ipv4Addr::from_bits(u32::MAX << (32 - prefix_len)))
+        },
         libc::SIOCGIFHWADDR => |it| [it.hardware_type.as_bytes(), &it.hardware_address].concat(),
         _ => return Err(unknown(request)),
     };
+
     let asked = thread.read(at)?;
+    // `SIOCGIFNAME` selects the interface by its index, and all other requests by its name.
     let is_meant = |interface: &Interface| match request {
         libc::SIOCGIFNAME => asked.value.starts_with(interface.index.as_bytes()),
         _ => asked.name.split(|byte| *byte == 0).next() == Some(interface.name.as_bytes()),

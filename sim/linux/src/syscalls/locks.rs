@@ -1,4 +1,4 @@
-//! flock(2), and the locking operations of fcntl(2).
+//! flock(2), and the locking operations of fcntl(2). The locks themselves are kept in [`crate::fd::locks`].
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ async fn owner_of(open: &OpenFile) -> Result<&Owner> {
     Ok(open.locks.get_or_init(|| Owner::open_file(inode)))
 }
 
-/// Takes a lock, and waits until it has no conflict.
+/// Waits until no conflicting lock is held, and then takes the lock. Unlike Linux, it does not detect deadlocks.
 async fn lock(thread: &Thread, owner: &Owner, wanted: Lock) -> Result<()> {
     let mut attempt = |waker: &_| {
         if owner.conflict(&wanted).is_none() {
@@ -42,22 +42,23 @@ pub(super) async fn flock(thread: &Thread, fd: Fd, operation: i32) -> Result<()>
         libc::LOCK_UN => None,
         _ => return Err(EINVAL),
     };
+
     let owner = owner_of(&open).await?;
-    // As on Linux, a conversion releases the old lock first.
+    // As flock(2) documents, converting a lock is not atomic: the old lock is released first.
     owner.release(Family::Flock, &WHOLE);
-    match mode.map(|mode| owner.request(Family::Flock, WHOLE, mode)) {
-        Some(wanted) if operation & libc::LOCK_NB == 0 => lock(thread, owner, wanted).await,
-        Some(wanted) => try_lock(owner, wanted),
-        None => Ok(()),
-    }
+    let Some(mode) = mode else { return Ok(()) };
+    let wanted = owner.request(Family::Flock, WHOLE, mode);
+    if operation & libc::LOCK_NB == 0 { lock(thread, owner, wanted).await } else { try_lock(owner, wanted) }
 }
 
 /// The locking operations of fcntl(2).
 pub(super) async fn lock_range(thread: &Thread, open: &OpenFile, operation: i32, at: Ptr<Flock>) -> Result<()> {
     let request = thread.read(at)?;
     let of_file = owner_of(open).await?;
+    // A POSIX lock belongs to the process, and an `F_OFD_` lock to the open file description.
     let is_posix = matches!(operation, libc::F_GETLK | libc::F_SETLK | libc::F_SETLKW);
-    let of_process = is_posix.then(|| thread.process.record_locks.owner(thread.process.id, of_file.inode));
+    let process = &thread.process;
+    let of_process = if is_posix { Some(process.record_locks.owner(process.id, of_file.inode)) } else { None };
     let owner = of_process.as_deref().unwrap_or(of_file);
 
     let range = range_of(&request, open).await?;
@@ -65,10 +66,13 @@ pub(super) async fn lock_range(thread: &Thread, open: &OpenFile, operation: i32,
     require([libc::F_RDLCK, libc::F_WRLCK, libc::F_UNLCK].contains(&kind), EINVAL)?;
     let mode = if kind == libc::F_WRLCK { Mode::Exclusive } else { Mode::Shared };
     let wanted = owner.request(Family::Fcntl, range.clone(), mode);
+
+    // A write lock needs a descriptor that is open for writing, and a read lock one that is open for reading.
     let is_allowed = if mode == Mode::Exclusive { open.is_writable() } else { open.is_readable() };
     match operation {
         libc::F_GETLK | libc::F_OFD_GETLK => match owner.conflict(&wanted) {
             Some(held) => thread.write(at, held.describe())?,
+            // If the lock could be taken, only its type is changed: see `F_GETLK` in fcntl(2).
             None => thread.write(at, Flock { kind: libc::F_UNLCK as i16, ..request })?,
         },
         _ if kind == libc::F_UNLCK => owner.release(Family::Fcntl, &range),
@@ -79,7 +83,8 @@ pub(super) async fn lock_range(thread: &Thread, open: &OpenFile, operation: i32,
     Ok(())
 }
 
-/// The bytes that a request names. A length of zero reaches to any end of the file, and a negative one backwards.
+/// The range of bytes that a request covers. A length of zero extends to the end of the file, however far that grows. A
+/// negative length covers the bytes before `start`.
 async fn range_of(request: &Flock, open: &OpenFile) -> Result<Range<u64>> {
     let base = match i32::from(request.whence) {
         libc::SEEK_SET => 0,

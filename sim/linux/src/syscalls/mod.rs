@@ -1,7 +1,11 @@
-//! The handlers of system calls. A file has the name of the file of Linux that has the same calls.
+//! The handlers of system calls. Most files are named after the source file of Linux that implements the same calls.
 //!
 //! A handler is safe code, and reaches the memory of the calling thread by checked copies. It is `async` if it can
-//! block, so a crash ends it as it ends any future.
+//! block, so a crash cancels it like any other future.
+//!
+//! The order of the checks in a handler matters, because it decides which error a call gets if it has several. A
+//! feature that is not simulated is *declined*: `decline` lists it in the report of the run, and returns the error that
+//! a kernel without the feature gives. Programs run as an unprivileged user, so whatever needs a capability fails.
 //!
 //! | file | calls |
 //! |---|---|

@@ -1,4 +1,8 @@
-//! The calls that create, read, remove and move names.
+//! The calls that create, read, remove and move directory entries, such as mkdir(2), readlink(2), unlink(2) and
+//! rename(2).
+//!
+//! A name that can be changed is either on the disk or in `/dev/shm`. These are two file systems, so a link or a rename
+//! between them fails with `EXDEV`.
 
 use libc::{AT_EMPTY_PATH, AT_SYMLINK_FOLLOW, AT_SYMLINK_NOFOLLOW, S_IFIFO, S_IFMT, S_IFREG, S_IFSOCK};
 use seedbed_core::api::fs::names;
@@ -15,13 +19,17 @@ pub(super) fn readlinkat(thread: &Thread, name: PathArg, into: Ptr<u8>, size: i3
     require(size > 0, EINVAL)?;
     // With an empty path the call reads the link that `O_PATH` has opened.
     let is_of_descriptor = name.at != Fd::CWD && thread.read(name.path)? == 0;
-    let target = match is_of_descriptor {
-        true => of_descriptor(thread, name.at)?.read_link().map_err(|_| ENOENT)?,
-        false => name.resolve(thread, Follow::BeforeSlash)?.read_link()?,
+    let target = if is_of_descriptor {
+        of_descriptor(thread, name.at)?.read_link().map_err(|_| ENOENT)?
+    } else {
+        name.resolve(thread, Follow::BeforeSlash)?.read_link()?
     };
+
+    // readlink(2) silently truncates the target, and appends no NUL.
     let target = path_to_bytes(&target);
     let len = target.len().min(size as usize);
-    thread.write_bytes(into, &target[..len]).map(|()| len)
+    thread.write_bytes(into, &target[..len])?;
+    Ok(len)
 }
 
 /// Creates a regular file, a FIFO or a socket, and returns the number of its inode.
@@ -33,6 +41,7 @@ pub(super) async fn create_node(name: Name, mode: u32) -> Result<u64> {
 }
 
 pub(super) async fn mkdirat(thread: &Thread, name: PathArg, mode: u32) -> Result<()> {
+    // mkdir(2) honours the sticky bit, but not the set-user-ID and set-group-ID bits.
     let mode = mode & 0o1777 & !thread.process.fs.umask.get();
     match name.new_name(thread)? {
         Name::Disk(at) => Ok(names::mkdir(&at, mode).await?),
@@ -44,10 +53,14 @@ pub(super) async fn mknodat(thread: &Thread, name: PathArg, mode: u32) -> Result
     let file_type = match mode & S_IFMT {
         0 => S_IFREG,
         file_type @ (S_IFREG | S_IFIFO | S_IFSOCK) => file_type,
+        // A device needs `CAP_MKNOD`, and Linux never creates a directory with this call.
         libc::S_IFCHR | libc::S_IFBLK | libc::S_IFDIR => return Err(EPERM),
         _ => return Err(EINVAL),
     };
-    create_node(name.new_name(thread)?, file_type | mode & 0o7777 & !thread.process.fs.umask.get()).await.map(drop)
+    let name = name.new_name(thread)?;
+    let permissions = mode & 0o7777 & !thread.process.fs.umask.get();
+    create_node(name, file_type | permissions).await?;
+    Ok(())
 }
 
 pub(super) async fn symlinkat(thread: &Thread, target: Ptr<u8>, name: PathArg) -> Result<()> {
@@ -60,15 +73,18 @@ pub(super) async fn symlinkat(thread: &Thread, target: Ptr<u8>, name: PathArg) -
     }
 }
 
-/// Any caller may use `AT_EMPTY_PATH`, as since Linux 6.10.
+/// linkat(2). As since Linux 6.10, `AT_EMPTY_PATH` needs no capability.
 pub(super) async fn linkat(thread: &Thread, from: PathArg, to: PathArg, flags: i32) -> Result<()> {
     require(flags & !(AT_SYMLINK_FOLLOW | AT_EMPTY_PATH) == 0, EINVAL)?;
+    // Unlike most calls, this one follows a symbolic link only on request.
     let flags = if flags & AT_SYMLINK_FOLLOW == 0 { flags | AT_SYMLINK_NOFOLLOW } else { flags };
     match (writable(thread, from.existing(thread, flags)?)?, to.new_name(thread)?) {
         (Resolved::Disk(from), Name::Disk(to)) => Ok(names::link(&from, &to).await?),
         (Resolved::SharedMemory(from), Name::SharedMemory(to)) => {
             let file = Tmpfs::of_node().get(&from)?;
-            require(!file.metadata().is_dir(), EPERM).and_then(|()| Tmpfs::of_node().link(&to, file))
+            // A directory cannot have hard links.
+            require(!file.metadata().is_dir(), EPERM)?;
+            Tmpfs::of_node().link(&to, file)
         }
         _ => Err(EXDEV),
     }
@@ -76,15 +92,23 @@ pub(super) async fn linkat(thread: &Thread, from: PathArg, to: PathArg, flags: i
 
 pub(super) async fn unlinkat(thread: &Thread, name: PathArg, flags: i32) -> Result<()> {
     require(flags & !libc::AT_REMOVEDIR == 0, EINVAL)?;
+    let removes_directory = flags & libc::AT_REMOVEDIR != 0;
     let dentry = match name.removable(thread)? {
         Name::Disk(dentry) => dentry,
-        Name::SharedMemory(name) => return Tmpfs::of_node().remove(&name, flags != 0),
+        Name::SharedMemory(name) => return Tmpfs::of_node().remove(&name, removes_directory),
     };
-    // A directory is empty only if the one below it is.
+
+    // A directory is empty only if the lower layer has no entries in it either. Copying those to the disk lets the disk
+    // decide.
     if let Ok(dir) = dentry.directory() {
         copy_entries(thread, dir, 1)?;
     }
-    Ok(if flags == 0 { names::unlink(&dentry).await } else { names::rmdir(&dentry).await }?)
+    if removes_directory {
+        names::rmdir(&dentry).await?;
+    } else {
+        names::unlink(&dentry).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn renameat(thread: &Thread, from: PathArg, to: PathArg, flags: u32) -> Result<()> {
@@ -92,7 +116,7 @@ pub(super) async fn renameat(thread: &Thread, from: PathArg, to: PathArg, flags:
         0 => Rename::Replace,
         libc::RENAME_NOREPLACE => Rename::NoReplace,
         libc::RENAME_EXCHANGE => Rename::Exchange,
-        // As a file system without whiteouts.
+        // This includes `RENAME_WHITEOUT`, as on a file system that does not support it.
         _ => return Err(EINVAL),
     };
     let (from, to) = match (from.removable(thread)?, to.removable(thread)?) {
@@ -100,7 +124,9 @@ pub(super) async fn renameat(thread: &Thread, from: PathArg, to: PathArg, flags:
         (Name::SharedMemory(from), Name::SharedMemory(to)) => return Tmpfs::of_node().rename(&from, &to, how),
         _ => return Err(EXDEV),
     };
-    // After the rename, the paths in a directory no longer lead to what the lower layer has there.
+
+    // The lower layer is searched by path, so its entries would not move with their directory. They are copied to the
+    // disk first.
     for dir in [&from, &to].into_iter().flat_map(Dentry::directory) {
         copy_entries(thread, dir, usize::MAX)?;
     }

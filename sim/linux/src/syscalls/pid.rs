@@ -10,11 +10,16 @@ use crate::fd::Object;
 use crate::process::pidfd::PidFd;
 use crate::process::{Process, Thread};
 
-/// The process that an argument names, where 0 is the caller's. The id of a thread names its process.
+/// The process that a pid argument selects. 0 selects the caller, and the id of a thread selects that thread's process.
 pub(super) fn target(thread: &Thread, id: i32) -> Result<Rc<Process>> {
+    if id == 0 {
+        return Ok(thread.process.clone());
+    }
     let table = thread.process.table();
-    let of_thread = |error| table.thread(id).map(|thread| thread.process.clone()).map_err(|_| error);
-    if id == 0 { Ok(thread.process.clone()) } else { table.get(id).or_else(of_thread) }
+    table.get(id).or_else(|error| match table.thread(id) {
+        Ok(thread) => Ok(thread.process.clone()),
+        Err(_) => Err(error),
+    })
 }
 
 pub(super) fn getpgid(thread: &Thread, id: i32) -> Result<i32> {
@@ -26,15 +31,22 @@ pub(super) fn getsid(thread: &Thread, id: i32) -> Result<i32> {
 }
 
 pub(super) fn setpgid(thread: &Thread, id: i32, group: i32) -> Result<()> {
-    require(group > 0 || group == 0 && id >= 0, EINVAL)?;
-    let (caller, process) = (&thread.process, target(thread, id).map_err(|_| ESRCH)?);
+    // A group of 0 stands for `id`, and Linux rejects a negative group after that substitution.
+    require(group > 0 || (group == 0 && id >= 0), EINVAL)?;
+    let caller = &thread.process;
+    let process = target(thread, id).map_err(|_| ESRCH)?;
     let is_in_session = |other: &Rc<Process>| other.relations.session == caller.relations.session;
+
+    // Apart from itself, a process can move only a child in its own session that has not called execve(2) yet.
     if process.id != caller.id {
         require(process.relations.parent.get() == caller.id, ESRCH)?;
         require(is_in_session(&process), EPERM)?;
         require(process.execs.get() == 0, EACCES)?;
     }
+    // The leader of a session cannot change its group.
     require(process.relations.session.get() != process.id, EPERM)?;
+
+    // The process either starts a group with its own id, or joins an existing one in the same session.
     let group = if group == 0 { process.id } else { group };
     require(group == process.id || caller.table().group(group).iter().any(is_in_session), EPERM)?;
     process.relations.group.set(group);
@@ -43,6 +55,7 @@ pub(super) fn setpgid(thread: &Thread, id: i32, group: i32) -> Result<()> {
 
 pub(super) fn setsid(thread: &Thread) -> Result<i32> {
     let process = &thread.process;
+    // The new group gets the caller's id, so no group may have that id yet.
     require(process.table().group(process.id).is_empty(), EPERM)?;
     process.relations.session.set(process.id);
     process.relations.group.set(process.id);
@@ -52,6 +65,7 @@ pub(super) fn setsid(thread: &Thread) -> Result<i32> {
 pub(super) fn pidfd_open(thread: &Thread, id: i32, flags: i32) -> Result<Fd> {
     require(id > 0 && flags & !O_NONBLOCK == 0, EINVAL)?;
     let process = target(thread, id)?;
+    // The id must be that of a process, and not of one of its other threads.
     require(process.id == id, EINVAL)?;
     thread.process.install(Object::stream(PidFd(process)), flags | O_RDWR | O_CLOEXEC)
 }
@@ -59,6 +73,9 @@ pub(super) fn pidfd_open(thread: &Thread, id: i32, flags: i32) -> Result<Fd> {
 /// The id of the process that a pidfd stands for. A directory `/proc/PID` is one too.
 pub(super) fn of_pidfd(thread: &Thread, fd: Fd) -> Result<i32> {
     let file = thread.open_file(fd)?;
-    let of_directory = || file.directory().ok()?.path().ok()?.strip_prefix("proc/")?.parse().ok();
-    file.downcast().map(|PidFd(process)| process.id).or_else(of_directory).ok_or(EBADF)
+    if let Some(PidFd(process)) = file.downcast() {
+        return Ok(process.id);
+    }
+    let path = file.directory().and_then(|directory| directory.path()).map_err(|_| EBADF)?;
+    path.strip_prefix("proc/").and_then(|id| id.parse().ok()).ok_or(EBADF)
 }

@@ -1,4 +1,7 @@
-//! Reads and writes on any descriptor, to and from the caller's buffers.
+//! read(2), write(2) and their vectored and positioned variants, and lseek(2).
+//!
+//! This file also has the loops that turn the non-blocking operations of streams and sockets into blocking calls:
+//! [`until_ready`] and [`write_all`].
 
 use libc::{MSG_DONTWAIT, O_APPEND, O_NONBLOCK};
 use seedbed_core::base::wait_queue::{Events, IN, OUT};
@@ -15,7 +18,8 @@ use crate::host::declined::decline;
 use crate::paths::generated;
 use crate::process::Thread;
 
-/// The most that is offered to a stream at once. It is more than the atomic write of a pipe.
+/// The most bytes that are copied and offered to a stream at once. It must exceed `PIPE_BUF`, so that an atomic write
+/// to a pipe is never split.
 pub(super) const CHUNK: usize = 128 << 10;
 
 /// The offset of preadv2(2) and pwritev2(2), where -1 stands for the file offset.
@@ -23,29 +27,45 @@ pub(super) fn optional_offset(offset: i64) -> Option<i64> {
     (offset != -1).then_some(offset)
 }
 
-/// Checks an offset that the caller has given. Devices ignore it, and other streams have none.
+/// Checks the offset of a call such as pread(2). Devices accept and ignore it, whereas other streams and sockets fail
+/// with `ESPIPE`.
 fn check_offset(file: &OpenFile, at: Option<i64>) -> Result<Option<u64>> {
     let Some(at) = at else { return Ok(None) };
     let at = u64::try_from(at).map_err(|_| EINVAL)?;
-    require(file.pollable().is_none() || is_device(file), ESPIPE).map(|()| Some(at))
+    require(file.pollable().is_none() || is_device(file), ESPIPE)?;
+    Ok(Some(at))
 }
 
 fn is_device(file: &OpenFile) -> bool {
     file.stream().is_some_and(|stream| matches!(stream.kind(), StreamKind::Device(..)))
 }
 
-/// The flags of open(2) that the `RWF_` flags of one transfer stand for.
+/// The status flags that apply to one transfer: those of the file, and the equivalents of the call's `RWF_` flags.
 fn open_flags(file: &OpenFile, flags: i32) -> Result<i32> {
     if flags == 0 {
         return Ok(file.flags.get());
     }
-    // `RWF_NOWAIT` is declined for files, as by ext4 for a buffered write.
-    let nowait = if file.pollable().is_some() { libc::RWF_NOWAIT } else { 0 };
-    let known = [(libc::RWF_DSYNC | libc::RWF_SYNC, libc::O_DSYNC), (libc::RWF_APPEND, O_APPEND), (nowait, O_NONBLOCK)];
-    match flags & !known.iter().fold(libc::RWF_HIPRI, |all, (flag, _)| all | flag) {
-        0 => Ok(known.iter().filter(|(flag, _)| flags & flag != 0).fold(file.flags.get(), |all, (_, flag)| all | flag)),
-        unknown => Err(decline(crate::abi::names::READ_WRITE.show(unknown), EOPNOTSUPP)),
+
+    // `RWF_HIPRI` is only a hint. `RWF_NOWAIT` is declined for files, as ext4 does for a buffered write.
+    let mut supported = libc::RWF_HIPRI | libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_APPEND;
+    if file.pollable().is_some() {
+        supported |= libc::RWF_NOWAIT;
     }
+    if flags & !supported != 0 {
+        return Err(decline(crate::abi::names::READ_WRITE.show(flags & !supported), EOPNOTSUPP));
+    }
+
+    let mut open_flags = file.flags.get();
+    if flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0 {
+        open_flags |= libc::O_DSYNC;
+    }
+    if flags & libc::RWF_APPEND != 0 {
+        open_flags |= O_APPEND;
+    }
+    if flags & libc::RWF_NOWAIT != 0 {
+        open_flags |= O_NONBLOCK;
+    }
+    Ok(open_flags)
 }
 
 /// The `MSG_` flags of a transfer with these flags of open(2).
@@ -57,10 +77,12 @@ pub(super) fn message_flags(open_flags: i32) -> i32 {
 /// Reads at an offset, or else at the file offset, which advances. `flags` are those of preadv2(2).
 pub(super) async fn read(thread: &Thread, fd: Fd, buffers: Buffers, at: Option<i64>, flags: i32) -> Result {
     let file = thread.file(fd)?;
-    let (at, flags) = (check_offset(&file, at)?, message_flags(open_flags(&file, flags)?));
+    let at = check_offset(&file, at)?;
+    let flags = message_flags(open_flags(&file, flags)?);
     require(file.is_readable(), EBADF)?;
     buffers.check()?;
     match &file.object {
+        // Unlike recv(2), a read(2) of zero bytes does not consume a datagram.
         Object::Socket(_) if buffers.len() == 0 => Ok(0),
         Object::Socket(socket) => Ok(receive(thread, &file, &**socket, &buffers, flags).await?.len.min(buffers.len())),
         Object::Stream(stream) => read_stream(thread, &file, &**stream, &buffers, flags).await,
@@ -69,30 +91,40 @@ pub(super) async fn read(thread: &Thread, fd: Fd, buffers: Buffers, at: Option<i
 }
 
 async fn read_stream(thread: &Thread, file: &OpenFile, stream: &dyn Stream, into: &Buffers, flags: i32) -> Result {
-    // An eventfd and its like need room for a number.
+    // An empty read returns 0 at once, except from an eventfd or the like, which rejects a buffer that is too small.
     if into.len() == 0 && !matches!(stream.kind(), StreamKind::Anonymous(_)) {
         return Ok(0);
     }
+
     let mut bytes = thread.call.scratch.take();
     bytes.clear();
     let read = until_ready(thread, file, IN, flags, &mut || stream.read(thread, into.len(), &mut bytes)).await;
     let result = read.and_then(|()| into.scatter(thread.memory, 0, &bytes)).map(|()| bytes.len());
-    if result == Err(EFAULT) {
-        file.downcast::<PipeEnd>().inspect(|pipe| pipe.put_back(&bytes));
+    // A pipe keeps the bytes that could not be stored.
+    if result == Err(EFAULT)
+        && let Some(pipe) = file.downcast::<PipeEnd>()
+    {
+        pipe.put_back(&bytes);
     }
     thread.call.scratch.set(bytes);
     result
 }
 
+/// Checks that the end of a transfer is a valid `off_t`, as Linux's `rw_verify_area` does.
+fn check_range(offset: u64, len: usize) -> Result<()> {
+    require(offset.checked_add(len as u64).is_some_and(|end| end <= i64::MAX as u64), EINVAL)
+}
+
 async fn read_file(thread: &Thread, file: &OpenFile, into: &Buffers, at: Option<u64>) -> Result {
-    let _offset = if at.is_none() { Some(file.offset_lock.lock().await) } else { None };
+    let _offset_guard = if at.is_none() { Some(file.offset_lock.lock().await) } else { None };
     let offset = at.unwrap_or(file.offset.get());
-    require(offset.checked_add(into.len() as u64).is_some_and(|end| end <= i64::MAX as u64), EINVAL)?;
+    check_range(offset, into.len())?;
     match &file.object {
         Object::Regular(regular) => regular.prepare_read(file, into, offset).await?,
         Object::ReadOnly(read_only) if offset == 0 => generated::refresh(thread, read_only),
         _ => {}
     }
+
     let mut bytes = Vec::new();
     file.read_at(offset, into.len(), &mut bytes).await?;
     into.scatter(thread.memory, 0, &bytes)?;
@@ -105,13 +137,14 @@ async fn read_file(thread: &Thread, file: &OpenFile, into: &Buffers, at: Option<
 /// Writes at an offset, or else at the file offset, which advances. `flags` are those of pwritev2(2).
 pub(super) async fn write(thread: &Thread, fd: Fd, buffers: Buffers, at: Option<i64>, flags: i32) -> Result {
     let file = thread.file(fd)?;
-    let (at, flags) = (check_offset(&file, at)?, open_flags(&file, flags)?);
+    let at = check_offset(&file, at)?;
+    let flags = open_flags(&file, flags)?;
     require(file.is_writable(), EBADF)?;
     buffers.check()?;
     write_to(thread, &file, Bytes::Caller(thread.memory, &buffers), at, flags).await
 }
 
-/// Writes to a file that is open for writing, by these flags of open(2).
+/// Writes to a file that is open for writing. `flags` are the status flags that apply to this write.
 pub(super) async fn write_to(
     thread: &Thread,
     file: &OpenFile,
@@ -136,26 +169,35 @@ pub(super) async fn write_to(
     }
 }
 
-/// With `O_APPEND` even a write at an offset appends, as on Linux.
+/// Writes to a regular file. With `O_APPEND`, even pwrite(2) appends, as it does on Linux: see BUGS in its man page.
 async fn write_file(thread: &Thread, file: &OpenFile, bytes: Bytes<'_>, at: Option<u64>, flags: i32) -> Result {
-    let _offset = if at.is_none() { Some(file.offset_lock.lock().await) } else { None };
+    let _offset_guard = if at.is_none() { Some(file.offset_lock.lock().await) } else { None };
     let mut offset = at.unwrap_or(file.offset.get());
-    require(offset.checked_add(bytes.len() as u64).is_some_and(|end| end <= i64::MAX as u64), EINVAL)?;
+    check_range(offset, bytes.len())?;
+
     let limit = thread.process.limits.soft(libc::RLIMIT_FSIZE);
+    // The disk finds the end of a file by itself when it appends. That offset is needed here only to apply a limit, or
+    // for a file in memory.
     if flags & O_APPEND != 0 && (limit != libc::RLIM_INFINITY || matches!(file.object, Object::Memory(_))) {
         offset = file.metadata().await?.len;
     }
+    // A write that begins at or beyond `RLIMIT_FSIZE` fails, and one that crosses the limit is shortened.
     if bytes.len() > 0 {
         check_file_size(thread, offset + 1)?;
     }
+    let room = (limit.saturating_sub(offset) as usize).min(MAX_TRANSFER);
     let mut scratch = Vec::new();
-    let part = bytes.part(0, (limit.saturating_sub(offset) as usize).min(MAX_TRANSFER), &mut scratch)?;
+    let part = bytes.part(0, room, &mut scratch)?;
+
     let (offset, written) = match &file.object {
         Object::Regular(regular) => {
             regular.prepare_write(flags, bytes, offset).await?;
             regular.write(part, offset, flags).await?
         }
-        Object::Memory(memory) => memory.write_at(part, offset).map(|()| (offset, part.len()))?,
+        Object::Memory(memory) => {
+            memory.write_at(part, offset)?;
+            (offset, part.len())
+        }
         _ => return Err(EBADF),
     };
     if at.is_none() && written > 0 {
@@ -164,13 +206,18 @@ async fn write_file(thread: &Thread, file: &OpenFile, bytes: Bytes<'_>, at: Opti
     Ok(written)
 }
 
-/// Checks that a file may get this length under `RLIMIT_FSIZE`.
+/// Checks that `RLIMIT_FSIZE` allows a file of this length. If it does not, the thread gets `SIGXFSZ` as well as the
+/// error.
 pub(super) fn check_file_size(thread: &Thread, len: u64) -> Result<()> {
-    require(len <= thread.process.limits.soft(libc::RLIMIT_FSIZE), EFBIG).inspect_err(|_| thread.raise(libc::SIGXFSZ))
+    if len > thread.process.limits.soft(libc::RLIMIT_FSIZE) {
+        thread.raise(libc::SIGXFSZ);
+        return Err(EFBIG);
+    }
+    Ok(())
 }
 
-/// Offers bytes to a stream in parts. A call that may block returns when all is written. One that has written something
-/// returns that, even if an error or a signal has ended it.
+/// Writes bytes to a stream or a socket in chunks. A blocking call continues until everything is written. A call that
+/// has written some bytes returns their number, even if an error or a signal has ended it.
 pub(super) async fn write_all(
     thread: &Thread,
     file: &OpenFile,
@@ -178,15 +225,18 @@ pub(super) async fn write_all(
     flags: i32,
     write: &mut dyn FnMut(&[u8]) -> Result,
 ) -> Result {
-    let (mut sent, mut scratch) = (0, thread.call.scratch.take());
+    let mut sent = 0;
+    let mut scratch = thread.call.scratch.take();
     let mut attempt = || loop {
+        // Another write would consume the socket's error, which this call can no longer report.
         if sent > 0 && has_error(file) {
             return Ok(());
         }
         let part = bytes.part(sent, CHUNK, &mut scratch)?;
         let written = write(part)?;
         sent += written;
-        if sent == bytes.len() || !blocks(file, flags) && written < part.len() {
+        let is_short = written < part.len();
+        if sent == bytes.len() || (is_short && !blocks(file, flags)) {
             return Ok(());
         }
     };
@@ -206,7 +256,10 @@ pub(super) fn blocks(file: &OpenFile, flags: i32) -> bool {
     !file.has(O_NONBLOCK) && flags & MSG_DONTWAIT == 0
 }
 
-/// Repeats an attempt at each of the events while it gives `EAGAIN`, unless the file or the flags forbid blocking.
+/// Repeats an attempt until it no longer fails with `EAGAIN`, and waits for one of the events in between.
+///
+/// If the file or the `MSG_` flags forbid blocking, there is only one attempt. If a socket's timeout expires, the
+/// result is `EAGAIN`.
 pub(super) async fn until_ready<T>(
     thread: &Thread,
     file: &OpenFile,
@@ -226,8 +279,9 @@ pub(super) async fn until_ready<T>(
         }
         result => Some(result),
     };
+
     let result = match timeout {
-        // Linux restarts no call with a timeout.
+        // A call on a socket with a timeout is never restarted: see signal(7).
         Some(timeout) => thread.wait_without_restart(Some(thread.process.clocks.after(timeout)), &mut attempt).await,
         None => thread.wait(None, &mut attempt).await,
     };
@@ -239,13 +293,17 @@ pub(super) async fn lseek(thread: &Thread, fd: Fd, offset: i64, whence: i32) -> 
     require((libc::SEEK_SET..=libc::SEEK_HOLE).contains(&whence), EINVAL)?;
     if open.pollable().is_some() {
         let is_anonymous = open.stream().is_some_and(|stream| matches!(stream.kind(), StreamKind::Anonymous(_)));
-        return require(is_device(&open) || is_anonymous, ESPIPE).map(|()| 0);
+        // Devices and anonymous inodes accept the call, and stay at offset 0. Pipes, terminals and sockets reject it.
+        require(is_device(&open) || is_anonymous, ESPIPE)?;
+        return Ok(0);
     }
-    let _offset = open.offset_lock.lock().await;
+
+    let _offset_guard = open.offset_lock.lock().await;
     let (start, offset) = match (whence, &open.object) {
         (libc::SEEK_SET, _) => (0, offset),
         (libc::SEEK_CUR, _) => (open.offset.get(), offset),
         (libc::SEEK_END, _) => (open.metadata().await?.len, offset),
+        // The remaining cases are `SEEK_DATA` and `SEEK_HOLE`.
         (_, Object::Regular(regular)) => (regular.seek(offset, whence).await?, 0),
         (_, Object::Directory(_)) => return Err(EINVAL),
         // Other files have no holes.

@@ -1,4 +1,4 @@
-//! The listing of directories, and the working directory.
+//! getdents64(2), which lists a directory, and the calls that read and change the working directory.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::fd::metadata;
 use crate::paths::{PathArg, enter, names_off_disk, off_disk};
 use crate::process::Thread;
 
-/// The type of an entry is the file type of its mode.
+/// The directory entry of a file. Each `DT_` constant is the corresponding `S_IF` constant, shifted right by 12 bits.
 fn dirent(name: &str, found: &Metadata) -> Dirent {
     Dirent {
         name: name.to_owned(),
@@ -24,23 +24,30 @@ fn dirent(name: &str, found: &Metadata) -> Dirent {
     }
 }
 
-/// The entries in the order that the seed draws. As on ext4, `.` and `..` are anywhere among them.
+/// Lists a directory, including the entries that are not on the disk. The order is drawn from the seed. As on ext4, `.`
+/// and `..` can be anywhere in it.
 fn list(thread: &Thread, directory: &Directory) -> Result<Vec<Dirent>> {
     let mut entries = match directory.place()? {
         Place::Disk(dir) => list_on_disk(dir),
         Place::Over(_, own) => vec![dirent(".", &own), dirent("..", &own)],
     };
-    let (path, on_disk) = (directory.path()?, BTreeSet::from_iter(entries.iter().map(|entry| entry.name.clone())));
+
+    let path = directory.path()?;
+    let on_disk = BTreeSet::from_iter(entries.iter().map(|entry| entry.name.clone()));
     for name in names_off_disk(thread, &path)? {
         let path = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
         let found = match off_disk(thread, &path) {
+            // The name is listed already.
             _ if on_disk.contains(&name) => continue,
             Some(resolved) => resolved.and_then(|resolved| resolved.metadata_of_name()),
-            // It is on the way to something that lies over the disk.
+            // A directory that exists only because something below it overlays the disk.
             None => Ok(metadata::at_path(&path, libc::S_IFDIR, 0, 0)),
         };
-        entries.extend(found.map(|found| dirent(&name, &found)));
+        if let Ok(found) = found {
+            entries.push(dirent(&name, &found));
+        }
     }
+
     let dir = directory.number().unwrap_or(ROOT);
     world::with(|world| entries.sort_unstable_by_key(|entry| world.disk().rank(dir, &entry.name)));
     Ok(entries)
@@ -50,7 +57,8 @@ fn list_on_disk(dir: DirNo) -> Vec<Dirent> {
     world::with(|world| {
         let names = world.disk().namespace();
         let describe = |(name, entry): (&str, Entry)| match entry {
-            // The full status of a directory would take a look at its own entries.
+            // Only the inode and the type are needed. The full metadata of a directory would require a scan of its
+            // entries.
             Entry::Dir(inode) => {
                 Dirent { file_type: DT_DIR, ..dirent(name, &Metadata { inode, ..Metadata::default() }) }
             }
@@ -60,19 +68,23 @@ fn list_on_disk(dir: DirNo) -> Vec<Dirent> {
     })
 }
 
-/// Fills a buffer with `linux_dirent64`. The offset of a directory counts entries.
+/// Fills a buffer with `struct linux_dirent64` records. The file offset of a directory is the index of its next entry.
 pub(super) fn getdents(thread: &Thread, fd: Fd, into: Ptr<u8>, size: u32) -> Result {
     let open = thread.open_file(fd)?;
     let directory = open.directory()?;
+    // POSIX leaves it open whether a listing shows changes after opendir(3) or rewinddir(3), so a snapshot will do.
     if open.offset.get() == 0 {
         directory.entries.replace(list(thread, directory)?);
     }
-    let (mut bytes, mut next) = (Vec::new(), open.offset.get());
+
+    let mut bytes = Vec::new();
+    let mut next = open.offset.get();
     for Dirent { name, inode, file_type } in directory.entries.borrow().iter().skip(next as usize) {
         let name = path_to_bytes(name);
         let len = (std::mem::offset_of!(libc::dirent64, d_name) + name.len() + 1).next_multiple_of(8);
         let end = bytes.len() + len;
         if end > size as usize {
+            // The buffer must have room for at least one entry.
             require(!bytes.is_empty(), EINVAL)?;
             break;
         }
@@ -90,11 +102,13 @@ pub(super) fn getdents(thread: &Thread, fd: Fd, into: Ptr<u8>, size: u32) -> Res
     Ok(bytes.len())
 }
 
+/// getcwd(2). Unlike the function of the C library, the system call returns the length of the path, including its NUL.
 pub(super) fn getcwd(thread: &Thread, into: Ptr<u8>, size: usize) -> Result {
     let path = path_to_bytes(&format!("/{}\0", thread.process.fs.directory.borrow().path()?));
     require(path.len() <= libc::PATH_MAX as usize, ENAMETOOLONG)?;
     require(path.len() <= size, ERANGE)?;
-    thread.write_bytes(into, &path).map(|()| path.len())
+    thread.write_bytes(into, &path)?;
+    Ok(path.len())
 }
 
 pub(super) fn chdir(thread: &Thread, name: PathArg) -> Result<()> {

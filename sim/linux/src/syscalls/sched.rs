@@ -1,4 +1,5 @@
-//! The settings of Linux's scheduler. A thread can read back what it has set, but the seed alone decides who runs.
+//! The calls that configure Linux's scheduler: affinity, policies, nice values and I/O priorities. A thread can read
+//! back what it has set, but only the seed decides which thread runs.
 
 use std::rc::Rc;
 
@@ -19,23 +20,31 @@ pub(super) fn sched_yield(thread: &Thread) -> Result<()> {
     Ok(())
 }
 
+/// sched_getaffinity(2). The system call returns the size of the kernel's mask, which is one word here.
 pub(super) fn getaffinity(thread: &Thread, id: i32, len: u32, into: Ptr<u64>) -> Result {
     require(len > 0 && len.is_multiple_of(8), EINVAL)?;
-    thread.write(into, target(thread, id).map_err(|_| ESRCH)?.affinity()).map(|()| size_of::<u64>())
+    let target = target(thread, id).map_err(|_| ESRCH)?;
+    thread.write(into, target.affinity())?;
+    Ok(size_of::<u64>())
 }
 
 pub(super) fn setaffinity(thread: &Thread, id: i32, len: u32, mask: Ptr<u8>) -> Result<()> {
     let bytes = thread.read_bytes(mask, len.min(8) as usize)?;
     let wanted = bytes.iter().rev().fold(0, |mask, byte| mask << 8 | u64::from(*byte));
     let target = target(thread, id).map_err(|_| ESRCH)?;
-    require(wanted << (64 - thread.process.program().cpus) != 0, EINVAL)?;
+    // The mask must include a processor that the node has.
+    let existing = u64::MAX >> (64 - thread.process.program().cpus);
+    require(wanted & existing != 0, EINVAL)?;
     target.scheduling.update(|old| Scheduling { excluded_cpus: !wanted, ..old });
     Ok(())
 }
 
 /// A thread is always on the first processor that it may use.
 pub(super) fn getcpu(thread: &Thread, cpu: Ptr<u32>, node: Ptr<u32>) -> Result<()> {
-    thread.write_optional(cpu, thread.affinity().trailing_zeros()).and(thread.write_optional(node, 0))
+    // Linux attempts both stores, even if the first one fails.
+    let stored_cpu = thread.write_optional(cpu, thread.affinity().trailing_zeros());
+    let stored_node = thread.write_optional(node, 0);
+    stored_cpu.and(stored_node)
 }
 
 /// The lowest and the highest priority of a policy.
@@ -47,29 +56,40 @@ pub(super) fn priorities(policy: i32) -> Result<[i32; 2]> {
     }
 }
 
-/// Sets the priority, and the policy if one is given. The policies for real time need privileges.
+/// sched_setscheduler(2), or sched_setparam(2) if there is no policy.
 pub(super) fn setscheduler(thread: &Thread, id: i32, policy: Option<i32>, priority: Ptr<i32>) -> Result<()> {
     require(!priority.is_null() && policy.is_none_or(|policy| policy >= 0), EINVAL)?;
-    let (priority, target) = (thread.read(priority)?, target(thread, id)?);
+    let priority = thread.read(priority)?;
+    let target = target(thread, id)?;
     let policy = policy.unwrap_or(target.scheduling.get().policy);
     let [lowest, highest] = priorities(policy & !libc::SCHED_RESET_ON_FORK)?;
-    require((lowest..=highest).contains(&priority) && policy != libc::SCHED_DEADLINE, EINVAL)?;
+    require((lowest..=highest).contains(&priority), EINVAL)?;
+    // Only sched_setattr(2) can pass the parameters of this policy.
+    require(policy != libc::SCHED_DEADLINE, EINVAL)?;
+    // Only the real-time policies have higher priorities, and they need privileges.
     require(priority == 0, EPERM)?;
     target.scheduling.update(|old| Scheduling { policy, ..old });
     Ok(())
 }
 
 pub(super) fn getparam(thread: &Thread, id: i32, into: Ptr<i32>) -> Result<()> {
-    require(!into.is_null(), EINVAL).and(target(thread, id)).and_then(|_| thread.write(into, 0))
+    require(!into.is_null(), EINVAL)?;
+    target(thread, id)?;
+    // No thread can have a real-time priority.
+    thread.write(into, 0)
 }
 
-/// The threads that the first two arguments of getpriority(2) name. Those of ioprio_get(2) count from 1.
+/// The threads that the arguments `which` and `who` of getpriority(2) select. ioprio_get(2) has the same choices, but
+/// numbers them from 1.
 fn targets(thread: &Thread, which: i32, who: i32) -> Result<Vec<Rc<Thread>>> {
-    let (table, own_group) = (thread.process.table(), thread.process.relations.group.get());
+    let table = thread.process.table();
+    let own_group = thread.process.relations.group.get();
     let threads_of = |processes: Vec<Rc<Process>>| {
-        require(!processes.is_empty(), ESRCH).map(|()| processes.iter().flat_map(|it| it.threads()).collect())
+        require(!processes.is_empty(), ESRCH)?;
+        Ok(processes.iter().flat_map(|process| process.threads()).collect())
     };
     match which as u32 {
+        // On Linux the nice value belongs to a thread, so this selects only one.
         libc::PRIO_PROCESS => Ok(vec![target(thread, who).map_err(|_| ESRCH)?]),
         libc::PRIO_PGRP => threads_of(table.group(if who == 0 { own_group } else { who })),
         libc::PRIO_USER => threads_of(table.select(|_| [0, USER].contains(&(who as u32)))),
@@ -85,11 +105,11 @@ pub(super) fn getpriority(thread: &Thread, which: i32, who: i32) -> Result<i32> 
 /// A process without privileges can only raise its nice value.
 pub(super) fn setpriority(thread: &Thread, which: i32, who: i32, nice: i32) -> Result<()> {
     let nice = nice.clamp(-20, 19);
-    targets(thread, which, who)?.iter().try_for_each(|target| {
+    for target in targets(thread, which, who)? {
         require(nice >= target.scheduling.get().nice, EACCES)?;
         target.scheduling.update(|old| Scheduling { nice, ..old });
-        Ok(())
-    })
+    }
+    Ok(())
 }
 
 pub(super) fn ioprio_get(thread: &Thread, which: i32, who: i32) -> Result<i32> {
@@ -99,15 +119,18 @@ pub(super) fn ioprio_get(thread: &Thread, which: i32, who: i32) -> Result<i32> {
 pub(super) fn ioprio_set(thread: &Thread, which: i32, who: i32, io_priority: i32) -> Result<()> {
     const REAL_TIME: i32 = 1;
     const IDLE: i32 = 3;
-    let class = io_priority >> 13;
-    require((0..=IDLE).contains(&class), EINVAL).and(require(class != REAL_TIME, EPERM))?;
+    const CLASS_SHIFT: i32 = 13;
+    let class = io_priority >> CLASS_SHIFT;
+    require((0..=IDLE).contains(&class), EINVAL)?;
+    // The real-time class needs privileges.
+    require(class != REAL_TIME, EPERM)?;
     for target in targets(thread, which.wrapping_sub(1), who)? {
         target.scheduling.update(|old| Scheduling { io_priority, ..old });
     }
     Ok(())
 }
 
-/// One thread runs at a time, so each call is a barrier for all of them.
+/// membarrier(2). Only one thread runs at a time, so memory is always ordered, and the commands have nothing to do.
 pub(super) fn membarrier(command: i32, flags: u32) -> Result<i32> {
     /// The global and the private commands, with and without a serializing instruction, and their registrations.
     const COMMANDS: i32 = 0x7F;

@@ -1,5 +1,5 @@
-//! System V shared memory: see sysvipc(7). A segment is a file in memory, so it outlives a kill, but not a loss of
-//! power.
+//! System V shared memory: see sysvipc(7). A segment is backed by a file in memory, so it outlives a kill, but not a
+//! power loss.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -17,7 +17,7 @@ use crate::process::mappings::Mapping;
 use crate::process::{Process, Thread};
 use crate::time::Clock;
 
-/// In the mode of a segment: it is destroyed after its last detachment.
+/// The bit that `IPC_RMID` sets in the mode of a segment. The segment is destroyed once nobody has it attached.
 const SHM_DEST: u32 = 0o1000;
 
 /// The most segments of a node: its `kernel.shmmni`.
@@ -33,12 +33,13 @@ fn mappings_of(process: &Process, segment: &Segment) -> Vec<Mapping> {
     mappings
 }
 
-/// As on Linux, each mapping of each process counts. PostgreSQL finds the orphans of an earlier server by this number.
+/// The value of `shm_nattch`. As on Linux, it counts each mapping of each process. PostgreSQL uses it to detect
+/// processes that an earlier server has left behind.
 fn attachments(thread: &Thread, segment: &Segment) -> usize {
     thread.process.table().select(|_| true).iter().map(|process| mappings_of(process, segment).len()).sum()
 }
 
-/// The segments of the node, after those that are due have been destroyed.
+/// The segments of the node. This function first destroys those that were removed and are no longer attached.
 fn segments(thread: &Thread) -> Vec<Rc<Segment>> {
     let tmpfs = Tmpfs::of_node();
     let mut segments = tmpfs.segments.borrow_mut();
@@ -46,10 +47,14 @@ fn segments(thread: &Thread) -> Vec<Rc<Segment>> {
     segments.clone()
 }
 
-/// The segment with an id, if its mode allows an access.
+/// The segment with an id. Fails with `EACCES` unless its mode allows `access`, which consists of `R_OK`, `W_OK` and
+/// `X_OK`.
 fn find(thread: &Thread, id: i32, access: i32) -> Result<Rc<Segment>> {
     let segment = segments(thread).into_iter().find(|segment| segment.id() == id).ok_or(EINVAL)?;
-    require((segment.status.get().mode >> 6) as i32 & access == access, EACCES).map(|()| segment)
+    // All processes have the same user, so only the owner's permissions matter.
+    let permitted = (segment.status.get().mode >> 6) as i32;
+    require(permitted & access == access, EACCES)?;
+    Ok(segment)
 }
 
 pub(super) fn shmget(thread: &Thread, key: i32, len: u64, flags: i32) -> Result<i32> {
@@ -57,14 +62,18 @@ pub(super) fn shmget(thread: &Thread, key: i32, len: u64, flags: i32) -> Result<
     if let Some(known) = segments.iter().find(|segment| key != IPC_PRIVATE && segment.status.get().key == key) {
         require(flags & (IPC_CREAT | IPC_EXCL) != IPC_CREAT | IPC_EXCL, EEXIST)?;
         require(len <= known.status.get().len, EINVAL)?;
-        return Ok(find(thread, known.id(), (flags >> 6 | flags >> 3 | flags) & 0o7)?.id());
+        // As in Linux's `ipcperms`, a permission is requested if `flags` has it for the owner, the group or others.
+        let access = (flags >> 6 | flags >> 3 | flags) & 0o7;
+        return Ok(find(thread, known.id(), access)?.id());
     }
+
     require(key == IPC_PRIVATE || flags & IPC_CREAT != 0, ENOENT)?;
     require((1..=MEMORY).contains(&len), EINVAL)?;
     require(segments.len() < MAX_SEGMENTS, ENOSPC)?;
     if flags & libc::SHM_HUGETLB != 0 {
         return Err(decline("SHM_HUGETLB", ENOMEM));
     }
+
     let tmpfs = Tmpfs::of_node();
     let status = SegmentStatus {
         key,
@@ -83,19 +92,27 @@ pub(super) fn shmget(thread: &Thread, key: i32, len: u64, flags: i32) -> Result<
 
 pub(super) fn shmat(thread: &Thread, id: i32, address: usize, flags: i32) -> Result {
     let address = if flags & libc::SHM_RND == 0 { address } else { address / PAGE * PAGE };
-    require(address.is_multiple_of(PAGE) && (address != 0 || flags & SHM_REMAP == 0), EINVAL)?;
-    let (access, mode, protection) = match flags & SHM_RDONLY {
-        0 => (R_OK | W_OK, libc::O_RDWR, PROT_READ | PROT_WRITE),
-        _ => (R_OK, libc::O_RDONLY, PROT_READ),
+    require(address.is_multiple_of(PAGE), EINVAL)?;
+    // `SHM_REMAP` replaces the mappings at an address, so it needs one.
+    require(address != 0 || flags & SHM_REMAP == 0, EINVAL)?;
+
+    let (access, mode, mut protection) = if flags & SHM_RDONLY == 0 {
+        (R_OK | W_OK, libc::O_RDWR, PROT_READ | PROT_WRITE)
+    } else {
+        (R_OK, libc::O_RDONLY, PROT_READ)
     };
-    let protection = protection | if flags & libc::SHM_EXEC == 0 { 0 } else { libc::PROT_EXEC };
+    if flags & libc::SHM_EXEC != 0 {
+        protection |= libc::PROT_EXEC;
+    }
     let placement = match (address, flags & SHM_REMAP) {
         (0, _) => 0,
         (_, 0) => libc::MAP_FIXED_NOREPLACE,
         _ => libc::MAP_FIXED,
     };
+
     let segment = find(thread, id, access)?;
-    let (status, open) = (segment.status.get(), OpenFile::new(Object::Memory(segment.file.clone()), mode));
+    let status = segment.status.get();
+    let open = OpenFile::new(Object::Memory(segment.file.clone()), mode);
     let request = MapRequest { address, len: status.len as usize, protection, flags: libc::MAP_SHARED | placement };
     let address = thread.process.memory().map_file(request, &open, 0).map_err(|_| EINVAL)?;
     segment.status.set(SegmentStatus { attached: now(), last_user: thread.process.id, ..status });
@@ -104,11 +121,15 @@ pub(super) fn shmat(thread: &Thread, id: i32, address: usize, flags: i32) -> Res
 
 pub(super) fn shmdt(thread: &Thread, address: usize) -> Result<()> {
     for segment in segments(thread) {
+        // munmap(2) or mprotect(2) may have split the attachment. Its parts are those that place offset 0 at `address`.
         let mut parts = mappings_of(&thread.process, &segment);
         parts.retain(|part| part.range.start.wrapping_sub(part.offset as usize) == address);
         if !parts.is_empty() {
             segment.status.update(|old| SegmentStatus { detached: now(), last_user: thread.process.id, ..old });
-            return parts.iter().try_for_each(|part| super::mmap::munmap(thread, part.range.start, part.range.len()));
+            for part in &parts {
+                super::mmap::munmap(thread, part.range.start, part.range.len())?;
+            }
+            return Ok(());
         }
     }
     Err(EINVAL)
@@ -123,9 +144,10 @@ pub(super) fn shmctl(thread: &Thread, id: i32, operation: i32, at: Ptr<SegmentSt
     match operation {
         libc::IPC_STAT => thread.write(at, SegmentStatus { attachments: attachments(thread, &segment), ..old })?,
         libc::IPC_SET => {
-            let mode = old.mode & !0o777 | thread.read(at)?.mode & 0o777;
+            let mode = (old.mode & !0o777) | (thread.read(at)?.mode & 0o777);
             segment.status.set(SegmentStatus { mode, changed: now(), ..old });
         }
+        // `IPC_RMID` frees the key at once, although the segment lasts while it is attached.
         _ => segment.status.set(SegmentStatus { key: IPC_PRIVATE, mode: old.mode | SHM_DEST, ..old }),
     }
     Ok(())

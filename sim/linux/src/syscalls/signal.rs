@@ -18,15 +18,19 @@ fn check_size(size: usize) -> Result<()> {
     require(size == size_of::<SignalSet>(), EINVAL)
 }
 
-/// Reads a set of signals that comes with its size.
+/// Reads a set of signals whose size the caller has passed with it. `SIGKILL` and `SIGSTOP` are silently removed, since
+/// they can be neither blocked nor waited for.
 pub(super) fn read_set(thread: &Thread, set: Ptr<SignalSet>, size: usize) -> Result<SignalSet> {
-    check_size(size).and_then(|()| thread.read(set)).map(|set| set & !UNBLOCKABLE)
+    check_size(size)?;
+    Ok(thread.read(set)? & !UNBLOCKABLE)
 }
 
 pub(super) fn sigaction(thread: &Thread, signal: i32, new: Ptr<Action>, old: Ptr<Action>, size: usize) -> Result<()> {
     check_size(size)?;
     let new = thread.read_optional(new)?;
-    require(SIGNALS.contains(&signal) && (new.is_none() || set_of(signal) & UNBLOCKABLE == 0), EINVAL)?;
+    require(SIGNALS.contains(&signal), EINVAL)?;
+    // The actions of `SIGKILL` and `SIGSTOP` can be read, but not changed.
+    require(new.is_none() || set_of(signal) & UNBLOCKABLE == 0, EINVAL)?;
     let before = thread.process.signals.action(signal);
     if let Some(action) = new {
         thread.process.set_action(signal, action);
@@ -43,6 +47,7 @@ pub(super) fn sigprocmask(
 ) -> Result<()> {
     check_size(size)?;
     let before = thread.blocked();
+    // Without a new set, `how` is ignored, even if it is invalid.
     if let Some(set) = thread.read_optional(new)? {
         thread.set_blocked(match how {
             libc::SIG_BLOCK => before | set,
@@ -56,12 +61,15 @@ pub(super) fn sigprocmask(
 
 pub(super) fn sigpending(thread: &Thread, into: Ptr<SignalSet>, size: usize) -> Result<()> {
     let pending = (thread.pending_signals() & thread.blocked()).to_ne_bytes();
+    // Unlike the other calls, this one accepts a set that is too short.
     thread.write_bytes(into.cast(), pending.get(..size).ok_or(EINVAL)?)
 }
 
 pub(super) fn sigaltstack(thread: &Thread, new: Ptr<SignalStack>, old: Ptr<SignalStack>) -> Result<()> {
     let before = thread.alternate_stack();
-    thread.read_optional(new)?.map_or(Ok(()), |stack| thread.set_alternate_stack(stack))?;
+    if let Some(stack) = thread.read_optional(new)? {
+        thread.set_alternate_stack(stack)?;
+    }
     thread.write_optional(old, before)
 }
 
@@ -70,6 +78,7 @@ pub(super) async fn sigsuspend(thread: &Thread, mask: Ptr<SignalSet>, size: usiz
     pause(thread).await
 }
 
+/// pause(2). Only a signal ends the wait, so the call always fails with `EINTR`.
 pub(super) async fn pause(thread: &Thread) -> Result<()> {
     thread.wait::<()>(None, &mut |_| None).await.map(drop).map_err(without_restart)
 }
@@ -90,9 +99,11 @@ pub(super) async fn sigtimedwait(
         _ => thread.wait_without_restart(span.map(|span| thread.process.clocks.after(span)), &mut attempt).await?,
     };
     let info = info.ok_or(EAGAIN)?;
-    thread.write_optional(into, info).map(|()| info.signal)
+    thread.write_optional(into, info)?;
+    Ok(info.signal)
 }
 
+/// signalfd(2). It creates a descriptor if `fd` is -1, and otherwise changes the signals of an existing one.
 pub(super) fn signalfd(thread: &Thread, fd: Fd, signals: SignalSet, flags: i32) -> Result<Fd> {
     require(flags & !DESCRIPTOR_FLAGS == 0, EINVAL)?;
     if fd == Fd(-1) {
@@ -111,6 +122,7 @@ fn send(process: &Process, target: Option<i32>, info: SigInfo) -> Result<()> {
     }
     require(SIGNALS.contains(&info.signal), EINVAL)?;
     if info.signal >= SIGRTMIN && process.queued_signals() as u64 >= process.limits.soft(libc::RLIMIT_SIGPENDING) {
+        // The queue is full. That is an error for sigqueue(3) and tgkill(2), but kill(2) never reports it.
         return require(info.code == SI_USER, EAGAIN);
     }
     match target {
@@ -122,6 +134,7 @@ fn send(process: &Process, target: Option<i32>, info: SigInfo) -> Result<()> {
 
 pub(super) fn kill(thread: &Thread, id: i32, signal: i32) -> Result<()> {
     let (sender, table) = (&thread.process, thread.process.table());
+    // kill(2) selects one process, the caller's group, all other processes, or the group `-id`.
     let targets = match id {
         1.. => vec![pid::target(thread, id)?],
         0 => table.group(sender.relations.group.get()),
@@ -129,13 +142,19 @@ pub(super) fn kill(thread: &Thread, id: i32, signal: i32) -> Result<()> {
         _ => table.process_or_group(id),
     };
     require(!targets.is_empty(), ESRCH)?;
-    targets.iter().try_for_each(|process| send(process, None, SigInfo::from_process(signal, SI_USER, sender.id)))
+    for process in &targets {
+        send(process, None, SigInfo::from_process(signal, SI_USER, sender.id))?;
+    }
+    Ok(())
 }
 
-/// tgkill(2), and without a process tkill(2).
+/// tgkill(2), or tkill(2) if no process is given.
 pub(super) fn tgkill(thread: &Thread, process: Option<i32>, target: i32, signal: i32) -> Result<()> {
     require(process.is_none_or(|id| id > 0) && target > 0, EINVAL)?;
-    let process = process.map_or_else(|| pid::target(thread, target), |id| thread.process.table().get(id))?;
+    let process = match process {
+        Some(id) => thread.process.table().get(id)?,
+        None => pid::target(thread, target)?,
+    };
     send(&process, Some(target), SigInfo::from_process(signal, SI_TKILL, thread.process.id))
 }
 
@@ -145,10 +164,13 @@ pub(super) fn pidfd_send_signal(thread: &Thread, fd: Fd, signal: i32, info: Ptr<
     if info.is_null() { kill(thread, id, signal) } else { queue(thread, id, None, signal, info) }
 }
 
-/// rt_sigqueueinfo(2), and with a thread rt_tgsigqueueinfo(2).
+/// rt_sigqueueinfo(2), or rt_tgsigqueueinfo(2) if a target thread is given.
 pub(super) fn queue(thread: &Thread, process: i32, target: Option<i32>, signal: i32, info: Ptr<SigInfo>) -> Result<()> {
     let info = SigInfo { signal, ..thread.read(info)? };
-    // Only a thread that signals itself may claim to be the kernel.
-    require(info.code < 0 && info.code != SI_TKILL || target.unwrap_or(process) == thread.id, EPERM)?;
+    // These codes claim that the signal comes from the kernel, kill(2) or tgkill(2). A thread may use them only when it
+    // signals itself.
+    if info.code >= 0 || info.code == SI_TKILL {
+        require(target.unwrap_or(process) == thread.id, EPERM)?;
+    }
     send(&*thread.process.table().get(process)?, target, info)
 }

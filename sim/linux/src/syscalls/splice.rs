@@ -1,4 +1,8 @@
-//! Transfers between two descriptors. Each is a read and a write, so the faults of both act on it.
+//! The calls that transfer data between two descriptors: sendfile(2), copy_file_range(2), splice(2), tee(2) and
+//! vmsplice(2).
+//!
+//! Linux shares pages between the two sides where it can. Here each transfer is a read followed by a write, so the
+//! faults of both affect it.
 
 use libc::{MSG_DONTWAIT, O_APPEND, O_NONBLOCK, SPLICE_F_NONBLOCK};
 use seedbed_core::base::wait_queue::{ERR, IN, OUT};
@@ -12,10 +16,15 @@ use crate::fd::stream::Pollable;
 use crate::fd::{Object, OpenFile};
 use crate::process::Thread;
 
-/// One end of a transfer: an open file, and the offset that the caller has given in place of its own.
+/// `SPLICE_F_MOVE`, `SPLICE_F_NONBLOCK`, `SPLICE_F_MORE` and `SPLICE_F_GIFT`. Only the second has an effect.
+const SPLICE_FLAGS: u32 = 0xF;
+
+/// The source or the destination of a transfer.
 struct End {
     file: std::rc::Rc<OpenFile>,
+    /// The offset that the caller has passed. If there is one, the file offset is neither used nor changed.
     offset: Option<u64>,
+    /// Where that offset was read, and where it is stored after the transfer.
     offset_at: Ptr<i64>,
 }
 
@@ -23,7 +32,10 @@ impl End {
     fn new(thread: &Thread, fd: Fd, offset_at: Ptr<i64>) -> Result<End> {
         let file = thread.open_file(fd)?;
         require(offset_at.is_null() || file.pollable().is_none(), ESPIPE)?;
-        let offset = thread.read_optional(offset_at)?.map(u64::try_from).transpose().map_err(|_| EINVAL)?;
+        let offset = match thread.read_optional(offset_at)? {
+            Some(offset) => Some(u64::try_from(offset).map_err(|_| EINVAL)?),
+            None => None,
+        };
         Ok(End { file, offset, offset_at })
     }
 
@@ -44,19 +56,26 @@ impl End {
     }
 
     fn store_offset(&self, thread: &Thread) -> Result<()> {
-        self.offset.map_or(Ok(()), |offset| thread.write(self.offset_at, offset as i64))
+        match self.offset {
+            Some(offset) => thread.write(self.offset_at, offset as i64),
+            None => Ok(()),
+        }
     }
 }
 
-fn ends(thread: &Thread, from: (Fd, Ptr<i64>), to: (Fd, Ptr<i64>)) -> Result<[End; 2]> {
-    let [from, to] = [End::new(thread, from.0, from.1)?, End::new(thread, to.0, to.1)?];
+/// Looks up the source and the destination, each given as a descriptor and a pointer to an offset.
+fn ends(thread: &Thread, (from, from_offset): (Fd, Ptr<i64>), (to, to_offset): (Fd, Ptr<i64>)) -> Result<[End; 2]> {
+    let from = End::new(thread, from, from_offset)?;
+    let to = End::new(thread, to, to_offset)?;
     require(from.file.is_readable() && to.file.is_writable(), EBADF)?;
     Ok([from, to])
 }
 
-/// Copies from a file until its end, or until a write is short.
+/// Copies up to `len` bytes from a regular file. It stops early at the end of that file, or after a short write.
 async fn copy_from_file(thread: &Thread, [from, to]: &mut [End; 2], len: usize, extra_flags: i32) -> Result {
-    let (len, mut copied, mut bytes) = (len.min(MAX_TRANSFER), 0, Vec::new());
+    let len = len.min(MAX_TRANSFER);
+    let mut copied = 0;
+    let mut bytes = Vec::new();
     while copied < len {
         bytes.clear();
         let step = async {
@@ -64,6 +83,7 @@ async fn copy_from_file(thread: &Thread, [from, to]: &mut [End; 2], len: usize, 
             if bytes.is_empty() { Ok(0) } else { to.write(thread, &bytes, extra_flags).await }
         };
         let written = match step.await {
+            // A call that has copied something returns that count instead of the error.
             Err(_) if copied > 0 => break,
             written => written?,
         };
@@ -76,23 +96,29 @@ async fn copy_from_file(thread: &Thread, [from, to]: &mut [End; 2], len: usize, 
             break;
         }
     }
-    from.store_offset(thread).and(to.store_offset(thread)).map(|()| copied)
+
+    // Both offsets are stored, even if the first store fails.
+    let stored_from = from.store_offset(thread);
+    let stored_to = to.store_offset(thread);
+    stored_from.and(stored_to)?;
+    Ok(copied)
 }
 
 pub(super) async fn sendfile(thread: &Thread, to: Fd, from: Fd, offset: Ptr<i64>, len: usize) -> Result {
     let mut ends = ends(thread, (from, offset), (to, Ptr::NULL))?;
     require(isize::try_from(len).is_ok(), EINVAL)?;
-    if ends[1].pipe().is_some() && len == 0 {
-        return Ok(0);
+    let [from, to] = &ends;
+    // With a pipe as its destination, the call behaves as splice(2) does.
+    if to.pipe().is_some() {
+        return if len == 0 { Ok(0) } else { to_pipe(thread, &mut ends, len, 0).await };
     }
-    if ends[1].pipe().is_some() {
-        return to_pipe(thread, &mut ends, len, 0).await;
-    }
-    require(ends[0].file.is_file() && !ends[1].file.has(O_APPEND), EINVAL)?;
+    // sendfile(2) documents `EINVAL` for a source that cannot be mapped, and for a destination with `O_APPEND`.
+    require(from.file.is_file() && !to.file.has(O_APPEND), EINVAL)?;
     copy_from_file(thread, &mut ends, len, 0).await
 }
 
-/// No file system of the model shares extents, so the copy has to be synced like any write.
+/// copy_file_range(2). No simulated file system shares extents between files, so the copy has to be synced like any
+/// other write.
 pub(super) async fn copy_file_range(
     thread: &Thread,
     from: (Fd, Ptr<i64>),
@@ -100,15 +126,22 @@ pub(super) async fn copy_file_range(
     len: usize,
     flags: u32,
 ) -> Result {
-    let files = [thread.open_file(from.0)?, thread.open_file(to.0)?];
+    let (from_fd, _) = from;
+    let (to_fd, _) = to;
+    let files = [thread.open_file(from_fd)?, thread.open_file(to_fd)?];
     require(flags == 0, EINVAL)?;
     require(files.iter().all(|file| file.directory().is_err()), EISDIR)?;
     require(files.iter().all(|file| file.is_file()), EINVAL)?;
+
     let mut ends = ends(thread, from, to)?;
     let [from, to] = &ends;
     require(!to.file.has(O_APPEND), EBADF)?;
+    // Each kind of object stands for one file system, and the call does not copy between file systems.
     require(std::mem::discriminant(&from.file.object) == std::mem::discriminant(&to.file.object), EXDEV)?;
-    require(from.position().checked_add(len as u64).and(to.position().checked_add(len as u64)).is_some(), EOVERFLOW)?;
+    let can_advance = |end: &End| end.position().checked_add(len as u64).is_some();
+    require(can_advance(from) && can_advance(to), EOVERFLOW)?;
+
+    // Within one file the ranges must not overlap. That is checked after the length is cut to the end of the source.
     let source = from.file.metadata().await?;
     let len = (len as u64).min(source.len.saturating_sub(from.position()));
     let overlaps = source.inode == to.file.metadata().await?.inode && from.position().abs_diff(to.position()) < len;
@@ -126,27 +159,32 @@ pub(super) async fn splice(
     if len == 0 {
         return Ok(0);
     }
-    require(flags & !0xF == 0, EINVAL)?;
+    require(flags & !SPLICE_FLAGS == 0, EINVAL)?;
     let mut ends = ends(thread, from, to)?;
     let flags = if flags & SPLICE_F_NONBLOCK == 0 { 0 } else { MSG_DONTWAIT };
-    match [ends[0].pipe(), ends[1].pipe()] {
-        [Some(first), Some(second)] if first.is_same_pipe(second) => Err(EINVAL),
-        [_, Some(_)] => to_pipe(thread, &mut ends, len, flags).await,
-        [Some(_), None] if !ends[1].file.has(O_APPEND) => from_pipe(thread, &mut ends, len, flags).await,
+    // At least one end must be a pipe.
+    let [from, to] = &ends;
+    match (from.pipe(), to.pipe()) {
+        (Some(source), Some(target)) if source.is_same_pipe(target) => Err(EINVAL),
+        (_, Some(_)) => to_pipe(thread, &mut ends, len, flags).await,
+        (Some(_), None) if !to.file.has(O_APPEND) => from_pipe(thread, &mut ends, len, flags).await,
         _ => Err(EINVAL),
     }
 }
 
 /// tee(2): copies bytes from one pipe to another, and leaves them in the first.
 pub(super) async fn tee(thread: &Thread, from: Fd, to: Fd, len: usize, flags: u32) -> Result {
-    require(flags & !0xF == 0, EINVAL)?;
+    require(flags & !SPLICE_FLAGS == 0, EINVAL)?;
     if len == 0 {
         return Ok(0);
     }
     let [from, to] = ends(thread, (from, Ptr::NULL), (to, Ptr::NULL))?;
-    let (source, target) = from.pipe().zip(to.pipe()).filter(|(one, other)| !one.is_same_pipe(other)).ok_or(EINVAL)?;
+    let (Some(source), Some(target)) = (from.pipe(), to.pipe()) else { return Err(EINVAL) };
+    require(!source.is_same_pipe(target), EINVAL)?;
+
     let flags = if flags & SPLICE_F_NONBLOCK == 0 { 0 } else { MSG_DONTWAIT };
-    let (room, mut bytes) = (wait_for_room(thread, &to.file, flags).await?, Vec::new());
+    let room = wait_for_room(thread, &to.file, flags).await?;
+    let mut bytes = Vec::new();
     until_ready(thread, &from.file, IN, flags, &mut || source.peek(len.min(room), &mut bytes)).await?;
     if !bytes.is_empty() {
         target.push(&bytes);
@@ -156,10 +194,10 @@ pub(super) async fn tee(thread: &Thread, from: Fd, to: Fd, len: usize, flags: u3
 
 /// vmsplice(2), which copies as a write or a read of the pipe does.
 pub(super) async fn vmsplice(thread: &Thread, fd: Fd, buffers: Buffers, flags: u32) -> Result {
-    require(flags & !0xF == 0, EINVAL)?;
+    require(flags & !SPLICE_FLAGS == 0, EINVAL)?;
     let file = thread.open_file(fd)?;
     require(file.downcast::<PipeEnd>().is_some(), EBADF)?;
-    let (blocks, flags) = if flags & SPLICE_F_NONBLOCK == 0 { (true, 0) } else { (false, libc::RWF_NOWAIT) };
+    let blocks = flags & SPLICE_F_NONBLOCK == 0;
     if file.is_writable() {
         // Unlike write(2), it returns as soon as the pipe has taken something.
         if blocks && buffers.len() > 0 {
@@ -167,18 +205,22 @@ pub(super) async fn vmsplice(thread: &Thread, fd: Fd, buffers: Buffers, flags: u
         }
         super::read_write::write(thread, fd, buffers, None, libc::RWF_NOWAIT).await
     } else {
+        let flags = if blocks { 0 } else { libc::RWF_NOWAIT };
         super::read_write::read(thread, fd, buffers, None, flags).await
     }
 }
 
-/// Waits until a pipe has room, and returns how many bytes it takes.
+/// Waits until a pipe has room, and returns the number of bytes that fit. Like a write, it raises `SIGPIPE` if the pipe
+/// has no reader.
 async fn wait_for_room(thread: &Thread, file: &OpenFile, flags: i32) -> Result {
     let pipe: &PipeEnd = file.downcast().expect("the caller has checked that");
-    let mut room = || match pipe.events() {
-        events if events & ERR != 0 => Err(EPIPE),
-        events => require(events & OUT != 0, EAGAIN).map(|()| pipe.room()),
+    let mut attempt = || {
+        let events = pipe.events();
+        require(events & ERR == 0, EPIPE)?;
+        require(events & OUT != 0, EAGAIN)?;
+        Ok(pipe.room())
     };
-    let room = until_ready(thread, file, OUT, flags, &mut room).await;
+    let room = until_ready(thread, file, OUT, flags, &mut attempt).await;
     if room == Err(EPIPE) {
         thread.raise(libc::SIGPIPE);
     }
@@ -187,18 +229,22 @@ async fn wait_for_room(thread: &Thread, file: &OpenFile, flags: i32) -> Result {
 
 /// Waits for room in the pipe, and fills it with what the source has.
 async fn to_pipe(thread: &Thread, ends: &mut [End; 2], len: usize, flags: i32) -> Result {
-    let (source, target) = (ends[0].file.clone(), ends[1].file.clone());
+    let [from, to] = &*ends;
+    let source = from.file.clone();
+    let target = to.file.clone();
     let pipe: &PipeEnd = target.downcast().expect("the caller has checked that");
     let len = len.min(wait_for_room(thread, &target, flags).await?);
+    if source.is_file() {
+        return copy_from_file(thread, ends, len, O_NONBLOCK).await;
+    }
+
     let mut bytes = Vec::new();
     let mut read = || match &source.object {
         Object::Socket(socket) => socket.receive(len, 0, &mut bytes).map(drop),
         Object::Stream(stream) => stream.read(thread, len, &mut bytes),
         _ => Err(EINVAL),
     };
-    if source.is_file() {
-        return copy_from_file(thread, ends, len, O_NONBLOCK).await;
-    }
+    // `O_NONBLOCK` on the pipe also makes the read from the source non-blocking.
     until_ready(thread, &source, IN, flags | message_flags(target.flags.get()), &mut read).await?;
     if !bytes.is_empty() {
         pipe.push(&bytes);
@@ -208,14 +254,18 @@ async fn to_pipe(thread: &Thread, ends: &mut [End; 2], len: usize, flags: i32) -
 
 /// Waits for bytes in the pipe, and removes those that the target takes.
 async fn from_pipe(thread: &Thread, [from, to]: &mut [End; 2], len: usize, flags: i32) -> Result {
-    let (pipe, mut bytes) = (from.pipe().expect("the caller has checked that"), Vec::new());
+    let pipe = from.pipe().expect("the caller has checked that");
+    let mut bytes = Vec::new();
     until_ready(thread, &from.file, IN, flags, &mut || pipe.peek(len, &mut bytes)).await?;
     if bytes.is_empty() {
         return Ok(0);
     }
-    // The write may wait, and no other reader must get the same bytes meanwhile.
+
+    // The write may block, and no other reader must get the same bytes meanwhile. So they are removed first, and those
+    // that were not written are put back.
     pipe.consume(bytes.len());
     let written = to.write(thread, &bytes, 0).await;
     pipe.put_back(&bytes[written.unwrap_or(0)..]);
-    to.store_offset(thread).and(written)
+    to.store_offset(thread)?;
+    written
 }

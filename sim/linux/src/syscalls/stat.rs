@@ -1,4 +1,6 @@
-//! The status of files and of the file system, and the calls that change it. The process owns all files.
+//! stat(2), statfs(2) and access(2), and the calls that change the mode, the owner and the times of a file.
+//!
+//! All files belong to the one user that programs run as.
 
 use libc::{AT_EMPTY_PATH, AT_NO_AUTOMOUNT, AT_SYMLINK_NOFOLLOW, S_IFMT, UTIME_NOW, UTIME_OMIT};
 use seedbed_core::api::fs::{Metadata, names};
@@ -18,10 +20,10 @@ use crate::process::Thread;
 /// The flags that say which file a path names.
 const LOOKUP_FLAGS: i32 = AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH;
 
-/// The status of a file, by the flags of fstatat(2).
+/// The metadata of the file that a path and the flags of fstatat(2) select.
 async fn status(thread: &Thread, name: PathArg, flags: i32) -> Result<Metadata> {
     require(flags & !(LOOKUP_FLAGS | AT_NO_AUTOMOUNT | libc::AT_STATX_SYNC_TYPE) == 0, EINVAL)?;
-    // The status of an open file comes from the device, which may have failed.
+    // With an empty path the call is fstat(2). That asks the open file, which fails if its disk has failed.
     if name.at != Fd::CWD && flags & AT_EMPTY_PATH != 0 && (name.path.is_null() || thread.read(name.path)? == 0) {
         return thread.file(name.at)?.metadata().await;
     }
@@ -45,17 +47,19 @@ pub(super) async fn faccessat(thread: &Thread, name: PathArg, wanted: i32, flags
     Ok(caller().may(wanted, status(thread, name, flags & LOOKUP_FLAGS).await?.attributes)?)
 }
 
-/// What a call with a descriptor in place of a path means, such as fchmod(2).
+/// The file that a call such as fchmod(2) acts on. A descriptor with `O_PATH` fails with `EBADF`.
 pub(super) fn open_file(thread: &Thread, fd: Fd) -> Result<Resolved> {
-    thread.open_file(fd).and_then(|_| of_descriptor(thread, fd))
+    thread.open_file(fd)?;
+    of_descriptor(thread, fd)
 }
 
-/// What a call with a path and the flags of fchownat(2) means.
+/// The file that a call such as fchownat(2) acts on, given its path and its `AT_` flags.
 pub(super) fn named_file(thread: &Thread, name: PathArg, flags: i32) -> Result<Resolved> {
-    require(flags & !LOOKUP_FLAGS == 0, EINVAL).and_then(|()| name.existing(thread, flags))
+    require(flags & !LOOKUP_FLAGS == 0, EINVAL)?;
+    name.existing(thread, flags)
 }
 
-/// Changes the mode or the times of a file. Those of pipes and sockets are not kept.
+/// Changes the mode or the times of a file. For a pipe or a socket the call succeeds, but nothing is stored.
 async fn change(
     thread: &Thread,
     file: Resolved,
@@ -72,6 +76,7 @@ async fn change(
                 in_memory(file);
             }
         }
+        // On Linux the devices belong to root.
         Resolved::Device(_) => return Err(EPERM),
         Resolved::File(_) | Resolved::Directory(_) | Resolved::Link { .. } => return Err(EROFS),
     }
@@ -79,25 +84,32 @@ async fn change(
 }
 
 pub(super) async fn chmod(thread: &Thread, file: Resolved, mode: u32) -> Result<()> {
+    // The mode of a symbolic link cannot be changed.
     require(!file.metadata().await?.is_symlink(), EOPNOTSUPP)?;
-    change(thread, file, "chmod", &|old| Attributes { mode: old.mode & S_IFMT | mode & 0o7777, ..old }).await
+    change(thread, file, "chmod", &|old| Attributes { mode: (old.mode & S_IFMT) | (mode & 0o7777), ..old }).await
 }
 
-/// A process without privileges cannot give a file away. -1 leaves an id as it is.
+/// chown(2). Without privileges, each id can only be set to the value that it has, or be left alone with -1. The file
+/// is passed only so that a failed lookup is reported first.
 pub(super) fn chown(_: Resolved, user: i32, group: i32) -> Result<()> {
     require([user, group].iter().all(|id| [USER as i32, -1].contains(id)), EPERM)
 }
 
-/// Without a path it is futimens(3). Without times it sets both to the present.
+/// utimensat(2). With a null path it acts on the descriptor, as futimens(3) does. Without `times` it sets both times to
+/// the present.
 pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Timespec; 2]>, flags: i32) -> Result<()> {
     let times = times.unwrap_or([Timespec { seconds: 0, nanos: UTIME_NOW }; 2]);
+    // With nothing to change, Linux succeeds without even looking up the file.
     if times.iter().all(|time| time.nanos == UTIME_OMIT) {
         return Ok(());
     }
-    let file = match name.path.is_null() && name.at != Fd::CWD {
-        true => require(flags == 0, EINVAL).and_then(|()| open_file(thread, name.at))?,
-        false => named_file(thread, name, flags)?,
+    let file = if name.path.is_null() && name.at != Fd::CWD {
+        require(flags == 0, EINVAL)?;
+        open_file(thread, name.at)?
+    } else {
+        named_file(thread, name, flags)?
     };
+
     let [atime, mtime] = times.map(|Timespec { seconds, nanos }| match nanos {
         UTIME_OMIT => Ok(None),
         UTIME_NOW => Ok(Some(caller().now)),
@@ -122,24 +134,29 @@ pub(super) async fn utime(thread: &Thread, name: PathArg, times: Ptr<[i64; 2]>) 
     utimensat(thread, name, times, 0).await
 }
 
-/// The file system of a file. What lies over the disk is counted as a part of it, except for the kernel's own.
+/// statfs(2). Files that overlay the disk count as a part of its file system, except for those in `/proc`, `/dev/shm`
+/// and `/sys/fs/cgroup`.
 pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Result<()> {
     /// `ST_VALID` and `ST_NOATIME`.
     const FLAGS: u64 = 0x20 | 0x400;
     const INODES: u64 = 1 << 26;
+
     let path = match &file {
         Resolved::SharedMemory(_) => "dev/shm".to_owned(),
+        // A file in memory without a name, such as a memfd, which Linux also keeps in a tmpfs.
         Resolved::Open(open) if open.is_file() => "dev/shm".to_owned(),
         Resolved::File(file) => file.path.clone(),
         Resolved::Directory(directory) => directory.path()?,
         _ => String::new(),
     };
     let (magic, (size, free)) = match &path {
+        // By default, a tmpfs may use half of the memory.
         path if path.starts_with("dev/shm") => (libc::TMPFS_MAGIC, (MEMORY / 2, MEMORY / 2)),
         path if path.starts_with("sys/fs/cgroup") => (libc::CGROUP2_SUPER_MAGIC, (0, 0)),
         path if path.split('/').next() == Some("proc") => (libc::PROC_SUPER_MAGIC, (0, 0)),
         _ => world::with(|world| (magic_of(world.disk().file_system()), world.disk().usage())),
     };
+
     let status = Statfs {
         magic: magic as u64,
         block_size: BLOCK,
@@ -158,7 +175,7 @@ pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Resu
 
 fn magic_of(model: FileSystem) -> i64 {
     match model {
-        // No real file system has it, so a program cannot rely on what one of them promises.
+        // No real file system has this number, so a program cannot assume the guarantees of any of them.
         FileSystem::Posix => 0x05EE_DBED,
         FileSystem::Ext4 => libc::EXT4_SUPER_MAGIC,
         FileSystem::Xfs => libc::XFS_SUPER_MAGIC,

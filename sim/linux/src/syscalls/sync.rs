@@ -8,7 +8,7 @@ use crate::fd::Object;
 use crate::fd::pipe::PipeEnd;
 use crate::process::Thread;
 
-/// Only `POSIX_FADV_DONTNEED` has an effect, and that on the whole file.
+/// posix_fadvise(2). Only `POSIX_FADV_DONTNEED` has an effect, and it applies to the whole file.
 pub(super) async fn fadvise(thread: &Thread, fd: Fd, len: i64, advice: i32) -> Result<()> {
     let open = thread.open_file(fd)?;
     require(open.downcast::<PipeEnd>().is_none(), ESPIPE)?;
@@ -19,17 +19,24 @@ pub(super) async fn fadvise(thread: &Thread, fd: Fd, len: i64, advice: i32) -> R
     Ok(())
 }
 
+/// readahead(2), which only checks its descriptor.
 pub(super) fn readahead(thread: &Thread, fd: Fd) -> Result<()> {
     let open = thread.open_file(fd)?;
-    require(open.is_readable(), EBADF).and(require(open.is_file(), EINVAL))
+    require(open.is_readable(), EBADF)?;
+    require(open.is_file(), EINVAL)
 }
 
+/// sync_file_range(2), which only checks its arguments. On Linux it guarantees no durability either, because it writes
+/// no metadata and does not flush the disk's cache.
 pub(super) fn sync_file_range(thread: &Thread, fd: Fd, offset: i64, len: i64, flags: u32) -> Result<()> {
     let open = thread.open_file(fd)?;
-    require(flags & !7 == 0 && offset >= 0 && len >= 0 && offset.checked_add(len).is_some(), EINVAL)?;
+    let known = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    require(flags & !known == 0, EINVAL)?;
+    require(offset >= 0 && len >= 0 && offset.checked_add(len).is_some(), EINVAL)?;
     require(open.pollable().is_none(), ESPIPE)
 }
 
+/// syncfs(2), which syncs the file system of a descriptor. Only the disk has anything to sync.
 pub(super) async fn syncfs(thread: &Thread, fd: Fd) -> Result<()> {
     if let Object::Regular(_) | Object::Directory(_) = thread.open_file(fd)?.object {
         fs::names::syncfs().await?;

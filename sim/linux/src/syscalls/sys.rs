@@ -1,4 +1,5 @@
-//! The identity and the limits of a process, and the system information that it sees, which is the same on every host.
+//! The calls on the credentials and the limits of a process, prctl(2), getrandom(2), and the calls that describe the
+//! system. No answer depends on the host.
 
 use seedbed_core::api::node;
 
@@ -31,8 +32,11 @@ structures! {
 
 pub(super) fn prlimit(thread: &Thread, id: i32, resource: u32, new: Ptr<Rlimit>, old: Ptr<Rlimit>) -> Result<()> {
     let limits = &super::pid::target(thread, id)?.limits;
-    let (new, before) = (thread.read_optional(new)?, limits.get(resource)?);
-    new.map_or(Ok(()), |limit| limits.set(resource, limit))?;
+    let new = thread.read_optional(new)?;
+    let before = limits.get(resource)?;
+    if let Some(limit) = new {
+        limits.set(resource, limit)?;
+    }
     thread.write_optional(old, before)
 }
 
@@ -40,15 +44,18 @@ pub(super) fn getrandom(thread: &Thread, into: Ptr<u8>, len: usize, flags: u32) 
     require(flags & !(libc::GRND_NONBLOCK | libc::GRND_RANDOM | libc::GRND_INSECURE) == 0, EINVAL)?;
     require(len == 0 || thread.memory.has(into.address, 1), EFAULT)?;
     let bytes: Vec<u8> = thread.random_bytes().take(len.min(MAX_RANDOM)).collect();
-    thread.write_bytes(into, &bytes).map(|()| bytes.len())
+    thread.write_bytes(into, &bytes)?;
+    Ok(bytes.len())
 }
 
+/// uname(2). The fields are the system, the host name, the release, the version, the machine and the domain name.
 pub(super) fn uname(thread: &Thread, into: Ptr<[[u8; 65]; 6]>) -> Result<()> {
     thread.write(into, ["Linux", &node::this().name(), RELEASE, "#1", "x86_64", "(none)"].map(text_field))
 }
 
 pub(super) fn sysinfo(thread: &Thread, into: Ptr<SystemInformation>) -> Result<()> {
-    let (uptime, processes) = (Clock::Monotonic.now().as_secs(), thread.process.thread_count() as u64);
+    let uptime = Clock::Monotonic.now().as_secs();
+    let processes = thread.process.thread_count() as u64;
     let information = SystemInformation {
         uptime,
         memory: MEMORY,
@@ -60,41 +67,60 @@ pub(super) fn sysinfo(thread: &Thread, into: Ptr<SystemInformation>) -> Result<(
     thread.write(into, information)
 }
 
-/// setuid(2) and its relatives. A process without privileges can only set the id that it has; -1 keeps one.
+/// setuid(2) and its relatives. A process without privileges can only set an id to the value that it has, or leave it
+/// alone with -1.
 pub(super) fn set_ids(ids: &[u32]) -> Result<()> {
+    // setuid(2) and setgid(2), which take a single id, do not accept -1.
     require(ids != [u32::MAX], EINVAL)?;
     require(ids.iter().all(|id| [USER, u32::MAX].contains(id)), EPERM)
 }
 
 /// getresuid(2) and getresgid(2).
 pub(super) fn get_ids(thread: &Thread, into: [Ptr<u32>; 3]) -> Result<()> {
-    into.into_iter().try_for_each(|place| thread.write(place, USER))
+    for place in into {
+        thread.write(place, USER)?;
+    }
+    Ok(())
 }
 
-/// The versions of capget(2) and capset(2). The first has one set of three words, and the others two.
-const CAPABILITY_VERSIONS: [i32; 3] = [0x1998_0330, 0x2007_1026, 0x2008_0522];
+// The versions of capget(2) and capset(2): `_LINUX_CAPABILITY_VERSION_1` and its successors.
+const CAPABILITY_V1: i32 = 0x1998_0330;
+const CAPABILITY_V2: i32 = 0x2007_1026;
+const CAPABILITY_V3: i32 = 0x2008_0522;
 
-/// The process has no capabilities.
+/// The length of the capability sets in a version, or `None` if it is unknown. There are three sets, which have 32 bits
+/// in the first version and 64 in the others.
+fn capability_sets_len(version: i32) -> Option<usize> {
+    match version {
+        CAPABILITY_V1 => Some(12),
+        CAPABILITY_V2 | CAPABILITY_V3 => Some(24),
+        _ => None,
+    }
+}
+
+/// capget(2). No process has any capabilities.
 pub(super) fn capget(thread: &Thread, header: Ptr<[i32; 2]>, into: Ptr<u8>) -> Result<()> {
     let [version, process] = thread.read(header)?;
-    if !CAPABILITY_VERSIONS.contains(&version) {
-        thread.write(header, [CAPABILITY_VERSIONS[2], process])?;
+    let Some(len) = capability_sets_len(version) else {
+        // Linux replaces an unknown version by its own. A call without a buffer only asks for that, and succeeds.
+        thread.write(header, [CAPABILITY_V3, process])?;
         return require(into.is_null(), EINVAL);
-    }
+    };
     if into.is_null() {
         return Ok(());
     }
     super::sched::target(thread, process)?;
-    thread.write_bytes(into, &[0; 24][..if version == CAPABILITY_VERSIONS[0] { 12 } else { 24 }])
+    thread.write_bytes(into, &[0; 24][..len])
 }
 
 /// A process without capabilities can only drop them, which changes nothing.
 pub(super) fn capset(thread: &Thread, header: Ptr<[i32; 2]>, sets: Ptr<u8>) -> Result<()> {
     let [version, process] = thread.read(header)?;
-    if !CAPABILITY_VERSIONS.contains(&version) {
-        return thread.write(header, [CAPABILITY_VERSIONS[2], process]).and(Err(EINVAL));
-    }
-    let sets = thread.read_bytes(sets, if version == CAPABILITY_VERSIONS[0] { 12 } else { 24 })?;
+    let Some(len) = capability_sets_len(version) else {
+        thread.write(header, [CAPABILITY_V3, process])?;
+        return Err(EINVAL);
+    };
+    let sets = thread.read_bytes(sets, len)?;
     require([0, thread.id].contains(&process) && sets.iter().all(|byte| *byte == 0), EPERM)
 }
 
@@ -103,23 +129,38 @@ pub(super) fn personality(persona: u32) -> Result<()> {
     require([0, u32::MAX].contains(&persona), EPERM).map_err(|error| decline("personality", error))
 }
 
-/// The settings of prctl(2) that are one number: the operations that set and get each, its default and its maximum.
-/// Those for core dumps, privileges and huge pages are only stored.
-const SETTINGS: [(i32, i32, usize, usize); 7] = [
-    (libc::PR_SET_PDEATHSIG, libc::PR_GET_PDEATHSIG, 0, 64),
-    (libc::PR_SET_CHILD_SUBREAPER, libc::PR_GET_CHILD_SUBREAPER, 0, usize::MAX),
-    (libc::PR_SET_DUMPABLE, libc::PR_GET_DUMPABLE, 1, 1),
-    (libc::PR_SET_KEEPCAPS, libc::PR_GET_KEEPCAPS, 0, 1),
-    (libc::PR_SET_TIMERSLACK, libc::PR_GET_TIMERSLACK, TIMER_SLACK, i64::MAX as usize),
-    (libc::PR_SET_NO_NEW_PRIVS, libc::PR_GET_NO_NEW_PRIVS, 0, 1),
-    (libc::PR_SET_THP_DISABLE, libc::PR_GET_THP_DISABLE, 0, 1),
+/// A setting of prctl(2) that is one number.
+struct Setting {
+    /// The operation that sets it. This is also its key in the settings of a process.
+    set: i32,
+    /// The operation that reads it.
+    get: i32,
+    default: usize,
+    max: usize,
+}
+
+/// The settings for core dumps, privileges and huge pages are only stored, and have no effect.
+const SETTINGS: [Setting; 7] = [
+    Setting { set: libc::PR_SET_PDEATHSIG, get: libc::PR_GET_PDEATHSIG, default: 0, max: 64 },
+    Setting { set: libc::PR_SET_CHILD_SUBREAPER, get: libc::PR_GET_CHILD_SUBREAPER, default: 0, max: usize::MAX },
+    Setting { set: libc::PR_SET_DUMPABLE, get: libc::PR_GET_DUMPABLE, default: 1, max: 1 },
+    Setting { set: libc::PR_SET_KEEPCAPS, get: libc::PR_GET_KEEPCAPS, default: 0, max: 1 },
+    Setting {
+        set: libc::PR_SET_TIMERSLACK,
+        get: libc::PR_GET_TIMERSLACK,
+        default: TIMER_SLACK,
+        max: i64::MAX as usize,
+    },
+    Setting { set: libc::PR_SET_NO_NEW_PRIVS, get: libc::PR_GET_NO_NEW_PRIVS, default: 0, max: 1 },
+    Setting { set: libc::PR_SET_THP_DISABLE, get: libc::PR_GET_THP_DISABLE, default: 0, max: 1 },
 ];
 
 pub(super) fn prctl(thread: &Thread, operation: i32, argument: usize) -> Result {
     let mut settings = thread.process.settings.borrow_mut();
-    let setting = SETTINGS.iter().find(|(set, get, ..)| [*set, *get].contains(&operation));
+    let setting = SETTINGS.iter().find(|setting| operation == setting.set || operation == setting.get);
     match (operation, setting) {
         (libc::PR_SET_NAME, _) => {
+            // A name has at most 16 bytes with its NUL, and a longer one is silently truncated.
             let name = thread.memory.read_string(argument, 15)?;
             thread.name.replace(String::from_utf8_lossy(&name).into());
             Ok(0)
@@ -127,18 +168,22 @@ pub(super) fn prctl(thread: &Thread, operation: i32, argument: usize) -> Result 
         (libc::PR_GET_NAME, _) => {
             thread.write(Ptr::new(argument), text_field::<16>(&thread.command_name())).map(|()| 0)
         }
-        (_, Some((set, _, _, most))) if operation == *set => require(argument <= *most, EINVAL).map(|()| {
-            settings.insert(*set, argument);
-            0
-        }),
-        (_, Some((set, _, default, _))) => match settings.get(set).unwrap_or(default) {
-            value if [libc::PR_GET_PDEATHSIG, libc::PR_GET_CHILD_SUBREAPER].contains(&operation) => {
-                thread.write(Ptr::new(argument), *value as i32).map(|()| 0)
+        (_, Some(setting)) if operation == setting.set => {
+            require(argument <= setting.max, EINVAL)?;
+            settings.insert(setting.set, argument);
+            Ok(0)
+        }
+        (_, Some(setting)) => {
+            let value = settings.get(&setting.set).copied().unwrap_or(setting.default);
+            // These two operations store the value through a pointer, and the others return it.
+            if matches!(operation, libc::PR_GET_PDEATHSIG | libc::PR_GET_CHILD_SUBREAPER) {
+                thread.write(Ptr::new(argument), value as i32)?;
+                return Ok(0);
             }
-            value => Ok(*value),
-        },
+            Ok(value)
+        }
         (libc::PR_GET_SECCOMP, _) => Ok(0),
-        // Allocators and Go try to name their mappings, which few kernels allow.
+        // This is not listed as declined. Allocators and Go try to name their mappings, which few kernels allow.
         (libc::PR_SET_VMA, _) => Err(EINVAL),
         _ => Err(decline(format_args!("prctl({})", names::PRCTL.show(operation)), EINVAL)),
     }

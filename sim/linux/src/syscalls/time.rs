@@ -1,4 +1,4 @@
-//! The calls that read clocks, and sleeps.
+//! The calls that read clocks and CPU time, and the calls that sleep.
 
 use std::time::Duration;
 
@@ -35,22 +35,29 @@ pub(super) fn clock_gettime(thread: &Thread, clock: i32, into: Ptr<Timespec>) ->
 }
 
 pub(super) fn clock_getres(thread: &Thread, clock: i32, into: Ptr<Timespec>) -> Result<()> {
-    thread.clock(clock).and_then(|_| thread.write_optional(into, Duration::from_nanos(1).into()))
+    thread.clock(clock)?;
+    thread.write_optional(into, Duration::from_nanos(1).into())
 }
 
 /// Only the wall clock can be set, and only with privileges.
 pub(super) fn clock_settime(thread: &Thread, clock: i32, time: Ptr<Timespec>) -> Result<()> {
     require(clock == libc::CLOCK_REALTIME, EINVAL)?;
-    thread.read(time)?.duration().and(Err(EPERM))
+    // An invalid time is reported before the lack of privileges.
+    thread.read(time)?.duration()?;
+    Err(EPERM)
 }
 
 pub(super) fn gettimeofday(thread: &Thread, into: Ptr<Timeval>, zone: Ptr<[i32; 2]>) -> Result<()> {
-    thread.write_optional(into, thread.read_clock(&Clock::Realtime).into()).and(thread.write_optional(zone, [0; 2]))
+    let stored_time = thread.write_optional(into, thread.read_clock(&Clock::Realtime).into());
+    // The time zone is always UTC.
+    let stored_zone = thread.write_optional(zone, [0; 2]);
+    stored_time.and(stored_zone)
 }
 
 pub(super) fn time(thread: &Thread, into: Ptr<u64>) -> Result<u64> {
     let seconds = thread.read_clock(&Clock::Realtime).as_secs();
-    thread.write_optional(into, seconds).map(|()| seconds)
+    thread.write_optional(into, seconds)?;
+    Ok(seconds)
 }
 
 /// clock_nanosleep(2). If a signal interrupts a relative sleep, the remaining time is stored at `left`.
@@ -61,16 +68,23 @@ pub(super) async fn nanosleep(
     time: Ptr<Timespec>,
     left: Ptr<Timespec>,
 ) -> Result<()> {
+    // A thread's own CPU time does not advance while it sleeps.
     require(clock != libc::CLOCK_THREAD_CPUTIME_ID, EOPNOTSUPP)?;
-    let (clock, time) = (thread.clock(clock)?, thread.read(time)?.duration()?);
-    // Linux may end any sleep later by the timer slack, which changes only a short one much. Go's runtime sleeps for
-    // 20 µs again and again, and would wake three times as often as it really does.
+    let clock = thread.clock(clock)?;
+    let time = thread.read(time)?.duration()?;
+
+    // Linux may extend any sleep by the timer slack. That matters only for a short sleep, so only such a sleep is
+    // extended here. Go's runtime sleeps for 20 µs again and again, and would otherwise wake three times as often as it
+    // really does.
     let slack = thread.process.settings.borrow().get(&libc::PR_SET_TIMERSLACK).copied().unwrap_or(TIMER_SLACK);
-    let slack = Some(Duration::from_nanos(slack as u64)).filter(|slack| !time.is_zero() && time < *slack);
-    let deadline = thread.process.clocks.deadline(&clock, flags, time + slack.unwrap_or_default());
+    let slack = Duration::from_nanos(slack as u64);
+    let is_short = !time.is_zero() && time < slack;
+    let deadline = thread.process.clocks.deadline(&clock, flags, if is_short { time + slack } else { time });
     if thread.wait::<()>(Some(deadline.clone()), &mut |_| None).await.is_ok() {
         return Ok(());
     }
+
+    // A signal has interrupted the sleep, which is never restarted after a handler.
     if flags & libc::TIMER_ABSTIME == 0 {
         thread.write_optional(left, deadline.remaining().min(time).into())?;
     }
@@ -88,6 +102,7 @@ pub(super) fn getrusage(thread: &Thread, who: i32, into: Ptr<Usage>) -> Result<(
     thread.write(into, usage)
 }
 
+/// times(2). A `struct tms` has the user and the system time of the process, and then those of its reaped children.
 pub(super) fn times(thread: &Thread, into: Ptr<[u64; 4]>) -> Result<u64> {
     let of_children = cpu_time(thread.process.relations.steps_of_children.get());
     thread.write_optional(into, [ticks(thread.process.clocks.cpu_time()), 0, ticks(of_children), 0])?;

@@ -1,4 +1,7 @@
 //! getsockopt(2) and setsockopt(2).
+//!
+//! An option that is one integer is a [`Setting`], which the socket stores. This file handles the other options that
+//! all sockets have, and passes those of one family to the socket.
 
 use std::time::Duration;
 
@@ -30,9 +33,12 @@ fn unknown(call: &str, (level, name): OptionName) -> Errno {
 pub(in crate::syscalls) fn getsockopt(thread: &Thread, fd: Fd, option: OptionName, into: OutBuffer) -> Result<()> {
     let file = thread.open_file(fd)?;
     let value = value_of(&file, file.socket()?, option)?;
-    into.store_part(thread, &value).and_then(|len| thread.write(into.1, len as i32))
+    // Unlike for an address, the stored length is that of the truncated value.
+    let len = into.store_part(thread, &value)?;
+    into.store_len(thread, len)
 }
 
+/// The value of an option, in the bytes that getsockopt(2) stores.
 fn value_of(file: &OpenFile, socket: &dyn Socket, option: OptionName) -> Result<Vec<u8>> {
     let timeout = |span: Option<Duration>| Ok(Timeval::from(span.unwrap_or_default()).as_bytes().to_vec());
     let integer = match option {
@@ -41,13 +47,16 @@ fn value_of(file: &OpenFile, socket: &dyn Socket, option: OptionName) -> Result<
         (SOL_SOCKET, SO_PROTOCOL) => socket.kind().protocol,
         (SOL_SOCKET, SO_ACCEPTCONN) => socket.is_listening().into(),
         (SOL_SOCKET, SO_ERROR) => socket.take_error().map_or(0, |Errno(number)| number),
+        // This option cannot be changed on Linux, and the next two only with privileges.
         (SOL_SOCKET, SO_SNDLOWAT) => 1,
         (SOL_SOCKET, libc::SO_DEBUG | libc::SO_MARK) => 0,
         (SOL_SOCKET, SO_RCVTIMEO) => return timeout(file.timeouts.get().receive),
         (SOL_SOCKET, SO_SNDTIMEO) => return timeout(file.timeouts.get().send),
         (SOL_SOCKET, SO_LINGER) => {
             let seconds = socket.get(Setting::Linger)?;
-            return Ok([(seconds >= 0).into(), seconds.max(0)].as_bytes().to_vec());
+            // A `struct linger`. The setting is -1 while lingering is off.
+            let is_on = i32::from(seconds >= 0);
+            return Ok([is_on, seconds.max(0)].as_bytes().to_vec());
         }
         _ => match Setting::named(option) {
             Some(setting) => socket.get(setting)?,
@@ -66,22 +75,27 @@ pub(in crate::syscalls) fn setsockopt(
 ) -> Result<()> {
     let file = thread.open_file(fd)?;
     let socket = file.socket()?;
-    let value = thread.read_bytes(at, usize::try_from(len).map_err(|_| EINVAL)?.min(MAX_VALUE))?;
+    let len = usize::try_from(len).map_err(|_| EINVAL)?;
+    let value = thread.read_bytes(at, len.min(MAX_VALUE))?;
     if let Some(result) = socket.set_other(option, &value) {
         return result;
     }
+
     let integer_at = |offset| bytes_at(&value, offset).map(i32::from_ne_bytes);
     match (option, Setting::named(option)) {
-        ((SOL_SOCKET, SO_RCVTIMEO | SO_SNDTIMEO), _) => set_timeout(&file, option.1, &value),
+        ((SOL_SOCKET, name @ (SO_RCVTIMEO | SO_SNDTIMEO)), _) => set_timeout(&file, name, &value),
+        // These options are read-only.
         ((SOL_SOCKET, SO_DOMAIN | SO_TYPE | SO_PROTOCOL | SO_ACCEPTCONN | SO_ERROR | SO_SNDLOWAT), _) => {
             Err(ENOPROTOOPT)
         }
+        // These need `CAP_NET_ADMIN`, except to turn debugging off.
         ((SOL_SOCKET, libc::SO_DEBUG), _) => require(integer_at(0)? == 0, EACCES),
         ((SOL_SOCKET, libc::SO_SNDBUFFORCE | libc::SO_RCVBUFFORCE | libc::SO_MARK), _) => Err(EPERM),
         (_, Some(Setting::Linger)) => {
-            // Linux takes a negative time for a very long one.
+            // A `struct linger` has a flag and a number of seconds. Linux treats a negative number as a very long time.
             let seconds = (integer_at(4)? as u32).min(i32::MAX as u32) as i32;
-            socket.set(Setting::Linger, if integer_at(0)? == 0 { -1 } else { seconds })
+            let is_on = integer_at(0)? != 0;
+            socket.set(Setting::Linger, if is_on { seconds } else { -1 })
         }
         // An option of IPv4 may be given as one byte.
         ((libc::SOL_IP, _), Some(setting)) if (1..4).contains(&value.len()) => socket.set(setting, value[0].into()),
@@ -90,13 +104,23 @@ pub(in crate::syscalls) fn setsockopt(
     }
 }
 
-/// Zero stands for no timeout, and a negative time for an immediate one.
+/// Sets `SO_RCVTIMEO` or `SO_SNDTIMEO`. As in Linux's `sock_set_timeout`, zero means no timeout, and a negative time
+/// means an immediate one.
 fn set_timeout(file: &OpenFile, name: i32, value: &[u8]) -> Result<()> {
     let (time, _) = Timeval::read_from_prefix(value).map_err(|_| EINVAL)?;
     require((0..1_000_000).contains(&time.micros), EDOM)?;
-    let timeout = time.duration().map_or(Some(Duration::ZERO), |span| Some(span).filter(|span| !span.is_zero()));
+    let timeout = match time.duration() {
+        Ok(span) if span.is_zero() => None,
+        Ok(span) => Some(span),
+        Err(_) => Some(Duration::ZERO),
+    };
+
     let mut timeouts = file.timeouts.get();
-    *(if name == SO_SNDTIMEO { &mut timeouts.send } else { &mut timeouts.receive }) = timeout;
+    if name == SO_SNDTIMEO {
+        timeouts.send = timeout;
+    } else {
+        timeouts.receive = timeout;
+    }
     file.timeouts.set(timeouts);
     Ok(())
 }

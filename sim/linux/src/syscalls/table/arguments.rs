@@ -12,17 +12,18 @@ use crate::abi::time::{Itimerspec, Itimerval, Timespec, Timeval};
 use crate::abi::types::{EpollEvent, PollFd, Rlimit};
 use crate::abi::{Fd, Ptr, Result, names};
 
-/// The bytes of a buffer, and the elements of an array, that a line shows.
+/// The most bytes of a buffer, and the most elements of an array, that the trace shows.
 const SHOWN_BYTES: usize = 32;
 const SHOWN_ELEMENTS: usize = 4;
 
-/// The arguments of a command that a line shows.
+/// The most arguments of a command that the trace shows.
 const SHOWN_TEXTS: usize = 64;
 
-/// One argument of a call that has returned.
+/// One argument of a call that has returned, with everything that is needed to show it in the trace.
 pub(super) struct Traced {
     pub memory: Memory,
     pub registers: [usize; 6],
+    /// The position of the argument among the registers.
     pub index: usize,
     pub result: Result,
 }
@@ -39,12 +40,15 @@ impl Traced {
 
     /// What the argument points to, or its address if that cannot be read.
     fn pointee(&self, show: impl FnOnce(usize) -> Option<String>) -> String {
-        Some(self.register()).filter(|address| *address != 0).and_then(show).unwrap_or_else(|| pointer(self.register()))
+        let address = self.register();
+        let shown = if address == 0 { None } else { show(address) };
+        shown.unwrap_or_else(|| pointer(address))
     }
 
     fn bytes(&self, address: usize, len: usize) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.memory.read_bytes(address, len, &mut bytes).ok().map(|()| bytes)
+        self.memory.read_bytes(address, len, &mut bytes).ok()?;
+        Some(bytes)
     }
 
     /// A string, in quotes.
@@ -64,11 +68,13 @@ impl Traced {
         Some(format!("[{}{}]", shown.join(", "), if len > SHOWN_ELEMENTS { ", ..." } else { "" }))
     }
 
-    /// Each buffer with the bytes that were transferred from it or to it.
+    /// An array of `struct iovec`. Each buffer is shown with only the bytes that the call has transferred from it or to
+    /// it.
     fn iovecs(&self, address: usize, count: usize) -> Option<String> {
         let left = std::cell::Cell::new(self.result.unwrap_or(0));
         self.array(address, count, |[base, len]: IoVec| {
-            let used = left.replace(left.get().saturating_sub(len)).min(len);
+            let used = left.get().min(len);
+            left.set(left.get() - used);
             format!("{{{}, {len}}}", self.excerpt(base, used).unwrap_or_else(|| pointer(base)))
         })
     }
@@ -94,9 +100,11 @@ pub(super) trait Argument {
     /// What the handler gets.
     type Value;
 
+    /// How the argument names a file, if it does. [`paths_in`](super::paths_in) uses this.
     const NAMING: Option<Naming> = None;
 
-    /// An argument that is narrower than its register leaves the upper half undefined.
+    /// Converts a register to the value. If the argument is narrower than the register, the upper half is undefined and
+    /// must be ignored.
     fn decode(register: usize) -> Self::Value;
 
     fn show(argument: &Traced) -> String;
@@ -167,8 +175,10 @@ impl<T> Argument for Ptr<T> {
     }
 }
 
-/// A pointer to a structure that the call reads, and to one that it writes if it succeeds.
+/// A pointer to a structure that the call reads.
 pub(super) struct In<T>(PhantomData<T>);
+
+/// A pointer to a structure that the call writes. The trace shows the structure only if the call has succeeded.
 pub(super) struct Out<T>(PhantomData<T>);
 
 impl<T: Plain + Show> Argument for In<T> {
@@ -195,7 +205,8 @@ impl<T: Plain + Show> Argument for Out<T> {
     }
 }
 
-/// Types that are decoded as another one is, and are shown in their own way.
+/// Defines types of arguments that are decoded like an existing type, but are shown differently. Each line has the form
+/// `Name: Decoded = |argument| text;`.
 macro_rules! shown_as {
     ($($(#[$meta:meta])* $name:ident: $like:ty = |$argument:ident| $show:expr;)*) => {$(
         $(#[$meta])*
@@ -237,7 +248,10 @@ shown_as! {
     InAddress: Ptr<u8> = |it| it.pointee(|address| it.socket_address(address, it.next() as u32 as usize));
     /// A buffer for the address of a socket. A pointer to its length follows.
     OutAddress: Ptr<u8> = |it| it.pointee(|address| {
-        it.socket_address(address, it.result.ok().and(it.memory.read::<u32>(it.next()).ok())? as usize)
+        // A call that has failed has stored no address.
+        it.result.ok()?;
+        let len: u32 = it.memory.read(it.next()).ok()?;
+        it.socket_address(address, len as usize)
     });
     Message: Ptr<MessageHeader> = |it| it.pointee(|address| {
         let MessageHeader { name, name_len, iovecs, iovec_count, control_len, .. } = it.memory.read(address).ok()?;
@@ -255,7 +269,7 @@ shown_as! {
     Signals: Ptr<SignalSet> = |it| it.pointee(|address| it.memory.read(address).ok().map(show_signals));
 }
 
-/// Numbers that have names.
+/// Defines types of arguments that are numbers with symbolic names, each with its table in [`names`].
 macro_rules! named {
     ($($name:ident: $like:ty = $names:ident;)*) => {
         shown_as! { $($name: $like = |it| names::$names.show(it.register() as i32);)* }
@@ -338,8 +352,13 @@ show! {
     SigInfo = |info| format!("{{{}, {}}}", signal_name(info.signal), names::SIGNAL_CODE.show(info.code));
     SignalStack = |SignalStack { base, flags, size, .. }| format!("{{sp={}, flags={flags}, size={size}}}", pointer(base));
     Action = |action| {
+        // The C library always sets this flag, so the trace omits it.
         const SA_RESTORER: i32 = 0x400_0000;
-        let handler = ["SIG_DFL", "SIG_IGN"].get(action.handler).map_or(pointer(action.handler), |it| (*it).to_owned());
+        let handler = match action.handler {
+            libc::SIG_DFL => "SIG_DFL".to_owned(),
+            libc::SIG_IGN => "SIG_IGN".to_owned(),
+            address => pointer(address),
+        };
         let flags = names::SIGACTION.show(action.flags as i32 & !SA_RESTORER);
         format!("{{{handler}, mask={}, flags={flags}}}", show_signals(action.mask))
     };

@@ -8,7 +8,7 @@ use platform::loader::{MapRequest, SignalStack};
 use seedbed_core::base::Errno;
 
 use super::arguments::*;
-use super::{Returned, Row, Support, table};
+use super::{Parameter, Returned, Row, Support, table};
 use crate::abi::errno::*;
 use crate::abi::iovec::{Buffers, IoVec};
 use crate::abi::signal::{Action, SigEvent, SigInfo};

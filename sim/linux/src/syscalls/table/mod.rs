@@ -24,18 +24,24 @@ use crate::process::Thread;
 /// How much of a call is simulated.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Support {
-    /// It does what it does for a process without privileges on Linux.
+    /// The call behaves as it does on Linux for a process without privileges.
     Full,
-    /// Its note says what is missing. An operation or a flag that is missing is declined.
+    /// The row's note says what is missing. A missing operation or flag is declined.
     Partial,
-    /// It fails as on a kernel or in a container without it, and the report of the run lists it.
+    /// The call fails as it would on a kernel or in a container that lacks it, and the report of the run lists it.
     Declined,
-    /// As `Declined`, but not listed: common runtimes try it at each start, and do without.
+    /// Like `Declined`, but the report does not list it. Common runtimes try the call at each start, and work without
+    /// it.
     Probed,
 }
 
-/// The name of a parameter, the function that shows its argument, and how that argument names a file.
-type Parameter = (&'static str, fn(&Traced) -> String, Option<Naming>);
+/// What is known at run time about the type of a parameter.
+struct Parameter {
+    /// Formats the argument for the trace.
+    show: fn(&Traced) -> String,
+    /// How the argument names a file, if it does.
+    naming: Option<Naming>,
+}
 
 struct Row {
     call: Sysno,
@@ -46,7 +52,7 @@ struct Row {
     note: &'static str,
 }
 
-/// The value that a handler returns, as the register has it.
+/// The types that a handler can return, and their conversion to the value of the result register.
 trait Returned {
     fn register(self) -> usize;
 }
@@ -85,7 +91,7 @@ macro_rules! table {
         /// The rows, below the titles of their groups.
         pub(super) static SECTIONS: &[(&str, &[Row])] = &[$(($title, &[$(Row {
             call: Sysno::$call,
-            parameters: &[$((stringify!($parameter), <$kind as Argument>::show, <$kind as Argument>::NAMING)),*],
+            parameters: &[$(Parameter { show: <$kind as Argument>::show, naming: <$kind as Argument>::NAMING }),*],
             support: Support::$support,
             note: concat!($($note),*),
         }),*])),*];
@@ -122,15 +128,16 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 /// The absolute paths that the arguments of a call name, as they are written: links are not followed.
 pub(crate) fn paths_in(thread: &Thread, call: Sysno, registers: [usize; 6]) -> Vec<String> {
     let parameters = rows().find(|row| row.call == call).map_or(&[][..], |row| row.parameters);
-    let naming = |index: usize| parameters.get(index).and_then(|(_, _, naming)| *naming);
+    let naming = |index: usize| parameters.get(index).and_then(|parameter| parameter.naming);
     let descriptor = |index: usize| Fd(registers[index] as i32);
     let path_at = |index: usize| match naming(index)? {
         // As in openat(2), a descriptor before a path is only the directory in which that path begins.
         Naming::Descriptor if naming(index + 1) == Some(Naming::Path) => None,
         Naming::Descriptor => paths::path_of_descriptor(thread, descriptor(index)),
         Naming::Path => {
-            let before = index.checked_sub(1).filter(|before| naming(*before) == Some(Naming::Descriptor));
-            paths::absolute(thread, before.map_or(Fd::CWD, descriptor), Ptr::new(registers[index]))
+            let follows_descriptor = index > 0 && naming(index - 1) == Some(Naming::Descriptor);
+            let directory = if follows_descriptor { descriptor(index - 1) } else { Fd::CWD };
+            paths::absolute(thread, directory, Ptr::new(registers[index]))
         }
     };
     (0..parameters.len()).filter_map(path_at).collect()
@@ -140,11 +147,11 @@ pub(crate) fn paths_in(thread: &Thread, call: Sysno, registers: [usize; 6]) -> V
 /// The memory is read after the call, so it has the results.
 #[cold]
 pub(crate) fn describe(memory: Memory, call: Sysno, registers: [usize; 6], result: Result) -> String {
-    let row = rows().find(|row| row.call == call);
-    let arguments = row.map_or(vec!["...".to_owned()], |row| {
-        let show = |(index, (_, show, _)): (usize, &Parameter)| show(&Traced { memory, registers, index, result });
-        row.parameters.iter().enumerate().map(show).collect()
-    });
+    let show = |(index, parameter): (usize, &Parameter)| (parameter.show)(&Traced { memory, registers, index, result });
+    let arguments = match rows().find(|row| row.call == call) {
+        Some(row) => row.parameters.iter().enumerate().map(show).collect(),
+        None => vec!["...".to_owned()],
+    };
     let result = match result {
         Ok(address) if matches!(call, Sysno::mmap | Sysno::mremap | Sysno::brk | Sysno::shmat) => {
             format!("{address:#x}")

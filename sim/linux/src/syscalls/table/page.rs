@@ -35,7 +35,8 @@ fn level(row: &Row) -> &'static str {
     }
 }
 
-/// The calls of a section that need no note share a line. A row without a note of its own shares that of the row above.
+/// Generates the page. In each section, the fully supported calls without a note share the first line. Any other row
+/// without a note joins the row above, if that has the same level.
 fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for (title, rows) in SECTIONS {
