@@ -4,6 +4,7 @@ use seedbed_core::base::Offset;
 use seedbed_core::base::collections::{Map, Set};
 use toml::{Table, Value};
 
+use super::template::Rule;
 use super::{Generator, PREFIX, Subject, scale};
 use crate::document;
 use crate::scenario::draw::Draws;
@@ -41,7 +42,7 @@ type Placeholders = Map<&'static str, Value>;
 impl Generator<'_> {
     /// Appends a subset of the template's faults.
     pub(super) fn add_faults(&mut self, subject: &Subject<'_>) {
-        let share = self.resolve("swarm.share", subject.template()["mix"]["share"].clone());
+        let share = self.resolve("swarm.share", subject.template().mix.share.clone());
         // A run of programs is too expensive to go without faults, and a first sweep has only a few seeds.
         if self.add_share(subject, share.as_float().expect("a share")).is_empty() && subject.runs_programs() {
             self.add_share(subject, 1.0);
@@ -51,16 +52,16 @@ impl Generator<'_> {
     /// Appends each rule with its chance times `share`, and returns the names of those that it has added.
     fn add_share(&mut self, subject: &Subject<'_>, share: f64) -> Set<&'static str> {
         let mut added = Set::new();
-        for rule in subject.template()["fault"].as_array().expect("the template has faults") {
-            let name = rule["name"].as_str().expect("each rule has a name");
-            let names = match rule.get("copies").and_then(Value::as_integer) {
+        for rule in &subject.template().faults {
+            let name = rule.name.as_str();
+            let names = match rule.copies {
                 Some(copies) => (1..=copies).map(|copy| format!("{PREFIX}{name}-{copy}")).collect(),
                 None => vec![format!("{PREFIX}{name}")],
             };
             for copy in names {
-                let is_enabled = match rule.get("after").and_then(Value::as_str) {
-                    Some(other) => added.contains(other),
-                    None => self.is_enabled(&copy, rule, share),
+                let is_enabled = match &rule.after {
+                    Some(other) => added.contains(other.as_str()),
+                    None => self.is_enabled(&copy, rule.chance.map(|chance| share * chance)),
                 };
                 if is_enabled && self.add_rule(subject, &copy, rule.clone()).is_some() {
                     added.insert(name);
@@ -72,8 +73,9 @@ impl Generator<'_> {
 
     /// Lets a minority fail forever in some runs, and returns whether this is one of them.
     pub(super) fn add_permanent_failure(&mut self, subject: &Subject<'_>) -> bool {
-        let (name, rule) = (format!("{PREFIX}permanent-failure"), &subject.template()["permanent_failure"]);
-        self.is_enabled(&name, rule, 1.0) && self.add_rule(subject, &name, rule.clone()).is_some()
+        let name = format!("{PREFIX}permanent-failure");
+        let rule = &subject.template().permanent_failure;
+        self.is_enabled(&name, rule.chance) && self.add_rule(subject, &name, rule.clone()).is_some()
     }
 
     /// Appends rules for a subset of the actions that are possible with these parameters.
@@ -88,11 +90,11 @@ impl Generator<'_> {
                     && instance.action_args(action, Table::new()).is_ok()
                     && instance.admits(action, 1, &Table::new()).is_ok()
             };
-            if self.is_enabled(&name, &subject.template()["action"], 1.0) && is_possible() {
-                let mut rule = subject.template()["action"].clone();
+            if self.is_enabled(&name, subject.template().action.chance) && is_possible() {
+                let mut rule = subject.template().action.clone();
                 let (action, on) = (action.as_str(), format!("random({OPERATOR})"));
                 let action = toml::toml! { action = { name = action, on = on } };
-                rule.as_table_mut().expect("a rule is a table").insert("do".to_owned(), action.into());
+                rule.keys.insert("do".to_owned(), action.into());
                 self.add_rule(subject, &name, rule);
                 self.strike_during(subject, &name);
             }
@@ -101,55 +103,52 @@ impl Generator<'_> {
 
     /// Appends a subset of the faults that are aimed at the action rule of this name.
     fn strike_during(&mut self, subject: &Subject<'_>, action: &str) {
-        for rule in subject.template()["during_action"].as_array().expect("the template has these faults") {
-            let name = format!("{action}-{}", rule["name"].as_str().expect("each rule has a name"));
-            if self.is_enabled(&name, rule, 1.0) {
-                let mut rule = rule.clone();
+        for rule in &subject.template().during_action {
+            let name = format!("{action}-{}", rule.name);
+            if self.is_enabled(&name, rule.chance) {
                 let action = action.strip_prefix(PREFIX).expect("the rule is a generated one");
-                rule.as_table_mut().expect("a rule is a table").insert("after".to_owned(), action.into());
-                self.add_rule(subject, &name, rule);
+                self.add_rule(subject, &name, Rule { after: Some(action.to_owned()), ..rule.clone() });
             }
         }
     }
 
-    /// Draws whether the run has a rule. `share` multiplies its chance.
-    pub(super) fn is_enabled(&mut self, name: &str, rule: &Value, share: f64) -> bool {
-        let Some(enabled) = rule.get("enabled") else { return false };
-        let chance = share * enabled["chance"].as_float().expect("the rule has a chance");
+    /// Draws whether the run has the rule of this name. A rule without a chance does not apply to the system.
+    pub(super) fn is_enabled(&mut self, name: &str, chance: Option<f64>) -> bool {
+        let Some(chance) = chance else { return false };
         self.resolve(&format!("fault[{name}].enabled"), toml::toml! { chance = chance }.into()) == Value::Boolean(true)
     }
 
     /// Appends a rule of the template under a name. `None` if the system survives none of its alternatives.
-    pub(super) fn add_rule(&mut self, subject: &Subject<'_>, name: &str, rule: Value) -> Option<()> {
+    pub(super) fn add_rule(&mut self, subject: &Subject<'_>, name: &str, rule: Rule) -> Option<()> {
+        let Rule { after, is_paced, mut needs, mut keys, .. } = rule;
         let path = format!("fault[{name}]");
-        let Value::Table(mut rule) = subject.scaled(rule) else { unreachable!("a rule is a table") };
-        rule.retain(|key, _| key != "enabled" && key != "copies");
-        rule.insert("name".to_owned(), name.into());
-        let pace = self
-            .resolve(&format!("{path}#pace"), subject.template()["mix"]["pace"].clone())
-            .as_float()
-            .expect("a factor");
-        let is_paced = rule.remove("paced").is_none();
-        for (key, value) in &mut rule {
-            match (key.as_str(), value) {
-                ("every" | "for", value) if is_paced => scale(value, pace),
-                ("after", Value::String(other)) => other.insert_str(0, PREFIX),
-                _ => {}
+        let mix = &subject.template().mix;
+
+        let pace = self.resolve(&format!("{path}#pace"), mix.pace.clone()).as_float().expect("a factor");
+        for (key, value) in &mut keys {
+            scale(value, subject.time_scale());
+            if is_paced && (key == "every" || key == "for") {
+                scale(value, pace);
             }
         }
+        keys.insert("name".to_owned(), name.into());
+        if let Some(other) = after {
+            keys.insert("after".to_owned(), format!("{PREFIX}{other}").into());
+        }
+
+        // An alternative that lacks a placeholder is dropped, but any other key that lacks one drops the whole rule.
         let placeholders = self.draw_placeholders(subject, &path);
-        if let Some(Value::Array(alternatives)) = rule["do"].get_mut("one_of") {
+        if let Some(Value::Array(alternatives)) = keys["do"].get_mut("one_of") {
             alternatives.retain_mut(|alternative| substitute(alternative, &placeholders).is_some());
             let one = self.choose(&format!("{path}#alternative"), alternatives)?.clone();
-            if self.resolve(&format!("{path}#one"), subject.template()["mix"]["one_alternative"].clone())
-                == Value::Boolean(true)
-            {
+            if self.resolve(&format!("{path}#one"), mix.one_alternative.clone()) == Value::Boolean(true) {
                 *alternatives = vec![one];
             }
         }
-        let mut rule = Value::Table(rule);
+        let mut rule = Value::Table(keys);
+        substitute(&mut needs, &placeholders)?;
         substitute(&mut rule, &placeholders)?;
-        rule.as_table_mut().expect("a rule is a table").remove("needs");
+
         let mut rule = document::with_span(rule, &self.span);
         let mut draws = Draws::new(self.choices);
         draws.visit_rule(&path, rule.get_mut());

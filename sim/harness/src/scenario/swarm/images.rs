@@ -20,17 +20,17 @@ impl Generator<'_> {
         // Only a final workload can tell what a restart on an image has lost.
         let is_read = self.read::<Vec<WorkloadTable>>("workload")?.iter().any(|it| it.phase == Phase::Final);
         let (template, key, names) = match (checks.is_empty(), is_read) {
-            (false, _) => (&subject.template()["checked_images"], "of", checks),
-            (true, true) => (&subject.template()["restarts_on_images"], "role", roles),
+            (false, _) => (&subject.template().checked_images, "of", checks),
+            (true, true) => (&subject.template().restarts_on_images, "role", roles),
             (true, false) => return Some(false),
         };
-        let is_enabled = self.resolve("images.enabled", template["enabled"].clone()) == Value::Boolean(true);
+        let is_enabled = self.resolve("images.enabled", template.enabled.clone()) == Value::Boolean(true);
         let Some(&name) = self.choose("images", &names).filter(|_| is_enabled) else { return Some(false) };
         self.set("images", key, name.into());
-        self.set("images", "states", template["states"].clone());
+        self.set("images", "states", template.states.clone());
         self.add("images", toml::toml! { count = 0 });
         if !self.read::<toml::Table>("run")?.contains_key("main") {
-            self.set("run", "main", subject.scaled(template["main"].clone()));
+            self.set("run", "main", subject.scaled(template.main.clone()));
         }
         Some(true)
     }

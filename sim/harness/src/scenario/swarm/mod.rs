@@ -29,6 +29,7 @@ use serde::de::DeserializeOwned;
 use toml::{Spanned, Value};
 
 pub use self::settings::declared_draw;
+use self::template::Template;
 use super::draw::{Choices, Draws};
 use super::error::{Diagnostic, suggest};
 use super::locate::value_at;
@@ -91,8 +92,10 @@ impl<'a> Generator<'a> {
         self.validate(&subject)?;
 
         let episode = self.choose_episode(&subject);
-        let mut args = subject.template()["args"].as_table().expect("the template has [args]").clone();
-        args.extend(episode.into_iter().flat_map(|episode| episode.args(&subject)));
+        let mut args = subject.template().args.clone();
+        if let Some(episode) = episode {
+            args.extend(episode.args.iter().map(|(name, value)| (name.clone(), subject.scaled(value.clone()))));
+        }
         self.add_workloads(&subject, &schemas.workloads, &args, phases)?;
         let has_images = episode.is_none() && self.add_images(&subject)?;
         self.add_run(&subject)?;
@@ -153,7 +156,7 @@ impl<'a> Generator<'a> {
     fn add_run(&mut self, subject: &Subject<'_>) -> Option<()> {
         let given: toml::Table = self.read("run")?;
         let has_failpoints = subject.swarm.failpoints && !subject.description.buggify.is_empty();
-        for (key, value) in subject.template()["run"].as_table().expect("the template has [run]") {
+        for (key, value) in &subject.template().run {
             if !given.contains_key(key) && (key != "buggify" || has_failpoints) {
                 let value = self.resolve(&format!("run.{key}"), subject.scaled(value.clone()));
                 self.set("run", key, value);
@@ -206,8 +209,8 @@ impl Subject<'_> {
         !self.description.executables.is_empty()
     }
 
-    fn template(&self) -> &'static toml::Table {
-        template::template(self.runs_programs())
+    fn template(&self) -> &'static Template {
+        Template::of(self.runs_programs())
     }
 
     /// The nodes on which workloads run.
@@ -218,8 +221,13 @@ impl Subject<'_> {
 
     /// A value of the template, with its durations scaled to the system's timeout.
     fn scaled(&self, mut value: Value) -> Value {
-        scale(&mut value, self.swarm.timeout.duration().as_secs_f64());
+        scale(&mut value, self.time_scale());
         value
+    }
+
+    /// The factor for the durations of the template, which is written for a timeout of one second.
+    fn time_scale(&self) -> f64 {
+        self.swarm.timeout.duration().as_secs_f64()
     }
 }
 

@@ -1,4 +1,7 @@
 //! The rules of `template.toml`, as they apply to native systems and to programs.
+//!
+//! The keys that steer the generator are typed here. The others stay TOML values, because they are the keys of a
+//! scenario before its draws and with placeholders, and are validated once they are part of one.
 
 use std::sync::LazyLock;
 
@@ -7,25 +10,185 @@ use toml::{Table, Value};
 /// The key of the table with the values that apply only to programs.
 const OVERRIDES: &str = "programs";
 
-static NATIVE: LazyLock<Table> = LazyLock::new(|| read(false));
-static PROGRAMS: LazyLock<Table> = LazyLock::new(|| read(true));
+static NATIVE: LazyLock<Template> = LazyLock::new(|| Template::read(false));
+static PROGRAMS: LazyLock<Template> = LazyLock::new(|| Template::read(true));
 
-pub(super) fn template(runs_programs: bool) -> &'static Table {
-    if runs_programs { &PROGRAMS } else { &NATIVE }
+/// The contents of `template.toml`, which explains each table.
+pub(super) struct Template {
+    pub mix: Mix,
+    pub run: Table,
+    pub args: Table,
+    pub checked_images: Images,
+    pub restarts_on_images: Images,
+    pub action: Rule,
+    pub during_action: Vec<Rule>,
+    pub permanent_failure: Rule,
+    pub episodes: Vec<Episode>,
+    pub faults: Vec<Rule>,
 }
 
-fn read(runs_programs: bool) -> Table {
-    let mut template: Table = include_str!("template.toml").parse().expect("the template is TOML");
-    for (_, entry) in &mut template {
-        let tables = match entry {
-            Value::Array(rules) => &mut rules[..],
-            table => std::slice::from_mut(table),
+/// The draws that set the density of faults.
+pub(super) struct Mix {
+    pub share: Value,
+    pub pace: Value,
+    pub one_alternative: Value,
+    pub with_episode: Value,
+}
+
+/// The settings of the runs that take crash images.
+pub(super) struct Images {
+    /// The draw that decides whether a run is one of them.
+    pub enabled: Value,
+    pub main: Value,
+    pub states: Value,
+}
+
+/// A sequence of faults that takes most of a run.
+pub(super) struct Episode {
+    pub name: String,
+    /// The probability that a run has it, if it applies to this kind of system.
+    pub chance: Option<f64>,
+    /// The placeholders that must have values.
+    pub needs: Value,
+    /// The length of the main phase.
+    pub main: Value,
+    /// The arguments of the main workloads.
+    pub args: Table,
+    pub faults: Vec<Rule>,
+}
+
+/// The pattern for entries of `[[fault]]`.
+#[derive(Clone)]
+pub(super) struct Rule {
+    /// It is empty if the generator names the entry.
+    pub name: String,
+    /// The probability that a run has it, if it is drawn and applies to this kind of system.
+    pub chance: Option<f64>,
+    /// The name of a rule without which a run does not have it, and whose end triggers it.
+    pub after: Option<String>,
+    /// The number of independent entries, if there are several.
+    pub copies: Option<i64>,
+    /// In an episode: the number of entries, whose durations grow with their numbers.
+    pub steps: Option<i64>,
+    /// Whether the drawn pace applies to its `every` and `for`.
+    pub is_paced: bool,
+    /// The placeholders that must have values, although `keys` does not use them.
+    pub needs: Value,
+    /// The other keys of the entry.
+    pub keys: Table,
+}
+
+impl Template {
+    pub(super) fn of(runs_programs: bool) -> &'static Template {
+        if runs_programs { &PROGRAMS } else { &NATIVE }
+    }
+
+    fn read(runs_programs: bool) -> Template {
+        let table = include_str!("template.toml").parse().expect("the template is TOML");
+        let mut file = Keys { table, runs_programs };
+        let mut mix = file.table("mix");
+        let template = Template {
+            mix: Mix {
+                share: mix.required("share"),
+                pace: mix.required("pace"),
+                one_alternative: mix.required("one_alternative"),
+                with_episode: mix.required("with_episode"),
+            },
+            run: file.table("run").table,
+            args: file.table("args").table,
+            checked_images: file.table("checked_images").into_images(),
+            restarts_on_images: file.table("restarts_on_images").into_images(),
+            action: file.table("action").into_rule(),
+            during_action: file.tables("during_action").map(Keys::into_rule).collect(),
+            permanent_failure: file.table("permanent_failure").into_rule(),
+            episodes: file.tables("episode").map(Keys::into_episode).collect(),
+            faults: file.tables("fault").map(Keys::into_rule).collect(),
         };
-        for table in tables.iter_mut().filter_map(Value::as_table_mut) {
-            if let (Some(Value::Table(overrides)), true) = (table.remove(OVERRIDES), runs_programs) {
-                table.extend(overrides);
-            }
+        mix.finish();
+        file.finish();
+        template
+    }
+}
+
+/// The keys of a table of the template that have not been read yet. The template is a part of the program, so a missing
+/// key or a wrong type is a panic.
+struct Keys {
+    table: Table,
+    runs_programs: bool,
+}
+
+impl Keys {
+    fn new(value: Value, runs_programs: bool) -> Keys {
+        let Value::Table(mut table) = value else { panic!("expected a table in the template, found {value}") };
+        if let Some(Value::Table(overrides)) = table.remove(OVERRIDES)
+            && runs_programs
+        {
+            table.extend(overrides);
+        }
+        Keys { table, runs_programs }
+    }
+
+    fn required(&mut self, key: &str) -> Value {
+        self.table.remove(key).unwrap_or_else(|| panic!("the template lacks `{key}`"))
+    }
+
+    fn optional<T>(&mut self, key: &str, read: fn(&Value) -> Option<T>) -> Option<T> {
+        let value = self.table.remove(key)?;
+        Some(read(&value).unwrap_or_else(|| panic!("`{key} = {value}` in the template has the wrong type")))
+    }
+
+    fn text(&mut self, key: &str) -> Option<String> {
+        self.optional(key, |value| value.as_str().map(str::to_owned))
+    }
+
+    fn chance(&mut self) -> Option<f64> {
+        self.optional("enabled", |enabled| enabled.get("chance")?.as_float())
+    }
+
+    fn table(&mut self, key: &str) -> Keys {
+        Keys::new(self.required(key), self.runs_programs)
+    }
+
+    fn tables(&mut self, key: &str) -> impl Iterator<Item = Keys> {
+        let Value::Array(tables) = self.required(key) else { panic!("expected [[{key}]] in the template") };
+        tables.into_iter().map(|table| Keys::new(table, self.runs_programs))
+    }
+
+    /// Asserts that all keys have been read.
+    fn finish(self) {
+        assert!(self.table.is_empty(), "the template has unknown keys: {}", self.table);
+    }
+
+    fn into_images(mut self) -> Images {
+        let images =
+            Images { enabled: self.required("enabled"), main: self.required("main"), states: self.required("states") };
+        self.finish();
+        images
+    }
+
+    fn into_episode(mut self) -> Episode {
+        let episode = Episode {
+            name: self.text("name").expect("each episode has a name"),
+            chance: self.chance(),
+            needs: self.required("needs"),
+            main: self.required("main"),
+            args: self.table("args").table,
+            faults: self.tables("fault").map(Keys::into_rule).collect(),
+        };
+        self.finish();
+        episode
+    }
+
+    fn into_rule(mut self) -> Rule {
+        Rule {
+            name: self.text("name").unwrap_or_default(),
+            chance: self.chance(),
+            after: self.text("after"),
+            copies: self.optional("copies", Value::as_integer),
+            steps: self.optional("steps", Value::as_integer),
+            is_paced: self.optional("paced", Value::as_bool).unwrap_or(true),
+            needs: self.table.remove("needs").unwrap_or(Value::Array(Vec::new())),
+            keys: self.table,
         }
     }
-    template
 }
