@@ -12,7 +12,6 @@ use serde::{Deserialize, de};
 
 use super::error::{Diagnostic, suggest};
 use super::plan::{Action, Weighted, What};
-use super::renamed;
 use super::target::Targets;
 
 impl Action {
@@ -111,9 +110,6 @@ impl Visitor<'_> for KeySeed {
                     .into_serde());
             }
             None => {
-                if let Some(renamed) = renamed::error(name, What::names()) {
-                    return Err(renamed.into_serde());
-                }
                 let help = suggest(name, "faults", What::names());
                 return Err(Diagnostic::error(format!("unknown fault `{name}`"))
                     .label("not a fault")

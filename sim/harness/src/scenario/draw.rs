@@ -15,7 +15,6 @@ use serde::de::value::{Error, StrDeserializer};
 use toml::Spanned;
 
 use super::error::Diagnostic;
-use super::renamed::former_path;
 use crate::document::{self, Table, Value};
 
 /// The source of the results of draws.
@@ -84,7 +83,7 @@ impl Choices {
 
     pub(super) fn draw(self, path: &str) -> Draw {
         match self {
-            Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, &former_path(path)).draw(0, 0),
+            Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, path).draw(0, 0),
             Choices::Shared { seed, setup } => Choices::Seed(if is_of_setup(path) { setup } else { seed }).draw(path),
             Choices::Pass(n) => [LOW, HIGH][n % 2],
             Choices::Corner(seed) => match Corner::of(seed) {

@@ -22,7 +22,6 @@ mod paths;
 pub(crate) mod plan;
 mod read;
 mod recovery;
-mod renamed;
 pub(crate) mod roster;
 mod rules;
 mod schema;

@@ -1,7 +1,6 @@
 //! Turns the errors of the parser and the deserializer into diagnostics with a label and a help text.
 
 use super::error::{Diagnostic, suggest};
-use super::renamed;
 use crate::document::{ErrorKind, ReadError, SyntaxError};
 
 /// The diagnostic for a text that is not TOML.
@@ -13,12 +12,9 @@ pub(super) fn syntax(error: &SyntaxError) -> Diagnostic {
 pub(super) fn diagnostic(error: &ReadError) -> Diagnostic {
     let diagnostic = Diagnostic::error(error.kind.to_string()).at(error.span.clone().unwrap_or(0..0));
     match &*error.kind {
-        ErrorKind::UnknownKey { name, known } => match renamed::error(name, known.iter().copied()) {
-            Some(renamed) => Diagnostic { span: diagnostic.span, ..renamed },
-            None => {
-                diagnostic.label("not a key of this table").help(suggest(name, "its keys", valid_keys(error, known)))
-            }
-        },
+        ErrorKind::UnknownKey { name, known } => {
+            diagnostic.label("not a key of this table").help(suggest(name, "its keys", valid_keys(error, known)))
+        }
         ErrorKind::UnknownVariant { name, known } => {
             let is_latency = known.contains(&"log_normal");
             let example = if is_latency { ", in a table such as { constant = \"5ms\" }" } else { "" };

@@ -352,8 +352,6 @@ fn known_failures_are_counted() {
     }
     let wrong = knowing("known = [{ continue = 'panic' }]", "sweep @").expect(Exit::BadInput);
     assert!(wrong.err.contains("{ continue_after = SIGNATURE }"), "{}", wrong.err);
-    let former = knowing("stop_at_known = true", "sweep @").expect(Exit::BadInput);
-    assert!(former.err.contains("`stop_at_known` has been removed"), "{}", former.err);
 }
 
 #[test]

@@ -13,13 +13,13 @@ use seedbed_core::base::{Problem, Time};
 use toml::Spanned;
 
 use super::bounds::Unit;
-use super::counters::{UNAVAILABLE, counted};
+use super::counters::UNAVAILABLE;
 use super::error::{Diagnostic, suggest};
 use super::locate::{Places, key_at, value_at};
 use super::plan::{Every, FaultRule, Plan};
 use super::recovery::Suppressed;
 use super::target::{Target, Targets};
-use super::{renamed, swarm};
+use super::swarm;
 use crate::document::{Table, Value};
 
 /// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same
@@ -115,16 +115,13 @@ impl Rules<'_> {
         }
     }
 
-    /// Bounds must have the unit of their counter, and the counter its present name.
+    /// Bounds must have the unit of their counter.
     fn expectations(&mut self) {
         let expect = &self.plan.expect;
-        let counters = counted(&[]);
         for (table, expected) in [("run", &expect.run), ("sweep", &expect.sweep)] {
             for (name, bounds) in expected {
                 let path = ["expect", table, name];
-                if let Some(error) = renamed::error(name, counters.iter().map(String::as_str)) {
-                    self.problems.push(error.at(key_at(self.tree, &path).unwrap_or(0..0)));
-                } else if name == UNAVAILABLE && bounds.unit != Unit::Milliseconds {
+                if name == UNAVAILABLE && bounds.unit != Unit::Milliseconds {
                     let help = format!("give it a unit: {name} = {{ max = \"800ms\" }}");
                     self.report(format!("`{name}` is a duration"), self.span(&path), "found a number", &help);
                 } else if name != UNAVAILABLE && bounds.unit != Unit::Count {

@@ -1,4 +1,4 @@
-//! The gallery of errors: every kind of mistake with its message.
+//! The gallery of errors: every kind of error with its message.
 
 use super::{HEADER, description, nodes, scenario};
 use crate::document::{from_value, with_span};
@@ -16,28 +16,22 @@ fn error(source: &str) -> ScenarioError {
     check(&scenario, &plan, &description(), &nodes()).expect_err(source)
 }
 
-fn gallery(mistakes: &[(&str, &str)]) -> String {
-    let each = mistakes.iter().map(|(what, source)| format!("## {what}\n\n{}\n", error(source)));
+fn gallery(errors: &[(&str, &str)]) -> String {
+    let each = errors.iter().map(|(what, source)| format!("## {what}\n\n{}\n", error(source)));
     each.collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn former_names() {
-    let fault = |action| format!("{HEADER}[[fault]]\nat = \"1s\"\ndo = {{ {action} }}");
+fn units_of_bounds() {
     let expect = |bounds| format!("{HEADER}[expect.run]\n{bounds}");
     let said = gallery(&[
-        ("a fault", &fault("restart = \"server\"")),
-        ("a nemesis", &fault("rolling_restart = { nodes = \"server\", down = \"1s\", pause = \"1s\" }")),
-        ("the counter of a fault", &expect("restart = 3")),
-        ("bounds", &expect("crash = { least = 1, most = 2 }")),
-        ("a duration", &expect("unavailable_ms = { max = 800 }")),
         ("a duration without its unit", &expect("unavailable = { max = 800 }")),
         ("a count with a unit", &expect("crash = \"800ms\"")),
     ]);
     insta::assert_snapshot!(said);
 }
 
-/// Mistakes in a whole file.
+/// Errors in a whole file.
 #[test]
 fn files() {
     let said = gallery(&[
@@ -58,8 +52,8 @@ fn files() {
     insta::assert_snapshot!(said);
 }
 
-fn with_header(mistakes: &[(&str, &str)]) -> String {
-    let whole: Vec<(&str, String)> = mistakes.iter().map(|(what, text)| (*what, format!("{HEADER}{text}\n"))).collect();
+fn with_header(errors: &[(&str, &str)]) -> String {
+    let whole: Vec<(&str, String)> = errors.iter().map(|(what, text)| (*what, format!("{HEADER}{text}\n"))).collect();
     gallery(&whole.iter().map(|(what, text)| (*what, text.as_str())).collect::<Vec<_>>())
 }
 
@@ -130,9 +124,8 @@ fn draws() {
     insta::assert_snapshot!(said);
 }
 
-fn faults(mistakes: &[(&str, &str)]) -> String {
-    let whole: Vec<(&str, String)> =
-        mistakes.iter().map(|(what, text)| (*what, format!("[[fault]]\n{text}"))).collect();
+fn faults(errors: &[(&str, &str)]) -> String {
+    let whole: Vec<(&str, String)> = errors.iter().map(|(what, text)| (*what, format!("[[fault]]\n{text}"))).collect();
     with_header(&whole.iter().map(|(what, text)| (*what, text.as_str())).collect::<Vec<_>>())
 }
 
