@@ -57,6 +57,7 @@ pub(super) async fn await_agreement(params: &Rc<Params>) {
 
 async fn compare(params: &Rc<Params>, log: &Log) -> Result<(), Disagreement> {
     let mut dumps: Vec<(&Node, Lines)> = Vec::new();
+    let mut problems = Vec::new();
     for node in params.nodes() {
         if params.roles[&node.role].dump.is_empty() || server::is_lost(node.id) {
             continue;
@@ -65,13 +66,18 @@ async fn compare(params: &Rc<Params>, log: &Log) -> Result<(), Disagreement> {
             Some(Ok(lines)) => dumps.push((node, lines)),
             // The server says that it is not a replica of the others, for example after a promotion.
             Some(Err(Problem::Failed(_))) => {}
-            Some(Err(problem)) => return Err(Disagreement::Unknown(format!("`dump` on {}: {problem}", node.name))),
-            None => return Err(Disagreement::Unknown(format!("{} is down", node.name))),
+            Some(Err(problem)) => problems.push(format!("`dump` on {}: {problem}", node.name)),
+            None => problems.push(format!("{} is down", node.name)),
         }
     }
-    if dumps.len() < 2 {
+    // A primary that has lost its only standby has nobody to agree with, and need not even answer.
+    if dumps.len() + problems.len() < 2 {
         return Ok(());
     }
+    if !problems.is_empty() {
+        return Err(Disagreement::Unknown(problems.join("; ")));
+    }
+
     let (first, lines) = &dumps[0];
     for (other, other_lines) in &dumps[1..] {
         let surplus = describe_surplus((first, lines), (other, other_lines));
