@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `run` | the loop that resumes a thread and handles its traps |
 //! | `occurrences` | announces system calls and functions to the triggers of faults |
-//! | `preempt` | holds a thread for the fault of that name |
-//! | `polling` | tells a thread that polls from one that computes |
+//! | `preempt` | suspends a thread while the fault `preempt` lasts |
+//! | `polling` | distinguishes a thread that busy-waits from one that computes |
 //! | `slices` | the time slices of a thread, and the virtual time that they take |
 
 mod occurrences;
@@ -32,10 +32,12 @@ use crate::process::{Process, ProcessTable, ProcessTree, Spawn, Thread, random_s
 
 /// Starts a program on the running node, and returns its main process.
 pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
-    for directory in program.mounts.iter().map(|(directory, _)| directory).chain(&program.root_directory) {
+    let mounted = program.mounts.iter().map(|(directory, _)| directory);
+    for directory in mounted.chain(&program.root_directory) {
         let missing = |error| format!("cannot mount `{}`: {error}; correct the path", directory.display());
         files::open(&program.root, directory).map_err(|error| LoadError::Host(missing(error)))?;
     }
+
     processor::hide_features(&mut program.env);
     let tree = binfmt::set_up(program)?;
     world::with(|world| {
@@ -46,12 +48,13 @@ pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
     start_main(&tree)
 }
 
-/// Loads the program of a tree, and starts it as its main process. The tree may have the orphans of an earlier one.
+/// Loads the program of a process tree, and starts it as the tree's main process. When a server is restarted, the tree
+/// may still contain the orphans of the previous main process.
 pub(crate) fn start_main(tree: &Rc<ProcessTree>) -> Result<Rc<Process>, LoadError> {
-    let (program, id) = (&tree.program, ProcessTable::of_node().next_id());
+    let id = ProcessTable::of_node().next_id();
     let loaded = Invocation::of_program(tree)?.load(tree, random_stream(id, 0), STACK as u64)?;
     let main = Process::main(id, tree, loaded);
-    if let Some(path) = &program.directory {
+    if let Some(path) = &tree.program.directory {
         enter_directory(&main, path)
             .map_err(|error| LoadError::Program(format!("cannot enter its working directory `{path}`: {error}")))?;
     }
@@ -61,9 +64,11 @@ pub(crate) fn start_main(tree: &Rc<ProcessTree>) -> Result<Rc<Process>, LoadErro
 }
 
 fn enter_directory(main: &Thread, path: &str) -> abi::Result<()> {
-    paths::enter(main, paths::resolve(main, Fd::CWD, path, Follow::Always)?.directory()?)
+    let directory = paths::resolve(main, Fd::CWD, path, Follow::Always)?.directory()?;
+    paths::enter(main, directory)
 }
 
+/// Opens standard input, output and error. The process has no descriptors yet, so they get the numbers 0, 1 and 2.
 fn open_standard_streams(main: &Thread) -> abi::Result<Fd> {
     let process = &main.process;
     let [reader, writer] = PipeEnd::pair();
@@ -75,6 +80,7 @@ fn open_standard_streams(main: &Thread) -> abi::Result<Fd> {
     let stdout = Output { console: process.tree.console.clone(), stream: OutputStream::Stdout, is_terminal };
     let stdout = process.install(Object::stream(stdout), libc::O_WRONLY)?;
     process.tree.output.replace(Rc::downgrade(&main.file(stdout)?));
+
     let stderr = Output { console: process.tree.console.clone(), stream: OutputStream::Stderr, is_terminal: false };
     process.install(Object::stream(stderr), libc::O_WRONLY)
 }

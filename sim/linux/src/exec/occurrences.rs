@@ -12,16 +12,19 @@ use crate::abi::Sysno;
 use crate::process::Thread;
 use crate::syscalls::paths_in;
 
-/// The call that a thread is about to make, if a trigger waits for it. Its paths are read now, because the call may
-/// close or move what they name.
+/// Describes the call that a thread is about to make, if a trigger waits for it. The paths are resolved before the
+/// call, because it may close or rename the files that its arguments refer to.
 #[cold]
 pub(super) fn watched_call(thread: &Thread, call: Sysno, args: [usize; 6]) -> Option<SeenCall> {
     let name = call.name();
     let (is_watched, needs_paths) =
         world::with(|world| (world.listeners.watch.syscalls.contains(&name), world.listeners.watch.paths));
     // The calls of the dynamic linker depend on the host.
-    (is_watched && !thread.is_in_linker())
-        .then(|| SeenCall { name, paths: if needs_paths { paths_in(thread, call, args) } else { Vec::new() } })
+    if !is_watched || thread.is_in_linker() {
+        return None;
+    }
+    let paths = if needs_paths { paths_in(thread, call, args) } else { Vec::new() };
+    Some(SeenCall { name, paths })
 }
 
 /// Announces an occurrence, and lets a fault that it triggers take effect before the thread goes on. After a crash of
@@ -33,7 +36,8 @@ pub(super) async fn announce(thread: &Thread, occurrence: Occurrence<'_>, slices
     if !is_alive {
         pending::<()>().await;
     }
-    // A pause holds a task only between its polls.
+    // The occurrence has triggered a fault. A pause takes effect only between two polls of a task, so the thread
+    // yields.
     if faults != faults_before {
         preempt::await_end(thread).await;
         task::yield_now().await;

@@ -1,13 +1,15 @@
-//! Notices that a thread polls: it repeats a loop that changes nothing, until another thread or the clock does.
+//! Detects that a thread polls (busy-waits): it repeats a loop that changes nothing, and that only another thread or
+//! the clock can end.
 //!
-//! A poll takes little virtual time, so a thread that polls for a virtual second would cost more than a real second.
-//! A thread that computes looks the same from outside, but must not be slowed down. A *probe* tells them apart. It
-//! stops the thread at each of its steps, while the clocks and all other threads stand still. A thread that polls then
-//! goes through the same registers and the same stack again and again.
+//! One round of such a loop takes little virtual time, so polling for a virtual second would cost more than a real
+//! second. The thread is therefore [put to sleep](super::slices) between rounds. A thread that computes looks the same
+//! from outside, but must not be slowed down. A *probe* distinguishes the two. It stops the thread at each of its
+//! steps, while the clocks and all other threads stand still, and hashes the thread's *state*: its registers and the
+//! top of its stack. A thread that polls goes through the same states again and again.
 //!
-//! So does an interpreter, whose variables are elsewhere. A thread that has slept for some time as a poller must
-//! therefore also leave all of the process's memory as it was after a round. That check is expensive, so its intervals
-//! grow. A loop that fails it is never taken for polling again.
+//! An interpreter that computes also repeats its states, because it keeps its variables on the heap. So from time to
+//! time a probe also checks that a round leaves all of the process's memory unchanged. That check is expensive, so the
+//! interval between checks doubles whenever one passes. A loop that fails the check is never taken for polling again.
 
 use std::collections::BTreeSet;
 
@@ -18,21 +20,29 @@ use crate::abi::errno::EAGAIN;
 use crate::abi::{Result, Sysno};
 use crate::process::Thread;
 
-/// The innermost bytes of a stack that are compared.
+// The following limits are heuristics, and not properties of Linux. Each trades the cost of a probe against the risk of
+// a wrong verdict. Verdicts decide when threads sleep, so changing a limit changes digests.
+
+/// How many bytes at the top of the stack are part of a state. They are copied and hashed at each step of a probe.
+/// Changes in older frames are noticed only by the check of the memory.
 const STACK_BYTES: usize = 8 << 10;
 
-/// A probe gives up after this many different states.
+/// A probe that has seen more distinct states than this concludes that the thread computes. So this is the longest
+/// polling loop that can be detected, and also the cost in steps of probing a thread whose states never repeat.
 const MAX_STATES: usize = 128;
 
-/// The fewest known states in a row that prove a loop.
+/// The least number of consecutive steps that must repeat known states, however short the loop is.
 const MIN_REPEATS: usize = 8;
 
-/// The rounds within which the memory must be as it was.
+/// The check of the memory passes if the memory is back to its snapshot after any of this many rounds. Each round may
+/// hash all resident pages again.
 const MAX_ROUNDS: usize = 4;
 
 /// The first and the longest interval between two checks of the memory, in probes. Each probe ends in a sleep of up to
-/// a millisecond.
-const CHECK_INTERVALS: [u32; 2] = [16, 1024];
+/// a millisecond, so these bound the virtual time that a thread can lose if it is wrongly taken for a poller: about
+/// 16 ms at first, and about a second after it has polled for long.
+const FIRST_CHECK_INTERVAL: u32 = 16;
+const MAX_CHECK_INTERVAL: u32 = 1024;
 
 /// What a system call has done for its thread.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,6 +60,7 @@ impl CallEffect {
     pub(super) fn of(call: Sysno, result: Result) -> CallEffect {
         use Sysno::*;
         match (call, result) {
+            // This arm comes first, because the `EAGAIN` of a futex means that the word has changed already.
             (futex, Err(_) | Ok(0)) => CallEffect::Nothing,
             (_, Err(EAGAIN)) | (sched_yield, _) | (wait4, Ok(0)) => CallEffect::FailedPoll,
             (poll | ppoll | select | pselect6 | epoll_wait | epoll_pwait | epoll_pwait2, Ok(0)) => {
@@ -74,89 +85,120 @@ pub(super) enum Verdict {
     Computes,
 }
 
-/// The memory of a process in one state of a loop.
+/// The memory of a process in one state of a loop. It is compared with the memory whenever that state recurs.
 struct Snapshot {
+    /// The hash of the state in which it was taken.
     state: u64,
-    /// The address and the hash of each page that is in use.
+    /// The address and the hash of each resident page.
     pages: Vec<(usize, u64)>,
+    /// The rounds of the loop, and the steps, since it was taken.
     rounds: usize,
     steps: usize,
 }
 
+/// A point in a loop, regardless of the data there.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    instruction: usize,
+    stack_pointer: usize,
+}
+
+/// The current probe of a thread, and what its earlier probes have found.
 #[derive(Default)]
 pub(super) struct Probe {
-    /// The hashes of the states that the thread has been in.
+    /// The hashes of the distinct states that this probe has seen.
     states: Vec<u64>,
-    /// Its instruction and its stack pointer in each of them.
-    places: Vec<[usize; 2]>,
-    /// The number of known states since the last new one.
+    /// Where the thread was in each of these states.
+    places: Vec<Place>,
+    /// The number of steps since the last new state.
     repeats: usize,
-    /// Decides at which place of its loop the thread goes to sleep. It may hold a lock at some of them.
+    /// Chooses the place in the loop at which the thread goes to sleep. That place must vary, because the thread may
+    /// hold a lock at some of them.
     random: usize,
+    /// Present while the memory is being checked.
     snapshot: Option<Snapshot>,
-    /// The probes since the last check of the memory, and how many of them that check has allowed.
-    unchecked: u32,
-    interval: u32,
-    /// The places of the loops that have changed the memory.
-    computing: BTreeSet<[usize; 2]>,
+    /// The number of probes that have found a loop since the last check of the memory.
+    probes_since_check: u32,
+    /// The next check is due after this many, but not before [`FIRST_CHECK_INTERVAL`].
+    check_interval: u32,
+    /// The places of all loops that have failed the check of the memory.
+    computing_places: BTreeSet<Place>,
+    /// A buffer for the bytes that are hashed.
     scratch: Vec<u8>,
 }
 
 impl Probe {
+    /// Begins a new probe. The results of earlier checks of the memory are kept.
     pub(super) fn restart(&mut self, random: u64) {
         self.states.clear();
         self.places.clear();
-        (self.repeats, self.random, self.snapshot) = (0, random as usize, None);
+        self.repeats = 0;
+        self.random = random as usize;
+        self.snapshot = None;
     }
 
-    /// Looks at the thread after one more step. There is no verdict until it has repeated all of its loop.
+    /// Records the state of the thread after one more step. Returns `None` if the probe needs further steps.
     pub(super) fn observe(&mut self, thread: &Thread) -> Option<Verdict> {
         let state = self.hash_state(thread);
         if let Some(snapshot) = self.snapshot.take() {
-            return self.compare(thread, state, snapshot);
+            return self.check_memory(thread, state, snapshot);
         }
+
         if !self.states.contains(&state) {
             let context = thread.context();
             self.repeats = 0;
             self.states.push(state);
-            self.places.push([context.instruction(), context.stack()]);
+            self.places.push(Place { instruction: context.instruction(), stack_pointer: context.stack() });
             return (self.states.len() > MAX_STATES).then_some(Verdict::Computes);
         }
+
+        // The thread must repeat one whole round, and a random part of a second one.
         self.repeats += 1;
         let round = self.states.len().max(MIN_REPEATS);
         if self.repeats < round + self.random % round {
             return None;
         }
-        if self.places.iter().all(|place| self.computing.contains(place)) {
+
+        if self.places.iter().all(|place| self.computing_places.contains(place)) {
             return Some(Verdict::Computes);
         }
-        self.unchecked += 1;
-        if self.unchecked < self.interval.max(CHECK_INTERVALS[0]) {
+        self.probes_since_check += 1;
+        if self.probes_since_check < self.check_interval.max(FIRST_CHECK_INTERVAL) {
             return Some(Verdict::Polls);
         }
+
+        // A check of the memory is due. It takes the following steps.
         let resident = thread.process.memory().space().map_or(Vec::new(), |space| space.resident_pages());
         let pages = resident.into_iter().map(|page| (page, self.hash_page(thread, page))).collect();
         self.snapshot = Some(Snapshot { state, pages, rounds: 0, steps: 0 });
         None
     }
 
-    /// Pages that were not in use are left out. They depend on the host, and a loop that goes on to new pages also
-    /// changes the pointer to them.
-    fn compare(&mut self, thread: &Thread, state: u64, mut snapshot: Snapshot) -> Option<Verdict> {
+    /// Performs one step of the check of the memory.
+    ///
+    /// Only the pages of the snapshot are compared. Which other pages have become resident depends on the host, and a
+    /// loop that moves on to new pages also changes its pointer to them.
+    fn check_memory(&mut self, thread: &Thread, state: u64, mut snapshot: Snapshot) -> Option<Verdict> {
         snapshot.steps += 1;
         if state == snapshot.state {
-            if snapshot.pages.iter().all(|(page, hash)| self.hash_page(thread, *page) == *hash) {
-                (self.unchecked, self.interval) = (0, (2 * self.unchecked).min(CHECK_INTERVALS[1]));
+            let is_unchanged = snapshot.pages.iter().all(|(page, hash)| self.hash_page(thread, *page) == *hash);
+            if is_unchanged {
+                self.check_interval = (2 * self.probes_since_check).min(MAX_CHECK_INTERVAL);
+                self.probes_since_check = 0;
                 return Some(Verdict::Polls);
             }
             snapshot.rounds += 1;
         }
+
+        // The limit on the steps ends the check if the state of the snapshot never recurs.
         if snapshot.rounds < MAX_ROUNDS && snapshot.steps < MAX_ROUNDS * MAX_STATES {
             self.snapshot = Some(snapshot);
             return None;
         }
-        self.computing.extend(&self.places);
-        (self.unchecked, self.interval) = (0, 0);
+
+        self.computing_places.extend(&self.places);
+        self.probes_since_check = 0;
+        self.check_interval = 0;
         Some(Verdict::Computes)
     }
 
@@ -169,12 +211,15 @@ impl Probe {
 
     fn hash_state(&mut self, thread: &Thread) -> u64 {
         let context = thread.context();
-        let (stack, memory) = (context.stack(), thread.process.memory());
-        let top = memory.space().and_then(|space| space.area_at(stack).map(|(range, _)| range.end)).unwrap_or(stack);
+        let stack = context.stack();
+        let memory = thread.process.memory();
+        let stack_end = memory.space().and_then(|space| space.area_at(stack).map(|(range, _)| range.end));
+        let stack_len = (stack_end.unwrap_or(stack) - stack).min(STACK_BYTES);
+
         self.scratch.clear();
         context.append_live_registers(&mut self.scratch);
         // A stack that cannot be read adds nothing.
-        _ = thread.memory.read_bytes(stack, (top - stack).min(STACK_BYTES), &mut self.scratch);
+        _ = thread.memory.read_bytes(stack, stack_len, &mut self.scratch);
         hash_bytes(&self.scratch)
     }
 }

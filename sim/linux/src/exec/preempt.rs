@@ -9,7 +9,7 @@ use seedbed_core::world;
 use crate::monitor::backtraces;
 use crate::process::Thread;
 
-/// Holds the thread until the fault is undone, if one is waiting for a thread of this node.
+/// If a `preempt` fault is pending on this node, suspends the thread until that fault is undone.
 pub(super) async fn await_end(thread: &Thread) {
     let (node, began) = world::with(|world| (world.kernel.here(), world.kernel.now));
     let Some(fault) = world::with(|world| world.preemptions.forced.pending(node)) else { return };

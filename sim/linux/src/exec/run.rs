@@ -1,4 +1,5 @@
-//! The task of a thread. It resumes the thread, and handles the trap with which the thread comes back.
+//! The main loop of a thread. Each thread of a program is a task of the simulator, which runs the program's code until
+//! it traps, handles that trap (a system call, a breakpoint, a fault or the end of a time slice), and resumes the code.
 
 use std::future::{Future, pending, poll_fn};
 use std::pin::pin;
@@ -30,11 +31,12 @@ use crate::syscalls::{describe, dispatch};
 
 /// Starts a thread, as a task of the running node.
 pub(super) fn start(thread: &Rc<Thread>) {
-    thread.join_process(task::spawn(run_visibly(thread.clone())).abort_handle());
+    let task = task::spawn(run_as_current(thread.clone())).abort_handle();
+    thread.join_process(task);
 }
 
-/// Runs a thread, which is [`Thread::running`] during each poll.
-async fn run_visibly(thread: Rc<Thread>) {
+/// Runs a thread, and makes it the result of [`Thread::running`] whenever its task is being polled.
+async fn run_as_current(thread: Rc<Thread>) {
     let mut this = Rc::downgrade(&thread);
     let mut run = pin!(run(&thread));
     poll_fn(|cx| {
@@ -47,14 +49,18 @@ async fn run_visibly(thread: Rc<Thread>) {
     .await;
 }
 
+/// Alternates between the program's code and the handling of its traps, until the thread exits.
 async fn run(thread: &Thread) {
-    let (task, memory) = (&thread.task, thread.process.memory());
-    task.waker.replace(poll_fn(|cx| Poll::Ready(cx.waker().clone())).await);
+    let task = &thread.task;
+    let memory = thread.process.memory();
+    let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+    task.waker.replace(waker);
     let mut slices = Slices::new();
     slices.begin(thread);
     let watches_calls = world::with(|world| !world.listeners.watch.syscalls.is_empty());
+
     while !task.has_exited() {
-        // `SIGCONT` wakes all threads.
+        // This wait registers no waker, because `SIGCONT` wakes all threads of the process.
         poll_fn(|_| if thread.process.is_stopped() { Poll::Pending } else { Poll::Ready(()) }).await;
         if let Err(signal) = thread.deliver_signals() {
             return failures::end_by_signal(thread, *signal).await;
@@ -62,6 +68,8 @@ async fn run(thread: &Thread) {
         if thread.process.is_stopped() {
             continue;
         }
+
+        // The watchdog's profile attributes real time either to the simulator or to the program.
         if progress::step() {
             world::with(|world| world.sample_work());
         }
@@ -73,9 +81,11 @@ async fn run(thread: &Thread) {
         progress::switch_to(Work::Trap(None));
 
         // The first store to a clean page of a shared mapping faults, and is repeated once the page is dirty.
-        let is_page_fault =
-            matches!(trap, Trap::Signal(Fault { signal: libc::SIGSEGV, address, .. }) if memory.make_dirty(address, 1));
-        // That instruction may need several pages at once, so they stay dirty until the next other trap.
+        let is_page_fault = match trap {
+            Trap::Signal(Fault { signal: libc::SIGSEGV, address, .. }) => memory.make_dirty(address, 1),
+            _ => false,
+        };
+        // One instruction may store to several pages, so they stay dirty until a trap of another kind.
         let allowed_dirty = if is_page_fault { MAX_DIRTY } else { 0 };
         if memory.dirty_pages() > allowed_dirty {
             save_stores(thread).await;
@@ -95,19 +105,20 @@ async fn run(thread: &Thread) {
             }
             Trap::Spin => {
                 let instruction = thread.context().instruction();
-                if memory.change("mprotect", |space| space.break_spin_loop(instruction)) != Ok(true) {
+                let has_breakpoint = memory.change("mprotect", |space| space.break_spin_loop(instruction)) == Ok(true);
+                // Generated code cannot get a breakpoint, but the loader has proved that the loop changes nothing.
+                if !has_breakpoint {
                     slices.end_as_poller(thread);
                 }
             }
             Trap::Random => {
-                thread
-                    .context()
-                    .set_random(&memory.space().expect("a process ends after its threads"), thread.random_word());
+                let space = memory.space().expect("a process ends after its threads");
+                thread.context().set_random(&space, thread.random_word());
                 slices.spend(thread, CALL_STEPS);
             }
             Trap::Delay => delay(thread, &memory, &mut slices),
             Trap::Counter => {
-                slices.is_timing = true;
+                slices.has_read_clock = true;
                 let reading = thread.time_stamp_counter();
                 thread.context().set_counter(thread.memory, reading);
                 slices.spend(thread, if thread.is_in_linker() { 0 } else { CALL_STEPS });
@@ -120,6 +131,7 @@ async fn run(thread: &Thread) {
                 slices.spend(thread, CALL_STEPS);
             }
         }
+
         if let Some(test) = &thread.process.tree.test {
             deadlocks::watch(&thread.process, test);
         }
@@ -135,12 +147,12 @@ async fn run(thread: &Thread) {
 /// A round therefore takes time if the thread has just read a clock. Any other loop is a backoff that nobody measures,
 /// and is not worth a trap in each round.
 fn delay(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
-    if slices.is_timing {
+    if slices.has_read_clock {
         thread.context().skip_pause();
         slices.spend(thread, CALL_STEPS);
         thread.cpu.end_slice();
-    } else {
-        memory.space().inspect(|space| space.release_delay_loop(thread.context().instruction()));
+    } else if let Some(space) = memory.space() {
+        space.release_delay_loop(thread.context().instruction());
     }
 }
 
@@ -161,11 +173,13 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
     let clock = process.clocks.last_reading();
     let mut counters = Counters { budget, clock };
     let trap = context.resume(&space, &mut counters);
+
     process.clocks.set_last_reading(counters.clock);
-    slices.is_timing |= counters.clock != clock;
+    slices.has_read_clock |= counters.clock != clock;
     thread.call.is_in_linker.set(space.linker().contains(&context.instruction()));
     // The program can write to its counters, so their values are not trusted.
-    slices.spend(thread, budget.saturating_sub(counters.budget).clamp(0, Slice::LONGEST.steps.into()) as u32);
+    let spent = budget.saturating_sub(counters.budget).clamp(0, Slice::LONGEST.steps.into());
+    slices.spend(thread, spent as u32);
     trap
 }
 
@@ -182,14 +196,16 @@ async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
             slices.hit(thread, Site { name: &name, is_in_go_library });
         }
         Breakpoint::Access(access) => {
-            if memory.space().is_some_and(|space| space.pass_access(instruction, &access)) {
+            // The loader removes this breakpoint after some hits, and the hit that does so must be ignored.
+            let counts = memory.space().is_some_and(|space| space.pass_access(instruction, &access));
+            if counts {
                 charge(slices);
                 slices.hit(thread, Site { name: &access.name, is_in_go_library: false });
             }
         }
         Breakpoint::SpinLoop => charge(slices),
-        Breakpoint::Test(event) => follow_test(thread, event),
-        // It costs no steps, so that the run is the same without it.
+        Breakpoint::Test(event) => report_test_event(thread, event),
+        // This breakpoint costs no steps, so that watching a function does not change the run.
         Breakpoint::Function(names) => {
             for name in names {
                 occurrences::announce(thread, Occurrence::Function(&name), slices).await;
@@ -198,8 +214,9 @@ async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
     }
 }
 
-/// Tells the monitor about a moment of a Go test executable. One in a child process is only a helper of the test.
-fn follow_test(thread: &Thread, event: TestEvent) {
+/// Passes an event of a Go test executable to the monitor. Only the main process is checked for leaks and deadlocks,
+/// since a test executable in a child process is merely a helper of the test.
+fn report_test_event(thread: &Thread, event: TestEvent) {
     let process = &thread.process;
     match (event, process.tree.test.as_ref().filter(|_| process.is_main())) {
         (TestEvent::Failure, _) => goroutines::record(process),
@@ -210,6 +227,7 @@ fn follow_test(thread: &Thread, event: TestEvent) {
     }
 }
 
+/// Writes the dirty pages of shared mappings to the page cache. If that fails, the process dies of `SIGBUS`.
 async fn save_stores(thread: &Thread) {
     if let Err(store) = thread.process.memory().save_stores(thread.memory).await {
         failures::fail_store(thread, store);
@@ -224,32 +242,38 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
         thread.finish_call(Err(decline(format_args!("the system call {number}"), ENOSYS)));
         return slices.spend(thread, CALL_STEPS);
     };
+
+    // If the runtime of Go or Java has begun to print a crash report, this call may show that the report is complete.
     if !thread.unfinished.report.borrow().is_empty() {
         runtimes::before_call(thread, call, args);
         if thread.task.has_exited() {
             return;
         }
     }
-    // A test may also fail by `log.Fatal`.
+    // A Go test may also fail by `log.Fatal`, which just exits. Its goroutines are recorded while they still exist.
     if call == Sysno::exit_group && args[0] as u8 != 0 {
         goroutines::record(&thread.process);
     }
+
     let watched = if watches_calls { occurrences::watched_call(thread, call, args) } else { None };
     if let Some(seen) = &watched {
         occurrences::announce(thread, Occurrence::SyscallEntry(seen), slices).await;
         // A fault that has killed the process here must also prevent the call.
-        if thread.task.has_exited() || thread.process.is_being_killed() {
+        if thread.task.has_exited() || thread.process.is_dying() {
             return;
         }
     }
+
     thread.call.number.set(Some(call));
     progress::switch_to(Work::Trap(Some(call.name())));
-    slices.is_timing = matches!(call, Sysno::clock_gettime | Sysno::gettimeofday);
+    slices.has_read_clock = matches!(call, Sysno::clock_gettime | Sysno::gettimeofday);
     let observed = if thread.process.inotify.is_empty() { None } else { Observed::before(thread, call, args) };
     let result = dispatch(thread, call, args).await;
     if let (Some(observed), Ok(result)) = (observed, result) {
         observed.report(thread, result);
     }
+
+    // The handlers of clone(2) and execve(2) only prepare the new thread, because they are in a lower layer.
     match thread.call.sequel.take() {
         None => {}
         Some(Sequel::Child(child)) => {
@@ -260,12 +284,16 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
                 thread.wait_for_vfork(&process).await;
             }
         }
-        // The trace reads the arguments from the memory of the old program.
-        Some(Sequel::Exec(loaded)) => match record(thread, call, args, result, slices) {
-            AfterCall::Crashed => return pending().await,
-            _ => return start(&Box::pin(thread.exec(*loaded)).await),
-        },
+        Some(Sequel::Exec(loaded)) => {
+            // The call is recorded first, because the trace reads its arguments from the memory of the old program.
+            if record(thread, call, args, result, slices) == AfterCall::Crashed {
+                return pending().await;
+            }
+            let main = Box::pin(thread.exec(*loaded)).await;
+            return start(&main);
+        }
     }
+
     thread.finish_call(result);
     // The call may have read into a shared mapping.
     if memory.dirty_pages() > 0 {
@@ -282,7 +310,10 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     if next == AfterCall::Crashed {
         return pending().await;
     }
-    if let Some(seen) = watched.as_ref().filter(|_| result.is_ok()) {
+
+    if let Some(seen) = &watched
+        && result.is_ok()
+    {
         occurrences::announce(thread, Occurrence::SyscallExit(seen), slices).await;
     }
     if next == AfterCall::Preempted {
@@ -292,19 +323,20 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
         let is_in_go_library = thread.process.exe().file.contents.is_go();
         slices.hit(thread, Site { name: call.name(), is_in_go_library });
     }
-    // Another thread must not take the signal that has interrupted this call.
+
+    // Signals are delivered before the thread yields, so that no other takes the one that has interrupted this call.
     if let Err(signal) = thread.deliver_signals() {
         return failures::end_by_signal(thread, *signal).await;
     }
-    let has_child = slices.are_at_sites && matches!(call, Sysno::clone | Sysno::fork);
-    if (next == AfterCall::Yield || has_child) && !thread.task.has_exited() {
+    let has_cloned = slices.preempts_at_sites && matches!(call, Sysno::clone | Sysno::fork);
+    if (next == AfterCall::Yield || has_cloned) && !thread.task.has_exited() {
         task::yield_now().await;
         slices.resume();
     }
 }
 
-/// Whether a thread can be preempted after a call. The others only serve a runtime in managing its memory and its
-/// threads. They are frequent, and the code that follows them has breakpoints of its own.
+/// Whether a call is a site, after which a thread can be preempted. The excluded calls are those with which a runtime
+/// manages its memory and its threads. They are frequent, and the code that follows them has breakpoints of its own.
 fn is_site(call: Sysno) -> bool {
     use Sysno::*;
     let manages_memory = matches!(call, mmap | munmap | mremap | mprotect | madvise | brk);
@@ -330,18 +362,21 @@ enum AfterCall {
 fn record(thread: &Thread, call: Sysno, args: [usize; 6], result: Result, slices: &mut Slices) -> AfterCall {
     world::with(|world| {
         slices.spend_on_call(thread, CallEffect::of(call, result), world.kernel.polls);
-        // The register that a handler's return restores may have any value of the program, also an uninitialised one.
+
+        // The "result" of rt_sigreturn(2) is a restored register of the program. It may be uninitialised, so it must
+        // stay out of the digest.
         let value = if call == Sysno::rt_sigreturn { 0 } else { result.unwrap_or_else(|error| !error.0 as usize) };
         world.kernel.hash(Tag::Syscall, call.id() as u64, value as u64);
         world.record(world.kernel.here(), Kind::Syscall, |_| {
             format!("thread {} {}", thread.id, describe(thread.memory, call, args, result))
         });
-        let has_sent = std::mem::take(&mut world.net.has_looped_back);
+
+        let has_looped_back = std::mem::take(&mut world.net.has_looped_back);
         if !world.kernel.current.alive {
             AfterCall::Crashed
         } else if world.preemptions.forced.pending(world.kernel.here()).is_some() && is_site(call) {
             AfterCall::Preempted
-        } else if has_sent || world.kernel.is_outranked() {
+        } else if has_looped_back || world.kernel.is_outranked() {
             AfterCall::Yield
         } else {
             AfterCall::Continue

@@ -1,14 +1,15 @@
-//! The time slices of a thread.
+//! The time slices of a thread, and the virtual time that its work takes.
 //!
-//! A thread runs in steps: a counted atomic is one, and a system call is `CALL_STEPS`. The scheduler grants it a slice
-//! of steps. At the end of the slice the thread sleeps for the time that the steps took, so other threads run meanwhile
-//! as on other processors, and a loop on a flag or on the clock ends.
+//! Work is counted in *steps*: a counted atomic operation is one step, and a system call is `CALL_STEPS`. The scheduler
+//! grants a thread a slice of some steps. At the end of the slice the thread sleeps for the time that these steps took.
+//! Other threads run meanwhile, as they would on other processors, so a loop that waits for a flag or for the clock
+//! eventually ends. The times in this file assume the cheapest system call, of 500 ns, so that 32 steps take 1 µs.
 //!
 //! In a run with breakpoints, the scheduler grants the longest slices, and a thread is instead
 //! [preempted at sites](seedbed_core::kernel::Preemptions), which can be listed.
 //!
-//! A loop that waits must not cost as much real time as it lets pass. So time passes faster for a thread that does not
-//! wait:
+//! A busy-wait must not cost as much real time as the virtual time that it lasts. So virtual time passes faster for a
+//! thread that never blocks:
 //!
 //! | the thread | effect |
 //! |---|---|
@@ -28,72 +29,97 @@ use crate::monitor::{backtraces, failures};
 use crate::process::{Process, Thread};
 use crate::time::cpu_time;
 
-/// The slices of a thread that does not wait double after each this many, up to [`Slice::LONGEST`].
+// The following values are heuristics, and not properties of Linux. Most of them trade the real time that a busy-wait
+// costs against the delay with which the thread notices a change. Changing any of them changes digests.
+
+/// While a thread does not block, the length of its slices doubles after every so many slices, up to
+/// [`Slice::LONGEST`]. So a short burst is preempted as often as the policy says, and a long one needs few switches.
 const SLICES_TO_DOUBLE: u32 = 32;
 
-/// This many failed polls take no longer than other calls. Each further one takes a step more, up to the second number.
+/// This many failed polls cost no more than other calls, so that a short spin is not slowed down. Each further one
+/// costs one step more than the previous one.
 const FREE_POLLS: u32 = 256;
+
+/// The most steps that are added to a failed poll, which take 128 µs.
 const MAX_POLL_STEPS: u32 = 4096;
 
-/// A call with an effect makes up for this many failed polls.
+/// A call that makes progress cancels this many failed polls. So polls become slower only if they outnumber the useful
+/// calls by more than this factor.
 const POLLS_PER_PROGRESS: u32 = 4;
 
-/// The steps without progress after which a thread is probed: a millisecond, and less if it is known to poll.
+/// A thread is probed after this many steps without progress: after a millisecond, or after 16 system calls if a recent
+/// probe has found it polling. No slice is longer than that, since a probe can only begin between two slices.
 const PROBE_AFTER: u64 = Slice::LONGEST.steps as u64;
 const PROBE_POLLER_AFTER: u64 = 256;
 
-/// The sleep of a polling thread is this fraction of the time for which it has polled, within these bounds in steps.
+/// A polling thread sleeps for the time that it has polled so far, divided by this number. So the sleep lengthens a
+/// wait by at most about 6%, unless that wait is so short that the minimum below applies.
 const SLEEP_DIVISOR: u64 = 16;
-const SLEEP_STEPS: std::ops::RangeInclusive<u64> = 1024..=Slice::LONGEST.steps as u64;
 
+/// The bounds of that sleep: 32 µs, and the millisecond that the documentation of `program` promises.
+const MIN_SLEEP_STEPS: u64 = 1024;
+const MAX_SLEEP_STEPS: u64 = Slice::LONGEST.steps as u64;
+
+/// The cap on [`Slices::polled_steps`]. That count is halved whenever the thread blocks, so a thread at the cap still
+/// gets the longest sleep after it has blocked twice.
+const MAX_POLLED_STEPS: u64 = 4 * SLEEP_DIVISOR * MAX_SLEEP_STEPS;
+
+/// The steps of a thread that has computed for N seconds without blocking take N times as long, up to this factor. It
+/// bounds how much slower such a thread appears than it is.
 const MAX_SLOWDOWN: u64 = 16;
 
-/// No policy draws a longer preemption, so anything longer is a stall.
+/// The policies draw preemptions of at most about 8 ms, so anything longer than this is a stall.
 const LONGEST_PREEMPTION_NS: u64 = 10_000_000;
 
-/// A stall ends early once the other threads have done this much work, which takes about 0.2 s of CPU time. A second
-/// beside a thread that never waits would take forty times as long.
+/// A stall ends early once the other threads have done this much work, which takes about 0.2 s of CPU time. Beside a
+/// thread that never blocks, a stall of a virtual second would take forty times as long.
 const MAX_WORK_IN_STALL: u64 = 50_000;
 
-/// What a thread has done since it last waited.
+/// What a thread has done since it last blocked in a system call.
 #[derive(Default)]
 struct Burst {
     /// The steps whose time has not passed yet.
     steps: u64,
+    /// The number of slices that have ended.
     slices: u32,
+    /// The processor time of these slices, except for those in which it polled.
     time: Duration,
     /// The steps since its last progress or probe.
     idle_steps: u64,
-    /// How long it has spun since the process last made progress, and the count of that progress.
+    /// How long it has run since any thread of its program last made progress.
     stuck: Duration,
+    /// The program's count of progress at the end of the last slice.
     progress: u64,
 }
 
 /// Decides how long a thread runs, and how much time that takes.
 #[derive(Default)]
 pub(super) struct Slices {
-    /// Whether the run preempts threads at sites.
-    pub are_at_sites: bool,
-    /// Whether it does that, or stalls a thread at one.
+    /// Whether the run preempts threads at sites, and not at the ends of drawn slices.
+    pub preempts_at_sites: bool,
+    /// Whether the hits of sites must be counted, because the run preempts or stalls threads there.
     pub counts_hits: bool,
     /// Whether the thread has read a clock since its last other system call.
-    pub is_timing: bool,
-    /// The number of polls of the kernel when the thread was last seen running. If that has changed, it has waited.
-    polls: u64,
-    /// How long it stays off the processor after the current slice, in nanoseconds.
-    stall: u64,
+    pub has_read_clock: bool,
+    /// How often the kernel had polled any task when this thread last ran. If that count changes during a system call,
+    /// the thread has blocked in the call.
+    task_polls: u64,
+    /// How long the thread stays off the processor after the current slice, in nanoseconds.
+    preemption_ns: u64,
     burst: Burst,
-    /// These two only fade when the thread waits, since a poller also waits for a lock or the disk now and then.
+    /// The number of recent calls that have found nothing. It is halved when the thread blocks, and not reset, because
+    /// a poller also waits for a lock or for the disk now and then.
     failed_polls: u32,
+    /// How long the thread has recently slept as a poller, in steps. It is halved in the same way.
     polled_steps: u64,
     probe: Probe,
 }
 
 impl Slices {
     pub(super) fn new() -> Slices {
-        let (are_at_sites, counts_hits) =
+        let (preempts_at_sites, counts_hits) =
             world::with(|world| (world.preemptions.are_at_sites(), world.preemptions.need_hits()));
-        Slices { are_at_sites, counts_hits, ..Slices::default() }
+        Slices { preempts_at_sites, counts_hits, ..Slices::default() }
     }
 
     /// Counts the hit of a site, and ends the slice if the thread is to be preempted there.
@@ -110,7 +136,7 @@ impl Slices {
             Some(lasts)
         });
         if let Some(lasts) = preempted {
-            self.stall = lasts;
+            self.preemption_ns = lasts;
             thread.cpu.end_slice();
             backtraces::record_preemption(thread, Time::from_nanos(lasts), Some(site.name));
         }
@@ -131,15 +157,18 @@ impl Slices {
         self.burst.idle_steps += u64::from(steps);
     }
 
-    /// Charges a system call. `polls` is the kernel's number of polls after it.
+    /// Charges a system call that has returned. `task_polls` is how often the kernel has polled any task by now.
     #[inline(always)]
-    pub(super) fn spend_on_call(&mut self, thread: &Thread, effect: CallEffect, polls: u64) {
-        let has_waited = polls != self.polls;
-        if has_waited {
-            (self.polls, self.burst) = (polls, Burst::default());
-            (self.failed_polls, self.polled_steps) = (self.failed_polls / 2, self.polled_steps / 2);
+    pub(super) fn spend_on_call(&mut self, thread: &Thread, effect: CallEffect, task_polls: u64) {
+        let has_blocked = task_polls != self.task_polls;
+        if has_blocked {
+            self.task_polls = task_polls;
+            self.burst = Burst::default();
+            self.failed_polls /= 2;
+            self.polled_steps /= 2;
         }
-        if has_waited || effect == CallEffect::Progress {
+
+        if has_blocked || effect == CallEffect::Progress {
             thread.process.tree.progress.update(|progress| progress + 1);
             self.failed_polls = self.failed_polls.saturating_sub(POLLS_PER_PROGRESS);
             self.burst.idle_steps = 0;
@@ -152,63 +181,80 @@ impl Slices {
         self.spend(thread, CALL_STEPS);
     }
 
-    /// Continues the burst after other tasks have run, although the thread has not waited for anything.
+    /// Notes that the thread runs again after it has yielded or was preempted. Other tasks have run meanwhile, but that
+    /// must not count as blocking, which would end the burst.
     pub(super) fn resume(&mut self) {
-        self.polls = world::with(|world| world.kernel.polls);
+        self.task_polls = world::with(|world| world.kernel.polls);
     }
 
-    /// Gives the thread its next slice.
+    /// Gives the thread its next slice, or begins a probe.
     pub(super) fn begin(&mut self, thread: &Thread) {
         self.resume();
-        let patience = if self.polled_steps > 0 { PROBE_POLLER_AFTER } else { PROBE_AFTER };
-        if thread.cpu.is_polling.get() || self.burst.idle_steps >= patience {
+        let probe_after = if self.polled_steps > 0 { PROBE_POLLER_AFTER } else { PROBE_AFTER };
+        if thread.cpu.is_polling.get() || self.burst.idle_steps >= probe_after {
             self.probe.restart(random_word(thread));
-            self.stall = 0;
+            self.preemption_ns = 0;
             thread.cpu.is_probed.set(true);
-            return thread.cpu.budget.set(1);
+            // With this budget the thread returns to the simulator after each step.
+            thread.cpu.budget.set(1);
+            return;
         }
+
         let is_alone = is_alone(thread);
-        let is_drawn = !is_alone && !self.are_at_sites;
+        let is_drawn = !is_alone && !self.preempts_at_sites;
         let slice = if is_drawn { world::with(|world| world.kernel.next_slice()) } else { Slice::LONGEST };
+        // A `u32` that is shifted by at most 31 bits cannot overflow.
         let doublings = (self.burst.slices / SLICES_TO_DOUBLE).min(31);
-        let steps = (u64::from(slice.steps) << doublings).min(patience);
-        // Doubled slices are even. They would always end a loop at one place, and starve the waiters for a lock there.
-        // So the slice of a thread that spins is one step shorter half of the time.
+        let mut steps = (u64::from(slice.steps) << doublings).min(probe_after) as i64;
+
+        // A doubled slice has an even length, so it could always end at the same place in a loop. If the thread holds a
+        // lock there, the waiters would starve. So half of the slices of a thread that spins are one step shorter.
         let spins = !is_alone && doublings > 0 && self.burst.time >= Duration::from_millis(1);
-        let is_shortened = spins && toss_coin(thread);
-        thread.cpu.budget.set(steps as i64 - i64::from(is_shortened));
-        self.stall = slice.stall;
+        if spins && toss_coin(thread) {
+            steps -= 1;
+        }
+        thread.cpu.budget.set(steps);
+        self.preemption_ns = slice.stall;
     }
 
-    /// Goes on after the thread has spent its budget: with the next step of a probe, or else after a sleep.
+    /// Gives the thread a new budget once it has spent the last one. During a probe that is one more step. Otherwise
+    /// the thread first sleeps for the time of its slice.
     pub(super) async fn renew(&mut self, thread: &Thread) {
         if thread.cpu.is_probed.get() {
-            let Some(verdict) = self.probe.observe(thread) else { return thread.cpu.budget.set(1) };
+            let Some(verdict) = self.probe.observe(thread) else {
+                thread.cpu.budget.set(1);
+                return;
+            };
             self.end_probe(thread, verdict);
         }
         self.sleep(thread).await;
         self.begin(thread);
     }
 
+    /// Applies the verdict of a probe. A poller is charged extra steps, which make its next sleep longer.
     fn end_probe(&mut self, thread: &Thread, verdict: Verdict) {
         thread.cpu.is_probed.set(false);
         thread.cpu.is_polling.set(verdict == Verdict::Polls);
         self.burst.idle_steps = 0;
         if verdict == Verdict::Computes {
+            // After a few such verdicts in a row, the thread no longer counts as a poller.
             self.polled_steps /= 16;
             return;
         }
-        let steps = (self.polled_steps / SLEEP_DIVISOR).clamp(*SLEEP_STEPS.start(), *SLEEP_STEPS.end());
+
+        let longest = (self.polled_steps / SLEEP_DIVISOR).clamp(MIN_SLEEP_STEPS, MAX_SLEEP_STEPS);
         // The jitter keeps pollers from falling into step with a timer.
-        let steps = steps - random_word(thread) % (steps / 4);
-        self.polled_steps = (self.polled_steps + steps).min(4 * SLEEP_DIVISOR * SLEEP_STEPS.end());
+        let jitter = random_word(thread) % (longest / 4);
+        let steps = longest - jitter;
+        self.polled_steps = (self.polled_steps + steps).min(MAX_POLLED_STEPS);
         self.burst.steps += steps;
         charge(thread, steps);
     }
 
     /// Ends a slice, and sleeps for the time that its steps took.
     async fn sleep(&mut self, thread: &Thread) {
-        let (process, is_polling) = (&thread.process, thread.cpu.is_polling.get());
+        let process = &thread.process;
+        let is_polling = thread.cpu.is_polling.get();
         let steps = std::mem::take(&mut self.burst.steps);
         self.burst.slices = self.burst.slices.saturating_add(1);
         if let Some(limit) = process.program().livelock
@@ -218,45 +264,63 @@ impl Slices {
         }
         process.tick();
 
-        let is_slowed_down =
-            !is_polling && self.failed_polls <= FREE_POLLS && process.tree.progress.get() == self.burst.progress;
-        let slowdown = if is_slowed_down { self.burst.time.as_secs().clamp(1, MAX_SLOWDOWN) } else { 1 };
+        // Time already passes faster for a thread that polls, or whose calls keep finding nothing.
+        let is_accelerated = is_polling || self.failed_polls > FREE_POLLS;
+        let has_progressed = process.tree.progress.get() != self.burst.progress;
+        let slowdown =
+            if is_accelerated || has_progressed { 1 } else { self.burst.time.as_secs().clamp(1, MAX_SLOWDOWN) };
         self.burst.progress = process.tree.progress.get();
-        self.burst.time += cpu_time(if is_polling { 0 } else { steps * slowdown });
-        let away = world::with(|world| world.kernel.time_of_steps(steps * slowdown)).saturating_add(self.stall);
-        if self.stall > LONGEST_PREEMPTION_NS {
-            return stall(Duration::from_nanos(away)).await;
+        if !is_polling {
+            self.burst.time += cpu_time(steps * slowdown);
+        }
+
+        let work_ns = world::with(|world| world.kernel.time_of_steps(steps * slowdown));
+        let sleep_ns = work_ns.saturating_add(self.preemption_ns);
+        if self.preemption_ns > LONGEST_PREEMPTION_NS {
+            return stall(Duration::from_nanos(sleep_ns)).await;
         }
         let steps_before = process.clocks.steps.get();
-        time::sleep(Duration::from_nanos(away)).await;
+        time::sleep(Duration::from_nanos(sleep_ns)).await;
+
+        // A preemption at a site has been recorded by `hit` already.
         let have_others_run = process.clocks.steps.get() != steps_before;
-        if have_others_run && !is_polling && !self.are_at_sites {
-            backtraces::record_preemption(thread, Time::from_nanos(away), None);
+        if have_others_run && !is_polling && !self.preempts_at_sites {
+            backtraces::record_preemption(thread, Time::from_nanos(sleep_ns), None);
         }
     }
 
-    /// Adds the time of a slice. Returns whether the process has now gone without progress for longer than a limit.
+    /// Adds the time of a slice to the time without progress. Returns whether that now exceeds the limit, while no
+    /// process of the program has a timer or a timeout that could end the livelock.
     fn is_stuck_for(&mut self, thread: &Thread, slice: Duration, limit: Duration) -> bool {
-        let process = &thread.process;
-        self.burst.stuck =
-            if process.tree.progress.get() == self.burst.progress { self.burst.stuck + slice } else { slice };
-        let waits_for_timer = |other: &Thread| other.call.number.get().is_some() && other.call.has_deadline.get();
-        let has_timer = |it: &Process| it.timers.any_is_running() || it.threads().iter().any(|it| waits_for_timer(it));
-        self.burst.stuck > limit && !process.tree.processes().iter().any(|process| has_timer(process))
+        let tree = &thread.process.tree;
+        if tree.progress.get() == self.burst.progress {
+            self.burst.stuck += slice;
+        } else {
+            self.burst.stuck = slice;
+        }
+        self.burst.stuck > limit && !tree.processes().iter().any(|process| has_timer(process))
     }
 }
 
-/// Waits until a stall is over.
+/// Whether a process has a running timer, or a thread that waits with a timeout.
+fn has_timer(process: &Process) -> bool {
+    let waits_with_timeout = |thread: &Thread| thread.call.number.get().is_some() && thread.call.has_deadline.get();
+    process.timers.any_is_running() || process.threads().iter().any(|thread| waits_with_timeout(thread))
+}
+
+/// Sleeps for the duration of a stall, or until the run has done [`MAX_WORK_IN_STALL`]. The work is checked at growing
+/// intervals, so that a long stall needs few timers.
 async fn stall(duration: Duration) {
     let work = || world::with(|world| world.work());
-    let (began, work_before) = (time::now(), work());
+    let began = time::now();
+    let work_before = work();
     while time::now() < began + duration && work() - work_before < MAX_WORK_IN_STALL {
         let interval = ((time::now() - began) / 2).max(Duration::from_millis(1));
         time::sleep_until((time::now() + interval).min(began + duration)).await;
     }
 }
 
-/// Whether its program has no other thread that could run during a preemption.
+/// Whether the thread is the only one of its program, so that no other could run during a preemption.
 fn is_alone(thread: &Thread) -> bool {
     thread.process.thread_count() == 1 && thread.process.tree.process_count() == 1
 }
@@ -268,7 +332,8 @@ fn charge(thread: &Thread, steps: u64) {
     thread.process.clocks.steps.update(|sum| sum + steps);
 }
 
-/// A random word from the far end of the thread's stream, so that the program's own draws stay as they are.
+/// A random word for a decision of the scheduler. The program draws from the beginning of the thread's stream. This
+/// index counts down from the end, so that the program's own draws are not affected.
 fn random_word(thread: &Thread) -> u64 {
     thread.random_words(!thread.cpu.steps.get()).next().expect("the stream has a last word")
 }
