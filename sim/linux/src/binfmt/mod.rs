@@ -1,8 +1,9 @@
-//! From a file and a command line to a loaded program, for the start of a node and for execve(2) alike.
+//! Loads an executable or a script into a new address space, like Linux's handlers of binary formats. This is used both
+//! when the simulator starts a program, and for execve(2).
 //!
 //! | file | contents |
 //! |---|---|
-//! | `script` | the line `#!` |
+//! | `script` | parses the `#!` line of a script |
 
 mod script;
 
@@ -28,11 +29,11 @@ use crate::host::files::{self, Root, to_path, to_text};
 use crate::paths::{lower, mounts};
 use crate::process::{Exe, ExecFile, Loaded, ProcessTree, Spawn, random_words};
 
-/// The slots of each node. They belong to nodes, so that a fault of one node does not move the programs of the others.
-/// Further programs get any slot that is free.
+/// How many of the loader's slots (ranges of addresses) each node prefers. Because nodes have their own, a fault of one
+/// node does not change the addresses of the programs of the others. Further programs get any slot that is free.
 const SLOTS_PER_NODE: usize = 4;
 
-/// The index in the random stream of the main thread from which `AT_RANDOM` is drawn. No thread draws that far.
+/// The bytes of `AT_RANDOM` come from the main thread's random stream at this index, which its own draws never reach.
 const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
 
 /// AddressSanitizer's check for leaks needs ptrace(2), so it is off. The settings of the program follow ours, and so
@@ -40,7 +41,8 @@ const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
 const ASAN_OPTIONS: &[u8] = b"ASAN_OPTIONS=";
 const ASAN_DEFAULTS: &[u8] = b"detect_leaks=0:";
 
-/// Gives a program the files of the host that it sees. With a root directory, its executable is looked up there.
+/// Creates the process tree of a program, with the host's files that it sees below its disk. If the program has a root
+/// directory, its executable is looked up there.
 pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
     let new_tree = |program| {
         let tree = ProcessTree::new(program);
@@ -49,6 +51,7 @@ pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
     };
     if let Some(root) = &program.root_directory {
         let command = to_text(&program.path);
+        // The search needs a lower layer, but a tree's settings are immutable. So it uses a temporary tree.
         let (_, real) = lower::find_executable(&new_tree(program.clone()), &command).map_err(|_| {
             let help = "give its absolute path within that directory, or add it there";
             LoadError::Program(format!("the root directory `{}` has no command `{command}`: {help}", root.display()))
@@ -63,20 +66,23 @@ pub(crate) struct Invocation {
     pub exe: Exe,
     /// The path by which the file was named. It is `AT_EXECFN`, or an argument of the interpreter.
     pub named: String,
-    /// There is at least one.
+    /// The arguments, beginning with `argv[0]`. The list is never empty.
     pub args: Vec<Vec<u8>>,
 }
 
 impl Invocation {
-    /// What the simulator starts for a program. The interpreter of a script is never on the node's disk.
+    /// The invocation with which the simulator starts a program. The interpreter of a script is looked up only among
+    /// the host's files, and not on the node's disk.
     pub(crate) fn of_program(tree: &ProcessTree) -> Result<Invocation, LoadError> {
         let program = &tree.program;
-        let (path, contents) = (mounts::executable_path(program), read(&program.root, &program.path)?);
+        let path = mounts::executable_path(program);
+        let contents = read(&program.root, &program.path)?;
         let named = format!("/{path}");
         let file = ExecFile { path, real: Some(program.path.clone()), contents };
         let bytes = |texts: &[String]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();
         let exe = Exe { name: program.name.as_str().into(), file, env: bytes(&program.env) };
         let mut invocation = Invocation { exe, named, args: bytes(&mounts::command_line(program)) };
+
         let in_script = |why| LoadError::Program(format!("{} is a script, and {why}", program.path.display()));
         for _ in 0..=MAX_SCRIPTS {
             let Some(interpreter) = invocation.pass_to_interpreter() else { return Ok(invocation) };
@@ -86,11 +92,12 @@ impl Invocation {
         Err(in_script("so is each of its interpreters: specify a binary after `#!`".to_owned()))
     }
 
-    /// If the file is a script, changes the arguments to those of its interpreter, and returns the path of that. The
-    /// caller replaces the file.
+    /// If the file is a script, rewrites the arguments for its interpreter, and returns the interpreter's path. The
+    /// caller must then replace the file by the interpreter.
     pub(crate) fn pass_to_interpreter(&mut self) -> Option<String> {
         let words = script::interpreter(self.exe.file.contents.bytes())?;
         let script = std::mem::replace(&mut self.named, path_from_bytes(&words[0]));
+        // As in execve(2), `argv[0]` is replaced by the interpreter, its optional argument, and the script's path.
         self.args.splice(..1, words.into_iter().chain([path_to_bytes(&script)]));
         Some(self.named.clone())
     }
@@ -104,15 +111,17 @@ impl Invocation {
         self.exe.file.contents.interpreter()?.map(open).transpose()
     }
 
-    /// Loads the executable into a new address space of the running node. Its main thread will have this random stream,
-    /// and this soft limit of its stack.
+    /// Loads the executable into a new address space of the running node. `stream` is the random stream that its main
+    /// thread will have, and `stack_limit` is the soft `RLIMIT_STACK`.
     pub(crate) fn load(mut self, tree: &ProcessTree, stream: u32, stack_limit: u64) -> Result<Loaded, LoadError> {
         let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
-        let (linker, nodes) = (self.linker(tree)?, SLOTS / SLOTS_PER_NODE);
+        let linker = self.linker(tree)?;
         if self.exe.file.contents.sanitizer() == Some(Sanitizer::Address) {
             add_asan_defaults(&mut self.exe.env);
         }
-        let mut space = AddressSpace::new((node::this().index()..SLOTS).step_by(nodes), fatal::hang_signal())?;
+
+        let preferred_slots = (node::this().index()..SLOTS).step_by(SLOTS / SLOTS_PER_NODE);
+        let mut space = AddressSpace::new(preferred_slots, fatal::hang_signal())?;
         let mut random = random_words(stream, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
         let meter = world::with(|world| world.host.code_meter.clone());
         let context = space.exec(&Exec {
@@ -133,7 +142,10 @@ impl Invocation {
 
 fn add_asan_defaults(env: &mut Vec<Vec<u8>>) {
     match env.iter_mut().find(|variable| variable.starts_with(ASAN_OPTIONS)) {
-        Some(given) => _ = given.splice(ASAN_OPTIONS.len()..ASAN_OPTIONS.len(), ASAN_DEFAULTS.iter().copied()),
+        Some(given) => {
+            let value_start = ASAN_OPTIONS.len();
+            given.splice(value_start..value_start, ASAN_DEFAULTS.iter().copied());
+        }
         None => env.push([ASAN_OPTIONS, ASAN_DEFAULTS].concat()),
     }
 }
@@ -145,6 +157,7 @@ fn breakpoints() -> Selection {
         let preemptions = &world.preemptions;
         let choice = || Box::new(preemptions.choice_of_breakpoints()) as SiteFilter;
         let listed = preemptions.plan.preemptions.iter().flatten();
+        // A listed preemption may be at a plain load or store, which then needs a breakpoint.
         let named = Vec::from_iter(listed.map(|preemption| preemption.at.clone()));
         let has_accesses = preemptions.plan.memory_breakpoints > 0.0 || !named.is_empty();
         let accesses = || AccessFilter { is_chosen: Box::new(preemptions.choice_of_accesses()), named };
@@ -163,7 +176,10 @@ pub(crate) fn watched_functions() -> Option<Rc<Functions>> {
     thread_local!(static WATCHED: OnceCell<Option<Rc<Functions>>> = const { OnceCell::new() });
     let select = || {
         let Watch { functions, first_calls, .. } = world::with(|world| world.listeners.watch.clone());
-        (!functions.is_empty() || !first_calls.is_empty()).then(|| Rc::new(Functions::new(functions, first_calls)))
+        if functions.is_empty() && first_calls.is_empty() {
+            return None;
+        }
+        Some(Rc::new(Functions::new(functions, first_calls)))
     };
     WATCHED.with(|watched| watched.get_or_init(select).clone())
 }
@@ -176,7 +192,7 @@ fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
     }
 }
 
-/// A file of the host that programs see at a normalized path without links.
+/// Opens the host's file `real` for execution. Programs see it at `path`, which is normalized and has no links.
 pub(crate) fn of_host(program: &Spawn, path: String, real: PathBuf) -> Result<ExecFile, LoadError> {
     Ok(ExecFile { path, contents: read(&program.root, &real)?, real: Some(real) })
 }
@@ -189,17 +205,23 @@ fn below_disk(tree: &ProcessTree, path: &str) -> Result<ExecFile, LoadError> {
     of_host(&tree.program, mounts::visible_path(&tree.program, &real).unwrap_or(path), real)
 }
 
-/// A file that only the node has. All processes that execute it share one copy.
+/// Prepares a file for execution that exists only on the node. The loader needs a file of the host, so the bytes are
+/// copied to one in memory. All processes that execute the same file share that copy.
 pub(crate) fn of_node(path: &str, bytes: &[u8]) -> Result<ExecFile, LoadError> {
     thread_local!(static COPIES: RefCell<BTreeMap<(String, u128), Arc<MappedFile>>> = RefCell::default());
     let _passthrough = Passthrough::begin();
     let path = path.trim_start_matches('/').to_owned();
     let key = (path.clone(), XxHash3_128::oneshot(bytes));
-    let copy = || MappedFile::in_memory(&to_path(&format!("/{path}")), bytes).map(Arc::new);
-    let contents = COPIES.with_borrow(|copies| copies.get(&key).cloned()).map_or_else(copy, Ok);
-    let contents = contents.map_err(|error| LoadError::denied("memfd_create", &error))?;
+    let contents = match COPIES.with_borrow(|copies| copies.get(&key).cloned()) {
+        Some(known) => known,
+        None => {
+            let copy = MappedFile::in_memory(&to_path(&format!("/{path}")), bytes);
+            Arc::new(copy.map_err(|error| LoadError::denied("memfd_create", &error))?)
+        }
+    };
+
     COPIES.with_borrow_mut(|copies| {
-        // Each takes memory and a descriptor of the host.
+        // Each copy takes memory and a descriptor of the host, so those that no process uses are dropped.
         copies.retain(|_, copy| Arc::strong_count(copy) > 1);
         copies.insert(key, contents.clone());
     });

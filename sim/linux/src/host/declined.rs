@@ -1,4 +1,5 @@
-//! The errors that a program gets where real Linux might succeed: see `Report::declined`.
+//! Records the requests that fail in the simulator although they might succeed on real Linux, such as a system call
+//! that is not simulated. They may explain a failure, so the report of a run lists them: see `Report::declined`.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -6,7 +7,7 @@ use std::path::Path;
 use seedbed_core::base::Errno;
 use seedbed_core::world::{self, Passthrough};
 
-/// A program that tries endless variations must not fill the report.
+/// The most requests that are kept, so that a program that tries endless variations does not flood the report.
 const MAX_NOTES: usize = 100;
 
 /// Notes a request that is not simulated, and returns the error that a kernel or a container without it gives.
@@ -25,10 +26,12 @@ fn note(mut what: String) {
     world::with(|world| {
         world.kernel.secrets.mask(&mut what);
         let declined = &mut world.host.declined;
+        // A repeated request moves to the end of the list.
         declined.retain(|earlier| *earlier != what);
         if declined.len() == MAX_NOTES {
             // Files are the most numerous, and the least likely to matter.
-            declined.remove(declined.iter().position(|earlier| earlier.starts_with('/')).unwrap_or(0));
+            let oldest_file = declined.iter().position(|earlier| earlier.starts_with('/'));
+            declined.remove(oldest_file.unwrap_or(0));
         }
         declined.push(what);
     });
@@ -46,12 +49,15 @@ pub(crate) fn note_hidden(path: &Path) {
     }
 }
 
-/// Notes what a line of output suggests: see `Report::hints`.
+/// Adds a hint to the report if a line of output is an error that the simulated environment may have caused: see
+/// `Report::hints`.
 pub(crate) fn note_hint(line: &str) {
     // The words with which OpenSSL, Go, GnuTLS, rustls and Java reject a certificate before the date of its issue.
-    const TOO_EARLY: [&str; 5] = ["not yet valid", "not yet activated", "not valid yet", "NotValidYet", "NotYetValid"];
-    let is_too_early =
-        (line.contains(" yet") || line.contains("Yet")) && TOO_EARLY.iter().any(|words| line.contains(words));
+    const NOT_YET_VALID: [&str; 5] =
+        ["not yet valid", "not yet activated", "not valid yet", "NotValidYet", "NotYetValid"];
+    // Every line of output comes here, and this test rejects most of them with fewer searches.
+    let mentions_yet = line.contains(" yet") || line.contains("Yet");
+    let is_too_early = mentions_yet && NOT_YET_VALID.iter().any(|words| line.contains(words));
     // Most users of OpenSSL print no reason.
     if is_too_early || line.contains("certificate verify failed") {
         world::with(|world| {
@@ -59,7 +65,9 @@ pub(crate) fn note_hint(line: &str) {
             world.host.hints.insert(hint);
         });
     }
-    // These are the words of Rust's std. No call shows the failure, which is an answer of the name server.
+
+    // This is the message of Rust's std. No system call fails in this case, since the error is a reply of the name
+    // server.
     if line.contains("failed to lookup address information") {
         let hint = "only the names of the nodes and of their roles can be resolved";
         world::with(|world| world.host.hints.insert(hint.to_owned()));

@@ -1,7 +1,10 @@
 //! The files of the host that programs read: executables, libraries, and the directories that are mounted.
 //!
-//! Each is opened once in a process, when it is first read. The report of a run lists those that it has read or only
-//! found.
+//! A process of the simulator opens each file once, when a program first reads it. Every access is noted, and the
+//! report of a run lists the files that it has read or only looked up. A bundle holds copies of them, from which the
+//! run can be replayed on another host.
+//!
+//! To *void* a run means to end it with an error of the harness in place of a verdict, because the host is at fault.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +36,7 @@ pub(crate) struct Root {
 }
 
 impl Root {
+    /// The path at which this process opens a file: within the copy, if there is one.
     fn real(&self, path: &Path) -> PathBuf {
         match &self.copy {
             Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
@@ -40,11 +44,20 @@ impl Root {
         }
     }
 
-    /// Voids the run if a path that the copy lacks lies in a directory whose entries the copy does not know.
+    /// Voids the run if the nearest known ancestor of a path is a directory whose entries were not copied. The copy
+    /// then cannot tell whether the path exists on the original host.
     fn check_listed(&self, path: &Path) {
-        let is_known = |above: &&Path| self.unlisted.contains(*above) || self.real(above).exists();
-        let nearest = path.ancestors().filter(|_| !self.unlisted.is_empty()).find(is_known);
-        nearest.filter(|above| self.unlisted.contains(*above)).inspect(|above| world::host::fail_not_copied(above));
+        if self.unlisted.is_empty() {
+            return;
+        }
+        for ancestor in path.ancestors() {
+            if self.unlisted.contains(ancestor) {
+                return world::host::fail_not_copied(ancestor);
+            }
+            if self.real(ancestor).exists() {
+                return;
+            }
+        }
     }
 
     /// The path by which a program knows a file that was opened below this root.
@@ -54,12 +67,12 @@ impl Root {
     }
 }
 
-/// A path of the simulation as one of the host.
+/// Converts a path from the simulator's representation as text to the host's.
 pub(crate) fn to_path(text: &str) -> PathBuf {
     OsString::from_vec(path_to_bytes(text)).into()
 }
 
-/// A path of the host as one of the simulation.
+/// Converts a path from the host's representation to the simulator's.
 pub(crate) fn to_text(path: &Path) -> String {
     path_from_bytes(path.as_os_str().as_bytes())
 }
@@ -76,7 +89,7 @@ pub(crate) struct File {
 
 struct Contents {
     real: PathBuf,
-    /// A directory may have thousands of files that are only listed.
+    /// The file is mapped at its first read, because a program may list thousands of files without reading them.
     mapped: OnceLock<Arc<MappedFile>>,
     hash: OnceLock<u128>,
 }
@@ -87,11 +100,11 @@ impl Contents {
             return Ok(mapped);
         }
         let _passthrough = Passthrough::begin();
-        let mapped = MappedFile::open(&self.real).inspect_err(|error| blame_host(&self.real, error))?;
+        let mapped = MappedFile::open(&self.real).inspect_err(|error| fail_if_host_error(&self.real, error))?;
         Ok(self.mapped.get_or_init(|| Arc::new(mapped)))
     }
 
-    /// XXH3-128.
+    /// The XXH3-128 hash of the bytes, which is computed once.
     fn hash(&self) -> io::Result<u128> {
         let bytes = self.mapped()?.bytes();
         Ok(*self.hash.get_or_init(|| {
@@ -112,11 +125,13 @@ impl File {
         self.contents.as_deref().map(Contents::hash).transpose()
     }
 
-    /// The contents, on which the run depends from now on. Without them the run is void.
+    /// Returns the contents, and notes that the run depends on them. Voids the run if a bundle has left them out.
     pub(crate) fn read(&self) -> io::Result<&Arc<MappedFile>> {
         if let Some(path) = &self.path {
             match self.hash()? {
-                Some(hash) => _ = world::try_with(|world| world.host.files.note_read(path, hash)),
+                Some(hash) => {
+                    world::try_with(|world| world.host.files.note_read(path, hash));
+                }
                 None => world::host::fail_not_copied(path),
             }
         }
@@ -124,9 +139,16 @@ impl File {
     }
 }
 
-/// Tells a file from its successor of the same name: inode, length, and time of the last change.
-type Version = (u64, u64, i64, i64);
+/// The attributes that show whether a file was changed or replaced since it was opened, for example by a new build.
+#[derive(PartialEq, Eq)]
+struct Version {
+    inode: u64,
+    len: u64,
+    ctime: i64,
+    ctime_nsec: i64,
+}
 
+/// The files that any run of this process has looked up, by their real paths.
 static OPENED: Mutex<BTreeMap<PathBuf, (Version, Arc<Contents>)>> = Mutex::new(BTreeMap::new());
 
 /// What a path of the host names.
@@ -148,7 +170,7 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// A directory that leads to something which a program sees, but of which the run knows nothing else.
+    /// A directory that exists only as an ancestor of a visible path. Its real status is not read from the host.
     pub(crate) const ANCESTOR: Found = Found { entry: Entry::Directory, modified: 0, is_executable: true };
 }
 
@@ -159,12 +181,15 @@ pub(crate) enum Links {
     Keep,
 }
 
-/// The file to which a path leads, or `None` for a directory.
+/// Returns the file to which a path leads, or `None` for a directory.
 pub(crate) fn open(root: &Root, path: &Path) -> io::Result<Option<File>> {
-    Ok(if let Entry::File(file) = find(root, path, Links::Follow)?.entry { Some(file) } else { None })
+    match find(root, path, Links::Follow)?.entry {
+        Entry::File(file) => Ok(Some(file)),
+        Entry::Directory | Entry::Link(_) => Ok(None),
+    }
 }
 
-/// What a path names, with its modification time, on which the run depends from now on.
+/// Looks a path up like stat(2), and notes that the run depends on its modification time.
 ///
 /// A run asks the host once for each path, so a file that changes meanwhile stays as the run has first seen it.
 pub(crate) fn status(root: &Root, path: &Path, links: Links) -> Result<Found, Errno> {
@@ -174,43 +199,59 @@ pub(crate) fn status(root: &Root, path: &Path, links: Links) -> Result<Found, Er
     if let Some(seen) = SEEN.with_borrow(|seen| seen.get(&key).cloned()) {
         return seen;
     }
+
     let found = find(root, path, links).map_err(Errno::from);
     if matches!(found, Err(Errno(libc::ENOENT))) {
         let _passthrough = Passthrough::begin();
         root.check_listed(path);
     }
     world::try_with(|world| {
-        world.host.files.modified.extend(found.as_ref().ok().map(|found| (path.to_owned(), found.modified)));
+        if let Ok(found) = &found {
+            world.host.files.modified.insert(path.to_owned(), found.modified);
+        }
         SEEN.with_borrow_mut(|seen| seen.insert(key, found.clone()));
     });
     found
 }
 
+/// Looks a path up, and notes the result for the report. In a replay from a bundle, links and unread files have no
+/// copies, so the lists of the bundle are consulted first.
 fn find(root: &Root, path: &Path, links: Links) -> io::Result<Found> {
     let listed = |entry| Found { entry, ..Found::ANCESTOR };
-    let mut found = match (root.links.get(path).filter(|_| links == Links::Keep), root.unread.get(path)) {
-        (Some(target), _) => listed(Entry::Link(target.clone())),
-        (None, Some(&len)) => listed(Entry::File(File { path: Some(path.into()), len, contents: None })),
-        (None, None) if root.unlisted.contains(path) => listed(Entry::Directory),
-        (None, None) => look_up(path, &root.real(path), links)?,
+    let mut found = if links == Links::Keep
+        && let Some(target) = root.links.get(path)
+    {
+        listed(Entry::Link(target.clone()))
+    } else if let Some(&len) = root.unread.get(path) {
+        listed(Entry::File(File { path: Some(path.into()), len, contents: None }))
+    } else if root.unlisted.contains(path) {
+        listed(Entry::Directory)
+    } else {
+        look_up(path, &root.real(path), links)?
     };
+
     if root.copy.is_some() {
         // The copies of a bundle have the times of their own creation, and an archive may have lost their modes.
         found.modified = root.modified.get(path).copied().unwrap_or(0);
         found.is_executable = root.runnable.contains(path);
     }
+
     world::try_with(|world| match &found.entry {
         Entry::File(file) => world.host.files.note_found(path, file.len),
         Entry::Directory => world.host.files.note_directory(path),
-        Entry::Link(target) => _ = world.host.files.links.insert(path.to_owned(), target.clone()),
+        Entry::Link(target) => {
+            world.host.files.links.insert(path.to_owned(), target.clone());
+        }
     });
     Ok(found)
 }
 
+/// Asks the host's file system about `real`, which the report knows as `path`. Devices, FIFOs and sockets give
+/// `EACCES`.
 fn look_up(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
     let _passthrough = Passthrough::begin();
     let found = if links == Links::Follow { fs::metadata(real) } else { fs::symlink_metadata(real) };
-    let found = found.inspect_err(|error| blame_host(real, error))?;
+    let found = found.inspect_err(|error| fail_if_host_error(real, error))?;
     let modified = found.mtime().saturating_mul(1_000_000_000).saturating_add(found.mtime_nsec());
     if found.is_dir() || found.is_symlink() {
         let entry = if found.is_dir() { Entry::Directory } else { Entry::Link(fs::read_link(real)?) };
@@ -219,13 +260,16 @@ fn look_up(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
     if !found.is_file() {
         return Err(io::Error::from_raw_os_error(libc::EACCES));
     }
-    let version = (found.ino(), found.len(), found.ctime(), found.ctime_nsec());
+
+    let version =
+        Version { inode: found.ino(), len: found.len(), ctime: found.ctime(), ctime_nsec: found.ctime_nsec() };
     let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
     if opened.get(real).is_none_or(|(known, _)| *known != version) {
         let contents = Contents { real: real.to_owned(), mapped: OnceLock::new(), hash: OnceLock::new() };
         opened.insert(real.to_owned(), (version, Arc::new(contents)));
     }
-    let file = File { path: Some(path.into()), len: found.len(), contents: Some(opened[real].1.clone()) };
+    let (_, contents) = &opened[real];
+    let file = File { path: Some(path.into()), len: found.len(), contents: Some(contents.clone()) };
     Ok(Found { entry: Entry::File(file), modified, is_executable: found.mode() & libc::S_IXUSR != 0 })
 }
 
@@ -236,22 +280,25 @@ pub(crate) fn list(root: &Root, path: &Path) -> io::Result<Vec<String>> {
     let real = root.real(path);
     let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
     let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
-    let mut names: Vec<String> = names.inspect_err(|error| blame_host(&real, error))?;
-    // A copy has only the names of some entries.
+    let mut names: Vec<String> = names.inspect_err(|error| fail_if_host_error(&real, error))?;
+
+    // In a bundle, some entries are only listed, and have no copy in the directory.
     let from = path.to_owned()..;
     names.extend(names_in(path, root.unread.range(from.clone()).map(|(file, _)| file)));
     names.extend(names_in(path, root.links.range(from.clone()).map(|(link, _)| link)));
     names.extend(names_in(path, root.unlisted.range(from)));
     names.sort_unstable();
     names.dedup();
-    // The run depends on these names, so a copy of its files must have them.
+
+    // The run depends on these names. Looking each one up notes it, so that a bundle will have it.
     for name in &names {
         _ = status(root, &path.join(to_path(name)), Links::Keep);
     }
     Ok(names)
 }
 
-/// The entries of a directory among some sorted paths, which begin at that directory. A shard may know all of `/usr`.
+/// The names of those paths that are directly in a directory. The paths must be sorted, and begin at that directory.
+/// The search stops at the first path outside it, because the lists of a shard may cover all of `/usr`.
 fn names_in<'a>(directory: &'a Path, paths: impl Iterator<Item = &'a PathBuf>) -> impl Iterator<Item = String> {
     let below = paths.take_while(move |path| path.starts_with(directory));
     below
@@ -260,7 +307,7 @@ fn names_in<'a>(directory: &'a Path, paths: impl Iterator<Item = &'a PathBuf>) -
 }
 
 /// Voids the run if an error says something about the state of the host, and not about the file.
-fn blame_host(path: &Path, error: &io::Error) {
+fn fail_if_host_error(path: &Path, error: &io::Error) {
     let help = match error.raw_os_error() {
         Some(libc::EMFILE) => "raise `ulimit -n`",
         Some(libc::ENFILE | libc::ENOMEM | libc::EIO | libc::ESTALE | libc::ENOTCONN | libc::ENOSYS) => {
@@ -271,7 +318,7 @@ fn blame_host(path: &Path, error: &io::Error) {
     world::fail_host(format!("the host cannot read {}: {error}; {help}", path.display()));
 }
 
-/// The library that takes frequent calls past the trap.
+/// The library that is preloaded into dynamically linked programs, so that frequent calls avoid the cost of a trap.
 pub(crate) fn preloaded_library() -> Option<File> {
     static LIBRARY: OnceLock<io::Result<File>> = OnceLock::new();
     let _passthrough = Passthrough::begin();
@@ -282,8 +329,10 @@ pub(crate) fn preloaded_library() -> Option<File> {
         Ok(File { path: None, len, contents: Some(Arc::new(contents)) })
     });
     // Without the library a program would run, but its seeds would give different runs than on other hosts.
-    let library = library.as_ref().inspect_err(|error| world::fail_host(LoadError::denied("memfd_create", error)));
-    library.ok().cloned()
+    if let Err(error) = library {
+        world::fail_host(LoadError::denied("memfd_create", error));
+    }
+    library.as_ref().ok().cloned()
 }
 
 /// An empty file in the host's memory.

@@ -1,11 +1,13 @@
-//! The features of the processor. `cpuid` cannot be trapped in generated code, so each runtime that chooses its code by
-//! them is told through its own settings to use no more than the level x86-64-v2, with AES.
+//! Hides the newer features of the host's processor, so that programs run the same code on every host.
+//!
+//! `cpuid` cannot be trapped in generated code. So each runtime that selects its code by these features gets an
+//! environment variable that limits it to the level x86-64-v2, with AES.
 
 /// A variable that hides features from a runtime.
 struct Setting {
     name: &'static str,
     value: &'static str,
-    /// What separates the items of its value, of which a later one overrides an earlier one. `None` if it has only one.
+    /// The separator, if the value is a list. In such a list, a later item overrides an earlier one.
     separator: Option<char>,
 }
 
@@ -18,7 +20,7 @@ const SETTINGS: [Setting; 4] = [
                 -LZCNT,-MOVBE,-RTM,-AVX_Fast_Unaligned_Load,",
         separator: Some(':'),
     },
-    // Go warns of a name that its build takes for granted, so only `all` is safe to switch off.
+    // Go prints a warning if a feature that the build requires is disabled by name, so only `all` is safe to disable.
     Setting { name: "GODEBUG", value: "cpu.all=off,cpu.aes=on,cpu.pclmulqdq=on", separator: Some(',') },
     Setting {
         name: "JAVA_TOOL_OPTIONS",
@@ -30,7 +32,8 @@ const SETTINGS: [Setting; 4] = [
     Setting { name: "OPENSSL_ia32cap", value: "~0x5040180000000000:0", separator: None },
 ];
 
-/// Adds the settings to an environment of `NAME=VALUE`. They come before a value that it has, so that one wins.
+/// Adds the settings to an environment, whose entries are `NAME=VALUE`. If a variable is set already, the program's own
+/// value takes precedence: our items are inserted before its items, or are left out if the value is not a list.
 pub(crate) fn hide_features(env: &mut Vec<String>) {
     for Setting { name, value, separator } in SETTINGS {
         let start = format!("{name}=");
