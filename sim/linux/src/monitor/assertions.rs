@@ -1,4 +1,5 @@
-//! The file to which Antithesis' SDK writes, one JSON object a line: assertions become failures, probes and events.
+//! Implements `/dev/antithesis`, to which the Antithesis SDK in a program writes one JSON object per line. Its
+//! assertions become failures, probes and events of the run.
 //!
 //! The format is version 1.1.0 of its protocol, as the crate `antithesis_sdk` has it from 0.2 to 0.4.
 
@@ -50,7 +51,7 @@ struct Location {
     begin_line: u32,
 }
 
-/// Takes bytes that were written to the file. The SDK 0.2 writes a line in many pieces and without a lock, so each
+/// Handles bytes that were written to the file. The SDK 0.2 writes a line in many pieces and without a lock, so each
 /// thread has its own unfinished line.
 pub(super) fn write(thread: &Thread, bytes: &[u8]) {
     for part in bytes.split_inclusive(|byte| *byte == b'\n') {
@@ -61,7 +62,7 @@ pub(super) fn write(thread: &Thread, bytes: &[u8]) {
         } else if !world::with(|world| world.kernel.current.alive) {
             // An earlier line has triggered a crash.
             return;
-        } else if let Err(error) = take_line(thread, line.trim_ascii_end()) {
+        } else if let Err(error) = handle_line(thread, line.trim_ascii_end()) {
             let line: String = printable(&String::from_utf8_lossy(&line)).trim().chars().take(MAX_LINE_SHOWN).collect();
             let text = format!(
                 "wrote `{line}` to {PATH}, expected a JSON object from the Antithesis SDK: {error}; if the file is \
@@ -72,35 +73,39 @@ pub(super) fn write(thread: &Thread, bytes: &[u8]) {
     }
 }
 
-fn take_line(thread: &Thread, line: &[u8]) -> serde_json::Result<()> {
+fn handle_line(thread: &Thread, line: &[u8]) -> serde_json::Result<()> {
     world::with(|world| world.kernel.hash(Tag::Output, u64::from(world.kernel.here().0), hash_bytes(line)));
-    let watch = || thread.process.tree.console.tell_watcher(&String::from_utf8_lossy(line), OutputStream::Stderr);
+    let console = &thread.process.tree.console;
+    let tell_watcher = || console.tell_watcher(&String::from_utf8_lossy(line), OutputStream::Stderr);
     for (name, value) in serde_json::from_slice::<Map<String, Value>>(line)? {
         match name.as_str() {
-            "antithesis_assert" => take_assertion(thread, serde_json::from_value(value)?),
-            // Its version, and hints for a guided search.
+            "antithesis_assert" => handle_assertion(thread, serde_json::from_value(value)?),
+            // The version of the SDK, and hints for Antithesis' guided search, are of no use here.
             "antithesis_sdk" | "antithesis_guidance" => {}
             "antithesis_setup" => {
                 observe(SETUP_COMPLETE, None, &value["details"]);
-                watch();
+                tell_watcher();
             }
             _ => {
                 observe(SENT, Some(("name", name)), &value);
-                watch();
+                tell_watcher();
             }
         }
     }
     Ok(())
 }
 
-fn take_assertion(thread: &Thread, assertion: Assertion) {
+fn handle_assertion(thread: &Thread, assertion: Assertion) {
     let Assertion { assert_type, message, location, hit, condition, must_hit, details } = assertion;
-    let (message, Location { file, begin_line: line }) = (printable(&message), location);
+    let message = printable(&message);
+    let Location { file, begin_line: line } = location;
+    // The SDK encodes `reachable` and `unreachable` as one type, and only the former must be hit.
     let (kind, holds, fails) = match assert_type {
         Type::Always => ("always", condition, !condition),
         Type::Sometimes => ("sometimes", condition, false),
         Type::Reachability => ("reachable", must_hit, !must_hit),
     };
+
     let name = format!("{PREFIX}{message}");
     world::with(|world| {
         let known = &mut world.probes.of_programs;
@@ -113,9 +118,11 @@ fn take_assertion(thread: &Thread, assertion: Assertion) {
             known.held.insert(name.clone());
         }
         known.declared.insert(name);
+
         if hit && fails && world.is_checked("always") {
             let what = if kind == "always" { "does not hold" } else { "must be unreachable, but was reached" };
-            let (node, details) = (world.name_of(world.kernel.here()), as_text(&details).unwrap_or_default());
+            let node = world.name_of(world.kernel.here());
+            let details = as_text(&details).unwrap_or_default();
             let text = format!("{} on {node}: `{message}` {what} at {file}:{line} {details}", thread.process.name());
             let kind = FailureKind::Assertion { name: message.to_string() };
             let failure = Failure::new(kind, world.kernel.now, text.trim_end());
@@ -127,9 +134,11 @@ fn take_assertion(thread: &Thread, assertion: Assertion) {
     }
 }
 
-/// Details as JSON, unless there are none. As a table they would lose what TOML cannot express.
+/// The details of an assertion or an event as JSON text, unless they are empty. The fields of events are TOML values,
+/// which cannot express all of JSON.
 fn as_text(details: &Value) -> Option<String> {
-    (!details.is_null() && !details.as_object().is_some_and(Map::is_empty)).then(|| details.to_string())
+    let is_empty = details.is_null() || details.as_object().is_some_and(Map::is_empty);
+    if is_empty { None } else { Some(details.to_string()) }
 }
 
 fn observe(event: &str, field: Option<(&str, String)>, details: &Value) {

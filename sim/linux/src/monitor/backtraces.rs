@@ -1,4 +1,4 @@
-//! Where the threads of a program are, and what they are doing.
+//! Describes the threads of a program for failures and for the trace: their backtraces, and what they are waiting for.
 
 use platform::loader::{Context, Frame, GOROOT, is_generated};
 use seedbed_core::base::Time;
@@ -14,11 +14,12 @@ use crate::process::{Process, Thread};
 /// The most frames of one thread that a failure shows.
 pub(super) const MAX_FRAMES: usize = 12;
 
+/// Whether a source file belongs to the standard library of Rust or Go. The tests of Go's library do not count.
 pub(super) fn is_file_of_std(file: &str) -> bool {
     file.starts_with("/rustc/")
         || file.contains("/rustlib/")
         || file.starts_with("library/")
-        || file.starts_with(GOROOT) && !file.ends_with("_test.go")
+        || (file.starts_with(GOROOT) && !file.ends_with("_test.go"))
 }
 
 /// Whether a frame belongs to the program, and not to std, the C library or code that Go has generated.
@@ -26,18 +27,22 @@ pub(super) fn is_own(frame: &Frame) -> bool {
     let is_std = |name: &str| {
         ["std::", "core::", "alloc::", "__rust", "__tsan", "atomics::"].iter().any(|start| name.starts_with(start))
     };
-    frame.is_in_executable
-        && match &frame.site {
-            Some((file, _)) => !is_file_of_std(file) && !is_generated(file),
-            None => !is_std(frame.function.trim_start_matches('<')) && !["main", "_start"].contains(&&*frame.function),
-        }
+    if !frame.is_in_executable {
+        return false;
+    }
+    match &frame.site {
+        Some((file, _)) => !is_file_of_std(file) && !is_generated(file),
+        // Without debug information there is only the name. That of a trait method begins with `<`.
+        None => !is_std(frame.function.trim_start_matches('<')) && !["main", "_start"].contains(&&*frame.function),
+    }
 }
 
+/// A copy of a frame with the short form of its file's path.
 pub(super) fn shortened(frame: &Frame) -> Frame {
     Frame { site: frame.site.as_ref().map(|(file, line)| (short(file).to_owned(), *line)), ..frame.clone() }
 }
 
-/// One line for each of the program's own frames; for all frames if it has none.
+/// Formats a backtrace, with one line for each of the program's own frames. If there are none, all frames are shown.
 pub(crate) fn show(frames: &[Frame]) -> String {
     let has_own = frames.iter().any(is_own);
     let shown = frames.iter().filter(|frame| !has_own || is_own(frame)).take(MAX_FRAMES);
@@ -76,12 +81,15 @@ pub(super) fn describe_threads(process: &Process) -> String {
         let idles = |call| matches!(call, Sysno::futex | Sysno::nanosleep | Sysno::epoll_wait | Sysno::epoll_pwait);
         threads.retain(|thread| !thread.call.number.get().is_some_and(idles));
     }
-    let backtraces = backtraces(process, &threads.iter().map(|thread| thread.context().clone()).collect::<Vec<_>>());
-    // Beside the program's own code, a thread of a runtime such as libtest's is of no interest.
+
+    let contexts: Vec<Context> = threads.iter().map(|thread| thread.context().clone()).collect();
+    let backtraces = backtraces(process, &contexts);
+    // If any stack has the program's own code, the backtraces of a runtime's threads, such as libtest's, are omitted.
     let has_own = !goroutines.is_empty() || backtraces.iter().flatten().any(is_own);
     let mut places: Vec<Place> = Vec::new();
     for (thread, frames) in threads.iter().zip(&backtraces).take(MAX_LISTED) {
-        let backtrace = if frames.iter().any(is_own) == has_own { show(frames) } else { String::new() };
+        let is_shown = !has_own || frames.iter().any(is_own);
+        let backtrace = if is_shown { show(frames) } else { String::new() };
         let line = format!("\n  {} {}", thread.title(), activity(thread));
         match places.iter_mut().find(|place| place.backtrace == backtrace) {
             Some(place) => place.threads.push_str(&line),
@@ -91,7 +99,7 @@ pub(super) fn describe_threads(process: &Process) -> String {
     String::from_iter(places.into_iter().map(|place| place.threads + &place.backtrace)) + &goroutines
 }
 
-/// What a thread is doing, as a predicate.
+/// What a thread is doing, as the rest of a sentence that begins with its name.
 fn activity(thread: &Thread) -> String {
     use Sysno::*;
     let (_, [first, ..]) = thread.context().call();
@@ -115,6 +123,7 @@ fn activity(thread: &Thread) -> String {
 /// just the futex.
 fn awaited(thread: &Thread, address: usize) -> String {
     let threads = thread.process.threads();
+    // pthread_join(3) waits on the word that the kernel clears when the thread exits: see set_tid_address(2).
     if let Some(joined) = threads.iter().find(|other| other.clear_on_exit.get().address == address) {
         return format!("the end of {}", joined.title());
     }
@@ -131,11 +140,17 @@ fn awaited(thread: &Thread, address: usize) -> String {
 fn mutex_owner(thread: &Thread, address: usize) -> Option<i32> {
     /// The state of a lock for which threads wait.
     const CONTENDED: i32 = 2;
+    /// The bits of the kind that may be set: 0x3 for normal, recursive, error-checking or adaptive, and 0x300 for the
+    /// flags of lock elision.
+    const KNOWN_KIND_BITS: i32 = 0x303;
+    /// Linux's `PID_MAX_LIMIT`.
+    const MAX_IDS: i32 = 1 << 22;
+
     let [state, _recursions, owner, users, kind]: [i32; 5] = thread.memory.read(address).ok()?;
-    // The kinds are normal, recursive, error-checking and adaptive. The higher bits are flags, such as for elision.
-    let is_mutex = state == CONTENDED && users > 0 && kind & !0x303 == 0;
-    // Threads get their ids in order, and the process has that of its first.
-    (is_mutex && (thread.process.id..thread.process.id + (1 << 22)).contains(&owner)).then_some(owner)
+    let is_mutex = state == CONTENDED && users > 0 && kind & !KNOWN_KIND_BITS == 0;
+    // Ids are assigned in increasing order, so no thread has a lower one than its process.
+    let possible_owners = thread.process.id..thread.process.id + MAX_IDS;
+    (is_mutex && possible_owners.contains(&owner)).then_some(owner)
 }
 
 /// Writes a preemption that takes the time `away` to the trace, with the name of its site if it has one.
@@ -148,10 +163,12 @@ pub(crate) fn record_preemption(thread: &Thread, away: Time, site: Option<&str>)
         let context = thread.context();
         (space.find_frame(&context, is_own), space.running_goroutine(&context))
     });
+
     let who = goroutine.map_or_else(|| thread.title(), |id| format!("goroutine {id}"));
     let shown = frame.as_ref().map_or(String::new(), |frame| format!(" {}", shortened(frame)));
     let named = site.map_or(String::new(), |site| format!(" ({site})"));
     let text = format!("{who} was preempted for {away:#}{shown}{named}");
+
     let place = frame.filter(|frame| frame.site.is_some()).map(|frame| shortened(&frame).to_string());
     let preemption = Preemption { thread: who, away_ns: away.nanos(), place, site: site.map(str::to_owned) };
     let payload = Payload::Preemption(Box::new(preemption));

@@ -1,4 +1,4 @@
-//! Deadlocks: of a whole process, and of a test beside threads that keep running.
+//! Detects deadlocks, both of a whole process, and of a test that is blocked while other threads keep running.
 //!
 //! | rule | is it certain? |
 //! |---|---|
@@ -25,10 +25,11 @@ use crate::process::Process;
 use crate::process::test::{Moment, Standstill, TestState};
 use crate::time::{UPTIME, monotonic};
 
-/// The work between two looks at a test, of which each costs about as much as 50 units.
-const WORK_BETWEEN_LOOKS: u64 = 25_000;
+/// The work of the run between two checks of a test. A check costs about as much as 50 units of work, or 0.2% of this.
+const WORK_BETWEEN_CHECKS: u64 = 25_000;
 
-/// A test that does little work is looked at whenever its age has grown by this fraction, and by at least a second.
+/// A test that does little work is also checked whenever the virtual time of the run has grown by a quarter, and by at
+/// least a second.
 const AGE_DIVISOR: u64 = 4;
 const MIN_INTERVAL_NS: u64 = 1_000_000_000;
 
@@ -45,16 +46,18 @@ pub(crate) fn check(process: &Process) {
     }
 }
 
-/// Looks at the test in a main process if that is due, and fails the run if the test has been blocked for too long.
+/// Checks the test in a main process if a check is due, and fails the run if the test has been blocked for too long.
 #[inline]
 pub(crate) fn watch(process: &Process, test: &TestState) {
-    let (now, due) = (now(), test.next_look.get());
-    if (now.work >= due.work || now.clock_ns >= due.clock_ns) && process.is_main() && !test.has_ended.get() {
-        look(process, test, now);
+    let now = now();
+    let due = test.next_check.get();
+    let is_due = now.work >= due.work || now.clock_ns >= due.clock_ns;
+    if is_due && process.is_main() && !test.has_ended.get() {
+        check_test(process, test, now);
     }
 }
 
-/// Fails the run if the Go test whose time is over has been blocked for at least half of that time.
+/// Handles the timeout of a Go test: fails the run if the test has been blocked for at least half of its lifetime.
 #[cold]
 pub(crate) fn check_at_timeout(process: &Process) {
     let now = monotonic();
@@ -68,26 +71,35 @@ fn now() -> Moment {
     Moment { clock_ns: monotonic(), work: world::with(|world| world.work()) }
 }
 
+/// Extends the test's [`Standstill`] if nothing has changed since the last check, and otherwise begins a new one. Fails
+/// the run if the standstill has exceeded the limit.
 #[cold]
-fn look(process: &Process, test: &TestState, now: Moment) {
+fn check_test(process: &Process, test: &TestState, now: Moment) {
     let interval = ((now.clock_ns - UPTIME) / AGE_DIVISOR).max(MIN_INTERVAL_NS);
-    test.next_look.set(Moment { clock_ns: now.clock_ns + interval, work: now.work + WORK_BETWEEN_LOOKS });
+    test.next_check.set(Moment { clock_ns: now.clock_ns + interval, work: now.work + WORK_BETWEEN_CHECKS });
 
     let is_go_test = test.initial_goroutines.borrow().is_some();
-    let main_thread = process.thread(process.id).ok().filter(|_| !is_go_test);
+    // In Go the goroutines of the tests are watched, and in any other language the main thread.
+    let main_thread = if is_go_test { None } else { process.thread(process.id).ok() };
     let main_steps = main_thread.as_ref().map(|thread| thread.cpu.steps.get());
     let members: BTreeSet<u64> = if is_go_test {
         goroutines::mark_waiting(process)
     } else {
         process.threads().iter().map(|thread| thread.id as u64).collect()
     };
-    // The stacks of goroutines are expensive to read, so this question comes last.
+
+    // The stacks of goroutines are expensive to read, so this condition is evaluated last.
     let is_blocked_since = |since: Moment| match &main_thread {
         Some(thread) => process.futexes.awaited_by(thread).is_some(),
         None => tests_blocked_since(process).is_some_and(|blocked| blocked <= since.clock_ns),
     };
-    let earlier = test.standstill.take().filter(|it| it.members == members && it.main_steps == main_steps);
-    let since = earlier.map(|it| it.since).filter(|since| is_blocked_since(*since)).unwrap_or(now);
+    let continues = |earlier: &Standstill| {
+        earlier.members == members && earlier.main_steps == main_steps && is_blocked_since(earlier.since)
+    };
+    let since = match test.standstill.take() {
+        Some(earlier) if continues(&earlier) => earlier.since,
+        _ => now,
+    };
     test.standstill.replace(Some(Standstill { since, members, main_steps }));
 
     if process.program().patience.is_some_and(|patience| now.work - since.work >= patience) {
@@ -97,6 +109,7 @@ fn look(process: &Process, test: &TestState, now: Moment) {
 }
 
 /// The reading of the monotonic clock since which all goroutines that run Go tests have waited for other goroutines.
+/// Returns `None` if there is no such goroutine, or if any of them is running, sleeping or waiting for the network.
 fn tests_blocked_since(process: &Process) -> Option<u64> {
     let blocked_since = |test: &Goroutine| test.status.waiting_since.filter(|_| !is_in(test, &OTHER_WAITS));
     let all = goroutines::all(process);
@@ -104,7 +117,8 @@ fn tests_blocked_since(process: &Process) -> Option<u64> {
     tests.map(blocked_since).collect::<Option<Vec<u64>>>()?.into_iter().max()
 }
 
-/// The time between two readings of the clock. The first is only that of a look, so the test has waited longer.
+/// Formats how long a test has been blocked. This is a lower bound, because `since_ns` is only the time of the first
+/// check that found it blocked.
 fn span(since_ns: u64, now_ns: u64) -> String {
     format!("at least {}", rounded(Duration::from_nanos(now_ns - since_ns)))
 }

@@ -1,4 +1,7 @@
-//! The failures of a program, with what its threads were doing and what it printed last.
+//! Reports the failures of a program, together with what its threads were doing and what it printed last.
+//!
+//! A crash *fails the node*, which a scenario may then restart. A deadlock, a livelock or an invalid assertion *fails
+//! the run*, which no restart can undo.
 
 use std::time::Duration;
 
@@ -22,6 +25,11 @@ const NEAR_STACK: usize = 64 << 10;
 /// The most characters of a line of output that a failure shows.
 pub(super) const MAX_LINE_SHOWN: usize = 400;
 
+/// Makes a line of output printable, and cuts it to [`MAX_LINE_SHOWN`] characters.
+pub(super) fn shown_line(line: &str) -> String {
+    printable(line).chars().take(MAX_LINE_SHOWN).collect()
+}
+
 /// As [`last_lines`], including a line that has no line break yet.
 fn last_output(process: &Process) -> String {
     process.tree.console.flush();
@@ -32,11 +40,16 @@ fn last_output(process: &Process) -> String {
 pub(super) fn last_lines(process: &Process) -> String {
     let tail = process.tree.console.tail.borrow();
     let heading = process.tree.console.heading.borrow();
+    // If the tail begins in the middle of a stack trace, the message above that trace is shown too.
     let is_continued = tail.front().is_some_and(|first| first.starts_with(char::is_whitespace));
-    let lines = is_continued.then_some(&*heading).into_iter().chain(tail.iter()).filter(|line| !line.trim().is_empty());
-    let lines: String = lines
-        .map(|line| format!("\n    {}", printable(line).chars().take(MAX_LINE_SHOWN).collect::<String>()))
-        .collect();
+    let heading = if is_continued { Some(&*heading) } else { None };
+
+    let mut lines = String::new();
+    for line in heading.into_iter().chain(tail.iter()) {
+        if !line.trim().is_empty() {
+            lines += &format!("\n    {}", shown_line(line));
+        }
+    }
     if lines.is_empty() { lines } else { format!("\n  its last output:{lines}") }
 }
 
@@ -49,7 +62,7 @@ pub(super) fn fail_node(process: &Process, how: ProgramFailure, place: Option<&s
     fail_node_without_output(process, how, place, &format!("{text}{}", last_output(process)));
 }
 
-/// As [`fail_node`], for a text that is made from the last output.
+/// As [`fail_node`], but does not append the last output, because the text has been extracted from that output.
 pub(super) fn fail_node_without_output(process: &Process, how: ProgramFailure, place: Option<&str>, text: &str) {
     let text = format!("{} on {} {text}", process.name(), node::this().name());
     let failure = Failure::new(kind_of(process, how), world::now(), text);
@@ -99,18 +112,20 @@ pub(super) fn fail_run(process: &Process, kind: FailureKind, text: &str) {
     process.halt();
 }
 
-/// The dynamic linker has given up, so a library of the host is missing or does not fit. In a child that may also be
-/// the doing of its parent, such as a low limit, so there only a missing library counts.
+/// Handles an exit from within the dynamic linker. That usually means that a library of the host is missing or
+/// incompatible, which is an error of the host. A child process may also fail because of its parent, for example with a
+/// low resource limit, so for a child only a missing library is blamed on the host.
 #[cold]
 pub(crate) fn fail_linking(process: &Process) {
-    let (name, output) = (process.name(), last_output(process));
+    let name = process.name();
+    let output = last_output(process);
     if process.is_main() || output.contains("cannot open shared object file: No such file") {
         world::fail_host(format!("the dynamic linker cannot load {name}: install the libraries that it needs{output}"));
     }
 }
 
-/// Ends a process by a signal. A crash fails the node, unless it is that of a child in a program that handles its
-/// failures itself.
+/// Ends a process by a signal. A crash also fails the node, unless the program allows it: `allow_crashes` covers the
+/// main process, and `allow_panics` covers its descendants.
 #[cold]
 pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
     let program = thread.process.program();
@@ -138,7 +153,8 @@ fn fail_signaled(thread: &Thread, FatalSignal { signal, address, context, .. }: 
     die(thread, signal, how, &what, &frames);
 }
 
-/// The watchdog has interrupted the thread, which has not returned to the simulator for a long time.
+/// Reports a hang, and exits the simulator's process. The watchdog has interrupted the thread, because it has not
+/// returned to the simulator for a long time.
 #[cold]
 pub(crate) fn exit_hanging(thread: &Thread) -> ! {
     let frames = frames(thread);
@@ -150,6 +166,7 @@ pub(crate) fn exit_hanging(thread: &Thread) -> ! {
         let _passthrough = Passthrough::begin();
         thread.process.memory().space().and_then(|space| thread.context().name_loop(&space))
     };
+
     let remedy =
         site.as_ref().map(|site| format!("; if it waits for another thread, add `spin_loops = [{site:?}]` to [run]"));
     let help = format!("that code has no system call or breakpoint{}", remedy.unwrap_or_default());
@@ -167,6 +184,7 @@ pub(crate) fn fail_store(thread: &Thread, FailedStore { address, error }: Failed
     die(thread, libc::SIGBUS, how, &bus_error(thread, address, &why), &frames(thread));
 }
 
+/// Describes a `SIGBUS`. If the address is in a mapped file of the disk, the text includes that file and the reason.
 fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
     let place = thread.process.memory().mappings.at(address).and_then(|mapping| {
         Some(format!(", which is byte {} of {}, {why}", mapping.offset_of(address), mapping.on_disk()?.path()))
@@ -174,6 +192,7 @@ fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
     format!("received SIGBUS at address {address:#x}{}", place.unwrap_or_default())
 }
 
+/// Fails the node, and ends the process by a signal. The identity of the failure has the program's innermost function.
 fn die(thread: &Thread, signal: i32, how: ProgramFailure, what: &str, frames: &[Frame]) {
     let place = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
     fail_node(&thread.process, how, place, &format!("died: {} {what}{}", thread.title(), show(frames)));

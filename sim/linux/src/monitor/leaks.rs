@@ -1,11 +1,10 @@
-//! The goroutines that a Go test leaves blocked.
+//! Finds goroutine leaks: the goroutines that a Go test leaves blocked.
 //!
 //! A test executable exits as soon as its last test returns. Here its main goroutine sleeps instead, so that the others
 //! can finish. Those that the tests have started, and that then still wait, have leaked. Go's own profile of leaks
 //! knows only the goroutines whose channel or lock is unreachable, which misses those behind a global or a live
 //! goroutine.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -19,11 +18,12 @@ use crate::process::test::TestState;
 use crate::process::{ExitStatus, Process, Thread};
 use crate::time::monotonic;
 
-/// The first interval between two looks at the goroutines, and the factor by which the intervals grow.
+/// The first interval between two checks of the goroutines, and the factor by which the intervals grow.
 const FIRST_INTERVAL: Duration = Duration::from_micros(250);
 const GROWTH: u32 = 4;
 
-/// The search ends after this time, which with the intervals above is 87 s. That outlasts the usual timeouts.
+/// The search ends at the first check after this time, which with the intervals above is at 87 s. That outlasts the
+/// usual timeouts.
 const MAX_TIME: Duration = Duration::from_secs(60);
 
 /// It also ends after this much work, about 10 ms of CPU time, which a ticker that was never stopped would soon exceed.
@@ -44,7 +44,10 @@ pub(crate) fn end_tests(thread: &Thread, test: &TestState) {
         return;
     }
     let memory = process.memory();
-    if memory.space().is_some_and(|space| space.sleep_instead_of_exit(&mut thread.context(), 60 * MAX_TIME)) {
+    // The sleep only has to outlast the search, which ends the process.
+    let is_sleeping =
+        memory.space().is_some_and(|space| space.sleep_instead_of_exit(&mut thread.context(), 60 * MAX_TIME));
+    if is_sleeping {
         test.has_ended.set(true);
         task::spawn(search(process.clone()));
     }
@@ -53,19 +56,23 @@ pub(crate) fn end_tests(thread: &Thread, test: &TestState) {
 /// The goroutines that have begun since the first test, and that belong to the program's own code.
 fn left_behind(process: &Process, test: &TestState) -> Vec<Goroutine> {
     let initial = test.initial_goroutines.borrow();
-    let Some(initial) = initial.as_ref().filter(|initial| !BTreeSet::is_subset(&goroutines::ids(process), initial))
-    else {
+    let Some(initial) = initial.as_ref() else { return Vec::new() };
+    // The ids are much cheaper to read than the stacks.
+    if goroutines::ids(process).is_subset(initial) {
         return Vec::new();
-    };
+    }
     let mut all = goroutines::all(process);
     all.retain(|goroutine| !initial.contains(&goroutine.status.id) && goroutines::is_own(goroutine));
     all
 }
 
+/// Waits for the remaining goroutines to finish, records those that stay blocked, and then ends the process.
 async fn search(process: Rc<Process>) {
     let Some(test) = &process.tree.test else { return };
     let work = || world::with(|world| world.work());
-    let (began, work_before, mut interval) = (time::now(), work(), FIRST_INTERVAL);
+    let began = time::now();
+    let work_before = work();
+    let mut interval = FIRST_INTERVAL;
     loop {
         let marked_ns = monotonic();
         goroutines::mark_waiting(&process);
@@ -75,12 +82,14 @@ async fn search(process: Rc<Process>) {
         if process.has_ended() {
             return;
         }
-        let (mut left, elapsed) = (left_behind(&process, test), time::now() - began);
+        let mut left = left_behind(&process, test);
+        let elapsed = time::now() - began;
         if left.is_empty() || elapsed >= MAX_TIME || work() - work_before >= MAX_WORK {
             // A goroutine that has run in the last interval, or that sleeps, may yet finish.
             let has_waited = |goroutine: &Goroutine| goroutine.status.waiting_since.is_some_and(|it| it <= marked_ns);
             left.retain(|goroutine| has_waited(goroutine) && !is_in(goroutine, &["time.Sleep"]));
-            test.leak.replace((!left.is_empty()).then(|| describe(left, elapsed)));
+            let leak = if left.is_empty() { None } else { Some(describe(left, elapsed)) };
+            test.leak.replace(leak);
             return process.end(ExitStatus::Exited(0));
         }
     }

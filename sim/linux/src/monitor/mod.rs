@@ -1,4 +1,4 @@
-//! Watches programs for failures, and explains them. These are oracles of the simulator, and no part of Linux.
+//! Detects the failures of programs, and explains them. This code is an oracle, and does not model anything in Linux.
 //!
 //! | file | contents |
 //! |---|---|
@@ -64,10 +64,15 @@ impl CallingThread for Thread {
 
 impl RunningProgram for ProcessTree {
     fn processes(&self, matching: Option<&str>) -> Vec<i32> {
-        let is_meant =
-            |process: &Rc<Process>| matching.map_or(process.is_main(), |text| process.title().contains(text));
-        let all = if self.program.is_server { self.processes() } else { Vec::new() };
-        all.into_iter().filter(is_meant).map(|process| process.id).collect()
+        // Faults are aimed only at the node's server.
+        if !self.program.is_server {
+            return Vec::new();
+        }
+        let is_target = |process: &Rc<Process>| match matching {
+            Some(text) => process.title().contains(text),
+            None => process.is_main(),
+        };
+        self.processes().into_iter().filter(is_target).map(|process| process.id).collect()
     }
 
     fn signal(&self, id: i32, signal: i32) {
@@ -78,6 +83,7 @@ impl RunningProgram for ProcessTree {
     }
 
     fn has_abandoned_line(&self) -> bool {
+        // A thread that is running or writing may still complete the line.
         let is_waiting = |thread: Rc<Thread>| {
             thread.call.number.get().is_some_and(|call| ![Sysno::write, Sysno::writev].contains(&call))
         };
@@ -101,6 +107,7 @@ fn describe(process: &Process, node: NodeId) -> String {
     let name =
         if process.is_main() { process.name().to_string() } else { format!("`{:.80}`", printable(&process.title())) };
     let mut text = format!("{name} on {}:{}", node.name(), backtraces::describe_threads(process));
+
     let descriptors = process.descriptors.borrow();
     let peers = descriptors.files().filter_map(|(fd, file)| match file.socket().ok()?.peer().ok()? {
         Address::Inet(peer) => Some((fd, peer)),

@@ -1,8 +1,10 @@
-//! The panics of a Rust program, which tokio and `JoinHandle` would keep from ending it.
+//! Detects the panics of a Rust program. Its exit status does not show them all, because tokio and `std::thread` catch
+//! the panics of tasks and threads.
 //!
-//! A stripped executable has no symbol to hook, and an unwinder sees neither `panic = "abort"` nor the place. But the
-//! panicking thread prints the place, while its stack points to std's `Location` of it. Together they are a panic. A
-//! program that only prints such words has no such pointer.
+//! A stripped executable has no symbol to hook, and a hook in the unwinder would see neither `panic = "abort"` nor the
+//! source location. So a panic is recognized by two signs together: a thread prints `panicked at` with a location, and
+//! its stack holds a pointer to a `core::panic::Location` with the same contents. A program that merely prints these
+//! words has no such pointer.
 
 use platform::loader::Frame;
 use seedbed_core::base::failure::{ProgramFailure, short};
@@ -15,13 +17,14 @@ use crate::process::{ExitStatus, Thread};
 /// What each release of std prints, and `Display` of a `PanicHookInfo` too.
 const MARK: &str = "panicked at ";
 
-/// The bytes of stack that the frames of a panic hook may take.
+/// How many bytes of stack are searched for the pointer to the location. The frames of the panic hook must fit in them.
 const HOOK_STACK: usize = 128 << 10;
 
 /// The most bytes of an unfinished line that are searched.
 const MAX_UNFINISHED: usize = 1 << 20;
 
-/// std keeps a frame with each of these names for its own backtraces: above a thread's code, and above a panic's.
+/// The frames by which std trims its own backtraces. The first calls the code of a thread, and the second calls the
+/// code that handles a panic.
 const THREAD_FRAME: &str = "__rust_begin_short_backtrace";
 const PANIC_FRAME: &str = "__rust_end_short_backtrace";
 
@@ -41,7 +44,10 @@ impl<'a> Panic<'a> {
     /// Reads what follows the mark: `PLACE:` and the message, or before Rust 1.73 `'MESSAGE', PLACE`.
     fn parse(text: &'a str) -> Option<Panic<'a>> {
         let (place, message) = match text.strip_prefix('\'') {
-            Some(quoted) => quoted.rsplit_once("', ").map(|(message, place)| (place.trim_end(), message))?,
+            Some(quoted) => {
+                let (message, place) = quoted.rsplit_once("', ")?;
+                (place.trim_end(), message)
+            }
             // A logger may have escaped the line break.
             None => text.split_once(":\n").or_else(|| text.split_once(":\\n"))?,
         };
@@ -51,9 +57,10 @@ impl<'a> Panic<'a> {
     }
 }
 
-/// Fails the node if these bytes of output complete the report of a panic. `print` passes them on.
+/// Passes bytes of output on by calling `print`, and fails the node if they complete the report of a panic.
 ///
-/// std writes a long report in pieces, and older releases each report. Other threads may print in between.
+/// std writes a long report in several pieces, and older releases do so for every report. Other threads may print in
+/// between, so each thread collects its own pieces.
 pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
     if thread.process.program().allows_panics {
         return print();
@@ -63,16 +70,20 @@ pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
     let is_quoted_message = text.strip_suffix('\'').is_some_and(|text| text.ends_with(MARK));
     text.push_str(&String::from_utf8_lossy(bytes));
     let mut is_finished = text.ends_with('\n') && !is_quoted_message;
-    let marks = is_finished.then(|| text.match_indices(MARK)).into_iter().flatten();
-    for panic in marks.filter_map(|(at, _)| Panic::parse(&text[at + MARK.len()..])) {
-        if panic.message.is_empty() && text.ends_with(":\n") {
-            // The message follows in the next write.
-            is_finished = false;
-        } else if let Some(frames) = frames_of(thread, &panic) {
-            print();
-            return fail_panicked(thread, &panic, &frames);
+
+    if is_finished {
+        for (at, _) in text.match_indices(MARK) {
+            let Some(panic) = Panic::parse(&text[at + MARK.len()..]) else { continue };
+            if panic.message.is_empty() && text.ends_with(":\n") {
+                // The message follows in the next write.
+                is_finished = false;
+            } else if let Some(frames) = frames_of(thread, &panic) {
+                print();
+                return fail_panicked(thread, &panic, &frames);
+            }
         }
     }
+
     if is_finished || text.len() > MAX_UNFINISHED {
         text.clear();
     }
@@ -80,17 +91,21 @@ pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
     print();
 }
 
-/// The frames that have led to a panic; `None` unless the thread is in its hook.
+/// Returns the frames that have led to a panic, or `None` if the thread has only printed text that looks like one.
 fn frames_of(thread: &Thread, panic: &Panic<'_>) -> Option<Vec<Frame>> {
     let stack = thread.context().stack();
     let mut words = (stack..stack + HOOK_STACK).step_by(8).map_while(|at| thread.memory.read::<usize>(at).ok());
-    words.find(|word| is_location(thread, *word, panic))?;
+    if !words.any(|word| is_location(thread, word, panic)) {
+        return None;
+    }
+
     let mut frames = backtraces::frames(thread);
     let position = |name| frames.iter().position(|frame| frame.function.contains(name));
     match (position(PANIC_FRAME), position(THREAD_FRAME)) {
         (Some(hook), _) => Some(frames.split_off(hook)),
-        // The program has symbols, and prints `Location::caller()` in std's words.
+        // The program has symbols, but is not handling a panic. It has printed `Location::caller()` in std's words.
         (None, Some(_)) => None,
+        // Without symbols, the pointer is the only evidence.
         (None, None) => Some(frames),
     }
 }
@@ -98,20 +113,29 @@ fn frames_of(thread: &Thread, panic: &Panic<'_>) -> Option<Vec<Frame>> {
 /// Whether a `core::panic::Location` with this place is at an address: a string slice, and two `u32`.
 fn is_location(thread: &Thread, address: usize, panic: &Panic<'_>) -> bool {
     let Ok([name, len, position]) = thread.memory.read::<[usize; 3]>(address) else { return false };
-    // Some releases count a NUL after the name.
-    position == (panic.column as usize) << 32 | panic.line as usize
-        && thread.memory.read_string(name, len.min(panic.file.len() + 1)).is_ok_and(|it| it == panic.file.as_bytes())
+    let line_and_column = (panic.column as usize) << 32 | panic.line as usize;
+    if position != line_and_column {
+        return false;
+    }
+    // In some releases, the length includes a NUL after the name.
+    let file = thread.memory.read_string(name, len.min(panic.file.len() + 1));
+    file.is_ok_and(|file| file == panic.file.as_bytes())
 }
 
-/// As for a native panic, the line is only in the identity, and a place in std gives way to its caller.
+/// Fails the node because of a panic. As for a native panic, the signature has the file, and the identity adds the
+/// line. If the panic is located in std, these are taken from the program's innermost frame.
 #[cold]
 fn fail_panicked(thread: &Thread, Panic { file, line, column, message }: &Panic<'_>, frames: &[Frame]) {
-    let caller = frames.iter().filter(|frame| is_file_of_std(file) && is_own(frame)).find_map(|it| it.site.as_ref());
-    let (culprit, at) = caller.map_or((*file, line), |(file, line)| (file, line));
+    let caller = frames.iter().filter(|frame| is_own(frame)).find_map(|frame| frame.site.as_ref());
+    let (blamed_file, blamed_line) = match caller {
+        Some((caller_file, caller_line)) if is_file_of_std(file) => (caller_file.as_str(), caller_line),
+        _ => (*file, line),
+    };
+
     let message = message.trim_end().lines().map(printable).collect::<Vec<_>>().join("\n  ");
     let text = format!("panicked at {file}:{line}:{column}: {message}\n  in {}{}", thread.title(), show(frames));
-    let how = ProgramFailure::Panicked(Some(short(culprit).to_owned()));
-    fail_node(&thread.process, how, Some(&at.to_string()), &text);
+    let how = ProgramFailure::Panicked(Some(short(blamed_file).to_owned()));
+    fail_node(&thread.process, how, Some(&blamed_line.to_string()), &text);
     thread.process.end(ExitStatus::Exited(PANIC_EXIT_CODE));
 }
 

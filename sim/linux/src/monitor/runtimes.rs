@@ -1,11 +1,11 @@
-//! The reports with which Go and the JVM say that a thread has died: a panic, a fatal error, an uncaught exception.
+//! Detects the crash reports of Go and the JVM in a program's output: panics, fatal errors and uncaught exceptions.
 //!
 //! Each begins with a write that only the runtime makes in this form. The rest is what the same thread writes until it
 //! exits or waits.
 
 use seedbed_core::base::failure::{ProgramFailure, short};
 
-use super::failures::{MAX_LINE_SHOWN, fail_node_without_output};
+use super::failures::{fail_node_without_output, shown_line};
 use crate::abi::Sysno;
 use crate::fd::console::printable;
 use crate::process::{ExitStatus, Thread};
@@ -14,13 +14,13 @@ use crate::process::{ExitStatus, Thread};
 const GO_PANIC: &str = "panic: ";
 const GO_FATAL: &str = "fatal error: ";
 
-/// The exit code of a Go program after either.
+/// The exit code of a Go program after a panic or a fatal error.
 const GO_EXIT_CODE: u8 = 2;
 
-/// The start of a write that also has the name of the thread, and a space after it.
+/// The JVM begins a report with a single write of `Exception in thread "NAME" `.
 const JAVA_EXCEPTION: &str = "Exception in thread \"";
 
-/// The functions that report a failure, and are never its cause.
+/// The prefixes of the functions that only report a failure, and so are not blamed for it.
 const GO_RUNTIME: [&str; 6] = ["panic", "runtime.", "internal/", "sync.", "log.", "testing."];
 const JAVA_RUNTIME: [&str; 4] = ["java.", "javax.", "jdk.", "sun."];
 
@@ -37,13 +37,13 @@ struct Frame<'a> {
     site: &'a str,
 }
 
-/// A report, read.
+/// A parsed report.
 #[derive(Debug, PartialEq)]
-struct Death<'a> {
+struct CrashReport<'a> {
     kind: ProgramFailure,
     /// What the identity adds to the signature.
     place: Option<String>,
-    /// What has happened, as a predicate.
+    /// What has happened, as the rest of a sentence that begins with the program's name.
     what: String,
     frames: Vec<Frame<'a>>,
 }
@@ -51,9 +51,10 @@ struct Death<'a> {
 /// Keeps these bytes of output if they begin or continue a report.
 pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
     let mut report = thread.unfinished.report.borrow_mut();
-    let begins = [GO_PANIC, GO_FATAL].iter().any(|mark| bytes == mark.as_bytes())
-        || bytes.starts_with(JAVA_EXCEPTION.as_bytes()) && bytes.ends_with(b"\" ");
-    if (begins || !report.is_empty()) && report.len() < MAX_REPORT && !thread.process.program().allows_panics {
+    let begins_go = bytes == GO_PANIC.as_bytes() || bytes == GO_FATAL.as_bytes();
+    let begins_java = bytes.starts_with(JAVA_EXCEPTION.as_bytes()) && bytes.ends_with(b"\" ");
+    let is_in_report = begins_go || begins_java || !report.is_empty();
+    if is_in_report && report.len() < MAX_REPORT && !thread.process.program().allows_panics {
         report.push_str(&String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REPORT)]));
     }
 }
@@ -62,18 +63,22 @@ pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
 #[cold]
 pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [usize; 6]) {
     let report = thread.unfinished.report.borrow().clone();
-    let exits = matches!(call, Sysno::exit | Sysno::exit_group);
-    let death = if report.starts_with(JAVA_EXCEPTION) {
+    let crash = if report.starts_with(JAVA_EXCEPTION) {
+        let exits = matches!(call, Sysno::exit | Sysno::exit_group);
         // The main thread of a JVM does not exit, but waits for the others.
         let operation = second as i32 & libc::FUTEX_CMD_MASK;
         let waits = call == Sysno::futex && [libc::FUTEX_WAIT, libc::FUTEX_WAIT_BITSET].contains(&operation);
-        (exits || waits && report.contains("\n\tat ") && report.ends_with('\n')).then(|| of_java(&report))
+        let has_stack_trace = || report.contains("\n\tat ") && report.ends_with('\n');
+        if exits || (waits && has_stack_trace()) { parse_java(&report) } else { None }
+    } else if call == Sysno::exit_group && first as u8 == GO_EXIT_CODE {
+        parse_go(&report)
     } else {
-        (call == Sysno::exit_group && first as u8 == GO_EXIT_CODE).then(|| of_go(&report))
+        None
     };
-    let Some(Death { kind, place, what, frames }) = death.flatten() else { return };
-    let lines = what.lines().take(MAX_FRAMES).map(|line| printable(line).chars().take(MAX_LINE_SHOWN).collect());
-    let mut text = Vec::<String>::from_iter(lines).join("\n  ");
+    let Some(CrashReport { kind, place, what, frames }) = crash else { return };
+
+    let lines: Vec<String> = what.lines().take(MAX_FRAMES).map(shown_line).collect();
+    let mut text = lines.join("\n  ");
     for Frame { function, site } in frames.iter().take(MAX_FRAMES) {
         text += &format!("\n    at {} in {}", printable(short(site)), printable(function));
     }
@@ -81,20 +86,29 @@ pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [us
     thread.process.end(ExitStatus::Exited(GO_EXIT_CODE));
 }
 
+/// The innermost frame whose function has none of the prefixes in `runtime`.
 fn first_outside<'a>(frames: &'a [Frame<'a>], runtime: &[&str]) -> Option<&'a Frame<'a>> {
     frames.iter().find(|frame| !runtime.iter().any(|prefix| frame.function.starts_with(prefix)))
 }
 
-/// The message ends at the first goroutine. Each frame is a line with a call, and an indented one with its place.
-fn of_go(report: &str) -> Option<Death<'_>> {
+/// Parses a frame of Go from its two lines: `FUNCTION(ARGUMENTS)`, and the indented `FILE:LINE +0xOFFSET`.
+fn parse_go_frame<'a>(call: &'a str, place: &'a str) -> Frame<'a> {
+    let function = match call.strip_suffix(')').and_then(|call| call.rsplit_once('(')) {
+        Some((function, _arguments)) => function,
+        // A line such as `created by main.main` has no arguments.
+        None => call,
+    };
+    Frame { function, site: place.trim_start().split(" +0x").next().unwrap_or_default() }
+}
+
+/// Parses the report of a panic or a fatal error of Go. The message is followed by the stacks of goroutines, of which
+/// only the first is used.
+fn parse_go(report: &str) -> Option<CrashReport<'_>> {
     let (message, stacks) = report.split_once("\ngoroutine ").unwrap_or((report, ""));
     let stack: Vec<&str> = stacks.lines().skip(1).take_while(|line| !line.is_empty()).collect();
-    let frames: Vec<Frame> = (stack.windows(2).filter(|pair| pair[1].starts_with('\t')))
-        .map(|pair| Frame {
-            function: pair[0].strip_suffix(')').and_then(|call| call.rsplit_once('(')).map_or(pair[0], |call| call.0),
-            site: pair[1].trim_start().split(" +0x").next().unwrap_or_default(),
-        })
-        .collect();
+    let line_pairs = stack.windows(2).filter(|pair| pair[1].starts_with('\t'));
+    let frames: Vec<Frame> = line_pairs.map(|pair| parse_go_frame(pair[0], pair[1])).collect();
+
     let culprit = first_outside(&frames, &GO_RUNTIME).or(frames.first()).and_then(|frame| frame.site.rsplit_once(':'));
     let (kind, place, what) = match message.strip_prefix(GO_PANIC) {
         Some(message) => {
@@ -109,21 +123,27 @@ fn of_go(report: &str) -> Option<Death<'_>> {
             (kind, None, format!("had a fatal error: {message}"))
         }
     };
-    Some(Death { kind, place, what, frames })
+    Some(CrashReport { kind, place, what, frames })
 }
 
-/// The class and the message follow the name of the thread. The frames are those of the outermost exception.
-fn of_java(report: &str) -> Option<Death<'_>> {
+/// Parses a frame of Java, `[MODULE/]METHOD(SITE)`, and leaves out the module.
+fn parse_java_frame(line: &str) -> Option<Frame<'_>> {
+    let (function, site) = line.strip_suffix(')')?.split_once('(')?;
+    Some(Frame { function: function.rsplit('/').next().unwrap_or(function), site })
+}
+
+/// Parses the report of an uncaught exception, which begins with `Exception in thread "NAME" CLASS: MESSAGE`. The
+/// frames are those of the outermost exception. Of its causes, only the first lines are kept.
+fn parse_java(report: &str) -> Option<CrashReport<'_>> {
     let (thread, rest) = report.strip_prefix(JAVA_EXCEPTION)?.split_once("\" ")?;
     let (message, _) = rest.split_once("\n\tat ").unwrap_or((rest, ""));
     let stack = rest[message.len()..].lines().skip(1).map_while(|line| line.strip_prefix("\tat "));
-    let frames: Vec<Frame> = (stack.filter_map(|line| line.strip_suffix(')')?.split_once('(')))
-        .map(|(function, site)| Frame { function: function.rsplit('/').next().unwrap_or(function), site })
-        .collect();
+    let frames: Vec<Frame> = stack.filter_map(parse_java_frame).collect();
+
     let class = message.split([':', '\n']).next().filter(|class| !class.is_empty() && !class.contains(' '))?;
     let causes: String =
         rest.lines().filter(|line| line.starts_with("Caused by: ")).map(|it| format!("\n{it}")).collect();
-    Some(Death {
+    Some(CrashReport {
         kind: ProgramFailure::Exception(class.to_owned()),
         place: first_outside(&frames, &JAVA_RUNTIME).map(|frame| frame.function.to_owned()),
         what: format!("threw an uncaught exception in thread \"{thread}\": {}{causes}", message.trim_end()),
@@ -140,26 +160,26 @@ mod tests {
         let report = "panic: two\n\tlines\n\ngoroutine 7 [running]:\npanic({0x1, 0x2})\n\t/go/runtime/panic.go:9 +0x1\n\
                       main.(*Log).Append(0x0)\n\tkv/log.go:12 +0x1d\ncreated by main.main\n\tkv/main.go:3 +0x2\n\n\
                       goroutine 1 [sleep]:\nmain.other()\n\tkv/other.go:1\n";
-        let death = of_go(report).unwrap();
-        assert_eq!((&*death.kind.to_string(), death.place.as_deref()), ("panic:kv/log.go", Some("12")));
-        assert_eq!(death.what, "panicked: two\n\tlines");
-        assert_eq!(death.frames[1], Frame { function: "main.(*Log).Append", site: "kv/log.go:12" });
-        assert_eq!(death.frames.len(), 3);
+        let crash = parse_go(report).unwrap();
+        assert_eq!((&*crash.kind.to_string(), crash.place.as_deref()), ("panic:kv/log.go", Some("12")));
+        assert_eq!(crash.what, "panicked: two\n\tlines");
+        assert_eq!(crash.frames[1], Frame { function: "main.(*Log).Append", site: "kv/log.go:12" });
+        assert_eq!(crash.frames.len(), 3);
     }
 
     #[test]
     fn a_fatal_error_of_go_is_named_by_its_message() {
-        let death = of_go("fatal error: all goroutines are asleep - deadlock!\n").unwrap();
-        assert_eq!(death.kind.to_string(), "fatal:all-goroutines-are-asleep-deadlock");
+        let crash = parse_go("fatal error: all goroutines are asleep - deadlock!\n").unwrap();
+        assert_eq!(crash.kind.to_string(), "fatal:all-goroutines-are-asleep-deadlock");
     }
 
     #[test]
     fn an_exception_is_named_by_its_class_and_its_first_own_method() {
         let report = "Exception in thread \"pool 1\" a.Bad: no: way\n\tat java.base/java.util.List.get(List.java:1)\n\
                       \tat a.Log.append(Log.java:12)\nCaused by: java.io.IOException: full\n\tat a.Disk.write(Disk.java:3)\n";
-        let death = of_java(report).unwrap();
-        assert_eq!((&*death.kind.to_string(), death.place.as_deref()), ("exception:a.Bad", Some("a.Log.append")));
-        assert!(death.what.ends_with("\"pool 1\": a.Bad: no: way\nCaused by: java.io.IOException: full"));
-        assert_eq!(death.frames.len(), 2);
+        let crash = parse_java(report).unwrap();
+        assert_eq!((&*crash.kind.to_string(), crash.place.as_deref()), ("exception:a.Bad", Some("a.Log.append")));
+        assert!(crash.what.ends_with("\"pool 1\": a.Bad: no: way\nCaused by: java.io.IOException: full"));
+        assert_eq!(crash.frames.len(), 2);
     }
 }

@@ -12,8 +12,8 @@ pub(crate) struct TestState {
     pub has_ended: Cell<bool>,
     /// A description of the goroutines that the tests have leaked.
     pub leak: RefCell<Option<String>>,
-    /// The monitor looks at the test again when the run reaches either of these.
-    pub next_look: Cell<Moment>,
+    /// The monitor checks the test for a deadlock again when the run reaches either this time or this work.
+    pub next_check: Cell<Moment>,
     /// The period in which the test has shown no sign of progress so far.
     pub standstill: RefCell<Option<Standstill>>,
 }
