@@ -10,20 +10,28 @@ use crate::abi::errno::ENOENT;
 use crate::host::files::{Entry, Found, to_text};
 use crate::process::Thread;
 
-/// Copies what the layer has at a normalized path without links, with the directories above it, as far as the disk
-/// lacks them. Returns the name on the disk.
+/// Copies an entry of the lower layer to the disk, together with any of its ancestors that the disk lacks. The path
+/// must be normalized, and have no links. Returns the name on the disk.
 pub(super) fn copy(thread: &Thread, path: &str) -> Result<Dentry> {
     loop {
         let at = walk_disk(ROOT, path, Follow::Never)?;
         if at.entry()?.is_some() {
             return Ok(at);
         }
+
+        // Each round copies the first component that is missing.
         let missing = normalize(&at.path[..at.path.len() - at.rest().len()]);
         let found = lower::find(&thread.process.tree, &missing).ok_or(ENOENT)??;
-        let (mode, Found { entry, modified, .. }) = (lower::mode_of(&missing, &found), found);
+        let mode = lower::mode_of(&missing, &found);
+        let Found { entry, modified, .. } = found;
         match entry {
-            Entry::Directory if world::with(|world| world.disk().provide_directory(&at, mode, modified)) => {}
-            Entry::Directory => return Err(ENOENT),
+            Entry::Directory => {
+                // This fails if an unsynced change has removed the name.
+                let is_created = world::with(|world| world.disk().provide_directory(&at, mode, modified));
+                if !is_created {
+                    return Err(ENOENT);
+                }
+            }
             Entry::File(file) => {
                 let contents = file.read()?;
                 world::with(|world| world.disk().provide_file(&at, contents.bytes(), mode, modified))?;
@@ -35,7 +43,8 @@ pub(super) fn copy(thread: &Thread, path: &str) -> Result<Dentry> {
     }
 }
 
-/// Returns the copy of something that the lower layer has, and anything else as it is.
+/// Prepares a change to a file. An entry of the lower layer is copied to the disk, and the copy is returned. Anything
+/// else is returned unchanged.
 pub(crate) fn writable(thread: &Thread, resolved: Resolved) -> Result<Resolved> {
     let path = match &resolved {
         Resolved::File(file) => file.path.clone(),
@@ -46,24 +55,29 @@ pub(crate) fn writable(thread: &Thread, resolved: Resolved) -> Result<Resolved> 
     if over_disk(thread, &path).is_some() { Ok(resolved) } else { copy(thread, &path).map(Resolved::Disk) }
 }
 
-/// Prepares the removal of a name of the disk: the original must not come back once its copy is gone.
+/// Prepares the removal of a name from the disk. If the lower layer has the same name, a whiteout is added, so that the
+/// original does not reappear once its copy is gone.
 pub(super) fn hide_original(thread: &Thread, path: &str) {
     if lower::find(&thread.process.tree, path).is_some() {
         world::with(|world| world.disk().whiteouts.insert(path.to_owned()));
     }
 }
 
-/// Copies the entries of a directory that is about to be removed or moved, down to a depth.
+/// Copies the lower layer's entries of a directory to the disk, down to a depth. Before a removal a depth of 1
+/// suffices, which shows whether the directory is empty. Before a move, the whole tree must be copied.
 pub(crate) fn copy_entries(thread: &Thread, dir: DirNo, depth: usize) -> Result<()> {
+    let Some(path) = world::with(|world| world.disk().namespace().path_of(dir)) else { return Ok(()) };
     // The root can be neither removed nor moved, and has all of the layer below it.
-    let path = world::with(|world| world.disk().namespace().path_of(dir)).filter(|_| depth > 0 && dir != ROOT);
-    let Some(path) = path else { return Ok(()) };
+    if depth == 0 || dir == ROOT {
+        return Ok(());
+    }
+
     for name in lower::names(&thread.process.tree, &path) {
         let path = normalize(&format!("{path}/{name}"));
         if let Ok(below) = copy(thread, &path)?.directory() {
             copy_entries(thread, below, depth - 1)?;
         }
-        // The entries of a directory that stays where it is may still be below the disk.
+        // After a move the originals must not show at the old path. With a depth of 1 nothing moves, so they can stay.
         if depth > 1 {
             hide_original(thread, &path);
         }

@@ -1,4 +1,5 @@
-//! The directories that every Linux has, and those above the files that a program was given.
+//! The *implied* directories: those that every Linux has, such as `/tmp`, and the ancestors of a program's mounts and
+//! read-only files.
 //!
 //! They are real directories of the node's disk, so a program can create files in them. Each appears, durably, when a
 //! call names it or is about to create something in it. Until then the disk has only what the program has made.
@@ -6,7 +7,7 @@
 use seedbed_core::devices::disk::{Dentry, Follow};
 use seedbed_core::world;
 
-use super::{below, lower, mounts, normalize, over_disk, path_of_name};
+use super::{below, is_missing, lower, may_create, mounts, normalize, over_disk, parent_of, path_of_name};
 use crate::process::Thread;
 
 /// The standard directories with their modes.
@@ -23,24 +24,33 @@ pub(super) fn mode_of(path: &str) -> u32 {
     STANDARD.iter().find(|(standard, _)| *standard == path).map_or(0o755, |(_, mode)| *mode)
 }
 
-/// Provides the directory at which the walk of a path has ended, if it is missing and is needed now. Returns whether it
-/// did.
+/// Creates the directory at which the walk of a path has ended, if it is missing, implied, and needed by this call.
+/// Returns whether it did.
 pub(super) fn provide(thread: &Thread, at: &Dentry, path: &str, follow: Follow) -> bool {
-    // A relative `tmp` or `run` is a fine name for a file of a server that works in the root.
-    if !matches!(at.entry(), Ok(None)) || !path.starts_with('/') && !at.path.trim_matches('/').contains('/') {
+    // A server whose working directory is the root may well name one of its own files `tmp` or `run`.
+    let is_relative_name_in_root = !path.starts_with('/') && !at.path.trim_matches('/').contains('/');
+    if !is_missing(at) || is_relative_name_in_root {
         return false;
     }
-    let (name, whole) = (path_of_name(at), normalize(&at.path));
-    let may_create = matches!(follow, Follow::Never | Follow::UnlessSlash);
-    let parent = whole.rsplit_once('/').map_or("", |(parent, _)| parent);
-    let is_needed = is_implied(thread, &whole) || may_create && is_implied(thread, parent);
-    if !is_needed || !is_implied(thread, &name) || over_disk(thread, &whole).is_some() {
+
+    let name = path_of_name(at);
+    let whole = normalize(&at.path);
+    let parent = parent_of(&whole);
+    let needed = if is_implied(thread, &whole) {
+        &*whole
+    } else if may_create(follow) && is_implied(thread, parent) {
+        parent
+    } else {
+        return false;
+    };
+    if !is_implied(thread, &name) || over_disk(thread, &whole).is_some() {
         return false;
     }
     // The lower layer may have the directory, or a link in its place.
-    if lower::find(&thread.process.tree, if is_implied(thread, &whole) { &whole } else { parent }).is_some() {
+    if lower::find(&thread.process.tree, needed).is_some() {
         return false;
     }
+
     world::with(|world| {
         let start = world.date.nanos();
         world.disk().provide_directory(at, mode_of(&name), start)

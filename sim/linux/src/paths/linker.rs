@@ -1,5 +1,6 @@
-//! What the dynamic linker of glibc sees. It loads a library from the node if the node has one, and otherwise from
-//! anywhere on the host. With a root directory, it sees what the program sees.
+//! Path resolution for the dynamic linker of glibc, which sees more than the program does. It loads a library from the
+//! node if the node has one, and otherwise from anywhere on the host. With a root directory, it sees only what the
+//! program sees. A generated `/etc/ld.so.preload` makes it load the simulator's preloaded library.
 
 use platform::loader::Sanitizer;
 use seedbed_core::devices::disk::{Entry, Follow};
@@ -27,14 +28,19 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         // AddressSanitizer replaces many of the same functions. Ours would hide its checks, and call into it by names
         // that it cannot pass on to the C library.
         PRELOAD_LIST if has_address_sanitizer() => return Err(ENOENT),
-        PRELOAD_LIST => return preloaded().map(|_| Resolved::File(ReadOnly::generated(&path[1..], PRELOADED))),
+        PRELOAD_LIST => {
+            // The list exists only if the library that it names does.
+            preloaded()?;
+            return Ok(Resolved::File(ReadOnly::generated(&path[1..], PRELOADED)));
+        }
         PRELOADED => return Ok(Resolved::File(ReadOnly::library(path, preloaded()?)?)),
         // With the host's copy, no assertion would reach the simulator.
         assertions::LIBRARY => return Err(ENOENT),
         _ if thread.process.program().root_directory.is_some() => {
             return super::resolve_on_node(thread, at, path, follow);
         }
-        // It looks for libraries beside the executable. Only a mount has a relative path on the host.
+        // The linker reads this link to expand `$ORIGIN`, so it needs the path on the host. If that is relative, the
+        // executable is in a mount, and the linker finds the libraries through that mount.
         OWN_EXECUTABLE if follow != Follow::Always => {
             let file = &thread.process.exe().file;
             let real = file.real.as_deref().filter(|real| real.is_absolute());
@@ -43,6 +49,7 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         }
         _ => {}
     }
+
     let (dir, from_dir) = start_of(thread, at, path)?;
     let mut mounted = None;
     if let Ok(dentry) = walk_disk(dir, &from_dir, follow) {
@@ -51,11 +58,13 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         }
         mounted = mounts::real_path(thread.process.program(), &normalize(&dentry.path));
     }
+
     let real = mounted.or_else(|| path.starts_with('/').then(|| to_path(path)));
     match real.map(|real| files::open(thread.process.root(), &real)) {
         Some(Ok(Some(file))) => Ok(Resolved::File(ReadOnly::library(path, file)?)),
         Some(Ok(None)) => Ok(directory(path)),
-        // The linker skips a directory of its search path that it has once missed.
+        // A directory that only the node has must be found too. The linker never again searches a directory that it
+        // has once found missing.
         _ if walk_disk(dir, &from_dir, follow).is_ok_and(|dentry| dentry.directory().is_ok()) => Ok(directory(path)),
         Some(Err(error)) => Err(error.into()),
         None => Err(ENOENT),

@@ -2,7 +2,7 @@
 //!
 //! A name that the disk lacks is looked up here. The layer is either a whole root directory, or else the host's `/usr`
 //! with the installations of the program, its overlays, and the targets of the symbolic links in all of these. Nothing
-//! here changes: see [`copy_up`](super::copy_up).
+//! here is ever written: a file is [copied to the disk](super::copy_up) before a program changes it.
 
 use std::path::{Path, PathBuf};
 
@@ -27,21 +27,31 @@ const EXECUTABLE_DIRECTORIES: [&str; 5] = ["bin", "sbin", "libexec", "lib", "lib
 /// The time zone of the host, which no run may see. `/usr/share/zoneinfo` has a link to it.
 const TIME_ZONE: &str = "etc/localtime";
 
-/// The directory in which the software of an executable is installed, if its path shows one.
+/// The *installation* of an executable, if its path shows one: `/usr`, its directory in `/opt`, or else the parent of a
+/// directory such as `bin` that is at most two levels above the executable. The root is never an installation.
 pub(crate) fn installation(executable: &Path) -> Option<&Path> {
-    let is_named = |directory: &&Path| EXECUTABLE_DIRECTORIES.iter().any(|name| directory.ends_with(name));
-    let prefix = || executable.ancestors().skip(1).take(2).find(is_named)?.parent();
-    let package = || executable.ancestors().skip(1).find(|directory| directory.parent() == Some(Path::new("/opt")));
-    let system = executable.starts_with("/usr").then_some(Path::new("/usr"));
-    system.or_else(package).or_else(prefix).filter(|prefix| prefix.is_absolute() && prefix.parent().is_some())
+    if executable.starts_with("/usr") {
+        return Some(Path::new("/usr"));
+    }
+    let directories = || executable.ancestors().skip(1);
+    if let Some(package) = directories().find(|directory| directory.parent() == Some(Path::new("/opt"))) {
+        return Some(package);
+    }
+    let has_executables = |directory: &&Path| EXECUTABLE_DIRECTORIES.iter().any(|name| directory.ends_with(name));
+    let prefix = directories().take(2).find(has_executables)?.parent()?;
+    (prefix.is_absolute() && prefix.parent().is_some()).then_some(prefix)
+}
+
+/// The installations of a program's executable, and of the further executables that it may use.
+fn installations(program: &Spawn) -> impl Iterator<Item = &Path> {
+    program.installed.iter().chain([&program.path]).filter_map(|executable| installation(executable))
 }
 
 /// Whether a program sees a file of the host at the same path.
 pub(super) fn is_at_own_path(program: &Spawn, real: &Path) -> bool {
-    let mut installations = program.installed.iter().chain([&program.path]).filter_map(|it| installation(it));
     SYSTEM.iter().any(|top| real.starts_with(Path::new("/").join(top)))
         || program.overlays.iter().any(|directory| real.starts_with(directory))
-        || installations.any(|directory| real.starts_with(directory))
+        || installations(program).any(|directory| real.starts_with(directory))
 }
 
 /// Gives a new program its lower layer.
@@ -50,10 +60,14 @@ pub(crate) fn set_up(tree: &ProcessTree) {
     if let Some(directory) = &program.root_directory {
         return tree.lower.borrow_mut().push((String::new(), directory.clone()));
     }
-    SYSTEM.iter().for_each(|top| add(tree, top, &Path::new("/").join(top)));
-    let installations = program.installed.iter().chain([&program.path]).filter_map(|it| installation(it));
-    installations.chain(program.overlays.iter().map(PathBuf::as_path)).for_each(|it| add_at_own_path(tree, it));
-    // The files beside any other executable are beside it on the node too.
+
+    for top in SYSTEM {
+        add(tree, top, &Path::new("/").join(top));
+    }
+    for directory in installations(program).chain(program.overlays.iter().map(PathBuf::as_path)) {
+        add_at_own_path(tree, directory);
+    }
+    // A relocated executable takes the other files of its directory with it.
     if let Some((at, directory)) = mounts::relocation(program).zip(program.path.parent()) {
         add(tree, &at, directory);
     }
@@ -61,7 +75,7 @@ pub(crate) fn set_up(tree: &ProcessTree) {
 
 /// Adds a file or a directory of the host at a normalized path, unless the layer has something there already.
 fn add(tree: &ProcessTree, at: &str, real: &Path) {
-    if real_path(tree, at).is_none() && !super::generated::is_of_kernel(at) && !["", TIME_ZONE].contains(&at) {
+    if real_path(tree, at).is_none() && !super::generated::is_kernel_path(at) && !["", TIME_ZONE].contains(&at) {
         tree.lower.borrow_mut().push((at.to_owned(), real.to_owned()));
     }
 }
@@ -70,14 +84,17 @@ fn add_at_own_path(tree: &ProcessTree, real: &Path) {
     add(tree, &normalize(&to_text(real)), real);
 }
 
-/// Makes the target of a symbolic link of the host visible, so that the link leads where it does there. Debian's Java,
-/// for one, reaches its configuration in `/etc` in this way. The link is at a normalized path.
+/// Adds the target of a symbolic link of the host to the layer, so that the link works on the node too. Debian's Java,
+/// for example, reaches its configuration in `/etc` in this way. `link` is the normalized path of the link on the node,
+/// and `real_link` is its path on the host.
 pub(super) fn add_target(tree: &ProcessTree, link: &str, real_link: &Path, target: &Path) {
     let at = normalize(&to_text(&Path::new(link).with_file_name("").join(target)));
     let real = real_link.with_file_name("").join(target);
-    // A copy of the run's files has no directory that the run has only passed through.
-    let is_plain = real.is_absolute() && (target.is_absolute() || real_link == Path::new("/").join(to_path(link)));
-    let real = if is_plain { Path::new("/").join(to_path(&at)) } else { real };
+    // If the target has the same path on the host as on the node, its normalized path is used. A path with `..` would
+    // fail in a bundle, which has no copy of a directory that the run has only passed through.
+    let has_same_path = real.is_absolute() && (target.is_absolute() || real_link == Path::new("/").join(to_path(link)));
+    let real = if has_same_path { Path::new("/").join(to_path(&at)) } else { real };
+
     let is_new = real_path(tree, &at).is_none() && mounts::real_path(&tree.program, &at).is_none();
     if is_new && files::status(&tree.program.root, &real, Links::Keep).is_ok() {
         add(tree, &at, &real);
@@ -87,10 +104,14 @@ pub(super) fn add_target(tree: &ProcessTree, link: &str, real_link: &Path, targe
 /// The path on the host of a normalized path in the layer.
 fn real_path(tree: &ProcessTree, path: &str) -> Option<PathBuf> {
     let lower = tree.lower.borrow();
-    lower.iter().find_map(|(at, real)| Some(real.iter().chain(&to_path(below(path, at)?)).collect()))
+    lower.iter().find_map(|(at, real)| {
+        let rest = to_path(below(path, at)?);
+        // Unlike `join`, this adds no trailing slash if the rest is empty.
+        Some(real.iter().chain(&rest).collect())
+    })
 }
 
-/// What the layer has at a normalized path without links, unless a program has removed that.
+/// Looks up a normalized path without links. Returns `None` if the layer lacks it, or if a program has removed it.
 pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
     let Some(real) = real_path(tree, path) else {
         let is_ancestor = tree.lower.borrow().iter().any(|(at, _)| next_name(at, path).is_some());
@@ -99,7 +120,8 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
     if world::try_with(|world| world.disk().whiteouts.contains(path)) == Some(true) {
         return None;
     }
-    // A link above something that the program was given would lead away from that.
+
+    // An ancestor of a mount must appear as a directory. As a link, it would lead away from the mount.
     let links =
         if path.is_empty() || mounts::is_above_given(&tree.program, path) { Links::Follow } else { Links::Keep };
     match files::status(&tree.program.root, &real, links) {
@@ -110,7 +132,7 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
             Some(Ok(found))
         }
         Err(ENOTDIR) => Some(Err(ENOTDIR)),
-        // An image may have devices, which do not count.
+        // Any other error counts as absence. A container image may have device files, for example.
         Err(_) => None,
     }
 }
@@ -138,6 +160,7 @@ pub(super) fn names(tree: &ProcessTree, directory: &str) -> Vec<String> {
     if !directory.is_empty() || !program.overlays.is_empty() {
         names.extend(tree.lower.borrow().iter().filter_map(|(at, _)| next_name(at, directory).map(str::to_owned)));
     }
+    // This leaves out the entries that a program has removed, and those that cannot be looked up.
     names.retain(|name| find(tree, &normalize(&format!("{directory}/{name}"))).is_some());
     names
 }
@@ -149,6 +172,7 @@ pub(crate) fn find_executable(tree: &ProcessTree, command: &str) -> Result<(Stri
         let mut paths = PATH.split(':').map(|directory| format!("{directory}/{command}"));
         return paths.find_map(|path| find_executable(tree, &path).ok()).ok_or(ENOENT);
     }
+
     let mut path = command.to_owned();
     for _ in 0..=MAX_SYMLINKS {
         // The interpreter of a script may be installed anywhere.

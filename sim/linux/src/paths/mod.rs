@@ -1,7 +1,13 @@
-//! What a path names: something on the node's disk, something that lies over the disk and hides it, or something of the
-//! host that lies below the disk.
+//! Path resolution: finds the file, directory or device that a path of a program refers to.
 //!
-//! The root directory of a process is the node's disk. Paths here are relative to it, and have no leading slash.
+//! A program's file system has three layers, of which a higher one hides the lower ones:
+//!
+//! 1. *Over the disk* lie the read-only mounts and the generated files, such as `/proc`.
+//! 2. The node's disk is the root directory of every process.
+//! 3. *Below the disk* lies the lower layer, which has the host's software.
+//!
+//! The first and the last are together *off the disk*. A *normalized* path is relative to the root, and has no leading
+//! or trailing slash, `.` or `..`. So the root itself is the empty string.
 //!
 //! | file | contents |
 //! |---|---|
@@ -40,7 +46,7 @@ use crate::host::declined;
 use crate::host::files::{self, Found, to_path, to_text};
 use crate::process::{ExecFile, Thread};
 
-/// Linux follows no more symbolic links in one path.
+/// The most symbolic links that Linux follows in one path: see path_resolution(7).
 pub(crate) const MAX_SYMLINKS: usize = 40;
 
 /// What a path names.
@@ -113,7 +119,8 @@ impl Resolved {
             Resolved::Directory(directory) => Ok(directory),
             Resolved::SharedMemory(name) => {
                 let status = Tmpfs::of_node().get(&name)?.metadata();
-                require(status.is_dir(), ENOTDIR).map(|()| Directory::over_disk(format!("dev/shm/{name}"), status))
+                require(status.is_dir(), ENOTDIR)?;
+                Ok(Directory::over_disk(format!("dev/shm/{name}"), status))
             }
             _ => Err(ENOTDIR),
         }
@@ -138,17 +145,18 @@ impl PathArg {
         resolve(thread, self.at, &read_path(thread, self.path)?, follow)
     }
 
-    /// As [`new_name`].
+    /// A name that a call is about to create. If it exists over or below the disk, the error is `EEXIST`.
     pub(crate) fn new_name(self, thread: &Thread) -> Result<Name> {
         new_name(thread, self.at, &read_path(thread, self.path)?, EEXIST)
     }
 
-    /// A name that a call is about to remove, move or replace. What lies over the disk gives `EROFS`.
+    /// A name that a call is about to remove, move or replace. What lies over the disk gives `EROFS`. An entry of the
+    /// lower layer is first copied to the disk and hidden, so that the call only needs to act on the disk.
     pub(crate) fn removable(self, thread: &Thread) -> Result<Name> {
         let path = read_path(thread, self.path)?;
         let dentry = locate(thread, self.at, &path, Follow::Never)?;
         if over_disk(thread, &dentry.path).is_none() {
-            if is_missing(&dentry) && matches!(lower::find(&thread.process.tree, &dentry.path), Some(Ok(_))) {
+            if is_only_in_lower_layer(thread, &dentry) {
                 copy_up::copy(thread, &dentry.path)?;
             }
             copy_up::hide_original(thread, &dentry.path);
@@ -163,35 +171,44 @@ impl PathArg {
         }
         let follow = if flags & AT_SYMLINK_NOFOLLOW == 0 { Follow::Always } else { Follow::BeforeSlash };
         let resolved = self.resolve(thread, follow)?;
-        match &resolved {
-            Resolved::Disk(dentry) => _ = dentry.found()?,
-            Resolved::SharedMemory(name) => _ = Tmpfs::of_node().get(name)?,
-            _ => {}
+        // Only these two kinds of name may be missing.
+        if let Resolved::Disk(dentry) = &resolved {
+            dentry.found()?;
+        } else if let Resolved::SharedMemory(name) = &resolved {
+            Tmpfs::of_node().get(name)?;
         }
         Ok(resolved)
     }
 }
 
-/// A path that has no links, without `.`, `..` and the outer slashes.
+/// Removes `.`, `..` and redundant slashes from a path. This is purely lexical, so the path must have no links.
 fn normalize(path: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in path.split('/') {
         match part {
             "" | "." => {}
-            ".." => drop(parts.pop()),
+            ".." => {
+                parts.pop();
+            }
             part => parts.push(part),
         }
     }
     parts.join("/")
 }
 
-/// What follows a directory in a path below it, or an empty text for the directory itself.
+/// The parent of a normalized path. The root is its own parent.
+fn parent_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(parent, _)| parent)
+}
+
+/// A normalized path relative to a directory, or `None` if it is outside that directory. For example, `a/b/c` below `a`
+/// is `b/c`, and `a` below `a` is empty.
 fn below<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
     let rest = path.strip_prefix(directory)?;
     if rest.is_empty() || directory.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
 
-/// The entry of a directory through which a path below it leads.
+/// The first component of a path below a directory. For `a/b/c` and the directory `a`, that is `b`.
 fn next_name<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
     below(path, directory)?.split('/').next().filter(|name| !name.is_empty())
 }
@@ -204,13 +221,13 @@ pub(crate) fn read_path(thread: &Thread, path: Ptr<u8>) -> Result<String> {
     Ok(path_from_bytes(&path))
 }
 
-/// A program as the disk sees it, now.
+/// The credentials and the current time, with which a program accesses the disk.
 pub(crate) fn caller() -> Caller {
     Caller { now: world::with(wall_clock), is_unprivileged: true }
 }
 
-/// Walks a path on the disk, as far as that has its directories. The result has its path from the root, which is not
-/// normalized.
+/// Walks a path on the disk alone, and stops at the first component that the disk lacks. The path of the result is
+/// relative to the root, but is not normalized.
 fn walk_disk(dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
     let caller = caller();
     world::with(|world| {
@@ -234,12 +251,13 @@ fn start_of(thread: &Thread, at: Fd, path: &str) -> Result<(DirNo, String)> {
     })
 }
 
-/// As [`walk_disk`], and provides the implied directories on the way.
+/// As [`walk_disk`], and creates the [implied] directories that are needed on the way.
 fn walk(thread: &Thread, dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
     loop {
-        match walk_disk(dir, path, follow) {
-            Ok(missing) if implied::provide(thread, &missing, path, follow) => {}
-            result => return result,
+        let dentry = walk_disk(dir, path, follow)?;
+        let has_created = implied::provide(thread, &dentry, path, follow);
+        if !has_created {
+            return Ok(dentry);
         }
     }
 }
@@ -249,44 +267,63 @@ fn is_missing(dentry: &Dentry) -> bool {
     matches!(dentry.entry(), Ok(None))
 }
 
-/// Walks a path through the disk and through all that lies over and below it. The path of the result is normalized, and
-/// has no links. One in the last component that leads to an open file or to the executable is left to the caller.
+/// Whether the disk lacks a located name that the lower layer has.
+fn is_only_in_lower_layer(thread: &Thread, dentry: &Dentry) -> bool {
+    is_missing(dentry) && matches!(lower::find(&thread.process.tree, &dentry.path), Some(Ok(_)))
+}
+
+/// Walks a path through all three layers. The path of the result is normalized, and has no links. The exception is a
+/// [magic link](generated::is_magic_link) in the last component, which the caller must follow.
 fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
     let (dir, from_dir) = start_of(thread, at, path)?;
-    let (mut dentry, mut links) = (walk(thread, dir, &from_dir, follow)?, 0);
-    while let Some(detour) = is_missing(&dentry).then(|| detour(thread, &dentry, follows_last(path, follow))).flatten()
-    {
-        let (Detour::Link(next) | Detour::Parent(next)) = &detour;
-        links += usize::from(matches!(detour, Detour::Link(_)));
-        require(links <= MAX_SYMLINKS, ELOOP)?;
-        dentry = walk(thread, ROOT, next, follow)?;
+    let mut dentry = walk(thread, dir, &from_dir, follow)?;
+    let mut links = 0;
+    while is_missing(&dentry) {
+        let next = match find_detour(thread, &dentry, follows_last(path, follow)) {
+            Some(Detour::Link(next)) => {
+                links += 1;
+                require(links <= MAX_SYMLINKS, ELOOP)?;
+                next
+            }
+            Some(Detour::Parent(next)) => next,
+            None => break,
+        };
+        dentry = walk(thread, ROOT, &next, follow)?;
     }
     dentry.path = normalize(&dentry.path).into();
     Ok(dentry)
 }
 
-/// An absolute path at which a walk begins again, because it may lead back to the disk.
+/// A symbolic link or a `..` off the disk. Either may lead back to the disk, so the walk must begin again, with the
+/// absolute path that is given here.
 enum Detour {
     Link(String),
     Parent(String),
 }
 
-/// Goes on where the walk of the disk has ended, up to the first symbolic link or `..`.
-fn detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Option<Detour> {
-    let (path, mut rest) = (&*dentry.path, dentry.rest());
+/// Continues a walk from where it has left the disk, and returns the first symbolic link or `..` on the way.
+fn find_detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Option<Detour> {
+    let path = &*dentry.path;
+    let mut rest = dentry.rest();
     loop {
         let here = normalize(&path[..path.len() - rest.len()]);
-        let (next, is_last) = (rest.trim_start_matches('/'), rest.bytes().all(|byte| byte == b'/'));
-        let is_followed = !is_last || follows_last && !generated::is_magic_link(&here);
-        if let Some(target) = is_followed.then(|| link_at(thread, &here)).flatten() {
+        let next = rest.trim_start_matches('/');
+        let is_last = next.is_empty();
+        let is_followed = !is_last || (follows_last && !generated::is_magic_link(&here));
+        if is_followed && let Some(target) = link_at(thread, &here) {
             return Some(Detour::Link(follow_link(&here, &target, rest)));
         }
+        if is_last {
+            return None;
+        }
+
         let (name, after) = next.split_at(next.find('/').unwrap_or(next.len()));
         if name == ".." {
-            let parent = here.rsplit_once('/').map_or("", |(parent, _)| parent);
-            return is_directory(thread, &here).then(|| Detour::Parent(format!("/{parent}{after}")));
-        } else if is_last {
-            return None;
+            // As on Linux, `a/..` can only be resolved if `a` is a directory.
+            if !is_directory(thread, &here) {
+                return None;
+            }
+            return Some(Detour::Parent(format!("/{}{after}", parent_of(&here))));
         }
         rest = after;
     }
@@ -294,19 +331,21 @@ fn detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Option<Detour
 
 /// The absolute path that results from following a link at a normalized path, and then the rest of a path.
 pub(crate) fn follow_link(link: &str, target: &str, rest: &str) -> String {
-    let parent = link.rsplit_once('/').filter(|_| !target.starts_with('/')).map_or("", |(parent, _)| parent);
-    format!("/{parent}/{target}{rest}")
+    let start = if target.starts_with('/') { "" } else { parent_of(link) };
+    format!("/{start}/{target}{rest}")
 }
 
 /// The target of a symbolic link that is not on the disk, at a normalized path.
 fn link_at(thread: &Thread, path: &str) -> Option<String> {
     let tree = &thread.process.tree;
-    match mounts::find(tree, path) {
-        None if generated::has(thread, path) => generated::link_at(thread, path),
-        mounted => match mounted.or_else(|| lower::find(tree, path))?.ok()?.entry {
-            files::Entry::Link(target) => Some(to_text(&target)),
-            files::Entry::File(_) | files::Entry::Directory => None,
-        },
+    let found = match mounts::find(tree, path) {
+        Some(mounted) => mounted,
+        None if generated::has(thread, path) => return generated::link_at(thread, path),
+        None => lower::find(tree, path)?,
+    };
+    match found.ok()?.entry {
+        files::Entry::Link(target) => Some(to_text(&target)),
+        files::Entry::File(_) | files::Entry::Directory => None,
     }
 }
 
@@ -316,8 +355,20 @@ fn is_directory(thread: &Thread, path: &str) -> bool {
         || off_disk(thread, path).is_some_and(|found| found.and_then(Resolved::directory).is_ok())
 }
 
+/// Whether a symbolic link in the last component of a path is followed.
 fn follows_last(path: &str, follow: Follow) -> bool {
-    follow == Follow::Always || follow == if path.ends_with('/') { Follow::BeforeSlash } else { Follow::UnlessSlash }
+    match follow {
+        Follow::Always => true,
+        Follow::BeforeSlash => path.ends_with('/'),
+        Follow::UnlessSlash => !path.ends_with('/'),
+        Follow::Never => false,
+    }
+}
+
+/// Whether a call may create the last component of its path. Only `O_CREAT` and the calls that change a name treat
+/// links in these ways.
+fn may_create(follow: Follow) -> bool {
+    matches!(follow, Follow::Never | Follow::UnlessSlash)
 }
 
 /// What a path names. A relative one begins at the descriptor `at`.
@@ -328,13 +379,12 @@ pub(crate) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
     resolve_on_node(thread, at, path, follow)
 }
 
+/// As [`resolve`], without the special view of the dynamic linker.
 fn resolve_on_node(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
     let dentry = locate(thread, at, path, follow)?;
     let other = if is_missing(&dentry) { off_disk(thread, &dentry.path) } else { over_disk(thread, &dentry.path) };
     match other.transpose()? {
-        None if matches!(follow, Follow::Never | Follow::UnlessSlash) => {
-            in_directory_of_disk(thread, dentry).map(Resolved::Disk)
-        }
+        None if may_create(follow) => in_directory_of_disk(thread, dentry).map(Resolved::Disk),
         None => {
             // The report of a test lists the files of the host that it has missed.
             if is_missing(&dentry) && !thread.process.program().overlays.is_empty() {
@@ -342,6 +392,7 @@ fn resolve_on_node(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Resul
             }
             Ok(Resolved::Disk(dentry.complete()?))
         }
+        // `locate` has followed all other links, so this is `/proc/PID/fd/N` or `/proc/PID/exe`.
         Some(Resolved::Link { path: link, .. }) if follows_last(path, follow) => {
             let owner = generated::owner_of(thread, &link).ok_or(ENOENT)?;
             match generated::descriptor_in(&link) {
@@ -383,7 +434,7 @@ pub(crate) fn names_off_disk(thread: &Thread, directory: &str) -> Result<Vec<Str
     if !directory.is_empty() {
         names.extend(generated::names(thread, directory));
     }
-    if mounts::real_path(program, directory).is_none() && !generated::is_of_kernel(directory) {
+    if mounts::real_path(program, directory).is_none() && !generated::is_kernel_path(directory) {
         names.extend(lower::names(&thread.process.tree, directory));
     }
     names.sort_unstable();
@@ -391,33 +442,42 @@ pub(crate) fn names_off_disk(thread: &Thread, directory: &str) -> Result<Vec<Str
     Ok(names)
 }
 
-/// A name that a call is about to create, unless it exists. What exists off the disk gives the error `if_there`.
-pub(crate) fn new_name(thread: &Thread, at: Fd, path: &str, if_there: Errno) -> Result<Name> {
+/// A name that a call is about to create, unless it exists. What exists off the disk gives the error `if_exists`.
+pub(crate) fn new_name(thread: &Thread, at: Fd, path: &str, if_exists: Errno) -> Result<Name> {
     let dentry = locate(thread, at, path, Follow::Never)?;
     match over_disk(thread, &dentry.path) {
         Some(Ok(Resolved::SharedMemory(name))) => Ok(Name::SharedMemory(name)),
-        Some(Ok(_)) => Err(if_there),
+        Some(Ok(_)) => Err(if_exists),
         // A new name in a directory that lies over the disk.
         Some(Err(_)) => Err(EROFS),
-        None if is_missing(&dentry) && matches!(lower::find(&thread.process.tree, &dentry.path), Some(Ok(_))) => {
-            Err(if_there)
-        }
+        None if is_only_in_lower_layer(thread, &dentry) => Err(if_exists),
         None => in_directory_of_disk(thread, dentry).map(Name::Disk),
     }
 }
 
-/// Completes the walk to a name that may be created. If only the lower layer has its directory, the disk gets that too.
+/// Completes the walk to a name that may be created. If its parent directory exists only in the lower layer, that
+/// directory is copied to the disk first.
 fn in_directory_of_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
-    let (path, slash) = (dentry.path.clone(), if dentry.rest().ends_with('/') { "/" } else { "" });
+    let path = dentry.path.clone();
+    let slash = if dentry.rest().ends_with('/') { "/" } else { "" };
     let goes_up = dentry.rest().split('/').any(|name| name == "..");
-    dentry.complete().or_else(|error| {
-        let (parent, _) = path.rsplit_once('/').filter(|_| !goes_up).ok_or(error)?;
-        lower::look_up(&thread.process.tree, parent).ok_or(ENOENT)??.directory()?;
-        copy_up::copy(thread, parent)?;
-        let mut dentry = walk_disk(ROOT, &format!("{path}{slash}"), Follow::Never)?.complete()?;
-        dentry.path = path.clone();
-        Ok(dentry)
-    })
+    let error = match dentry.complete() {
+        Ok(dentry) => return Ok(dentry),
+        Err(error) => error,
+    };
+
+    // A `..` that `locate` has left in the path follows something that is not a directory.
+    let parent = match path.rsplit_once('/') {
+        Some((parent, _)) if !goes_up => parent,
+        _ => return Err(error.into()),
+    };
+    let in_lower_layer = lower::look_up(&thread.process.tree, parent).unwrap_or(Err(ENOENT))?;
+    in_lower_layer.directory()?;
+    copy_up::copy(thread, parent)?;
+
+    let mut dentry = walk_disk(ROOT, &format!("{path}{slash}"), Follow::Never)?.complete()?;
+    dentry.path = path;
+    Ok(dentry)
 }
 
 /// What a descriptor or `AT_FDCWD` stands for.
@@ -467,7 +527,7 @@ pub(crate) fn enter(thread: &Thread, directory: Directory) -> Result<()> {
     Ok(())
 }
 
-/// The path of a directory of the disk, followed by a name in it.
+/// The normalized path of the name at which a walk has ended, without the components that it has not reached.
 fn path_of_name(at: &Dentry) -> String {
     let parent = world::with(|world| world.disk().namespace().path_of(at.parent())).unwrap_or_default();
     normalize(&format!("{parent}/{}", at.name()))

@@ -1,4 +1,5 @@
-//! The read-only files and directories that a program was given, and its own executable.
+//! The read-only files and directories that a program was *given* with `Program::mount` and `Program::file`. They lie
+//! over the disk. This file also decides at which path a program sees its own executable.
 
 use std::path::{Path, PathBuf};
 
@@ -29,8 +30,8 @@ pub(crate) fn visible_path(program: &Spawn, real: &Path) -> Option<String> {
     program.mounts.iter().rev().find_map(in_mount).or_else(below_disk).map(|path| normalize(&to_text(&path)))
 }
 
-/// The directory in which a program sees its executable, if that is neither mounted nor installed. Such a one lies in a
-/// build directory or the like, and a run must not depend on where that is.
+/// The directory `opt/NAME` to which the executable is relocated, if it is neither mounted nor installed. Such an
+/// executable lies in a build directory or the like, and a run must not depend on where that is.
 pub(super) fn relocation(program: &Spawn) -> Option<String> {
     let is_relocated = program.root_directory.is_none() && visible_path(program, &program.path).is_none();
     is_relocated.then(|| format!("opt/{}", program.name))
@@ -44,24 +45,25 @@ pub(crate) fn executable_path(program: &Spawn) -> String {
 /// The path that a program sees for a file of the host that it has mapped. A library that it cannot open seems to be in
 /// `/lib`, so that a run does not depend on where it is.
 pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
-    let relative = real.strip_prefix(&program.root.directory).ok().filter(|_| program.root.copy.is_none());
-    let below_root = real.strip_prefix("/").ok().filter(|_| program.root.copy.is_some());
-    let visible = [relative, below_root, Some(real)].into_iter().flatten().find_map(|real| visible_path(program, real));
+    // A mount may have a relative path. That begins at the working directory, or in a bundle at the root of the copy.
+    let base = if program.root.copy.is_some() { Path::new("/") } else { &program.root.directory };
+    let as_relative = real.strip_prefix(base).ok().and_then(|relative| visible_path(program, relative));
+    let visible = as_relative.or_else(|| visible_path(program, real));
     let in_lib = || format!("lib/{}", to_text(real.file_name().unwrap_or_default().as_ref()));
     format!("/{}", visible.unwrap_or_else(in_lib))
 }
 
-/// The arguments of a program. The first is its name, with its directory if the program would not find it in `PATH`.
-/// That name may be the one of a link, by which a program such as BusyBox tells what it is to be.
+/// The arguments of a program. `argv[0]` is its name, with its directory if the program would not find it in `PATH`.
+/// The name may be that of a link to the executable, because programs such as BusyBox choose their behaviour by it.
 pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
     let path = to_path(&format!("/{}", executable_path(program)));
     let is_searched = lower::PATH.split(':').any(|directory| path.parent() == Some(directory.as_ref()));
-    let has_name = || files::open(&program.root, &program.path.with_file_name(&program.name)).is_ok();
-    let is_named_by_path = !is_searched && (relocation(program).is_some() || has_name());
+    let name_exists = || files::open(&program.root, &program.path.with_file_name(&program.name)).is_ok();
+    let is_named_by_path = !is_searched && (relocation(program).is_some() || name_exists());
     let first = if is_named_by_path {
         to_text(&path.with_file_name(&program.name))
     } else if program.is_test && !is_searched {
-        // A test is named after its package, and not after its file. Many tests start their first argument again.
+        // A test is named after its package, and not after its file. Many tests execute their own `argv[0]`.
         to_text(&path)
     } else {
         program.name.clone()
@@ -69,24 +71,28 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
     [first].into_iter().chain(program.args.iter().cloned()).collect()
 }
 
-/// An executable that has been loaded. It has no date, which would change with each build.
+/// The file of an executable that has been loaded. Its modification time is 0, since the real one changes with each
+/// build.
 pub(super) fn executable(program: &Spawn, path: &str, real: &Path) -> Result<Resolved> {
     let file = files::open(&program.root, real)?.expect("the executable was loaded");
     Ok(Resolved::File(ReadOnly::of_host(path, file, MODE, 0)))
 }
 
-/// What a mount has at a normalized path without links. The path by which it was mounted may be a link.
+/// Looks up a normalized path without links in the mounts. Returns `None` if it is in no mount.
 pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
-    let (program, real) = (&tree.program, real_path(&tree.program, path)?);
+    let program = &tree.program;
+    let real = real_path(program, path)?;
+    // The host's path of a mount may itself be a link. And a link above another mount would lead away from that mount.
     let is_mount_point = program.mounts.iter().any(|(_, at)| normalize(at) == path);
     let links = if is_mount_point || is_above_given(program, path) { Links::Follow } else { Links::Keep };
-    Some(files::status(&program.root, &real, links).inspect(|found| {
-        if let Entry::Link(target) = &found.entry {
-            lower::add_target(tree, path, &real, target);
-        }
-    }))
+    let found = files::status(&program.root, &real, links);
+    if let Ok(Found { entry: Entry::Link(target), .. }) = &found {
+        lower::add_target(tree, path, &real, target);
+    }
+    Some(found)
 }
 
+/// Resolves a normalized path to a given file, an entry of a mount, or the relocated executable, in that order.
 pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>> {
     let program = &tree.program;
     if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
@@ -100,7 +106,7 @@ pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>
         return Some(found.map(|found| Resolved::of_host(path, MODE, found)));
     }
     let is_relocated = path.starts_with("opt/") && relocation(program).is_some() && path == executable_path(program);
-    is_relocated.then(|| executable(program, path, &program.path))
+    if is_relocated { Some(executable(program, path, &program.path)) } else { None }
 }
 
 /// The normalized paths of the mounts and the files that the program was given.
@@ -108,7 +114,7 @@ fn given(program: &Spawn) -> impl Iterator<Item = String> {
     program.mounts.iter().map(|(_, at)| at).chain(program.files.iter().map(|(at, _)| at)).map(|at| normalize(at))
 }
 
-/// Whether a normalized path leads to something that the program was given.
+/// Whether a normalized path is an ancestor of a mount or a file that the program was given.
 pub(super) fn is_above_given(program: &Spawn, path: &str) -> bool {
     given(program).any(|given| next_name(&given, path).is_some())
 }

@@ -1,4 +1,5 @@
-//! The files of `/etc`. A program can be given others in their place, and can create further ones.
+//! The generated files of `/etc`, such as the users and the hosts that the C library looks up. A mount or
+//! `Program::file` can replace any of them, and a program can create further files in `/etc`.
 
 use std::fmt::Write;
 
@@ -9,7 +10,7 @@ use super::Generated;
 use crate::abi::USER;
 use crate::fd::socket::name_server;
 
-/// It has the defaults of os-release(5), so that a run does not depend on the host's distribution.
+/// This file has the defaults of os-release(5), so that a run does not depend on the host's distribution.
 pub(super) const OS_RELEASE: &str = "etc/os-release";
 
 pub(super) const FILES: &[Generated] = &[

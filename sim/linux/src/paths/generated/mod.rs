@@ -1,4 +1,4 @@
-//! The files that the simulator makes up. They describe the node, and are the same on every host.
+//! The generated files of `/dev`, `/etc`, `/proc` and `/sys`. They describe the node, and are the same on every host.
 //!
 //! | file | contents |
 //! |---|---|
@@ -30,7 +30,7 @@ pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 const SHARED_MEMORY: &str = "dev/shm";
 
-/// A file with the function that writes its text.
+/// The path of a file, and the function that generates its text for the thread that reads it.
 type Generated = (&'static str, fn(&Thread) -> String);
 
 const DEVICES: [(&str, Device); 6] = [
@@ -53,11 +53,11 @@ const LINKS: [Generated; 7] = [
     ("proc/thread-self", |thread| format!("{}/task/{}", thread.process.id, thread.id)),
 ];
 
-/// What glibc, Rust's std, Go and Bash look for at each start, and do without.
+/// Optional files that glibc, Rust's std, Go and Bash look for at each start. Their absence is not worth reporting.
 const PROBED: [&str; 4] = ["sys/fs/cgroup", "dev/log", "dev/tty", "sys/kernel/mm/transparent_hugepage/hpage_pmd_size"];
 
-/// Whether the kernel owns a path, so that nothing else exists there.
-pub(super) fn is_of_kernel(path: &str) -> bool {
+/// Whether a path is in `/dev`, `/proc` or `/sys`, where only generated files exist.
+pub(super) fn is_kernel_path(path: &str) -> bool {
     ["dev", "proc", "sys"].iter().any(|top| below(path, top).is_some())
 }
 
@@ -65,10 +65,13 @@ fn files() -> impl Iterator<Item = &'static Generated> {
     etc::FILES.iter().chain(system::FILES).chain(net::FILES)
 }
 
-/// Whether the simulator decides what is at a path. A root directory has its own description of the distribution.
+/// Whether this module decides what is at a path, which includes that nothing is there.
 pub(super) fn has(thread: &Thread, path: &str) -> bool {
-    let is_of_root = path == etc::OS_RELEASE && thread.process.program().root_directory.is_some();
-    is_of_kernel(path) || path.starts_with("etc/") && !is_of_root && etc::FILES.iter().any(|(file, _)| *file == path)
+    // A root directory has its own description of the distribution.
+    if path == etc::OS_RELEASE && thread.process.program().root_directory.is_some() {
+        return false;
+    }
+    is_kernel_path(path) || (path.starts_with("etc/") && etc::FILES.iter().any(|(file, _)| *file == path))
 }
 
 /// The paths that are the same for each process.
@@ -95,7 +98,7 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
         return None;
     }
     let directory = |status| Resolved::Directory(Directory::over_disk(path.to_owned(), status));
-    Some(Ok(if let Some(text) = text_at(thread, path) {
+    let resolved = if let Some(text) = text_at(thread, path) {
         Resolved::File(ReadOnly::generated(path, text))
     } else if let Some((_, device)) = DEVICES.iter().find(|(device, _)| *device == path) {
         Resolved::Device(*device)
@@ -107,24 +110,26 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
         directory(metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0))
     } else {
         return Some(Err(missing(thread, path)));
-    }))
+    };
+    Some(Ok(resolved))
 }
 
-/// The error for a path of the kernel that the simulator lacks.
+/// Returns `ENOENT` for a path in `/dev`, `/proc` or `/sys` that the simulator lacks. The path is reported as declined,
+/// unless its absence is normal.
 fn missing(thread: &Thread, path: &str) -> seedbed_core::base::Errno {
-    let own = below(path, &format!("proc/{}", thread.process.id));
-    let is_expected = PROBED.iter().any(|probed| below(path, probed).is_some());
-    match own {
-        _ if is_expected || descriptor_in(path).is_some() => ENOENT,
-        Some(rest) => decline(format_args!("/proc/self/{rest}"), ENOENT),
-        // Programs ask in this way whether a process exists.
-        None if next_name(path, "proc").is_some_and(|id| id.parse::<i32>().is_ok())
-            && owner_of(thread, path).is_none() =>
-        {
-            ENOENT
-        }
-        None => decline(format_args!("/{path}"), ENOENT),
+    let is_optional = PROBED.iter().any(|probed| below(path, probed).is_some());
+    if is_optional || descriptor_in(path).is_some() {
+        return ENOENT;
     }
+    if let Some(rest) = below(path, &format!("proc/{}", thread.process.id)) {
+        return decline(format_args!("/proc/self/{rest}"), ENOENT);
+    }
+    // Programs ask in this way whether a process exists.
+    let is_of_process = next_name(path, "proc").is_some_and(|id| id.parse::<i32>().is_ok());
+    if is_of_process && owner_of(thread, path).is_none() {
+        return ENOENT;
+    }
+    decline(format_args!("/{path}"), ENOENT)
 }
 
 pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
@@ -135,18 +140,23 @@ pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
     fixed.chain(process::names(thread, directory)).collect()
 }
 
-/// Whether a path is a link to an open file or to the executable, which may have no path of their own.
+/// Whether a path is what symlink(7) calls a magic link: one that leads directly to an open file or to the executable,
+/// even if that has no path.
 pub(crate) fn is_magic_link(path: &str) -> bool {
-    descriptor_in(path).is_some() || path.starts_with("proc/") && path.ends_with("/exe")
+    descriptor_in(path).is_some() || (path.starts_with("proc/") && path.ends_with("/exe"))
 }
 
 /// The descriptor in `proc/PID/fd/N`.
 pub(super) fn descriptor_in(path: &str) -> Option<Fd> {
     let (directory, number) = path.strip_prefix("proc/")?.rsplit_once('/')?;
-    directory.ends_with("/fd").then(|| number.parse().ok().filter(|number| *number >= 0).map(Fd))?
+    if !directory.ends_with("/fd") {
+        return None;
+    }
+    let number = number.parse().ok()?;
+    (number >= 0).then_some(Fd(number))
 }
 
-/// Writes the text of an open file of `/proc` again, since its reader has gone back to the beginning.
+/// Generates the text of an open file of `/proc` again, because its reader has gone back to the beginning.
 pub(crate) fn refresh(thread: &Thread, file: &ReadOnly) {
     if let Contents::Generated(bytes) = &file.contents
         && file.path.starts_with("proc/")

@@ -26,21 +26,23 @@ pub(super) const FILES: &[Generated] = &[
 const HEADING: &str =
     "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode";
 
-// From Linux's `tcp_states.h`. A UDP socket has one of these two.
+// From Linux's `tcp_states.h`. A UDP socket is `ESTABLISHED` if it is connected, and otherwise `CLOSE`.
 const ESTABLISHED: u8 = 1;
 const CLOSE: u8 = 7;
 
 fn table(thread: &Thread, family: i32, style: i32) -> String {
-    // Several processes may have one socket.
+    // The rows are keyed by inode, because several descriptors and processes may share one socket.
     let mut rows = BTreeMap::new();
     for process in thread.process.table().select(|_| true) {
         for (_, file) in process.descriptors.borrow().files() {
             let is_wanted = |socket: &&InetSocket| (socket.kind().family, socket.kind().style) == (family, style);
             if let Some(row) = file.downcast::<InetSocket>().filter(is_wanted).and_then(row) {
+                // Programs see each inode number plus one: see `abi::stat::inode_number`.
                 rows.insert(file.anonymous_inode() + 1, row);
             }
         }
     }
+
     let mut text = format!("{HEADING}\n");
     for (index, (inode, row)) in rows.into_iter().enumerate() {
         _ = writeln!(text, "{index:4}: {row} 00:00000000 00000000 {USER:5}        0 {inode} 1 0000000000000000");
@@ -48,17 +50,22 @@ fn table(thread: &Thread, family: i32, style: i32) -> String {
     text
 }
 
-/// The addresses, the state and the queues of a socket. `None` if Linux would not list it, because it is in no use.
+/// The addresses, the state and the queues of a socket. Returns `None` for the sockets that Linux does not list: a
+/// closed TCP socket, and an unbound UDP socket.
 fn row(socket: &InetSocket) -> Option<String> {
     let Address::Inet(local) = socket.name() else { return None };
     let peer = if let Ok(Address::Inet(peer)) = socket.peer() { Some(peer) } else { None };
     let state = match socket.0.tcp_info() {
         Ok(info) if info.state == CLOSE => return None,
         Ok(info) => info.state,
+        // It is a UDP socket.
         Err(_) if local.port() == 0 => return None,
-        Err(_) => peer.map_or(CLOSE, |_| ESTABLISHED),
+        Err(_) if peer.is_some() => ESTABLISHED,
+        Err(_) => CLOSE,
     };
+
     let local = hexadecimal(local);
+    // A missing peer is all zeros, in the width of the socket's address family.
     let peer = peer.map_or_else(|| local.replace(|digit| digit != ':', "0"), hexadecimal);
     let received = if socket.is_listening() { 0 } else { socket.0.readable_bytes() };
     Some(format!("{local} {peer} {state:02X} {:08X}:{received:08X}", socket.unsent_bytes()))

@@ -1,5 +1,5 @@
-//! `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). Init and zombies have only a few
-//! of the files.
+//! Generates `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). Init and zombies have only a few of
+//! the files.
 
 use std::cell::Cell;
 use std::fmt::Write;
@@ -51,10 +51,30 @@ const FILES: &[Generated] = &[
 /// All processes are in the root of the unified hierarchy.
 const CGROUP: &str = "0::/\n";
 
+/// The links and the subdirectories in the directory of a process.
 const OTHER_NAMES: [&str; 5] = ["cwd", "exe", "fd", "root", "task"];
 
-/// The thread whose directory has a path, and the rest of the path. The process's own directory is that of its first
-/// thread.
+/// The numbers of the fields of `/proc/PID/stat` that are filled in, with their names in proc_pid_stat(5).
+mod field {
+    pub(super) const PPID: usize = 4;
+    pub(super) const PGRP: usize = 5;
+    pub(super) const SESSION: usize = 6;
+    pub(super) const TPGID: usize = 8;
+    pub(super) const UTIME: usize = 14;
+    pub(super) const PRIORITY: usize = 18;
+    pub(super) const NICE: usize = 19;
+    pub(super) const NUM_THREADS: usize = 20;
+    pub(super) const STARTTIME: usize = 22;
+    pub(super) const VSIZE: usize = 23;
+    pub(super) const RSS: usize = 24;
+    pub(super) const STARTSTACK: usize = 28;
+}
+
+/// The 52 fields of `/proc/PID/stat`, indexed by their numbers, which begin at 1.
+type StatFields = [i64; 53];
+
+/// Splits a path in `proc/PID` or `proc/PID/task/TID` into the thread that it describes and the rest of the path. The
+/// directory of a process describes its oldest thread.
 fn split<'a>(thread: &Thread, path: &'a str) -> Option<(Rc<Thread>, &'a str)> {
     let first_name = |path: &'a str| path.split_once('/').unwrap_or((path, ""));
     let (id, rest) = first_name(below(path, "proc")?);
@@ -65,7 +85,7 @@ fn split<'a>(thread: &Thread, path: &'a str) -> Option<(Rc<Thread>, &'a str)> {
     }
 }
 
-/// The thread whose directory has a path.
+/// The thread that a path in `proc/PID` describes.
 pub(crate) fn owner_of(thread: &Thread, path: &str) -> Option<Rc<Thread>> {
     split(thread, path).map(|(owner, _)| owner)
 }
@@ -78,7 +98,7 @@ pub(super) fn text_at(thread: &Thread, path: &str) -> Option<String> {
     FILES.iter().find(|(name, _)| *name == rest).map(|(_, text)| text(&subject))
 }
 
-/// What `/proc` says about a process without threads: init, or a zombie.
+/// The basic facts about a process. They are all that `/proc` says about one without threads: init, or a zombie.
 struct Summary {
     id: i32,
     name: String,
@@ -91,7 +111,7 @@ struct Summary {
 impl Summary {
     const FILES: [&str; 5] = ["cgroup", "cmdline", "comm", "stat", "status"];
 
-    /// The process whose directory has a path, and the rest of the path.
+    /// As [`split`], for a path in the directory of init or of a zombie.
     fn at<'a>(thread: &Thread, path: &'a str) -> Option<(Summary, &'a str)> {
         let rest = below(path, "proc")?;
         let (id, rest) = rest.split_once('/').unwrap_or((rest, ""));
@@ -122,13 +142,18 @@ impl Summary {
         })
     }
 
-    /// The line of proc_pid_stat(5) with further fields, whose indices are their numbers there.
-    fn stat(&self, mut fields: [i64; 53]) -> String {
-        [fields[4], fields[5], fields[6]] = self.relations.map(i64::from);
+    /// Formats the line of proc_pid_stat(5). The caller provides the fields that are not part of the summary.
+    fn stat(&self, mut fields: StatFields) -> String {
+        let [parent, group, session] = self.relations.map(i64::from);
+        fields[field::PPID] = parent;
+        fields[field::PGRP] = group;
+        fields[field::SESSION] = session;
         // It has no terminal, and so no foreground group.
-        fields[8] = -1;
-        fields[22] = ticks(self.started) as i64;
-        let fields: String = fields[4..].iter().map(|field| format!(" {field}")).collect();
+        fields[field::TPGID] = -1;
+        fields[field::STARTTIME] = ticks(self.started) as i64;
+
+        // The first three fields are the id, the name, and the first letter of the state.
+        let fields: String = fields[field::PPID..].iter().map(|field| format!(" {field}")).collect();
         format!("{} ({}) {:.1}{fields}\n", self.id, self.name, self.state)
     }
 }
@@ -137,7 +162,7 @@ fn relations_of(process: &Process) -> [i32; 3] {
     [&process.relations.parent, &process.relations.group, &process.relations.session].map(Cell::get)
 }
 
-/// A file of a thread that is open for writing.
+/// One of the writable files in `/proc/PID`, when it is open for writing.
 pub(crate) enum Setting {
     /// `comm`, with which pthread_setname_np(3) names another thread.
     Name(Weak<Thread>),
@@ -166,6 +191,7 @@ impl Stream for Setting {
         let (Setting::Name(subject) | Setting::OomScore(subject)) = self;
         let subject = subject.upgrade().ok_or(ESRCH)?;
         if let Setting::Name(_) = self {
+            // Linux's `TASK_COMM_LEN` is 16 bytes, including the NUL.
             let name = String::from_utf8_lossy(&bytes[..bytes.len().min(15)]);
             subject.name.replace(name.trim_end_matches('\0').to_owned());
         } else {
@@ -195,8 +221,10 @@ pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
         return processes.iter().map(|process| process.id).chain([INIT]).map(|id| id.to_string()).collect();
     }
     let Some((owner, rest)) = split(thread, directory) else {
-        let is_of_summary = Summary::at(thread, directory).is_some_and(|(_, rest)| rest.is_empty());
-        return Summary::FILES.iter().filter(|_| is_of_summary).map(|name| (*name).to_owned()).collect();
+        return match Summary::at(thread, directory) {
+            Some((_, "")) => Summary::FILES.map(str::to_owned).into(),
+            _ => Vec::new(),
+        };
     };
     let process = &owner.process;
     match rest {
@@ -215,13 +243,15 @@ fn describe_descriptor(thread: &Thread, fd: Fd) -> Option<String> {
         Object::Memory(memory) => memory.path.clone(),
         Object::ReadOnly(read_only) => format!("/{}", read_only.path),
         Object::Directory(directory) => format!("/{}", directory.path().ok()?),
+        // Programs see each inode number plus one: see `abi::stat::inode_number`.
         Object::Socket(_) => format!("socket:[{}]", file.anonymous_inode() + 1),
         Object::Stream(stream) => match stream.kind() {
             StreamKind::Pipe => format!("pipe:[{}]", file.anonymous_inode() + 1),
             StreamKind::Terminal => "/dev/pts/0".to_owned(),
             StreamKind::Anonymous(name) => format!("anon_inode:{name}"),
             StreamKind::Device(..) => {
-                format!("/{}", super::DEVICES.iter().find(|(_, it)| Some(it) == file.downcast::<Device>())?.0)
+                let (path, _) = super::DEVICES.iter().find(|(_, device)| Some(device) == file.downcast::<Device>())?;
+                format!("/{path}")
             }
         },
     })
@@ -244,8 +274,9 @@ fn size(thread: &Thread) -> usize {
 }
 
 fn maps(thread: &Thread) -> String {
-    let (program, mut text) = (thread.process.program(), String::new());
-    let (exe, memory) = (thread.process.exe(), thread.process.memory());
+    let exe = thread.process.exe();
+    let memory = thread.process.memory();
+    let mut text = String::new();
     let Some(space) = memory.space() else { return text };
     for (range, Area { protection, is_shared, backing, .. }) in space.visible_areas() {
         // The clean pages of a shared mapping are write-protected only on the host.
@@ -258,11 +289,17 @@ fn maps(thread: &Thread) -> String {
             Backing::Anonymous if range.start == space.heap().start => (0, "[heap]".to_owned()),
             Backing::Anonymous | Backing::Reserved => (0, String::new()),
             Backing::File { name, origin, .. } => {
-                let name = match program.root.original(Path::new(&**name)) {
-                    _ if Path::new(&**name) == exe.file.contents.path() => format!("/{}", exe.file.path),
-                    _ if name.is_empty() => PRELOADED.to_owned(),
-                    _ if memory.mappings.at(range.start).is_some() => name.to_string(),
-                    path => mounts::path_of_mapped(program, &path),
+                let program = thread.process.program();
+                let path = Path::new(&**name);
+                let name = if path == exe.file.contents.path() {
+                    format!("/{}", exe.file.path)
+                } else if name.is_empty() {
+                    PRELOADED.to_owned()
+                } else if memory.mappings.at(range.start).is_some() {
+                    // It is a file of the node, so this is already the path that the program knows.
+                    name.to_string()
+                } else {
+                    mounts::path_of_mapped(program, &program.root.original(path))
                 };
                 (range.start.wrapping_sub(*origin), name)
             }
@@ -274,6 +311,7 @@ fn maps(thread: &Thread) -> String {
 }
 
 fn limits(thread: &Thread) -> String {
+    // These are in the order of the `RLIMIT_` constants.
     let names = "cpu time,file size,data size,stack size,core file size,resident set,processes,open files,\
                  locked memory,address space,file locks,pending signals,msgqueue size,nice priority,\
                  realtime priority,realtime timeout";
@@ -286,6 +324,7 @@ fn limits(thread: &Thread) -> String {
 }
 
 fn state(thread: &Thread) -> &'static str {
+    // A thread in a system call is blocked, unless it is the one that is reading this file.
     let is_reader = Thread::running().is_some_and(|reader| reader.id == thread.id);
     if thread.process.is_stopped() {
         "T (stopped)"
@@ -296,25 +335,39 @@ fn state(thread: &Thread) -> &'static str {
     }
 }
 
-/// The numbers are those of the fields in proc_pid_stat(5).
+/// The highest address of the main thread's stack.
+fn stack_top(process: &Process) -> Option<usize> {
+    let memory = process.memory();
+    let space = memory.space()?;
+    let (range, _) = space.areas().find(|(_, area)| area.backing == Backing::Stack)?;
+    Some(range.end)
+}
+
 fn stat(thread: &Thread) -> String {
-    let (process, mut fields) = (&thread.process, [0; 53]);
+    let process = &thread.process;
     let steps = if thread.id == process.id { &process.clocks.steps } else { &thread.cpu.steps };
     let nice = i64::from(thread.scheduling.get().nice);
-    fields[14] = ticks(cpu_time(steps.get())) as i64;
-    [fields[18], fields[19], fields[20]] = [20 + nice, nice, process.thread_count() as i64];
-    [fields[23], fields[24]] = [size(thread) as i64, (RESIDENT / PAGE) as i64];
-    let stack =
-        process.memory().space().and_then(|space| Some(space.areas().find(|it| it.1.backing == Backing::Stack)?.0.end));
-    fields[28] = stack.map_or(0, |top| top - PAGE) as i64;
-    let (name, relations) = (thread.command_name(), relations_of(process));
+
+    let mut fields: StatFields = [0; _];
+    fields[field::UTIME] = ticks(cpu_time(steps.get())) as i64;
+    fields[field::PRIORITY] = 20 + nice;
+    fields[field::NICE] = nice;
+    fields[field::NUM_THREADS] = process.thread_count() as i64;
+    fields[field::VSIZE] = size(thread) as i64;
+    fields[field::RSS] = (RESIDENT / PAGE) as i64;
+    fields[field::STARTSTACK] = stack_top(process).map_or(0, |top| top - PAGE) as i64;
+
+    let name = thread.command_name();
+    let relations = relations_of(process);
     Summary { id: thread.id, name, state: state(thread), relations, started: process.started }.stat(fields)
 }
 
 fn status(thread: &Thread) -> String {
     let process = &thread.process;
     let signals = |is_member: &dyn Fn(i32) -> bool| SIGNALS.filter(|it| is_member(*it)).map(set_of).sum::<u64>();
-    let (ids, size) = (format!("{USER}\t").repeat(4), format!("{:>8} kB", size(thread) >> 10));
+    // The real, effective, saved and file system ids are all the same.
+    let ids = format!("{USER}\t").repeat(4);
+    let size = format!("{:>8} kB", size(thread) >> 10);
     let resident = format!("{:>8} kB", RESIDENT >> 10);
     let fields = [
         ("Name", thread.command_name()),

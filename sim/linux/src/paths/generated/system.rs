@@ -70,10 +70,14 @@ fn meminfo() -> String {
     all.into_iter().chain(none).map(|(name, size)| format!("{:<16}{size:>8} kB\n", format!("{name}:"))).collect()
 }
 
-/// The time of the reading process is that of the first processor. The others are idle.
+/// `/proc/stat`. The first processor has been busy for the CPU time of the reading process, and the others are idle.
 fn stat(thread: &Thread) -> String {
-    let (cpus, uptime) = (thread.process.program().cpus as u64, Clock::Monotonic.now());
-    let (busy, all) = (ticks(thread.process.clocks.cpu_time()), ticks(uptime));
+    let cpus = thread.process.program().cpus as u64;
+    let uptime = Clock::Monotonic.now();
+    let busy = ticks(thread.process.clocks.cpu_time());
+    let all = ticks(uptime);
+
+    // The first column is the user time, and the fourth is the idle time: see proc_stat(5).
     let line =
         |name: &str, busy: u64, all: u64| format!("{name} {busy} 0 0 {} 0 0 0 0 0 0\n", all.saturating_sub(busy));
     let each: String = (0..cpus).map(|cpu| line(&format!("cpu{cpu}"), if cpu == 0 { busy } else { 0 }, all)).collect();
@@ -84,11 +88,14 @@ fn stat(thread: &Thread) -> String {
     )
 }
 
+/// `/proc/net/if_inet6`. The columns are the address, the interface's index, the prefix length, the scope, the flags
+/// (here always `IFA_F_PERMANENT`) and the interface's name.
 fn ipv6_addresses() -> String {
     const HOST_SCOPE: u8 = 0x10;
     let mut text = String::new();
     for interface in interfaces::all() {
-        let ((ip, prefix), scope) = (interface.ipv6, if interface.index == LOOPBACK_INDEX { HOST_SCOPE } else { 0 });
+        let (ip, prefix) = interface.ipv6;
+        let scope = if interface.index == LOOPBACK_INDEX { HOST_SCOPE } else { 0 };
         _ = writeln!(
             text,
             "{:032x} {:02x} {prefix:02x} {scope:02x} 80 {:>8}",
