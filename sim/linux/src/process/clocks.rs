@@ -1,4 +1,4 @@
-//! The node's clocks as a program reads them.
+//! The clocks that a program can read: those of its node, the CPU-time clocks, and the time-stamp counter.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -48,14 +48,15 @@ impl Clocks {
         Duration::from_nanos(self.last_reading.get().saturating_sub(monotonic()))
     }
 
-    /// The end of a span. It begins no earlier than the last reading of a clock, so that no wait seems too short.
+    /// The deadline at the end of a span. The span begins no earlier than the program's last reading of a clock, so
+    /// that no wait seems too short to the program.
     #[inline]
     pub(crate) fn after(&self, span: Duration) -> Deadline {
         Deadline { clock: Clock::Monotonic, at: Duration::from_nanos(self.last_reading.get().max(monotonic())) + span }
     }
 
-    /// The deadline of a call that takes a time and the flag `TIMER_ABSTIME`. A step of the wall clock does not move
-    /// the end of a span.
+    /// The deadline of a call whose time is absolute with `TIMER_ABSTIME`, and otherwise relative. A relative wait uses
+    /// the monotonic clock, so that a step of the wall clock does not affect it: see clock_settime(2).
     pub(crate) fn deadline(&self, clock: &Clock, flags: i32, time: Duration) -> Deadline {
         match clock {
             _ if flags & libc::TIMER_ABSTIME != 0 => Deadline { clock: clock.clone(), at: time },
@@ -83,33 +84,45 @@ impl Thread {
         })
     }
 
-    /// The numbers of clock_getcpuclockid(3) and pthread_getcpuclockid(3): see Linux's `posix-timers_types.h`.
+    /// Decodes a negative clock id from clock_getcpuclockid(3) or pthread_getcpuclockid(3), and returns the steps that
+    /// this clock counts. The encoding is that of Linux's `posix-timers_types.h`.
     fn steps_of(&self, id: i32) -> Result<Steps> {
+        /// In the lowest two bits, this marks the clock of a device that is open as a descriptor (`CLOCKFD`).
         const DESCRIPTOR: i32 = 3;
         const OF_THREAD: i32 = 4;
-        match (!(id >> 3), id & OF_THREAD != 0) {
-            _ if id & DESCRIPTOR == DESCRIPTOR => Err(EINVAL),
-            (0, true) => Ok(self.cpu.steps.clone()),
-            (thread, true) => self.process.thread(thread).map(|thread| thread.cpu.steps.clone()).map_err(|_| EINVAL),
-            (0, false) => Ok(self.process.clocks.steps.clone()),
-            (id, false) => self.process.table().get(id).map(|process| process.clocks.steps.clone()).map_err(|_| EINVAL),
+        if id & DESCRIPTOR == DESCRIPTOR {
+            return Err(EINVAL);
         }
+
+        // The other bits are the complement of the id of a thread or a process, where 0 stands for the caller.
+        let owner = !(id >> 3);
+        let is_of_thread = id & OF_THREAD != 0;
+        let steps = match owner {
+            0 if is_of_thread => self.cpu.steps.clone(),
+            0 => self.process.clocks.steps.clone(),
+            _ if is_of_thread => self.process.thread(owner).map_err(|_| EINVAL)?.cpu.steps.clone(),
+            _ => self.process.table().get(owner).map_err(|_| EINVAL)?.clocks.steps.clone(),
+        };
+        Ok(steps)
     }
 
-    /// What a clock shows. That is later than the last reading, unless the thread is being probed for polling.
+    /// Reads a clock. Each reading is later than the previous one, unless the thread is being probed for polling.
     pub(crate) fn read_clock(&self, clock: &Clock) -> Duration {
-        // The lead shrinks as virtual time passes, which would turn CPU time back.
+        // The lead is not added to CPU time. It shrinks as virtual time passes, so that clock could go backwards.
         if let Clock::Cpu(_) = clock {
             return clock.now();
         }
         let clocks = &self.process.clocks;
-        clocks.set_last_reading(clocks.last_reading() + u64::from(!self.cpu.is_probed.get()));
+        // During a probe the readings must be equal, so that a loop on the clock repeats its states.
+        let advance = if self.cpu.is_probed.get() { 0 } else { 1 };
+        clocks.set_last_reading(clocks.last_reading() + advance);
         clock.now() + clocks.lead()
     }
 
     /// The processor's time-stamp counter, which runs at 1 GHz. Unlike the clocks it also advances during a probe,
     /// since no two readings are equal on a real processor, and programs divide by their difference.
     pub(crate) fn time_stamp_counter(&self) -> u64 {
+        // What the dynamic linker does depends on the host, so its readings must not advance the clock.
         if self.is_in_linker() {
             return 0;
         }

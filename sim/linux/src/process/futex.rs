@@ -10,16 +10,16 @@ use platform::loader::SpaceId;
 use super::{Process, Thread};
 use crate::abi::{Ptr, Result};
 
-/// Linux follows no more entries of a robust list, which may be a circle.
+/// The most entries of a robust list that are followed, as on Linux, since a damaged list may be circular.
 const ROBUST_LIST_LIMIT: usize = 2048;
 
 /// The signals with which another program could wake a process.
 const SENT_FROM_OUTSIDE: [i32; 5] = [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGUSR1, libc::SIGUSR2];
 
-/// The bits of a wait or a wake that names none.
+/// The bitset of a wait or a wake that specifies none: `FUTEX_BITSET_MATCH_ANY`.
 pub(crate) const ANY_BITS: u32 = u32::MAX;
 
-/// Which futex a call means.
+/// Identifies a futex, like Linux's `futex_key`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Key {
     Private(SpaceId, usize),
@@ -62,9 +62,11 @@ impl Waiters {
         self.0.borrow().iter().any(|waiter| waiter.thread == thread.id)
     }
 
-    /// The address of the futex for which a thread waits without a timeout, unless other processes share that.
+    /// The address of the private futex for which a thread waits without a timeout, if it does.
     pub(crate) fn awaited_by(&self, thread: &Thread) -> Option<usize> {
-        match self.0.borrow().iter().find(|waiter| waiter.thread == thread.id && !waiter.has_timeout)?.key {
+        let waiters = self.0.borrow();
+        let waiter = waiters.iter().find(|waiter| waiter.thread == thread.id && !waiter.has_timeout)?;
+        match waiter.key {
             Key::Private(_, address) => Some(address),
             Key::File { .. } => None,
         }
@@ -111,13 +113,19 @@ impl Process {
         let is_stuck = |waiter: &&Waiter| {
             waiter.process == self.id && !waiter.has_timeout && matches!(waiter.key, Key::Private(..))
         };
-        self.futexes.0.borrow().iter().filter(is_stuck).count() == self.thread_count()
-            // A relative could signal it, or kill it.
-            && self.tree.process_count() == 1 && self.is_main()
-            && !SENT_FROM_OUTSIDE.iter().any(|signal| self.signals.is_handled(*signal))
-            && !self.timers.any_is_running()
-            // A thread that a signal has woken stays on the list until it runs.
-            && !self.threads().iter().any(|thread| thread.has_signal())
+        let stuck_threads = self.futexes.0.borrow().iter().filter(is_stuck).count();
+        if stuck_threads != self.thread_count() {
+            return false;
+        }
+
+        // A relative could signal it, or kill it.
+        let has_relatives = self.tree.process_count() != 1 || !self.is_main();
+        let handles_outside_signal = SENT_FROM_OUTSIDE.iter().any(|signal| self.signals.is_handled(*signal));
+        if has_relatives || handles_outside_signal || self.timers.any_is_running() {
+            return false;
+        }
+        // A thread that a signal has woken stays on the list until it runs.
+        !self.threads().iter().any(|thread| thread.has_signal())
     }
 }
 
@@ -142,6 +150,8 @@ impl Thread {
         if head.is_null() {
             return Ok(());
         }
+        // This follows Linux's `exit_robust_list`. `offset` leads from an entry to its futex word, and `pending` is the
+        // entry that the thread was just locking or unlocking, which may or may not be on the list.
         let [first, offset, pending] = self.read(head)?;
         // The lowest bit of a link marks a mutex with priority inheritance.
         let word_of = |entry: usize| Ptr::new((entry & !1).wrapping_add(offset));
@@ -150,6 +160,7 @@ impl Thread {
             if entry & !1 == head.address {
                 break;
             }
+            // The link is read before the mutex is released, but an error counts only afterwards.
             let next = self.read(Ptr::new(entry & !1));
             if entry != pending {
                 self.abandon(word_of(entry))?;
@@ -159,10 +170,11 @@ impl Thread {
         if pending == 0 { Ok(()) } else { self.abandon(word_of(pending)) }
     }
 
+    /// If this thread holds the robust mutex with this futex word, sets `FUTEX_OWNER_DIED` and wakes one waiter.
     fn abandon(&self, word: Ptr<u32>) -> Result<()> {
         let value = self.read(word)?;
         if value & FUTEX_TID_MASK == self.id as u32 {
-            self.write(word, value & FUTEX_WAITERS | FUTEX_OWNER_DIED)?;
+            self.write(word, (value & FUTEX_WAITERS) | FUTEX_OWNER_DIED)?;
             self.process.futexes.wake(self.shared_futex(word), 1, ANY_BITS);
         }
         Ok(())

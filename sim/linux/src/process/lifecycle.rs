@@ -1,4 +1,5 @@
-//! The creation of a process, the change of its program, and its end. What each keeps follows fork(2) and execve(2).
+//! Creates a process, replaces its program, and ends it. What a child inherits follows fork(2), and what survives a new
+//! program follows execve(2).
 
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
@@ -73,6 +74,7 @@ impl Process {
         }
     }
 
+    /// Adds a new process to the table of its node and to its tree.
     fn register(self) -> Rc<Process> {
         let process = Rc::new(self);
         process.table().insert(process.clone());
@@ -87,15 +89,18 @@ impl Process {
         Thread::new(process, id, context)
     }
 
-    /// A child without threads. It has no record locks, timers or pending signals.
+    /// Creates a child, which has no threads yet. It inherits no record locks, timers or pending signals.
     pub(crate) fn fork(&self, id: i32, memory: Rc<VirtualMemory>) -> Rc<Process> {
         let mut settings = self.settings.borrow().clone();
         settings.retain(|setting, _| ![libc::PR_SET_PDEATHSIG, libc::PR_SET_CHILD_SUBREAPER].contains(setting));
+
         let mut signals = self.signals.fork();
-        // A reader of an inherited signalfd waits in the queue of the process that has created it.
+        // A reader of a signalfd waits in the queue of the process that has created the descriptor. So a child that
+        // inherits one must announce its own signals in the same queue.
         if self.descriptors.borrow().files().any(|(_, file)| file.downcast::<SignalFd>().is_some()) {
             signals.arrivals = self.signals.arrivals.clone();
         }
+
         let child = Process {
             relations: Relations::of_child(self),
             descriptors: self.descriptors.clone(),
@@ -130,7 +135,8 @@ impl Process {
         self.timers.delete_all();
         drop(self.descriptors.take());
         self.record_locks.release_all();
-        // After a crash nobody is left to be told.
+
+        // After a crash of the node, there is no process left to notify.
         if world::try_with(|world| world.kernel.current.alive) == Some(true) {
             self.trace_end(status);
             self.release_parent();
@@ -153,7 +159,8 @@ impl Process {
 }
 
 impl Thread {
-    /// Releases the robust mutexes of all threads of the process, for which another process may wait in shared memory.
+    /// Prepares for the loss of the address space. It releases the robust mutexes of all threads, for which another
+    /// process may wait in shared memory, and writes the dirty pages of shared mappings to the page cache.
     async fn leave_memory(&self) {
         for thread in self.process.threads() {
             _ = thread.release_robust_futexes();
@@ -167,15 +174,21 @@ impl Thread {
         self.process.end(status);
     }
 
-    /// Replaces the program of its process, and ends all threads of that. Returns the new main thread, which has not
-    /// been started.
+    /// Replaces the program of its process, which ends all of its threads, including this one. Returns the new main
+    /// thread, which has not been started.
     pub(crate) async fn exec(&self, Loaded { exe, space, context }: Loaded) -> Rc<Thread> {
         let process = &self.process;
         self.leave_memory().await;
-        // The thread takes the id of its process, and the children of all others lose their parent thread.
-        let others = process.threads().into_iter().filter(|thread| thread.id != self.id);
-        others.for_each(|thread| thread.hand_over_children(self.id));
-        self.children().iter().for_each(|child| child.relations.parent_thread.set(process.id));
+
+        // On Linux the calling thread survives, and takes the id of its process. So it adopts the children of the other
+        // threads, and only these get their parent-death signal.
+        for other in process.threads().into_iter().filter(|thread| thread.id != self.id) {
+            other.hand_over_children(self.id);
+        }
+        for child in self.children() {
+            child.relations.parent_thread.set(process.id);
+        }
+
         process.halt();
         process.memory.replace(VirtualMemory::new(space));
         process.exe.replace(Rc::new(exe));
@@ -184,7 +197,9 @@ impl Thread {
         process.delete_posix_timers();
         process.signals.reset_handlers();
         let closing = process.descriptors.borrow().closing_on_exec();
-        closing.into_iter().try_for_each(|fd| process.close(fd)).expect("the descriptors are open");
+        for fd in closing {
+            process.close(fd).expect("the descriptors are open");
+        }
         process.release_parent();
 
         let main = Thread::new(process.clone(), process.id, context);

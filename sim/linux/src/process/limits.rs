@@ -68,9 +68,10 @@ impl Limits {
         if used.as_secs() >= hard {
             return Some(libc::SIGKILL);
         }
-        (used.as_secs() >= soft).then(|| {
+        if used.as_secs() >= soft {
             limit.set(Rlimit { soft: soft + 1, hard });
-            libc::SIGXCPU
-        })
+            return Some(libc::SIGXCPU);
+        }
+        None
     }
 }

@@ -1,10 +1,12 @@
 //! The mappings of files that can change: those on the node's disk, and those in memory.
 //!
-//! All mappings of a file on the disk show one file in the host's memory, which follows its page cache. So a private
-//! mapping sees later writes in the pages that it has not changed. The stores to a shared mapping go the other way as
-//! on Linux: a clean page is read-only, and the fault of the first store makes it dirty and writable. When the
-//! thread next stops, its dirty pages are written to the page cache, and are read-only again. So whoever looks at the
-//! disk finds all stores there, and the cost depends on the pages that were changed, not on the size of a mapping.
+//! All mappings of a file on the disk are backed by its *mirror*: a file in the host's memory, which receives every
+//! change to the page cache. So a private mapping sees later writes in the pages that it has not changed.
+//!
+//! Stores to a shared mapping reach the page cache as they do on Linux. A clean page is read-only, and the fault of the
+//! first store makes it dirty and writable. When the thread next stops, its dirty pages are written to the page cache,
+//! and become read-only again. So any code that looks at the disk finds all stores there, and the cost depends on the
+//! pages that were changed, not on the size of a mapping.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,20 +19,22 @@ use seedbed_core::api::fs;
 
 use crate::fd::{Object, OpenFile};
 
-/// Each writable page may split a mapping of the host, and Linux limits their number.
+/// The most pages that stay dirty while a thread keeps running. Each writable page may split a mapping of the host into
+/// three, and Linux limits the number of mappings (`vm.max_map_count`, by default 65,530).
 pub(crate) const MAX_DIRTY: usize = 256;
 
 #[derive(Clone)]
 pub(crate) struct Mapping {
-    /// Whole pages, and the offset of the first in the file.
+    /// The addresses, in whole pages.
     pub range: Range<usize>,
+    /// The offset of the first page in the file.
     pub offset: u64,
-    /// What the program has asked for.
+    /// The protection that the program has asked for. Clean pages may have less: see [`Mapping::clean_protection`].
     pub protection: i32,
     pub is_shared: bool,
-    /// It lasts as long as a mapping of it, and so do its locks.
+    /// A mapping keeps its file open, and so keeps the locks of that open file.
     pub open: Rc<OpenFile>,
-    /// For a file on the disk, the file in the host's memory. It follows the page cache only while it is in use.
+    /// Keeps the mirror of a file on the disk alive. The page cache updates a mirror only while it is in use.
     pub _mirror: Option<Rc<std::fs::File>>,
 }
 
@@ -40,7 +44,7 @@ impl Mapping {
         if let Object::Regular(regular) = &self.open.object { Some(&regular.file) } else { None }
     }
 
-    /// The file on the disk that stores have to reach.
+    /// The file to which stores are written back, if this is a shared mapping of the disk.
     pub(crate) fn written_back(&self) -> Option<&fs::File> {
         self.on_disk().filter(|_| self.is_shared)
     }
@@ -62,15 +66,17 @@ impl Mapping {
     }
 }
 
-/// The pages that have a part of these bytes.
+/// The smallest range of whole pages that contains these bytes.
 pub(crate) fn pages(address: usize, len: usize) -> Range<usize> {
-    address / PAGE * PAGE..address.saturating_add(len).saturating_add(PAGE - 1) / PAGE * PAGE
+    let start = address / PAGE * PAGE;
+    let end = address.saturating_add(len).saturating_add(PAGE - 1) / PAGE * PAGE;
+    start..end
 }
 
 /// The mappings of a process.
 #[derive(Clone, Default)]
 pub(crate) struct Mappings {
-    /// By the address of their end.
+    /// They are keyed by their end addresses, so that a search finds the first one that ends after an address.
     all: RefCell<BTreeMap<usize, Mapping>>,
     /// The addresses of the pages that are writable now.
     pub(super) dirty: RefCell<BTreeSet<usize>>,
@@ -86,6 +92,7 @@ impl Mappings {
         self.all.borrow().range(range.start.saturating_add(1)..).map_while(|(_, mapping)| mapping.part(range)).collect()
     }
 
+    /// The single page of a mapping that contains an address.
     pub(crate) fn at(&self, address: usize) -> Option<Mapping> {
         self.within(&pages(address, 1)).pop()
     }
@@ -103,13 +110,15 @@ impl Mappings {
     /// Forgets pages that were unmapped or replaced.
     pub(crate) fn remove(&self, range: &Range<usize>) {
         for part in self.within(range) {
-            let end = *self.all.borrow().range(part.range.end..).next().expect("the part has a mapping").0;
+            let (&end, _) = self.all.borrow().range(part.range.end..).next().expect("the part has a mapping");
             let whole = self.all.borrow_mut().remove(&end).expect("it was just found");
-            self.extend([0..range.start, range.end..usize::MAX].iter().filter_map(|side| whole.part(side)));
+            // The parts before and after the range stay mapped.
+            self.extend(whole.part(&(0..range.start)));
+            self.extend(whole.part(&(range.end..usize::MAX)));
         }
     }
 
-    /// Follows mremap(2).
+    /// Records that mremap(2) has moved or resized a range.
     pub(crate) fn remap(&self, old: Range<usize>, new: Range<usize>) {
         let moved = self.at(old.start);
         self.remove(&old);

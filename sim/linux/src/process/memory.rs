@@ -16,14 +16,14 @@ use crate::abi::{Result, require};
 use crate::fd::{Object, OpenFile};
 use crate::host::files::memory_file;
 
-/// The default is that of a process which has ended.
+/// The memory of a process. The default value has no address space, and stands for a process that has ended.
 #[derive(Default)]
 pub(crate) struct VirtualMemory {
     space: RefCell<Option<AddressSpace>>,
     pub mappings: Mappings,
 }
 
-/// The page cache has not taken a dirty page of a shared mapping, as on a full disk.
+/// A dirty page of a shared mapping could not be written to the page cache, for example because the disk is full.
 pub(crate) struct FailedStore {
     pub address: usize,
     pub error: io::Error,
@@ -34,14 +34,26 @@ impl VirtualMemory {
         Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings: Mappings::default() })
     }
 
-    /// A copy for a child. If the host cannot make one, the run is void.
+    /// Copies the memory for a child. If the host cannot do that, the run ends with an error of the harness.
     pub(crate) fn fork(&self) -> Result<Rc<VirtualMemory>> {
         let _passthrough = Passthrough::begin();
         let mut own = self.space.borrow_mut();
         let own = own.as_mut().expect("a process ends after its threads");
-        let space = own.fork().map_err(world::fail_host).map_err(|()| ENOMEM)?;
+        let space = match own.fork() {
+            Ok(space) => space,
+            Err(error) => {
+                world::fail_host(error);
+                return Err(ENOMEM);
+            }
+        };
+
         let mappings = self.mappings.clone();
-        own.areas().filter(|(_, area)| area.on_fork.is_omitted).for_each(|(range, _)| mappings.remove(range));
+        for (range, area) in own.areas() {
+            // The child does not get the areas that are marked with `MADV_DONTFORK`.
+            if area.on_fork.is_omitted {
+                mappings.remove(range);
+            }
+        }
         Ok(Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings }))
     }
 
@@ -51,7 +63,8 @@ impl VirtualMemory {
         Ref::filter_map(self.space.borrow(), Option::as_ref).ok()
     }
 
-    /// Changes the address space by the system call with this name. If the host denies that call, the run is void.
+    /// Applies a change to the address space. If the host denies it, the run ends with an error of the harness, whose
+    /// message names the host's system call `call`.
     pub(crate) fn change<T>(&self, call: &str, change: impl FnOnce(&mut AddressSpace) -> SpaceResult<T>) -> Result<T> {
         self.try_change(change, |errno| LoadError::denied(call, &io::Error::from_raw_os_error(errno)))
     }
@@ -105,8 +118,10 @@ impl VirtualMemory {
             (Object::Memory(file), _) => &file.contents,
             (_, mirror) => mirror.as_deref().expect("a file of the disk has a mirror"),
         };
+
         let MapRequest { len, protection, .. } = request;
         let is_shared = request.is_shared();
+        // The range is not known until the pages are mapped.
         let mapping =
             Mapping { range: 0..0, offset, protection, is_shared, open: open.clone(), _mirror: mirror.clone() };
         let request = MapRequest { protection: mapping.clean_protection(), ..request };
@@ -119,11 +134,13 @@ impl VirtualMemory {
     pub(crate) fn mprotect(&self, address: usize, len: usize, protection: i32) -> Result<()> {
         let range = pages(address, len);
         let mut mappings = self.mappings.within(&range);
+        // A shared mapping can only become writable if its file is open for writing, and is not sealed against that.
         let may_write = |mapping: &Mapping| {
             let is_sealed = matches!(&mapping.open.object, Object::Memory(file) if file.is_sealed_for_writing());
-            !mapping.is_shared || mapping.protection & PROT_WRITE != 0 || mapping.open.is_writable() && !is_sealed
+            !mapping.is_shared || mapping.protection & PROT_WRITE != 0 || (mapping.open.is_writable() && !is_sealed)
         };
         require(protection & PROT_WRITE == 0 || mappings.iter().all(may_write), EACCES)?;
+
         self.change("mprotect", |space| space.mprotect(address, len, protection))?;
         for mapping in &mut mappings {
             mapping.protection = protection;
@@ -139,14 +156,17 @@ impl VirtualMemory {
             .expect("the pages are mapped");
     }
 
-    /// Makes the clean pages of these bytes dirty, where the program may write. Returns whether there were any.
+    /// Marks the pages of these bytes as dirty and makes them writable, as far as they are in writable shared mappings
+    /// of the disk. Returns whether any of them was clean.
     pub(crate) fn make_dirty(&self, address: usize, len: usize) -> bool {
         let mappings = &self.mappings;
         let before = mappings.dirty.borrow().len();
-        for mapping in mappings.within(&pages(address, len)).iter().filter(|it| it.protection != it.clean_protection())
-        {
-            self.protect(&mapping.range, mapping.protection);
-            mappings.dirty.borrow_mut().extend(mapping.range.clone().step_by(PAGE));
+        for mapping in &mappings.within(&pages(address, len)) {
+            let is_write_protected = mapping.protection != mapping.clean_protection();
+            if is_write_protected {
+                self.protect(&mapping.range, mapping.protection);
+                mappings.dirty.borrow_mut().extend(mapping.range.clone().step_by(PAGE));
+            }
         }
         mappings.dirty.borrow().len() > before
     }
@@ -164,14 +184,21 @@ impl VirtualMemory {
             let mut bytes = Vec::new();
             // A page beyond the end of its file has no bytes.
             _ = memory.read_bytes(address, PAGE, &mut bytes);
-            dirty.extend(
-                self.mappings.at(address).filter(|page| page.written_back().is_some()).map(|page| (page, bytes)),
-            );
+            if let Some(page) = self.mappings.at(address)
+                && page.written_back().is_some()
+            {
+                dirty.push((page, bytes));
+            }
         }
+
         let mut result = Ok(());
         for (page, mut bytes) in dirty {
             let stored = page.written_back().expect("only such pages are dirty").store(&mut bytes, page.offset).await;
-            result = result.and(stored.map_err(|error| FailedStore { address: page.range.start, error }));
+            if let Err(error) = stored
+                && result.is_ok()
+            {
+                result = Err(FailedStore { address: page.range.start, error });
+            }
             // What has not reached the file must not stay in the mapping, such as bytes beyond its end.
             _ = memory.write_bytes(page.range.start, &bytes);
             self.protect(&page.range, page.clean_protection());

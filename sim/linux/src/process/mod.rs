@@ -71,7 +71,7 @@ pub(crate) struct Process {
     pub clocks: clocks::Clocks,
     pub signals: signals::OfProcess,
     pub timers: signals::timers::Timers,
-    /// The values that it has set with prctl(2), by the operation that sets them.
+    /// The values that it has set with prctl(2), keyed by their `PR_SET_` operations.
     pub settings: RefCell<BTreeMap<i32, usize>>,
     /// The waiters of all processes of the node.
     pub futexes: Rc<futex::Waiters>,
@@ -88,7 +88,7 @@ pub(crate) struct Process {
     /// Whether the trace has the stacks of its goroutines.
     pub has_recorded_goroutines: Cell<bool>,
     exe: RefCell<Rc<Exe>>,
-    /// The child of a vfork(2) has that of its parent.
+    /// The child of a vfork(2) shares this with its parent.
     memory: RefCell<Rc<VirtualMemory>>,
     table: Weak<ProcessTable>,
     /// In the order of their creation. Their tasks own them.
@@ -96,7 +96,7 @@ pub(crate) struct Process {
     exit_status: Cell<Option<ExitStatus>>,
 }
 
-/// What the lookup and the creation of files depend on.
+/// The state on which the lookup and the creation of files depend, like Linux's `fs_struct`.
 #[derive(Clone)]
 pub(crate) struct FsContext {
     /// The working directory.
@@ -105,7 +105,7 @@ pub(crate) struct FsContext {
 }
 
 impl Process {
-    /// The settings of the program that it is or descends from.
+    /// The settings with which the simulator has started this process or its ancestor.
     #[inline]
     pub(crate) fn program(&self) -> &Spawn {
         &self.tree.program
@@ -134,7 +134,7 @@ impl Process {
         self.table.upgrade().unwrap_or_default()
     }
 
-    /// Whether its end is that of the program.
+    /// Whether this is the process that the simulator has started, and not one of its descendants.
     pub(crate) fn is_main(&self) -> bool {
         std::ptr::eq(self.tree.main.borrow().as_ptr(), self)
     }
@@ -163,8 +163,8 @@ impl Process {
         self.threads.borrow().len()
     }
 
-    /// The lowest free descriptor from `lowest` on. A call that would have an effect asks for it first, so that it has
-    /// none if it fails with `EMFILE`.
+    /// The lowest free descriptor from `lowest` on. A call with side effects asks for this first, so that it has
+    /// changed nothing if it fails with `EMFILE`.
     pub(crate) fn free_descriptor(&self, lowest: usize) -> Result<Fd> {
         self.descriptors.borrow_mut().lowest_free(lowest..self.limits.max_descriptors())
     }
@@ -176,7 +176,9 @@ impl Process {
 
     /// Adds a descriptor under the lowest free number from `lowest` on.
     pub(crate) fn install_from(&self, lowest: usize, descriptor: Descriptor) -> Result<Fd> {
-        self.free_descriptor(lowest).inspect(|fd| self.install_at(*fd, descriptor))
+        let fd = self.free_descriptor(lowest)?;
+        self.install_at(fd, descriptor);
+        Ok(fd)
     }
 
     /// Sets a descriptor, and closes the one that had its number.
@@ -206,7 +208,7 @@ impl Process {
         self.exit_status.get().is_some()
     }
 
-    /// Waits until `ready` has a value. It is asked at each line of output, and at the end.
+    /// Waits until `ready` returns a value. It is called again after each line of output, and when a process ends.
     async fn until<T>(&self, ready: impl Fn() -> Option<T>) -> T {
         poll_fn(|cx| match ready() {
             Some(value) => Poll::Ready(value),
@@ -222,11 +224,17 @@ impl Process {
         self.until(|| self.exit_status.get()).await
     }
 
-    /// The next line of standard output; `None` once the process has ended, and no descendant has that open.
+    /// The next line of standard output. Returns `None` once the process has ended, and no descendant still has
+    /// standard output open.
     pub(crate) async fn next_line(&self) -> Option<String> {
         self.until(|| {
             let line = self.tree.console.unread.borrow_mut().pop_front();
-            (line.is_some() || self.has_ended() && self.tree.output.borrow().strong_count() == 0).then_some(line)
+            let is_closed = || self.has_ended() && self.tree.output.borrow().strong_count() == 0;
+            match line {
+                Some(line) => Some(Some(line)),
+                None if is_closed() => Some(None),
+                None => None,
+            }
         })
         .await
     }

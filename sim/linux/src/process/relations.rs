@@ -17,13 +17,13 @@ use crate::fd::stream::announce;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StateChange {
     Ended(ExitStatus),
-    /// By this signal.
+    /// It was stopped by this signal.
     Stopped(i32),
     Continued,
 }
 
 impl StateChange {
-    /// The status of wait(2). No process dumps core.
+    /// The status of wait(2), in the encoding that `WIFEXITED` and its relatives decode. No process dumps core.
     pub(crate) fn status(self) -> i32 {
         match self {
             StateChange::Ended(ExitStatus::Exited(code)) => i32::from(code) << 8,
@@ -45,11 +45,11 @@ impl StateChange {
     }
 }
 
-/// The place of a process among the others of its node, which it names by their ids.
+/// The parent, the process group and the session of a process, as ids, and the state that wait(2) needs.
 #[derive(Default)]
 pub(crate) struct Relations {
     pub parent: Cell<i32>,
-    /// The thread of that process which counts as its parent: at first the one that has created it.
+    /// The thread in the parent process that counts as its parent. At first, that is the thread that has created it.
     pub parent_thread: Cell<i32>,
     pub group: Cell<i32>,
     pub session: Cell<i32>,
@@ -57,10 +57,11 @@ pub(crate) struct Relations {
     pub exit_signal: Cell<i32>,
     /// Whether it comes from vfork(2), and has neither ended nor started another program.
     pub suspends_parent: Cell<bool>,
-    /// Its last change, until its parent has waited for that.
+    /// Its last change of state, until its parent has collected it with wait(2).
     pub unreported: Cell<Option<StateChange>>,
     /// Announces its end, its reaping, and the end of a vfork.
     pub changed: WaitQueue,
+    /// Announces each change of state of one of its children.
     pub child_changed: WaitQueue,
     /// The steps of the children that it has waited for, and of theirs.
     pub steps_of_children: Cell<u64>,
@@ -70,7 +71,8 @@ pub(crate) struct Relations {
 }
 
 impl Relations {
-    /// Those of a program that the simulator starts. It leads its own session, as a service does.
+    /// The relations of a process that the simulator starts. Like a service, it is a child of init, and leads its own
+    /// session.
     pub(super) fn of_leader(id: i32) -> Relations {
         Relations { parent: INIT.into(), group: id.into(), session: id.into(), ..Relations::default() }
     }
@@ -82,7 +84,7 @@ impl Relations {
 }
 
 impl Process {
-    /// `None` if that is init.
+    /// Its parent, or `None` if the parent is init.
     fn parent(&self) -> Option<Rc<Process>> {
         self.table().get(self.relations.parent.get()).ok()
     }
@@ -92,44 +94,49 @@ impl Process {
         self.relations.is_stopped.get()
     }
 
-    /// Keeps its threads from running, as the default action of this signal. A call that waits for the disk still
-    /// completes. The signals of job control do nothing in an orphaned group, which no shell would continue.
+    /// Stops all threads, as the default action of this signal. A call that waits for the disk still completes.
     pub(super) fn stop(&self, signal: i32) {
-        let is_obeyed = signal == libc::SIGSTOP || !self.is_in_orphaned_group();
-        if is_obeyed && !self.relations.is_stopped.replace(true) {
-            self.relations.stops.update(|stops| stops + 1);
-            // Its waiters must not use up the wakes of other processes. They later return as if they had been woken.
-            self.futexes.remove_process(self.id);
-            self.report(StateChange::Stopped(signal));
+        // As POSIX requires, the signals of job control do not stop an orphaned group, which no shell would continue.
+        let is_discarded = signal != libc::SIGSTOP && self.is_in_orphaned_group();
+        if is_discarded || self.is_stopped() {
+            return;
         }
+        self.relations.is_stopped.set(true);
+        self.relations.stops.update(|stops| stops + 1);
+        // Its futex waiters must not use up the wakes of other processes. They later return as if they had been woken.
+        self.futexes.remove_process(self.id);
+        self.report(StateChange::Stopped(signal));
     }
 
-    /// Whether this process could control a job with another one in it, as a shell does.
-    fn is_outside_group_of(&self, other: &Process) -> bool {
+    /// Whether this process is in the same session as another, but in a different group, as a shell is to its jobs.
+    fn is_in_other_group_of_session(&self, other: &Process) -> bool {
         self.relations.session == other.relations.session && self.relations.group != other.relations.group
     }
 
     /// Whether no member of its group has a parent in another group of the same session: see setpgid(2).
     fn is_in_orphaned_group(&self) -> bool {
         let is_controlled = |member: &Rc<Process>| {
-            !member.has_ended() && member.parent().is_some_and(|parent| parent.is_outside_group_of(member))
+            !member.has_ended() && member.parent().is_some_and(|parent| parent.is_in_other_group_of_session(member))
         };
         !self.table().group(self.relations.group.get()).iter().any(is_controlled)
     }
 
-    /// Hangs up its group, if that is orphaned and has a stopped member.
+    /// Sends `SIGHUP` and `SIGCONT` to its group, if the group is orphaned and has a stopped member: see _exit(2).
     fn hang_up_if_orphaned(&self) {
         let members = self.table().group(self.relations.group.get());
         if members.iter().any(|member| member.is_stopped() && !member.has_ended()) && self.is_in_orphaned_group() {
             for signal in [SIGHUP, SIGCONT] {
-                members.iter().for_each(|member| member.send(SigInfo::from_kernel(signal)));
+                for member in &members {
+                    member.send(SigInfo::from_kernel(signal));
+                }
             }
         }
     }
 
     /// Sends the signal that it has asked for with `PR_SET_PDEATHSIG`, if any.
     fn send_parent_death_signal(&self, parent: &Process) {
-        if let signal @ 1.. = self.setting(libc::PR_SET_PDEATHSIG) {
+        let signal = self.setting(libc::PR_SET_PDEATHSIG);
+        if signal != 0 {
             self.send(SigInfo::from_process(signal as i32, SI_USER, parent.id));
         }
     }
@@ -138,13 +145,14 @@ impl Process {
     pub(super) fn resume(&self) -> bool {
         let was_stopped = self.relations.is_stopped.take();
         if was_stopped {
-            self.relations.unreported.take();
+            self.relations.unreported.set(None);
             self.threads().iter().for_each(|thread| thread.task.wake());
         }
         was_stopped
     }
 
-    /// Tells its parent of a change. Init reaps a child at once, and so does a parent that has asked for that.
+    /// Notifies its parent of a change of state. If the process has ended, it stays a zombie, unless the parent is init
+    /// or does not want to wait for its children.
     pub(super) fn report(&self, change: StateChange) {
         self.relations.unreported.set(Some(change));
         let mut is_reaped = self.has_ended();
@@ -155,8 +163,12 @@ impl Process {
                 _ if action.has(SA_NOCLDSTOP) => 0,
                 _ => SIGCHLD,
             };
-            is_reaped &= signal == SIGCHLD && (action.handler == SIG_IGN || action.has(SA_NOCLDWAIT));
-            if signal != 0 && (signal, action.handler) != (SIGCHLD, SIG_IGN) {
+            // Both `SIG_IGN` and `SA_NOCLDWAIT` prevent zombies, but only the former also suppresses the signal: see
+            // sigaction(2).
+            let is_ignored = signal == SIGCHLD && action.handler == SIG_IGN;
+            let wants_no_zombie = is_ignored || (signal == SIGCHLD && action.has(SA_NOCLDWAIT));
+            is_reaped &= wants_no_zombie;
+            if signal != 0 && !is_ignored {
                 parent.send(SigInfo { signal, ..change.info(self) });
             }
             announce(&parent.relations.child_changed, ANY);
@@ -185,17 +197,17 @@ impl Process {
                 Some(status) => child.report(StateChange::Ended(status)),
                 None => child.send_parent_death_signal(self),
             }
-            if self.is_outside_group_of(&child) {
+            if self.is_in_other_group_of_session(&child) {
                 child.hang_up_if_orphaned();
             }
         }
         // It may also have been the last member of its own group with a parent outside.
-        if self.parent().is_some_and(|parent| parent.is_outside_group_of(self)) {
+        if self.parent().is_some_and(|parent| parent.is_in_other_group_of_session(self)) {
             self.hang_up_if_orphaned();
         }
     }
 
-    /// Ends the vfork(2) that it may come from.
+    /// If it was created by vfork(2), lets its suspended parent run again.
     pub(super) fn release_parent(&self) {
         self.relations.suspends_parent.set(false);
         announce(&self.relations.changed, ANY);

@@ -34,20 +34,21 @@ pub(crate) struct Spawn {
     pub cpus: usize,
     /// How long its threads may spin without any progress before that is a livelock.
     pub livelock: Option<Duration>,
-    /// Whether it is a test, and the work for which that may stay blocked while other threads run.
+    /// Whether it is watched as a test, for deadlocks and leaked goroutines.
     pub is_test: bool,
+    /// How much work the run may do while the test stays blocked, before that counts as a deadlock.
     pub patience: Option<u64>,
-    /// Texts in its last output, each with the name that it adds to the signature of an exit.
+    /// Pairs of a text and a name. If the last output contains the text, the name is added to the signature of an exit.
     pub causes: Vec<(String, String)>,
     /// Whether it is the node's server.
     pub is_server: bool,
     /// Whether a supervisor restarts the node when its server exits.
     pub restarts_on_exit: bool,
-    /// Whether standard output is a terminal. By default only that of a server whose output is a log is one.
+    /// Whether standard output is a terminal. By default, it is one only for a server whose output is a log.
     pub has_terminal: Option<bool>,
-    /// Whether a panic is only output.
+    /// Whether a panic is treated as ordinary output, and does not fail the node.
     pub allows_panics: bool,
-    /// Whether a fatal signal of its main process is only an exit status.
+    /// Whether a crash of its main process is treated as an ordinary exit status, and does not fail the node.
     pub allows_crashes: bool,
     /// Whether its standard output has a reader.
     pub is_read: bool,

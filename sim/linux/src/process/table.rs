@@ -1,4 +1,4 @@
-//! The processes of a node, by their ids.
+//! The process table of a node, which assigns ids and finds processes, groups and threads by them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ const MAX_PROCESSES: usize = 512;
 /// The first id of each incarnation.
 const FIRST_ID: i32 = 100;
 
-/// A process is here from its creation until it is reaped. Init is not.
+/// The table has each process from its creation until it is reaped. Init is not simulated, and has no entry.
 #[derive(Default)]
 pub(crate) struct ProcessTable {
     processes: RefCell<BTreeMap<i32, Rc<Process>>>,
@@ -31,24 +31,30 @@ impl ProcessTable {
         TABLE.with(Rc::clone)
     }
 
-    /// The id of a new process or thread. An incarnation uses none twice.
+    /// Assigns the id of a new process or thread. Ids are never reused within an incarnation.
     pub(crate) fn next_id(&self) -> i32 {
-        FIRST_ID + self.used_ids.replace(self.used_ids.get() + 1)
+        let id = FIRST_ID + self.used_ids.get();
+        self.used_ids.update(|used| used + 1);
+        id
     }
 
     /// Checks that `RLIMIT_NPROC` of a process allows one more thread on the node.
     pub(crate) fn check_room_for_thread(&self, creator: &Process) -> Result<()> {
+        // A zombie has no threads, but still counts.
         let threads: usize = self.processes.borrow().values().map(|process| process.thread_count().max(1)).sum();
         require((threads as u64) < creator.limits.soft(libc::RLIMIT_NPROC), EAGAIN)
     }
 
     pub(crate) fn check_room_for_process(&self) -> Result<()> {
-        require(self.processes.borrow().len() < MAX_PROCESSES, EAGAIN)
-            .map_err(|error| decline(format_args!("more than {MAX_PROCESSES} processes on a node"), error))
+        if self.processes.borrow().len() >= MAX_PROCESSES {
+            return Err(decline(format_args!("more than {MAX_PROCESSES} processes on a node"), EAGAIN));
+        }
+        Ok(())
     }
 
     pub(super) fn insert(&self, process: Rc<Process>) {
-        assert!(self.processes.borrow_mut().insert(process.id, process).is_none(), "two processes have one id");
+        let previous = self.processes.borrow_mut().insert(process.id, process);
+        assert!(previous.is_none(), "two processes have one id");
     }
 
     pub(super) fn remove(&self, id: i32) -> Option<Rc<Process>> {
@@ -69,7 +75,7 @@ impl ProcessTable {
         self.select(|process| process.relations.group.get() == id)
     }
 
-    /// The process with a positive id, or the members of the group with a negated one.
+    /// For a positive id, that process. For a negative one, the members of the process group `-id`.
     pub(crate) fn process_or_group(&self, id: i32) -> Vec<Rc<Process>> {
         if id < 0 { self.group(id.saturating_neg()) } else { Vec::from_iter(self.get(id)) }
     }

@@ -1,4 +1,5 @@
-//! A thread of a program. It is a task of the kernel, so pauses, slow processors and crashes act on it.
+//! The state of a thread of a program, and the operations that system calls need from it, such as waiting and accessing
+//! memory. Each thread is a task of the simulator's kernel, so pauses, slow processors and crashes apply to it.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::{Future, poll_fn};
@@ -30,7 +31,7 @@ pub(crate) struct Thread {
     pub call: Call,
     pub signals: signals::OfThread,
     pub unfinished: UnfinishedLines,
-    /// The address of the word that is cleared at its exit, for those who join it.
+    /// The word that is cleared and woken when it exits, on which pthread_join(3) waits: Linux's `clear_child_tid`.
     pub clear_on_exit: Cell<Ptr<u32>>,
     /// The `struct robust_list_head` of the robust mutexes that it holds.
     pub robust_list: Cell<Ptr<[usize; 3]>>,
@@ -44,7 +45,7 @@ pub(crate) struct Thread {
 /// The task of the kernel that runs a thread.
 pub(crate) struct Task {
     handle: Cell<Option<AbortHandle>>,
-    /// It does nothing until the task is first polled.
+    /// Wakes the task. Until the task is first polled, this is a waker that does nothing.
     pub waker: RefCell<Waker>,
     has_exited: Cell<bool>,
 }
@@ -67,7 +68,7 @@ impl Task {
     }
 }
 
-/// The share that a thread has of the processor, in steps.
+/// A thread's use of the processor, in steps.
 #[derive(Default)]
 pub(crate) struct Cpu {
     /// The steps that are left of its time slice.
@@ -80,13 +81,14 @@ pub(crate) struct Cpu {
     pub is_polling: Cell<bool>,
 }
 
-/// What a thread has asked of Linux's scheduler. It can read that back, but the seed alone decides who runs.
+/// The scheduling parameters that a thread has set. They are only stored so that it can read them back, since the seed
+/// alone decides which thread runs.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Scheduling {
     pub policy: i32,
     pub nice: i32,
     pub io_priority: i32,
-    /// The processors that it has given up, one bit for each.
+    /// The complement of its affinity mask, so that the default of 0 allows all processors.
     pub excluded_cpus: u64,
 }
 
@@ -111,7 +113,7 @@ pub(crate) struct Call {
     pub scratch: Cell<Vec<u8>>,
 }
 
-/// What a successful call leaves to the loop that runs its thread.
+/// The work that remains after a successful clone(2) or execve(2), and that the thread's main loop performs.
 pub(crate) enum Sequel {
     /// A thread to start, which may be the first of a new process.
     Child(Rc<Thread>),
@@ -119,19 +121,22 @@ pub(crate) enum Sequel {
     Exec(Box<Loaded>),
 }
 
-/// What a thread has written of lines that the monitor reads. Other threads may write between the pieces of a line.
+/// The incomplete lines and reports that a thread has written, which the monitor parses once they are complete. Each
+/// thread has its own buffers, because other threads may write between the pieces of a line.
 #[derive(Default)]
 pub(crate) struct UnfinishedLines {
     /// A line of output, or the report of a panic.
     pub output: Cell<String>,
-    /// The report of a runtime that the thread has died.
+    /// A crash report of Go or the JVM.
     pub report: RefCell<String>,
     /// The report of a sanitizer.
     pub sanitizer_report: RefCell<String>,
+    /// A line of the Antithesis SDK.
     pub assertion: Cell<Vec<u8>>,
 }
 
-/// The random stream of a thread whose process has replaced its program so many times. Ids have 22 bits on Linux.
+/// Identifies the random stream of a thread. A thread keeps its id in execve(2), but must not repeat its random
+/// numbers. So the number of execs goes into the bits above the id, which has at most 22 bits on Linux.
 pub(crate) fn random_stream(thread: i32, execs: u32) -> u32 {
     thread as u32 ^ execs.rotate_left(22)
 }
@@ -140,16 +145,17 @@ pub(crate) fn random_stream(thread: i32, execs: u32) -> u32 {
 pub(crate) fn random_words(stream: u32, from: u64) -> impl Iterator<Item = u64> {
     let (key, incarnation) =
         world::with(|world| (world.node(world.kernel.here()).random, world.kernel.current.incarnation));
-    (from..=u64::MAX).map(move |index| key.draw(u64::from(incarnation) << 32 | u64::from(stream), index).0)
+    let entity = u64::from(incarnation) << 32 | u64::from(stream);
+    (from..=u64::MAX).map(move |index| key.draw(entity, index).0)
 }
 
-/// A system call writes to clean pages of a shared mapping, which must become dirty first.
+/// Lets a system call write to clean pages of a shared mapping, which are read-only until they are made dirty.
 fn make_dirty(address: usize, len: usize) -> bool {
     Thread::running().is_some_and(|thread| thread.process.memory().make_dirty(address, len))
 }
 
-/// A crash or the end of the run ends a process even if its `Child` was leaked. Its address space would block all later
-/// runs.
+/// A crash or the end of the run drops the tasks of all threads. The last thread then ends its process, even if the
+/// `Child` was leaked. Otherwise its address space would stay mapped, and block all later runs.
 impl Drop for Thread {
     fn drop(&mut self) {
         if !self.task.has_exited() && self.process.threads().is_empty() {
@@ -202,10 +208,13 @@ impl Thread {
         self.task.has_exited.set(true);
         self.process.threads.borrow_mut().retain(|thread| !std::ptr::eq(thread.as_ptr(), self));
         self.process.choose_receivers();
-        self.process.threads().first().inspect(|heir| self.hand_over_children(heir.id));
+        if let Some(heir) = self.process.threads().first() {
+            self.hand_over_children(heir.id);
+        }
     }
 
-    /// The thread that is being polled. A sink of records cannot ask the world, which is borrowed while it runs.
+    /// The thread whose task is being polled. This is kept outside the world, because a trace sink needs it, and the
+    /// world is borrowed while a sink runs.
     pub(crate) fn running() -> Option<Rc<Thread>> {
         RUNNING.with_borrow(Weak::upgrade)
     }
@@ -230,10 +239,12 @@ impl Thread {
     /// As [`Thread::file`], for a call that does something with the file. `O_PATH` allows no such call.
     #[inline]
     pub(crate) fn open_file(&self, fd: Fd) -> Result<Rc<OpenFile>> {
-        self.file(fd).and_then(|file| if file.has(libc::O_PATH) { Err(EBADF) } else { Ok(file) })
+        let file = self.file(fd)?;
+        if file.has(libc::O_PATH) { Err(EBADF) } else { Ok(file) }
     }
 
-    /// Waits until an attempt has a result; `None` after the deadline. An attempt without one registers the waker.
+    /// Blocks until `attempt` returns a result, or returns `Ok(None)` at the deadline. Whenever `attempt` returns
+    /// `None`, it must have registered the waker.
     ///
     /// A signal ends the wait with [`ERESTARTSYS`].
     pub(crate) async fn wait<T>(
@@ -253,8 +264,10 @@ impl Thread {
                 Poll::Ready(result.map(Some))
             } else if self.is_interrupted() {
                 Poll::Ready(Err(ERESTARTSYS))
+            } else if let Some(sleep) = &mut sleep {
+                Pin::new(sleep).poll(cx).map(|()| Ok(None))
             } else {
-                sleep.as_mut().map_or(Poll::Pending, |sleep| Pin::new(sleep).poll(cx).map(|()| Ok(None)))
+                Poll::Pending
             }
         })
         .await
@@ -284,7 +297,7 @@ impl Thread {
 
     /// Reads an argument for which the caller may pass a null pointer.
     pub(crate) fn read_optional<T: Plain>(&self, pointer: Ptr<T>) -> Result<Option<T>> {
-        (!pointer.is_null()).then(|| self.read(pointer)).transpose()
+        if pointer.is_null() { Ok(None) } else { self.read(pointer).map(Some) }
     }
 
     /// Reads a short buffer. The caller has limited its length.
@@ -317,7 +330,8 @@ impl Thread {
 
     /// The processors that it may run on, one bit for each.
     pub(crate) fn affinity(&self) -> u64 {
-        u64::MAX >> (64 - self.process.program().cpus) & !self.scheduling.get().excluded_cpus
+        let all_cpus = u64::MAX >> (64 - self.process.program().cpus);
+        all_cpus & !self.scheduling.get().excluded_cpus
     }
 
     /// The words of its random stream from an index on.
@@ -333,7 +347,7 @@ impl Thread {
         self.draw_words().next().expect("no thread draws all words of its stream")
     }
 
-    /// The next words of its random stream, which it never gets again.
+    /// The next words of its random stream. The stream advances only by the words that the caller actually takes.
     fn draw_words(&self) -> impl Iterator<Item = u64> {
         self.random_words(self.draws.get()).inspect(|_| self.draws.update(|draws| draws + 1))
     }

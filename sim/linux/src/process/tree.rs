@@ -20,11 +20,11 @@ pub(crate) struct ProcessTree {
     pub input: RefCell<Option<PipeEnd>>,
     /// Standard output, as long as a process has it open.
     pub output: RefCell<Weak<OpenFile>>,
-    /// The process whose end is that of the program.
+    /// The process that the simulator has started. The program counts as ended when this process ends.
     pub main: RefCell<Weak<Process>>,
-    /// The signals that faults have sent to any of its processes since that one was started.
+    /// The signals that faults have sent to any of its processes since the main process was started.
     pub sent_by_faults: Cell<SignalSet>,
-    /// The number of its calls that have had an effect.
+    /// The number of its system calls that have blocked or had an effect. It stands still in a livelock.
     pub progress: Cell<u64>,
     /// What lies below the disk: normalized paths, each with the file or directory of the host that is there.
     pub lower: RefCell<Vec<(String, PathBuf)>>,
@@ -62,7 +62,9 @@ impl ProcessTree {
     /// Sends `SIGTERM` to all its processes, and waits for their ends.
     pub(crate) async fn terminate(&self) {
         let processes = self.processes();
-        processes.iter().for_each(|process| process.send(SigInfo::from_process(libc::SIGTERM, libc::SI_USER, INIT)));
+        for process in &processes {
+            process.send(SigInfo::from_process(libc::SIGTERM, libc::SI_USER, INIT));
+        }
         for process in processes {
             process.ended().await;
         }

@@ -1,4 +1,5 @@
-//! The delivery of signals. It happens after a system call, after a preemption, and at a fault.
+//! Delivers pending signals to a thread: runs their handlers or default actions, and restarts interrupted calls. This
+//! happens after a system call, after a preemption, and when an instruction faults.
 
 use libc::{SA_NODEFER, SA_ONSTACK, SA_RESETHAND, SA_RESTART, SIG_DFL, SIGSEGV, SS_DISABLE, SS_ONSTACK};
 use platform::loader::{Context, Delivery, Fault, SignalStack, SignalState};
@@ -10,8 +11,8 @@ use crate::abi::signal::{Action, SS_AUTODISARM, SigInfo, set_of, signal_name};
 use crate::abi::{INIT, Result, names, require};
 use crate::process::Thread;
 
-/// The signals that mean a failure unless they are handled.
-pub(super) const FATAL: [i32; 6] = [libc::SIGABRT, SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
+/// The signals that mean a crash of the program unless they are handled.
+pub(super) const CRASHING: [i32; 6] = [libc::SIGABRT, SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
 
 /// The most stack that the handler of a fault is assumed to use.
 const HANDLER_STACK: usize = 1 << 20;
@@ -27,32 +28,37 @@ pub(crate) struct FatalSignal {
     pub is_crash: bool,
 }
 
-/// When an interrupted call is made again, although a handler has run.
+/// Whether an interrupted call is restarted after a handler has run. Without a handler, it always is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restart {
-    WithFlag,
+    /// Only if the handler has `SA_RESTART`. Otherwise the call fails with `EINTR`. This is Linux's `ERESTARTSYS`.
+    IfSaRestart,
+    /// This is Linux's `ERESTARTNOINTR`.
     Always,
 }
 
 /// A fault whose handler may be running.
 pub(super) struct HandledFault {
     cause: FatalSignal,
-    /// The stack pointer with which the handler began, and the return address there.
+    /// The stack pointer with which the handler began.
     frame: usize,
+    /// The return address, which is stored at `frame` for as long as the handler runs.
     restorer: usize,
 }
 
 impl Thread {
-    /// Gives the program the result of its call. If a signal has interrupted the call, its delivery decides on that.
+    /// Gives the program the result of its call. If a signal has interrupted a restartable call, the result is left
+    /// open until the delivery of that signal decides between a restart and `EINTR`.
     #[inline]
     pub(crate) fn finish_call(&self, result: Result) {
         match result {
             Ok(value) => self.context().set_result(value as isize),
-            Err(ERESTARTSYS) => self.signals.restart.set(Some(Restart::WithFlag)),
+            Err(ERESTARTSYS) => self.signals.restart.set(Some(Restart::IfSaRestart)),
             Err(ERESTARTNOINTR) => self.signals.restart.set(Some(Restart::Always)),
             Err(error) => self.context().set_result(-error.0 as isize),
         }
-        // After `EINTR`, the mask of the call stays until the handler has been entered.
+        // After `EINTR`, a temporary mask stays until the handler has been entered, since the old one may block the
+        // signal.
         if result != Err(EINTR)
             && let Some(blocked) = self.signals.saved.take()
         {
@@ -65,8 +71,12 @@ impl Thread {
     pub(crate) fn deliver_signals(&self) -> std::result::Result<(), Box<FatalSignal>> {
         while self.has_signal() && !self.task.has_exited() {
             let info = self.take_signal(self.deliverable()).expect("a signal is deliverable");
-            self.deliver(self.process.signals.fatal.get().unwrap_or(info), None)?;
+            // In a dying process, the pending `SIGKILL` only stands for the signal that is ending the process.
+            let info = self.process.signals.fatal.get().unwrap_or(info);
+            self.deliver(info, None)?;
         }
+
+        // If no handler was entered, the interrupted call and its temporary mask are still to be dealt with.
         if self.signals.restart.take().is_some() {
             self.context().restart_call();
         }
@@ -94,8 +104,9 @@ impl Thread {
         FatalSignal { signal, address, context: self.context().clone(), is_crash: true }
     }
 
-    /// The fault whose handler the thread is in, or else the signal itself. A handler often prints a report and then
-    /// aborts, as that of Rust's std does after a stack overflow. The fault says more than the abort.
+    /// Chooses the signal to report for a crash. If the thread is in the handler of a fault, that is the fault, and
+    /// otherwise it is `last`. Such a handler often prints a report and then aborts, as that of Rust's std does after a
+    /// stack overflow, and the fault explains more than the abort.
     fn first_cause(&self, last: FatalSignal) -> Box<FatalSignal> {
         // A handler that has left by `siglongjmp` is above its frame, or has overwritten it.
         let is_running = |handled: &HandledFault| {
@@ -105,9 +116,11 @@ impl Thread {
         Box::new(self.signals.fault.take().filter(is_running).map_or(last, |handled| handled.cause))
     }
 
+    /// Performs the action of one signal. Returns an error if the process does not survive it.
     #[cold]
     fn deliver(&self, info: SigInfo, fault: Option<Fault>) -> std::result::Result<(), Box<FatalSignal>> {
-        let (signal, action) = (info.signal, self.process.signals.action(info.signal));
+        let signal = info.signal;
+        let action = self.process.signals.action(signal);
         world::with(|world| {
             world.record(world.kernel.here(), Kind::Syscall, |_| {
                 format!(
@@ -118,13 +131,17 @@ impl Thread {
                 )
             });
         });
-        let is_of_relative = info.code <= 0 && ![self.process.id, INIT].contains(&(info.source[0] as i32));
+
+        // A code of at most 0 marks a signal from user space (Linux's `SI_FROMUSER`). If another process has sent it,
+        // not even `SIGABRT` is a crash of this one. The simulator's own signals come from init.
+        let sender = info.source[0] as i32;
+        let is_from_other_process = info.code <= 0 && sender != self.process.id && sender != INIT;
         let terminated = || Box::new(FatalSignal { is_crash: false, ..self.fatal(signal, 0) });
         match action.handler {
             _ if self.process.is_dying() => return Err(terminated()),
             _ if self.process.signals.is_ignored(signal) => {}
             SIG_DFL if super::STOPPING.contains(&signal) => self.process.stop(signal),
-            SIG_DFL if FATAL.contains(&signal) && !is_of_relative => {
+            SIG_DFL if CRASHING.contains(&signal) && !is_from_other_process => {
                 return Err(self.first_cause(self.fatal(signal, 0)));
             }
             SIG_DFL => return Err(terminated()),
@@ -133,6 +150,7 @@ impl Thread {
         Ok(())
     }
 
+    /// Pushes a signal frame, and makes the thread continue in the handler.
     fn enter_handler(
         &self,
         info: SigInfo,
@@ -140,12 +158,14 @@ impl Thread {
         action: Action,
     ) -> std::result::Result<(), Box<FatalSignal>> {
         match self.signals.restart.take() {
-            Some(Restart::WithFlag) if !action.has(SA_RESTART) => self.context().set_result(-EINTR.0 as isize),
+            Some(Restart::IfSaRestart) if !action.has(SA_RESTART) => self.context().set_result(-EINTR.0 as isize),
             Some(_) => self.context().restart_call(),
             None => {}
         }
+
         let stack = self.alternate_stack();
-        let uses_stack = action.has(SA_ONSTACK) && stack.size != 0 || stack.flags & SS_ONSTACK != 0;
+        let is_on_stack = stack.flags & SS_ONSTACK != 0;
+        let uses_stack = is_on_stack || (action.has(SA_ONSTACK) && stack.size != 0);
         let delivery = Delivery {
             signal: info.signal,
             information: zerocopy::transmute!(info),
@@ -162,21 +182,25 @@ impl Thread {
             let stack = self.context().stack();
             return Err(Box::new(self.fatal(SIGSEGV, stack)));
         }
+
         if stack.flags & SS_AUTODISARM != 0 {
             self.signals.alternate_stack.take();
         }
-        self.set_blocked(self.blocked() | action.mask | if action.has(SA_NODEFER) { 0 } else { set_of(info.signal) });
+        let deferred = if action.has(SA_NODEFER) { 0 } else { set_of(info.signal) };
+        self.set_blocked(self.blocked() | action.mask | deferred);
         if action.has(SA_RESETHAND) {
             self.process.signals.actions.borrow_mut().insert(info.signal, Action { handler: SIG_DFL, ..action });
         }
         Ok(())
     }
 
-    /// Returns from a handler, as rt_sigreturn(2) does. It restores all registers, so its result is what the register
-    /// of results had before the signal.
+    /// Returns from a handler, as rt_sigreturn(2) does. That call restores all registers, so its "result" must be the
+    /// value that `rax` had before the signal.
     pub(crate) fn leave_handler(&self) -> Result {
+        // The handler's `ret` has popped the return address from the frame.
         let frame = self.context().stack().wrapping_sub(size_of::<usize>());
         self.signals.fault.borrow_mut().take_if(|handled| handled.frame == frame);
+
         let restored = self.context().leave_handler(self.memory);
         let Ok(SignalState { mask, stack }) = restored else {
             // The frame is gone, so the thread has nowhere to return to.
@@ -195,6 +219,7 @@ impl Thread {
     /// The alternate stack as sigaltstack(2) reports it.
     pub(crate) fn alternate_stack(&self) -> SignalStack {
         let stack = self.signals.alternate_stack.get();
+        // The stack grows down, so the test is `base < pointer <= base + size`, as in Linux's `on_sig_stack`.
         let is_on_it = self.context().stack().wrapping_sub(stack.base).wrapping_sub(1) < stack.size;
         let state = match stack.size {
             0 => SS_DISABLE,

@@ -1,4 +1,5 @@
-//! Signals: their actions, the masks of threads, and who gets a signal.
+//! Signals: the actions of a process, the masks of its threads, and the sending of a signal, which includes the choice
+//! of the thread that receives it. See signal(7).
 //!
 //! | file | contents |
 //! |---|---|
@@ -18,7 +19,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(crate) use delivery::FatalSignal;
-use delivery::{FATAL, HandledFault, Restart};
+use delivery::{CRASHING, HandledFault, Restart};
 use libc::{SIG_DFL, SIG_IGN};
 use pending::Pending;
 use platform::loader::SignalStack;
@@ -29,33 +30,35 @@ use crate::abi::signal::{Action, SIGNALS, SigInfo, SignalSet, UNBLOCKABLE, set_o
 use crate::fd::stream::announce;
 
 /// The signals that are ignored by default.
-const HARMLESS: [i32; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
+const IGNORED_BY_DEFAULT: [i32; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
 
 /// The signals that stop a process by default.
 const STOPPING: [i32; 4] = [libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
 
+/// The signal state that the threads of a process share.
 #[derive(Default)]
 pub(crate) struct OfProcess {
     /// The signals whose action was set.
     actions: RefCell<BTreeMap<i32, Action>>,
     pending: Pending,
-    /// The signal that is ending the process. Each thread then has a `SIGKILL` in its place.
+    /// The signal that is ending the process. As on Linux, each thread then has a pending `SIGKILL`.
     fatal: Cell<Option<SigInfo>>,
     /// Announces each signal for the process or one of its threads, also if it is blocked.
     pub arrivals: Rc<WaitQueue>,
 }
 
+/// The signal state of one thread.
 #[derive(Default)]
 pub(crate) struct OfThread {
     blocked: Cell<SignalSet>,
     pending: Pending,
-    /// Whether it is meant to take the signals of the process. This is Linux's `TIF_SIGPENDING`.
+    /// Whether it was chosen to take the pending signals of the process. This corresponds to Linux's `TIF_SIGPENDING`.
     is_chosen: Cell<bool>,
-    /// The mask to restore after a call that has one of its own.
+    /// The mask to restore after a call with a temporary mask, such as ppoll(2). This is Linux's `saved_sigmask`.
     saved: Cell<Option<SignalSet>>,
     /// Set if a signal has interrupted the last call, which has no result yet.
     restart: Cell<Option<Restart>>,
-    /// Its size is 0 while there is none.
+    /// The stack of sigaltstack(2). Its size is 0 while there is none.
     alternate_stack: Cell<SignalStack>,
     /// The last fault that a handler was given.
     fault: RefCell<Option<HandledFault>>,
@@ -88,17 +91,13 @@ impl OfProcess {
 
     pub(crate) fn is_ignored(&self, signal: i32) -> bool {
         let handler = self.action(signal).handler;
-        handler == SIG_IGN || handler == SIG_DFL && HARMLESS.contains(&signal)
+        handler == SIG_IGN || (handler == SIG_DFL && IGNORED_BY_DEFAULT.contains(&signal))
     }
 }
 
 impl Process {
-    /// Whether a signal is ending the process, so that its threads must not do anything more.
-    pub(crate) fn is_being_killed(&self) -> bool {
-        self.signals.fatal.get().is_some()
-    }
-
-    /// Sets the action of a signal. One that is ignored from now on is no longer pending.
+    /// Sets the action of a signal. If the signal is now ignored, its pending instances are discarded, as POSIX
+    /// requires.
     pub(crate) fn set_action(&self, signal: i32, action: Action) {
         if self.signals.is_ignored(signal) {
             self.timers.resume(signal);
@@ -119,13 +118,16 @@ impl Process {
         self.discard_signals(&|info| info.code == libc::SI_TIMER && info.source[0] == id as u32);
     }
 
+    /// Whether a signal is ending the process, so that its threads must not do anything more.
     #[inline]
     pub(crate) fn is_dying(&self) -> bool {
         self.signals.fatal.get().is_some()
     }
 
-    /// Performs what a signal for one of these threads does to the whole process as soon as it is sent. Returns whether
-    /// it is still to be queued.
+    /// Performs the effects that a signal has on the whole process as soon as it is sent: it may stop, continue or kill
+    /// the process. `receivers` are the threads that could take it. Returns whether the signal must still be queued.
+    ///
+    /// Linux does this in `prepare_signal` and `complete_signal`.
     fn prepare_for<'a>(&self, info: SigInfo, mut receivers: impl Iterator<Item = &'a Thread>) -> bool {
         let signal = info.signal;
         if self.has_ended() || self.is_dying() {
@@ -133,9 +135,11 @@ impl Process {
         }
         let is_default = self.signals.action(signal).handler == SIG_DFL;
         let has_receiver = !self.is_stopped() && receivers.any(|thread| !thread.blocks(signal));
+
+        // A stop signal and `SIGCONT` discard each other's pending instances, whatever their actions are.
         if STOPPING.contains(&signal) {
             self.discard_signals(&|pending| pending.signal == libc::SIGCONT);
-            let stops = signal == libc::SIGSTOP || is_default && (has_receiver || self.is_stopped());
+            let stops = signal == libc::SIGSTOP || (is_default && (has_receiver || self.is_stopped()));
             if stops {
                 self.stop(signal);
             }
@@ -143,12 +147,14 @@ impl Process {
         }
         if signal == libc::SIGCONT {
             self.discard_signals(&|pending| STOPPING.contains(&pending.signal));
-            if self.resume() {
+            let was_stopped = self.resume();
+            if was_stopped {
                 self.report(StateChange::Continued);
             }
         }
-        // A crash is left to its delivery, where the thread that has it is known.
-        let is_fatal = is_default && !HARMLESS.contains(&signal) && !FATAL.contains(&signal);
+
+        // A signal such as `SIGABRT` takes effect only when it is delivered, so that the failure can name the thread.
+        let is_fatal = is_default && !IGNORED_BY_DEFAULT.contains(&signal) && !CRASHING.contains(&signal);
         let terminates = is_fatal && (signal == libc::SIGKILL || has_receiver);
         if terminates {
             self.signals.fatal.set(Some(info));
@@ -164,10 +170,11 @@ impl Process {
     /// Sends a signal to the process.
     pub(crate) fn send(&self, info: SigInfo) {
         let threads = self.threads();
+        // An ignored signal is queued if it is blocked, because its action may change before it is unblocked. Like
+        // Linux, this looks only at the mask of the first thread.
         let is_blocked = threads.first().is_some_and(|first| first.blocks(info.signal));
-        if self.prepare_for(info, threads.iter().map(Rc::as_ref))
-            && (is_blocked || !self.signals.is_ignored(info.signal))
-        {
+        let needs_queueing = self.prepare_for(info, threads.iter().map(Rc::as_ref));
+        if needs_queueing && (is_blocked || !self.signals.is_ignored(info.signal)) {
             self.signals.pending.add(info);
             self.choose_receivers();
             announce(&self.signals.arrivals, IN);
@@ -177,13 +184,14 @@ impl Process {
     /// Wakes threads for the pending signals of the process. As on Linux, each goes to the oldest thread that does not
     /// block it.
     pub(super) fn choose_receivers(&self) {
-        let mut left = self.signals.pending.set();
-        if left == 0 {
+        let mut unassigned = self.signals.pending.set();
+        if unassigned == 0 {
             return;
         }
         for thread in self.threads() {
-            if left & !thread.blocked() != 0 {
-                left &= thread.blocked();
+            let can_take_any = unassigned & !thread.blocked() != 0;
+            if can_take_any {
+                unassigned &= thread.blocked();
                 thread.signals.is_chosen.set(true);
                 thread.task.wake();
             }
@@ -200,7 +208,8 @@ impl Thread {
     /// Sends a signal to this thread.
     pub(crate) fn send(&self, info: SigInfo) {
         let is_wanted = self.blocks(info.signal) || !self.process.signals.is_ignored(info.signal);
-        if self.process.prepare_for(info, std::iter::once(self)) && is_wanted {
+        let needs_queueing = self.process.prepare_for(info, std::iter::once(self));
+        if needs_queueing && is_wanted {
             self.signals.pending.add(info);
             if !self.blocks(info.signal) {
                 self.task.wake();
@@ -211,7 +220,9 @@ impl Thread {
 
     /// Takes the pending signals of the thread that it replaces in execve(2).
     pub(super) fn take_over_signals(&self, old: &Thread) {
-        std::iter::from_fn(|| old.signals.pending.take(SignalSet::MAX)).for_each(|info| self.signals.pending.add(info));
+        while let Some(info) = old.signals.pending.take(SignalSet::MAX) {
+            self.signals.pending.add(info);
+        }
     }
 
     /// Takes the alternate stack of the thread that has forked.
@@ -233,32 +244,40 @@ impl Thread {
         self.blocked() & set_of(signal) != 0
     }
 
-    /// Replaces the mask. The thread takes what that unblocks, and others take what it no longer can.
+    /// Replaces the mask. Of the signals that are pending for the process, this thread takes those that it does not
+    /// block, and other threads are woken for those that it now blocks.
     pub(crate) fn set_blocked(&self, mask: SignalSet) {
         let before = self.signals.blocked.replace(mask & !UNBLOCKABLE);
         let shared = self.process.signals.pending.set();
         self.signals.is_chosen.set(shared & !self.blocked() != 0);
-        if shared & self.blocked() & !before != 0 {
+        let newly_blocked = self.blocked() & !before;
+        if shared & newly_blocked != 0 {
             self.process.choose_receivers();
         }
     }
 
-    /// Replaces the mask until the call has returned, and the handler that interrupts it has been entered.
+    /// Sets a temporary mask, as ppoll(2) does. The old mask is restored when the call returns, or, if a signal
+    /// interrupts the call, when its handler returns.
     pub(crate) fn block_during_call(&self, mask: SignalSet) {
         self.signals.saved.set(Some(self.blocked()));
         self.set_blocked(mask);
-        self.is_interrupted();
+        self.discard_ignored_signals();
     }
 
-    /// Whether a signal ends the wait of this thread. Ignored ones that were queued while they were blocked do not,
-    /// and are dropped if there is no other.
+    /// Whether a signal interrupts the wait of this thread. An ignored signal does not, and is discarded.
     #[inline]
     pub(crate) fn is_interrupted(&self) -> bool {
+        self.discard_ignored_signals();
+        self.has_signal()
+    }
+
+    /// Discards the deliverable signals if all of them are ignored. Such signals were queued while they were blocked.
+    #[inline]
+    fn discard_ignored_signals(&self) {
         let mut deliverable = SIGNALS.filter(|signal| self.deliverable() & set_of(*signal) != 0);
         if self.has_signal() && deliverable.all(|signal| self.process.signals.is_ignored(signal)) {
             while self.take_signal(self.deliverable()).is_some() {}
         }
-        self.has_signal()
     }
 
     /// The signals that are pending for the thread or for its process.
@@ -266,6 +285,7 @@ impl Thread {
         self.signals.pending.set() | self.process.signals.pending.set()
     }
 
+    /// The unblocked signals that are pending for this thread, or for its process if this thread was chosen for them.
     #[inline]
     fn deliverable(&self) -> SignalSet {
         let shared = if self.signals.is_chosen.get() { self.process.signals.pending.set() } else { 0 };
@@ -281,8 +301,12 @@ impl Thread {
     /// Takes a pending signal of a set. Those of the thread come before those of the process.
     pub(crate) fn take_signal(&self, among: SignalSet) -> Option<SigInfo> {
         let mut info = self.signals.pending.take(among).or_else(|| self.process.signals.pending.take(among));
-        self.signals.is_chosen.update(|is_chosen| is_chosen && self.process.signals.pending.set() != 0);
-        info.iter_mut().for_each(|info| self.process.timers.note_taken(info));
+        if self.process.signals.pending.set() == 0 {
+            self.signals.is_chosen.set(false);
+        }
+        if let Some(info) = &mut info {
+            self.process.timers.note_taken(info);
+        }
         info
     }
 }

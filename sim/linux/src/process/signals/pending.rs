@@ -9,7 +9,7 @@ use crate::abi::signal::{SIGRTMIN, SigInfo, SignalSet, set_of};
 
 #[derive(Default)]
 pub(super) struct Pending {
-    /// The signals of the queue.
+    /// The set of the signals that are in the queue.
     set: Cell<SignalSet>,
     /// Oldest first.
     queue: RefCell<VecDeque<SigInfo>>,
@@ -42,9 +42,17 @@ impl Pending {
     /// Takes the oldest instance of the lowest signal of a set. As on Linux, the signals of faults come first.
     pub(super) fn take(&self, among: SignalSet) -> Option<SigInfo> {
         let faults = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP, libc::SIGFPE, libc::SIGSYS];
-        let first = among & faults.map(set_of).iter().sum::<SignalSet>();
-        let among = if self.set() & first == 0 { among } else { first };
-        let signal = 1 + std::num::NonZero::new(self.set() & among)?.trailing_zeros() as i32;
+        let fault_set: SignalSet = faults.map(set_of).iter().sum();
+        let mut candidates = self.set() & among;
+        if candidates & fault_set != 0 {
+            candidates &= fault_set;
+        }
+        if candidates == 0 {
+            return None;
+        }
+        // Bit 0 of a set stands for signal 1.
+        let signal = 1 + candidates.trailing_zeros() as i32;
+
         let mut queue = self.queue.borrow_mut();
         let index = queue.iter().position(|queued| queued.signal == signal).expect("the set follows the queue");
         let info = queue.remove(index);

@@ -13,7 +13,8 @@ use crate::fd::OpenFile;
 use crate::fd::stream::Pollable;
 use crate::process::ProcessTable;
 
-/// Events are announced while the world is borrowed, so a task sends the signal.
+/// Watches a file for input. It cannot send the signal itself, because events are announced while the world is
+/// borrowed. So it wakes a task, which does that.
 #[derive(Default)]
 struct Notifier {
     is_due: Cell<bool>,
@@ -25,22 +26,28 @@ impl Watcher for Notifier {
     fn notify(self: Rc<Self>, events: Events, wake: &mut dyn FnMut(Waker)) {
         if events & (IN | HUP) != 0 {
             self.is_due.set(true);
-            self.waker.take().into_iter().for_each(wake);
+            if let Some(waker) = self.waker.take() {
+                wake(waker);
+            }
         }
     }
 }
 
 impl Drop for Notifier {
     fn drop(&mut self) {
-        self.task.get().inspect(|task| task.abort());
+        if let Some(task) = self.task.get() {
+            task.abort();
+        }
     }
 }
 
 /// Sends the signals of a file until the result is dropped. `None` if the file has no events.
 pub(crate) fn watch(file: &Rc<OpenFile>) -> Option<Rc<dyn Watcher>> {
     let notifier = Rc::<Notifier>::default();
-    file.pollable().and_then(Pollable::wait_queue)?.watch(Rc::<Notifier>::downgrade(&notifier));
-    _ = notifier.task.set(task::spawn(run(Rc::downgrade(&notifier), Rc::downgrade(file))).abort_handle());
+    let queue = file.pollable().and_then(Pollable::wait_queue)?;
+    queue.watch(Rc::<Notifier>::downgrade(&notifier));
+    let task = task::spawn(run(Rc::downgrade(&notifier), Rc::downgrade(file))).abort_handle();
+    _ = notifier.task.set(task);
     Some(notifier)
 }
 

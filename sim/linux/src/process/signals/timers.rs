@@ -34,7 +34,8 @@ pub(crate) struct SignalTimer {
 #[derive(Default)]
 pub(crate) struct Timers {
     all: RefCell<BTreeMap<TimerId, Rc<SignalTimer>>>,
-    created: Cell<i32>,
+    /// The id of the next POSIX timer.
+    next_id: Cell<i32>,
 }
 
 impl Timers {
@@ -72,7 +73,10 @@ impl Timers {
         };
         let all = self.all.borrow();
         let Some(timer) = all.get(&id).filter(|timer| timer.timer.has_fired()) else { return };
-        timer.overrun.set(timer.timer.expirations.take().saturating_sub(1).min(i32::MAX as u64) as u32);
+        // The signal itself stands for the first expiration. The overrun is capped at `DELAYTIMER_MAX`: see
+        // timer_getoverrun(2).
+        let expirations = timer.timer.expirations.take();
+        timer.overrun.set(expirations.saturating_sub(1).min(i32::MAX as u64) as u32);
         if info.code == libc::SI_TIMER {
             info.source[1] = timer.overrun.get();
         }
@@ -87,7 +91,8 @@ impl Timers {
 }
 
 impl Process {
-    /// The timer of setitimer(2) with this number. Processes use no system time, so two of them have the same clock.
+    /// The timer of setitimer(2) with this number, which is created at its first use. Processes use no system time, so
+    /// `ITIMER_VIRTUAL` and `ITIMER_PROF` have the same clock.
     pub(crate) fn interval_timer(self: &Rc<Self>, which: i32) -> Result<Rc<SignalTimer>> {
         if let Some(known) = self.timers.all.borrow().get(&TimerId::Interval(which)) {
             return Ok(known.clone());
@@ -100,7 +105,9 @@ impl Process {
         };
         let process = Rc::downgrade(self);
         let timer = Timer::new(move || {
-            process.upgrade().inspect(|process| process.send(SigInfo::from_kernel(signal)));
+            if let Some(process) = process.upgrade() {
+                process.send(SigInfo::from_kernel(signal));
+            }
         });
         Ok(self.timers.add(TimerId::Interval(which), clock, signal, timer))
     }
@@ -108,15 +115,27 @@ impl Process {
     /// timer_create(2). Without an event the timer sends `SIGALRM` with its id. Returns that id.
     pub(crate) fn create_timer(self: &Rc<Self>, clock: Clock, event: Option<SigEvent>) -> Result<i32> {
         require((self.timers.all.borrow().len() as u64) < self.limits.soft(libc::RLIMIT_SIGPENDING), EAGAIN)?;
-        let (id, process) = (self.timers.created.replace(self.timers.created.get() + 1), Rc::downgrade(self));
-        let (signal, notify) = (libc::SIGALRM, libc::SIGEV_SIGNAL);
-        let event = event.unwrap_or(SigEvent { value: id as u64, signal, notify, thread: 0, padding: [0; _] });
+        let id = self.timers.next_id.get();
+        self.timers.next_id.set(id + 1);
+        let event = event.unwrap_or(SigEvent {
+            value: id as u64,
+            signal: libc::SIGALRM,
+            notify: libc::SIGEV_SIGNAL,
+            thread: 0,
+            padding: [0; _],
+        });
+
+        let process = Rc::downgrade(self);
         let timer = Timer::new(move || {
-            let Some(process) = process.upgrade().filter(|_| event.notify != libc::SIGEV_NONE) else { return };
-            let info = SigInfo::from_timer(&event, id);
+            let Some(process) = process.upgrade() else { return };
             match event.notify {
-                libc::SIGEV_THREAD_ID => _ = process.thread(event.thread).map(|thread| thread.send(info)),
-                _ => process.send(info),
+                libc::SIGEV_NONE => {}
+                libc::SIGEV_THREAD_ID => {
+                    if let Ok(thread) = process.thread(event.thread) {
+                        thread.send(SigInfo::from_timer(&event, id));
+                    }
+                }
+                _ => process.send(SigInfo::from_timer(&event, id)),
             }
         });
         self.timers.add(TimerId::Posix(id), clock, event.signal, timer);
