@@ -1,4 +1,4 @@
-//! The build of Rust programs and tests with counted atomics.
+//! Builds Rust programs and tests with counted atomics, so that a thread can be preempted before each atomic operation.
 //!
 //! LLVM's pass `tsan` replaces each atomic operation by a call, and touches nothing else in functions that are not
 //! marked for the sanitizer. Stable rustc takes the flag, but does not promise the pass, so each build checks for it.
@@ -20,7 +20,8 @@ use super::tool::output;
 
 const PASS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
 
-/// With a target, the wrapper can tell programs from build scripts and procedural macros.
+/// If a build has an explicit target, Cargo passes `--target` to rustc for everything except build scripts and
+/// procedural macros. The wrapper relies on that to leave those two uninstrumented.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 /// A workspace that is ready to be built.
@@ -28,7 +29,7 @@ pub(super) struct Workspace {
     directory: PathBuf,
     /// What `cargo metadata` says about its members.
     pub metadata: Value,
-    /// The target directory of these builds, which has the wrapper too.
+    /// The target directory of the instrumented builds. It also holds the wrapper script and `atomics.o`.
     target: PathBuf,
 }
 
@@ -42,18 +43,21 @@ impl Workspace {
         cargo.args(["metadata", "--no-deps", "--format-version=1"]);
         let metadata = output(cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path="))), "")?;
         let metadata: Value = serde_json::from_str(&metadata).map_err(|error| error.to_string())?;
+
+        // `${0%/*}` is the directory of the script itself.
         let wrapper = format!(
             "#!/bin/sh\ncase \" $* \" in *' --target '*) exec \"$@\" '{}' -Clink-arg=\"${{0%/*}}/atomics.o\";; esac\n\
              exec \"$@\"\n",
             PASS.join("' '")
         );
-        // Cargo does not notice another wrapper or object file, so each pair has a directory of its own.
+        // Cargo does not rebuild when the wrapper or the object file changes, so each version has its own directory.
         let version = hash_bytes(&[wrapper.as_bytes(), platform::loader::ATOMICS_OBJECT].concat()) as u32;
         let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target"));
         let target = target.join(format!("programs/{version:08x}"));
         for (name, bytes) in [("atomics.o", platform::loader::ATOMICS_OBJECT), ("wrapper", wrapper.as_bytes())] {
             write_once(&target.join(name), bytes).map_err(|error| format!("{}: {error}", target.display()))?;
         }
+
         check_pass(tool("rustc", directory).arg("--out-dir").arg(&target))?;
         Ok(Workspace { directory: directory.to_owned(), metadata, target })
     }
@@ -67,7 +71,7 @@ impl Workspace {
     }
 }
 
-/// `cargo` or `rustc`, or what the variable of that name says.
+/// A command for `cargo` or `rustc`. The variables `CARGO` and `RUSTC` override these executables.
 fn tool(name: &str, directory: &Path) -> Command {
     let mut command = Command::new(env::var_os(name.to_uppercase()).unwrap_or(name.into()));
     command.current_dir(directory).stderr(Stdio::piped());
@@ -95,7 +99,8 @@ fn package_of<'a>(metadata: &'a Value, bin: &str) -> Result<&'a str, String> {
         for target in list(&package["targets"]).filter(|target| target["kind"][0] == "bin") {
             match target["name"].as_str() {
                 Some(name) if name == bin => return Ok(package["name"].as_str().unwrap_or_default()),
-                name => found.extend(name),
+                Some(other) => found.push(other),
+                None => {}
             }
         }
     }

@@ -171,7 +171,8 @@ impl Program {
     /// goroutine begins or ends. Such a test may only be waiting for a long job, so confirm that verdict with a higher
     /// limit.
     pub fn as_test(mut self, patience: Option<u64>) -> Program {
-        (self.0.is_test, self.0.patience) = (true, patience);
+        self.0.is_test = true;
+        self.0.patience = patience;
         self
     }
 
@@ -277,7 +278,7 @@ impl Program {
         self.0.root = Root { copy: root, directory, unread, modified, links, runnable, unlisted };
         let name = self.0.name.clone();
         let process = self.find_executables(&paths).and_then(|()| exec::spawn(self.0));
-        Child(process.map_err(|why| fail_to_load(&name, why)).ok())
+        Child(loaded_or_fail(&name, process))
     }
 
     /// Replaces the names of the executables by their paths on the host. Those of a root directory are found later.
@@ -286,23 +287,43 @@ impl Program {
         if program.root_directory.is_some() {
             return Ok(());
         }
-        let find =
-            |name: &PathBuf| declared.get(&*name.to_string_lossy()).or(name.is_absolute().then_some(name)).cloned();
+        let find = |name: &PathBuf| match declared.get(&*name.to_string_lossy()) {
+            Some(path) => Some(path.clone()),
+            None if name.is_absolute() => Some(name.clone()),
+            None => None,
+        };
         let undeclared =
             || format!("no executable is named `{}`: declare it with `executable` in `describe`", program.name);
         program.path = find(&program.path).ok_or_else(|| LoadError::Program(undeclared()))?;
         program.installed =
             program.installed.iter().filter_map(find).filter(|it| lower::installation(it).is_some()).collect();
 
-        let default = format!("PATH={}", lower::PATH);
-        if let Some(variable) = program.env.iter_mut().find(|variable| **variable == default) {
-            for directory in program.installed.iter().rev().filter_map(|executable| executable.parent()?.to_str()) {
-                if !variable["PATH=".len()..].split(':').any(|known| known == directory) {
-                    variable.insert_str("PATH=".len(), &format!("{directory}:"));
-                }
-            }
-        }
+        add_installed_to_path(program);
         Ok(())
+    }
+}
+
+/// Puts the directories of the [installed](Program::install) executables first in `PATH`, in their order, unless the
+/// caller has changed that variable.
+fn add_installed_to_path(program: &mut Spawn) {
+    let default = format!("PATH={}", lower::PATH);
+    let Some(variable) = program.env.iter_mut().find(|variable| **variable == default) else { return };
+    let value_start = "PATH=".len();
+    for directory in program.installed.iter().rev().filter_map(|executable| executable.parent()?.to_str()) {
+        if !variable[value_start..].split(':').any(|known| known == directory) {
+            variable.insert_str(value_start, &format!("{directory}:"));
+        }
+    }
+}
+
+/// Returns the process that was started, or fails the run if the program could not be loaded.
+fn loaded_or_fail(name: &str, result: Result<Rc<Process>, LoadError>) -> Option<Rc<Process>> {
+    match result {
+        Ok(process) => Some(process),
+        Err(why) => {
+            fail_to_load(name, why);
+            None
+        }
     }
 }
 
@@ -365,15 +386,17 @@ impl Child {
     pub async fn wait(&mut self) -> i32 {
         let process = self.process().await;
         match process.ended().await {
-            // On a host, nothing would have happened after the tests.
+            // The tests have passed, and the process has lived on only for the search for leaks. On a host it would
+            // have exited with 0 at that point, so whatever has happened since does not count.
             _ if process.tree.test.as_ref().is_some_and(|test| test.has_ended.get()) => 0,
             ExitStatus::Exited(code) => code.into(),
             ExitStatus::Signaled(signal) => 128 + signal,
         }
     }
 
-    /// Describes the goroutines that a [Go test](Program::as_test) has left blocked, as a predicate with their stacks.
-    /// Returns `None` if there are none, or if the program has not terminated yet.
+    /// Describes the goroutines that a [Go test](Program::as_test) has left blocked, with their stacks. The text begins
+    /// with `leaked`, so that it can follow the name of the test. Returns `None` if there are none, or if the program
+    /// has not terminated yet.
     ///
     /// To find them, a test executable that has passed lives on for up to 87 s of virtual time. That is shorter if its
     /// goroutines end, or if they keep running.
@@ -415,33 +438,40 @@ impl Child {
     /// Acts as the service manager of a server, until its node is down.
     async fn supervise(&mut self) {
         while let Some(main) = self.0.clone() {
-            let (status, tree) = (main.ended().await, &main.tree);
+            let status = main.ended().await;
+            let tree = &main.tree;
             let sent = tree.sent_by_faults.take();
-            // A shell passes on the signal that has ended its child as an exit code.
+            let was_sent = |signal: i32| sent & set_of(signal) != 0;
+            // A shell reports the signal that has ended its child as the exit code 128 plus that signal.
             let is_due_to = |signal: i32| {
-                sent & set_of(signal) != 0
+                was_sent(signal)
                     && [ExitStatus::Signaled(signal), ExitStatus::Exited(128 + signal as u8)].contains(&status)
             };
-            if sent & set_of(SIGTERM) != 0
-                && (status == ExitStatus::Exited(0) || is_due_to(SIGTERM) || is_due_to(SIGKILL))
-            {
+
+            let has_terminated_on_request =
+                was_sent(SIGTERM) && (status == ExitStatus::Exited(0) || is_due_to(SIGTERM) || is_due_to(SIGKILL));
+            if has_terminated_on_request {
                 tree.terminate().await;
                 return world::crash(&[node::this()], Crash::Process);
-            } else if !is_due_to(SIGKILL) {
+            }
+            if !is_due_to(SIGKILL) {
                 return failures::fail_ended(&main, status);
-            } else if tree.program.is_read {
-                // Whoever talks to it must begin again too.
+            }
+
+            // The fault `kill_process` has ended the server.
+            if tree.program.is_read {
+                // The code that talks to the server through its pipes must start again too, so the whole node restarts.
                 let why = format!("{} was killed", main.name());
                 return world::with(|world| world.restart_later(world.kernel.here(), why));
             }
             event::note(MainProcessKilled);
             time::sleep(RESTART_DELAY).await;
-            self.0 = exec::start_main(tree).map_err(|why| fail_to_load(&tree.program.name, why)).ok();
+            self.0 = loaded_or_fail(&tree.program.name, exec::start_main(tree));
             self.close_stdin();
         }
     }
 
-    /// Without a process the run has failed, or the node has crashed.
+    /// Returns the main process. If there is none, the run has failed or the node has crashed, so this never returns.
     async fn process(&self) -> &Process {
         if let Some(process) = &self.0 { process } else { pending().await }
     }

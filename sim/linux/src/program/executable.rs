@@ -29,7 +29,7 @@ enum Source {
     GoHelper(GoCommand),
     /// A name to search for, or a path.
     Installed(PathBuf),
-    /// A root directory, and the same within that.
+    /// A root directory, and a name or a path within it.
     InRoot(PathBuf, PathBuf),
 }
 
@@ -140,14 +140,19 @@ impl Executable {
     ///
     /// Fails if the executable does not build, is not installed, or cannot be loaded on this host.
     pub fn prepare(&self) -> Result<PathBuf, ExecutableError> {
-        // Runs on other threads go on meanwhile, and a second thread that wants to build waits.
+        // Builds have a lock of their own. Holding that of `PROVIDED` would block the runs on other threads.
         static PREPARING: Mutex<()> = Mutex::new(());
         let known = || Executables::provided().paths.remove(&self.name);
         if let Some(path) = known() {
             return Ok(path);
         }
         let _preparing = PREPARING.lock().unwrap_or_else(PoisonError::into_inner);
-        let path = known().map_or_else(|| self.locate(), Ok)?;
+        // Another thread may have prepared it while this one waited for the lock.
+        let path = match known() {
+            Some(path) => path,
+            None => self.locate()?,
+        };
+
         let mut provided = PROVIDED.lock().unwrap_or_else(PoisonError::into_inner);
         provided.paths.insert(self.name.clone(), path.clone());
         provided.directory = std::env::current_dir().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The packages that `go test` runs, and the build of their tests.
+//! Lists the packages that `go test` would run, and builds their test executables.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -54,11 +54,15 @@ impl GoPackage {
     /// `main` is the package that Go generates for these tests.
     fn find_helpers(&self, main: &GoPackage) -> Option<Vec<PathBuf>> {
         let root = self.root.as_ref()?;
-        let module = self.import_path.strip_suffix(self.dir.strip_prefix(root).ok()?.to_str()?)?.trim_end_matches('/');
-        // A package that is compiled again for a test has the name of that test after a space.
-        let within_module =
-            |dep: &String| Some(root.join(dep.split(' ').next()?.strip_prefix(module)?.strip_prefix('/')?));
-        let packages = main.deps.iter().filter_map(within_module).chain([self.dir.clone()]);
+        let dir_in_module = self.dir.strip_prefix(root).ok()?.to_str()?;
+        let module = self.import_path.strip_suffix(dir_in_module)?.trim_end_matches('/');
+        let directory_of = |dep: &String| {
+            // A package that is compiled again for a test has the name of that test after a space.
+            let import_path = dep.split(' ').next()?;
+            let relative = import_path.strip_prefix(module)?.strip_prefix('/')?;
+            Some(root.join(relative))
+        };
+        let packages = main.deps.iter().filter_map(directory_of).chain([self.dir.clone()]);
         Some(go_helpers::find(root, &Vec::from_iter(packages)))
     }
 }
@@ -102,6 +106,8 @@ impl GoCommand {
         let listed = listed.map_err(failed)?;
         let all: Result<Vec<GoPackage>, _> = serde_json::Deserializer::from_str(&listed).into_iter().collect();
         let all = all.map_err(|error| failed(error.to_string()))?;
+
+        // With `-test`, the list also has the generated main package `PATH.test`, whose source lists the tests.
         let with_tests = |package: &GoPackage| {
             let main = all.iter().find(|main| main.import_path.strip_suffix(".test") == Some(&package.import_path));
             let source = main.and_then(|main| main.go_files.first()).map(fs::read_to_string).transpose();
@@ -109,7 +115,8 @@ impl GoCommand {
             let helpers = main.and_then(|main| package.find_helpers(main)).unwrap_or_default();
             Ok(GoPackage { tests: source.as_deref().map(tests_of_main), helpers, ..package.clone() })
         };
-        all.iter().filter(|it| !it.patterns.is_empty() && it.for_test.is_none()).map(with_tests).collect()
+        let is_requested = |package: &&GoPackage| !package.patterns.is_empty() && package.for_test.is_none();
+        all.iter().filter(is_requested).map(with_tests).collect()
     }
 
     /// Builds the tests of a package below the [`scratch_directory`], and returns the path of their executable.
@@ -118,6 +125,7 @@ impl GoCommand {
         let path = self.output_path(&format!("{import_path}.test")).map_err(|error| failed(error.to_string()))?;
         let mut go = self.command();
         go.args(["test", "-c", "-o"]).arg(&path).args(&self.flags);
+        // A package outside any module cannot be named by its import path, so it is built in its own directory.
         match import_path.strip_prefix("_/") {
             Some(directory) => go.current_dir(Path::new("/").join(directory)),
             None => go.arg(import_path),
@@ -134,18 +142,23 @@ impl GoCommand {
         let path = self.output_path(&name).map_err(|error| failed(error.to_string()))?;
         let mut go = self.command();
         go.args(["build", "-o"]).arg(&path).args(self.build_flags());
-        go.args(helper.extension().map(|_| "-buildmode=plugin")).arg(&source);
+        let is_plugin = helper.extension().is_some();
+        if is_plugin {
+            go.arg("-buildmode=plugin");
+        }
+        go.arg(&source);
         output(&mut go, "").map_err(failed)?;
         Ok(path)
     }
 
-    /// Where a file with this name is built. Builds with other flags or another release may be in use at the same time.
+    /// The path at which a file with this name is built. It contains a hash of the flags and the environment, because
+    /// builds with other flags or another release of Go may be in use at the same time.
     fn output_path(&self, name: &str) -> io::Result<PathBuf> {
         let version = hash_bytes(format!("{:?}", (&self.flags, &self.env)).as_bytes()) as u32;
         Ok(scratch_directory(&self.directory)?.join(format!("build-{version:08x}/{name}")))
     }
 
-    /// The flags without the one that only `go test` knows.
+    /// The flags without `-vet`, which only `go test` accepts.
     fn build_flags(&self) -> impl Iterator<Item = &String> {
         self.flags.iter().filter(|flag| !flag.starts_with("-vet="))
     }

@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 /// The files that a test needs besides its own executable, as the paths at which it expects them. The source of each is
 /// the Go file with the same stem.
 ///
-/// A helper is in a directory just below `root`, and a string literal in one of `packages`, which are directories, ends
-/// in its name. It is either a plugin `NAME.so`, or a command whose directory has other commands too, and so cannot be
-/// an ordinary package.
+/// The candidates are the files of `package main` in the directories just below `root`. If a directory has several
+/// functions `main`, it cannot be an ordinary package, and each file with one is a command. If it has none, each file
+/// is a plugin `NAME.so`. A candidate is a helper if a string literal in one of the directories `packages` ends in its
+/// name.
 pub(super) fn find(root: &Path, packages: &[PathBuf]) -> Vec<PathBuf> {
     let mut candidates = Vec::new();
     for directory in entries(root) {
@@ -27,6 +28,7 @@ pub(super) fn find(root: &Path, packages: &[PathBuf]) -> Vec<PathBuf> {
     if candidates.is_empty() {
         return candidates;
     }
+
     let texts = Vec::from_iter(packages.iter().flat_map(|package| sources(package)).map(|(_, text)| text));
     candidates.retain(|helper| {
         let name = helper.file_name().unwrap_or_default().display();
@@ -38,7 +40,8 @@ pub(super) fn find(root: &Path, packages: &[PathBuf]) -> Vec<PathBuf> {
 
 /// The entries of a directory in the order of their names; none if it cannot be read.
 fn entries(directory: &Path) -> Vec<PathBuf> {
-    let mut paths = Vec::from_iter(fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()));
+    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
+    let mut paths = Vec::from_iter(entries.filter_map(Result::ok).map(|entry| entry.path()));
     paths.sort();
     paths
 }

@@ -31,7 +31,7 @@ pub struct DiskImage {
     entries: Vec<Entry>,
     /// What its programs have removed from the layer below the disk.
     whiteouts: BTreeSet<String>,
-    /// What the programs that have prepared the disk have used of the host.
+    /// The files of the host that were used to prepare the disk.
     host_files: HostFiles,
 }
 
@@ -59,7 +59,9 @@ impl DiskImage {
     ///
     /// Fails if a read fails.
     pub async fn capture() -> io::Result<DiskImage> {
-        let (mut entries, mut directories) = (Vec::new(), vec![String::new()]);
+        let mut entries = Vec::new();
+        let mut directories = vec![String::new()];
+        // The first path that was found for each inode. Any further path is a hard link.
         let mut first_names = BTreeMap::new();
         while let Some(directory) = directories.pop() {
             for name in fs::read_dir(format!("{directory}/")).await? {
@@ -82,8 +84,10 @@ impl DiskImage {
                 entries.push(Entry { path, mode, modified, contents });
             }
         }
+
         world::with(|world| {
-            let (whiteouts, host_files) = (world.disk().whiteouts.clone(), std::mem::take(&mut world.host.files));
+            let whiteouts = world.disk().whiteouts.clone();
+            let host_files = std::mem::take(&mut world.host.files);
             Ok(DiskImage { entries, whiteouts, host_files })
         })
     }
@@ -108,13 +112,15 @@ impl Entry {
         let Entry { path, mode, modified, contents } = self;
         let caller = Caller { now: *modified, is_unprivileged: false };
         let find = |path| disk.namespace().walk(ROOT, path, Follow::Never, caller)?.complete();
-        let (at, exists) = (find(path)?, || io::Error::from_raw_os_error(libc::EEXIST));
+        let exists = || io::Error::from_raw_os_error(libc::EEXIST);
+        let at = find(path)?;
         if at.entry()?.is_some() {
             return Err(exists());
         }
         match contents {
             Contents::Directory => {
-                disk.provide_directory(&at, mode & 0o7777, *modified).then_some(()).ok_or_else(exists)
+                let is_created = disk.provide_directory(&at, mode & 0o7777, *modified);
+                if is_created { Ok(()) } else { Err(exists()) }
             }
             Contents::File(bytes) => disk.provide_file(&at, bytes, mode & 0o7777, *modified).map(drop),
             Contents::HardLink(first) => disk.provide_link(&find(first)?, &at),

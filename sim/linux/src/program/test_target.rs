@@ -1,4 +1,4 @@
-//! The executables that `cargo test` runs, and what it gives them.
+//! Builds the test executables of a Cargo workspace, and finds the environment in which `cargo test` would run each.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,8 +11,11 @@ use super::ExecutableError;
 use super::cargo::Workspace;
 use super::tool::output;
 
-/// What Cargo starts in place of each executable. Only a variable overrides any runner of the user's, and Cargo splits
-/// that at spaces. So the script is in a second one. It prints two NULs, the path, and each variable after one NUL.
+/// The variables that make Cargo start a shell script in place of each test executable. The script prints two NULs, and
+/// then the executable's path and its environment, separated by single NULs.
+///
+/// The runner is set by a variable, because only that overrides any runner of the user's. Cargo splits its value at
+/// spaces, so the script itself is in a second variable.
 const RUNNER: [(&str, &str); 2] = [
     ("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER", "sh -c eval$DST_RUNNER"),
     ("DST_RUNNER", r#" printf '\0\0%s\0' "$0"; cat /proc/$$/environ"#),
@@ -47,10 +50,13 @@ impl TestTarget {
     pub fn build(directory: &Path, flags: &[String]) -> Result<Vec<TestTarget>, ExecutableError> {
         let failed = |why: String| ExecutableError(format!("cannot build the tests in {}: {why}", directory.display()));
         let workspace = Workspace::open(directory, flags).map_err(failed)?;
+
         let mut build = workspace.cargo("test");
         build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]);
         let messages = output(build.stderr(Stdio::inherit()), "").map_err(failed)?;
         let messages: Vec<Value> = messages.lines().flat_map(serde_json::from_str).collect();
+
+        // The second command builds nothing. It shows which executables Cargo would start, and with which variables.
         let started = output(workspace.cargo("test").args(flags).envs(RUNNER), "").map_err(failed)?;
         let target = |record: &str| {
             let mut words = record.split('\0').filter(|word| !word.is_empty());
@@ -64,19 +70,15 @@ impl TestTarget {
 
     fn new<'a>(metadata: &Value, artifact: &Value, variables: impl Iterator<Item = &'a str>) -> Option<TestTarget> {
         let variables = variables.filter_map(|variable| variable.split_once('='));
-        // The rest is inherited, and may be secret. If Cargo has started this process too, some values are equal.
-        let is_of_cargo = |(name, value): &(&str, &str)| match *name {
-            _ if *name == "RUSTC_WRAPPER" || RUNNER.iter().any(|(own, _)| own == name) => false,
-            "CARGO" | "CARGO_HOME" | "LD_LIBRARY_PATH" => true,
-            _ if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") => true,
-            _ => env::var_os(name).is_none_or(|own| own != *value),
-        };
-        let env: BTreeMap<String, String> =
-            variables.filter(is_of_cargo).map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let of_cargo = variables.filter(|(name, value)| is_set_by_cargo(name, value));
+        let env: BTreeMap<String, String> = of_cargo.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+
         let name = artifact["target"]["name"].as_str()?;
         let kind = artifact["target"]["kind"][0].as_str()?;
         let kind = if ["bin", "test", "example", "bench"].contains(&kind) { kind } else { "lib" };
-        // No message of Cargo has `harness`.
+
+        // Cargo's messages do not include the key `harness`, so it is read from the manifest. There, `[lib]` is a
+        // single table, and the other kinds are arrays of tables.
         let manifest: toml::Table = fs::read_to_string(artifact["manifest_path"].as_str()?).ok()?.parse().ok()?;
         let table = manifest.get(kind).and_then(|tables| match tables.as_array() {
             Some(tables) => tables.iter().find(|table| table.get("name").and_then(toml::Value::as_str) == Some(name)),
@@ -91,4 +93,17 @@ impl TestTarget {
             target_directory: metadata["target_directory"].as_str()?.into(),
         })
     }
+}
+
+/// Whether Cargo has set a variable of a test. The others are inherited from this process, and may be secret.
+fn is_set_by_cargo(name: &str, value: &str) -> bool {
+    let is_set_by_us = name == "RUSTC_WRAPPER" || RUNNER.iter().any(|(own, _)| *own == name);
+    if is_set_by_us {
+        return false;
+    }
+    // If Cargo has started this process too, these may have the same values here, and would seem to be inherited.
+    let is_known = ["CARGO", "CARGO_HOME", "LD_LIBRARY_PATH"].contains(&name)
+        || name.starts_with("CARGO_PKG_")
+        || name.starts_with("CARGO_MANIFEST_");
+    is_known || env::var_os(name).is_none_or(|inherited| inherited != value)
 }

@@ -1,7 +1,7 @@
 //! The names of system calls and functions, as the triggers of scenarios use them.
 
-/// The calls that do the same in slightly different ways. A runtime chooses among them as it likes, so the first name
-/// of each row stands for all of them.
+/// Families of calls that do the same thing in slightly different ways. Which one a program makes depends on its
+/// runtime, so in a trigger the first name of each row stands for the whole row.
 const VARIANTS: [&[&str]; 12] = [
     &["open", "openat", "creat"],
     &["read", "readv", "pread64", "preadv", "preadv2"],
@@ -35,7 +35,7 @@ pub fn system_calls() -> Vec<&'static str> {
     Vec::new()
 }
 
-/// The prefix, if the name in a trigger stands for all functions that begin with one.
+/// If a function name in a trigger has the form `PREFIX*`, returns the prefix.
 #[doc(hidden)]
 pub fn prefix_in(name: &str) -> Option<&str> {
     name.strip_suffix('*')
@@ -50,7 +50,8 @@ pub fn function_has_prefix(name: &str, prefix: &str) -> bool {
     name.starts_with(prefix)
 }
 
-/// If the programs of this run have no function with a name that it watches, returns the names that they do have.
+/// Checks a function name that a trigger of this run waits for. Returns `None` if some program has such a function.
+/// Otherwise returns the names that the programs do have, for the error message.
 #[doc(hidden)]
 pub fn functions_unless_found(name: &str) -> Option<Vec<String>> {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
