@@ -1,13 +1,14 @@
 //! The last actions of a process that cannot continue. They take no lock, so a signal handler may use them.
 
-/// Writes to standard error, past the lock and the buffer of std. An error ends the attempt silently.
+/// Writes to standard error without taking the lock of std. An error ends the attempt silently.
 pub fn write_to_stderr(mut bytes: &[u8]) {
     while !bytes.is_empty() {
-        // SAFETY: pointer and length are those of a slice.
-        match unsafe { libc::write(libc::STDERR_FILENO, bytes.as_ptr().cast(), bytes.len()) } {
-            written @ 1.. => bytes = &bytes[written as usize..],
-            _ => return,
+        // SAFETY: the pointer and the length come from a slice, which the call only reads.
+        let written = unsafe { libc::write(libc::STDERR_FILENO, bytes.as_ptr().cast(), bytes.len()) };
+        if written <= 0 {
+            return;
         }
+        bytes = &bytes[written as usize..];
     }
 }
 

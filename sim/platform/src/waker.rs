@@ -27,11 +27,11 @@ impl VTable {
         VTable(RawWakerVTable::new(clone::<W>, wake::<W>, wake::<W>, |_| {}))
     }
 
-    /// The waker of this kind that has a token.
+    /// Creates a waker of this kind for a token.
     #[inline]
     pub fn waker(&'static self, token: usize) -> Waker {
-        // SAFETY: the data is never dereferenced and owns nothing. All functions of the vtable are safe functions of
-        // its address, so they are sound on any thread.
+        // SAFETY: the data pointer is never dereferenced and owns nothing. The functions of the vtable are safe code
+        // that uses only its numeric value, so they are sound on any thread.
         unsafe { Waker::new(std::ptr::without_provenance(token), &self.0) }
     }
 

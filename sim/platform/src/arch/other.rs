@@ -1,4 +1,6 @@
-//! Other architectures run no programs.
+//! Stubs with the interface of `x86_64`, so that the loader compiles on other architectures.
+//!
+//! No program can run there. [`prepare_thread`] always fails, so no address space is ever created.
 
 use super::registers::{Counters, Fault, Registers};
 use crate::base::LoadError;

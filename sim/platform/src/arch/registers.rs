@@ -1,11 +1,15 @@
 //! What the simulator and a thread of a program exchange at a switch.
 
-// The places of the general registers, in the order of Linux's `sigcontext`.
+// The indices of the general registers in `Registers::general`, in the order of Linux's `struct sigcontext`. The
+// assembly in `x86_64` uses the same numbers.
 pub(crate) const R8: usize = 0;
 pub(crate) const R9: usize = 1;
 pub(crate) const R10: usize = 2;
+pub(crate) const R11: usize = 3;
 pub(crate) const R12: usize = 4;
+pub(crate) const R13: usize = 5;
 pub(crate) const R14: usize = 6;
+pub(crate) const R15: usize = 7;
 pub(crate) const RDI: usize = 8;
 pub(crate) const RSI: usize = 9;
 pub(crate) const RBP: usize = 10;
@@ -17,24 +21,26 @@ pub(crate) const RSP: usize = 15;
 pub(crate) const RIP: usize = 16;
 pub(crate) const FLAGS: usize = 17;
 
-/// The flags that a program sets: those of arithmetic, the direction, and the one with which it probes for `cpuid`.
+/// The bits of RFLAGS that are kept for a program: the arithmetic flags, the direction flag, and the ID flag, which a
+/// program toggles to find out whether the processor has `cpuid`.
 pub(crate) const PROGRAM_FLAGS: usize = 0x20_0CD5;
 
 /// The control words of SSE and x87 with which a program and a handler begin.
 const MXCSR: u32 = 0x1F80;
 const FCW: u32 = 0x37F;
 
-/// What is saved at each switch.
+/// The registers of a suspended thread.
 #[derive(Clone)]
 #[repr(C)]
 pub(crate) struct Registers {
-    /// The flags come last.
+    /// The general registers, the instruction pointer and the flags, indexed by [`R8`] to [`FLAGS`].
     pub general: [usize; 18],
     /// The thread pointer.
     pub fs: usize,
     /// The control words of SSE and x87.
     pub mxcsr: u32,
     pub fcw: u32,
+    /// Valid only if `is_trapped` is set.
     pub vectors: Box<Vectors>,
     /// Whether a signal has stopped the thread. It then expects all of its registers back, not only those that a C
     /// function preserves.
@@ -49,12 +55,12 @@ impl Registers {
         Registers { general, fs, mxcsr: MXCSR, fcw: FCW, vectors: Box::new(Vectors([0; _])), is_trapped: false }
     }
 
-    /// Gives the vector registers their initial values.
+    /// Resets the control words, and discards the saved vector registers, so that the next switch clears them.
     pub(crate) fn reset_vectors(&mut self) {
         (self.mxcsr, self.fcw, self.is_trapped) = (MXCSR, FCW, false);
     }
 
-    /// The general registers, with those flags that a program sets.
+    /// The general registers, with the flags reduced to [`PROGRAM_FLAGS`].
     pub(crate) fn state(&self) -> [usize; 18] {
         let mut state = self.general;
         state[FLAGS] &= PROGRAM_FLAGS;
@@ -67,7 +73,7 @@ impl Registers {
 #[repr(C, align(64))]
 pub(crate) struct Vectors(pub [u8; 2688]);
 
-/// What a running thread reads and changes without a trap.
+/// The values that a running thread reads and changes without a trap, in the page that it shares with the simulator.
 #[derive(Clone, Copy, Debug)]
 pub struct Counters {
     /// The steps until it is preempted. Each counted atomic takes one.
@@ -85,7 +91,7 @@ pub struct Fault {
     pub code: i32,
     /// The address of a bad access, or of the instruction.
     pub address: usize,
-    /// The processor's number of the exception.
+    /// The vector of the processor's exception, such as 14 for a page fault.
     pub trap_number: usize,
     /// The error code of the exception.
     pub error_code: usize,
@@ -94,15 +100,24 @@ pub struct Fault {
 const RDTSC: [u8; 2] = [0x0F, 0x31];
 const RDTSCP: [u8; 3] = [0x0F, 0x01, 0xF9];
 
-/// The length of an instruction, if it reads the time-stamp counter. `byte` reads the instruction at an offset.
-pub(crate) fn counter_read(byte: impl Fn(usize) -> Option<u8>) -> Option<usize> {
-    let matches = |code: &&[u8]| code.iter().enumerate().all(|(offset, expected)| byte(offset) == Some(*expected));
-    [&RDTSC[..], &RDTSCP].into_iter().find(matches).map(<[u8]>::len)
+/// The length of an instruction, if it reads the time-stamp counter. `byte_at` reads the instruction at an offset.
+///
+/// A signal handler calls this function, so it must not allocate.
+pub(crate) fn counter_read(byte_at: impl Fn(usize) -> Option<u8>) -> Option<usize> {
+    let is = |opcode: &[u8]| opcode.iter().enumerate().all(|(offset, expected)| byte_at(offset) == Some(*expected));
+    if is(&RDTSC) {
+        Some(RDTSC.len())
+    } else if is(&RDTSCP) {
+        Some(RDTSCP.len())
+    } else {
+        None
+    }
 }
 
 /// Completes an instruction of `len` bytes that reads the counter. `rdtscp` also reports processor 0.
 pub(crate) fn complete_counter_read(general: &mut [usize], len: usize, value: u64) {
-    (general[RAX], general[RDX]) = (value as u32 as usize, (value >> 32) as usize);
+    general[RAX] = value as u32 as usize;
+    general[RDX] = (value >> 32) as usize;
     general[RIP] += len;
     if len == RDTSCP.len() {
         general[RCX] = 0;

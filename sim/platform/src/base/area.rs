@@ -9,9 +9,9 @@ pub struct Area {
     pub protection: i32,
     /// Whether it was mapped with `MAP_SHARED`.
     pub is_shared: bool,
-    /// What the pages show.
+    /// Where the contents of the pages come from.
     pub backing: Backing,
-    /// What the child of a fork gets of them.
+    /// How the child of a fork inherits the pages.
     pub on_fork: OnFork,
 }
 
@@ -22,7 +22,7 @@ impl Area {
     }
 }
 
-/// What an [`Area`] shows.
+/// Where the contents of an [`Area`] come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Backing {
     /// Nothing: the addresses are set aside, and are not mapped.
@@ -37,16 +37,16 @@ pub enum Backing {
         name: Rc<str>,
         /// The address that the first byte of the file would have. It may have wrapped around.
         origin: usize,
-        /// Whether it is a file in memory. Those of the host never change.
+        /// Whether its contents can change, as those of a file in memory can. The host's files never change.
         can_change: bool,
     },
 }
 
-/// What the child of a fork gets of an [`Area`]: see madvise(2).
+/// How the child of a fork inherits an [`Area`]: see madvise(2).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OnFork {
     /// `MADV_DONTFORK`: the pages are not mapped in the child.
     pub is_omitted: bool,
-    /// `MADV_WIPEONFORK`: they have zeros there.
+    /// `MADV_WIPEONFORK`: the pages are filled with zeros in the child.
     pub is_wiped: bool,
 }

@@ -1,9 +1,9 @@
 //! The errors of the loader.
 
-/// Why a program cannot be loaded, and what to do.
+/// Why a program cannot be loaded. The message also tells the user what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
-    /// The program is not one that can run.
+    /// The problem is in the program, for example because it is damaged or was built for another architecture.
     #[error("{0}")]
     Program(String),
     /// The host lacks or denies something that any program would need.
@@ -12,7 +12,7 @@ pub enum LoadError {
 }
 
 impl LoadError {
-    /// The host has failed a call of the simulator with this error.
+    /// The error for a system call of the simulator that the host has refused. `call` completes "programs need ...".
     pub fn denied(call: &str, error: &std::io::Error) -> LoadError {
         let help = match error.raw_os_error() {
             Some(libc::EMFILE) => "raise `ulimit -n`",
@@ -26,8 +26,8 @@ impl LoadError {
     }
 }
 
-/// Whether an error of an [`AddressSpace`](crate::loader::AddressSpace) is due to the host. No argument of a program
-/// causes one of these.
+/// Whether an error number from an [`AddressSpace`](crate::loader::AddressSpace) means that the host has refused the
+/// operation. A program cannot cause any of these errors by the arguments that it passes.
 pub fn is_denial(errno: i32) -> bool {
     use libc::{EACCES, EADDRINUSE, EAGAIN, EMFILE, ENFILE, ENOSYS, EPERM, ESTALE};
     [EPERM, EACCES, ENOSYS, EAGAIN, ENFILE, EMFILE, ESTALE, EADDRINUSE].contains(&errno)

@@ -17,8 +17,8 @@
 //! | 0x6600 | the parking area, for the pages of processes that are not running |
 //! | 0x6F00 | the simulator's libraries and its stack |
 //!
-//! A process has its slot to itself and its forks. Any process may have any *common* address, as on a machine of its
-//! own, and those that have the same one take turns there.
+//! A process shares its slot only with its forks. Any process may map any *common* address, as it could on a machine of
+//! its own. Processes that use the same address take turns there: see [`banks`](crate::banks).
 
 use std::ops::Range;
 
@@ -33,7 +33,8 @@ pub(crate) const VDSO: usize = PAGE_OF_SIMULATOR + PAGE;
 /// The addresses of all slots.
 pub(crate) const SLOTTED: Range<usize> = PAGE_OF_SIMULATOR..0x5000_0000_0000;
 
-/// The addresses of executables that are not position-independent. The simulator itself is, so they are free.
+/// The addresses of executables that are not position-independent. The simulator is position-independent, so it
+/// leaves them free.
 pub(crate) const FIXED: Range<usize> = 0x1_0000..1 << 31;
 
 /// The common addresses. The first three ranges have 20 TiB each. The last two are there for AddressSanitizer, whose
@@ -46,7 +47,8 @@ pub(crate) const COMMON: [Range<usize>; 5] = [
     0x6000_0000_0000..0x6500_0000_0000,
 ];
 
-/// The code and the thread-locals of programs lie below this address. A signal handler tells a program by that.
+/// The code and the thread-locals of programs lie below this address. The signal handlers rely on that to tell a
+/// program from the simulator.
 pub(crate) const THREADS_END: usize = 0x5540_0000_0000;
 
 /// The addresses for the pages of the processes that are not running.
@@ -57,7 +59,7 @@ pub(crate) fn is_common(range: &Range<usize>) -> bool {
     COMMON.iter().any(|common| contains(common, range))
 }
 
-/// Whether one range has all addresses of another.
+/// Whether `inner` lies entirely within `outer`.
 pub(crate) fn contains(outer: &Range<usize>, inner: &Range<usize>) -> bool {
     outer.start <= inner.start && inner.end <= outer.end
 }
@@ -84,8 +86,6 @@ pub(crate) fn simulator_executable() -> Range<usize> {
 /// dynamic linker. The range is empty if the simulator is linked statically.
 pub(crate) fn simulator_libraries() -> Range<usize> {
     // SAFETY: the call only reads a value of the process.
-    match unsafe { libc::getauxval(libc::AT_BASE) } as usize {
-        0 => 0..0,
-        linker => linker.saturating_sub(REACH)..linker + REACH,
-    }
+    let linker = unsafe { libc::getauxval(libc::AT_BASE) } as usize;
+    if linker == 0 { 0..0 } else { linker.saturating_sub(REACH)..linker + REACH }
 }

@@ -8,12 +8,13 @@ use std::os::fd::FromRawFd;
 /// The name by which a [snapshot](crate::snapshot) finds the files that it must copy.
 pub(crate) const MUTABLE_NAME: &CStr = c"seedbed-mutable";
 
-/// An empty file in the memory of the host, which ends with its last descriptor and mapping. Programs may change it.
+/// Creates an empty file in the memory of the host, for contents that programs may change. The host frees it once it
+/// has no descriptor and no mapping.
 pub fn mutable_memory_file() -> io::Result<File> {
     create(MUTABLE_NAME)
 }
 
-/// The same for contents that no program changes, such as code.
+/// Like [`mutable_memory_file`], for contents that no program changes, such as code. A snapshot does not copy it.
 pub(crate) fn memory_file() -> io::Result<File> {
     create(c"seedbed")
 }

@@ -1,7 +1,7 @@
 //! Gives a child its own copy of each file in the host's memory that programs can change.
 //!
 //! These files back shared memory and the mappings of simulated files, and fork(2) leaves them shared. They are found
-//! in `/proc/self`, because the kernel's lists cannot be out of date, and also have the mappings that are parked.
+//! in `/proc/self`, because the kernel's lists cannot be out of date, and include the mappings that are parked.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -26,15 +26,23 @@ pub(super) fn unshare() -> io::Result<()> {
         }
     }
 
-    // The descriptor that now refers to the copy, by the inode of the original.
+    // Several descriptors may refer to one file, which is copied only once. This maps the inode of each original to a
+    // descriptor that now refers to its copy.
     let mut copies = BTreeMap::new();
     for descriptor in descriptors {
         // SAFETY: the descriptor is open, no other thread could close it, and this value does not close it.
         let original = ManuallyDrop::new(unsafe { File::from_raw_fd(descriptor) });
         let inode = original.metadata()?.ino();
-        let copy = if copies.contains_key(&inode) { None } else { Some(sparse_copy(&original)?) };
-        let source = copy.as_ref().map_or_else(|| copies[&inode], File::as_raw_fd);
-        // SAFETY: the owner of the descriptor gets a file with the same contents in its place.
+        // A new copy must stay open until `dup3` has duplicated its descriptor.
+        let new_copy;
+        let source = match copies.get(&inode) {
+            Some(known) => *known,
+            None => {
+                new_copy = sparse_copy(&original)?;
+                new_copy.as_raw_fd()
+            }
+        };
+        // SAFETY: the descriptor stays open for its owner, and refers to a file with the same contents afterwards.
         if unsafe { libc::dup3(source, descriptor, libc::O_CLOEXEC) } == -1 {
             return Err(io::Error::last_os_error());
         }
@@ -42,8 +50,10 @@ pub(super) fn unshare() -> io::Result<()> {
     }
 
     let maps = fs::read_to_string("/proc/self/maps")?;
-    let mut mappings = maps.lines().filter(|line| line.ends_with(&name));
-    mappings.try_for_each(|line| map_copy(line, &copies).ok_or_else(|| io::Error::other(line.to_owned())))
+    for line in maps.lines().filter(|line| line.ends_with(&name)) {
+        map_copy(line, &copies).ok_or_else(|| io::Error::other(line.to_owned()))?;
+    }
+    Ok(())
 }
 
 /// Copies a file without filling its holes, since programs reserve far more shared memory than they use.
@@ -51,17 +61,20 @@ fn sparse_copy(original: &File) -> io::Result<File> {
     let copy = mutable_memory_file()?;
     copy.set_len(original.metadata()?.len())?;
     let (from, to) = (original.as_raw_fd(), copy.as_raw_fd());
-    // SAFETY: the call takes numbers. It moves the offset that the parent has too, but nobody reads at that offset.
+    // SAFETY: the arguments are integers, so the call accesses no memory. It moves the file offset, which the parent
+    // shares, but nothing reads or writes these files at that offset.
     let seek = |offset, whence| unsafe { libc::lseek(from, offset, whence) };
+
     let mut end = 0;
     // The search for data fails with ENXIO after the last extent.
     while let start @ 0.. = seek(end, libc::SEEK_DATA) {
         end = seek(start, libc::SEEK_HOLE);
         let (mut read, mut written) = (start, start);
         while read < end {
-            // SAFETY: both offsets are valid during the call, which advances them.
-            if unsafe { libc::copy_file_range(from, &raw mut read, to, &raw mut written, (end - read) as usize, 0) } < 1
-            {
+            // SAFETY: both pointers refer to local offsets, which the call advances.
+            let copied =
+                unsafe { libc::copy_file_range(from, &raw mut read, to, &raw mut written, (end - read) as usize, 0) };
+            if copied < 1 {
                 return Err(io::Error::last_os_error());
             }
         }
@@ -77,9 +90,20 @@ fn map_copy(line: &str, copies: &BTreeMap<u64, RawFd>) -> Option<()> {
     let hexadecimal = |digits| usize::from_str_radix(digits, 16).ok();
     let (start, end) = addresses.split_once('-')?;
     let (start, end, offset) = (hexadecimal(start)?, hexadecimal(end)?, hexadecimal(offset)?);
-    let descriptor = *copies.get(&inode.parse().ok()?).filter(|_| permissions.ends_with('s'))?;
-    let granted = permissions.bytes().zip([PROT_READ, PROT_WRITE, PROT_EXEC]).filter(|(letter, _)| *letter != b'-');
-    let (protection, flags) = (granted.map(|(_, bit)| bit).sum(), MAP_SHARED | MAP_FIXED | MAP_NORESERVE);
+    let descriptor = *copies.get(&inode.parse().ok()?)?;
+
+    // The permissions look like `rw-s`, where `s` stands for a shared mapping and `p` for a private one.
+    if !permissions.ends_with('s') {
+        return None;
+    }
+    let mut protection = 0;
+    for (letter, bit) in permissions.bytes().zip([PROT_READ, PROT_WRITE, PROT_EXEC]) {
+        if letter != b'-' {
+            protection |= bit;
+        }
+    }
+
+    let flags = MAP_SHARED | MAP_FIXED | MAP_NORESERVE;
     // SAFETY: only programs map these files, so the range holds no Rust value. Its contents stay the same.
     let mapped = unsafe { libc::mmap(start as _, end - start, protection, flags, descriptor, offset as i64) };
     (mapped != MAP_FAILED).then_some(())

@@ -6,8 +6,8 @@
 //! # Invariants
 //!
 //! 1. **The child has only the run's thread.** The other threads of the parent may have held locks at the moment of the
-//!    fork. The C library releases its own, and the run must need no others. The child has nobody to return to, so it
-//!    must end with [`Parent::exit`].
+//!    fork. The C library releases its own, and the run must need no others. The thread that would join the run's
+//!    thread does not exist in the child, so the child must end with [`Parent::exit`].
 //! 2. **The child regains what fork(2) does not inherit**: Syscall User Dispatch, the timer that finds spin loops, and
 //!    a descriptor of its own pagemap.
 //! 3. **The two share no memory that a program can change.** The child copies each file in the host's memory, and maps
@@ -41,7 +41,7 @@ const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 static IS_CHILD: AtomicBool = AtomicBool::new(false);
 
-/// Whether this process has come from [`fork`].
+/// Whether this process was created by [`fork`].
 pub fn is_child() -> bool {
     IS_CHILD.load(Ordering::Relaxed)
 }
@@ -54,7 +54,8 @@ pub enum Forked {
     InChild(Parent),
 }
 
-/// Forks the process. The calling thread must be the only one that makes a run, and its calls must reach the host.
+/// Forks the process. The calling thread must be the only one that is executing a run, and its calls of the C library
+/// must reach the host instead of the simulation.
 ///
 /// # Errors
 ///
@@ -73,14 +74,17 @@ pub fn fork() -> io::Result<Forked> {
             if !become_independent() {
                 parent.exit();
             }
+            // The parent waits for this empty message, so that it changes no shared memory before the child has a copy.
             parent.send(&[]);
             Ok(Forked::InChild(parent))
         }
         pid => {
             drop(theirs);
             let child = Child { pid: pid as u32, is_reaped: Mutex::new(false), stream: ours };
-            let ready = child.receive(child.pid, &|_| true);
-            ready.map(|_| Forked::InParent(child)).ok_or_else(|| io::Error::other("the child cannot continue the run"))
+            match child.receive(child.pid, &|_| true) {
+                Some(_) => Ok(Forked::InParent(child)),
+                None => Err(io::Error::other("the child cannot continue the run")),
+            }
         }
     }
 }
@@ -122,23 +126,26 @@ impl Child {
 
     /// Waits for the child's next message, and returns `None` if it ends without one.
     ///
-    /// The process `working` is the one that does the work: the child itself, or else a child of it. It is killed if it
-    /// is deadlocked, or if `may_continue` returns false, which is asked twenty times a second.
+    /// While it waits, it supervises the process `working`, which is the child itself or a child of the child. It kills
+    /// that process if it is deadlocked, or if `may_continue` returns false, which is called twenty times a second.
     pub fn receive(&self, working: u32, may_continue: &dyn Fn(Usage) -> bool) -> Option<Vec<u8>> {
-        let began = cpu_time(working).unwrap_or_default();
-        let (mut latest, mut idle_polls) = (began, 0);
+        let initial_cpu = cpu_time(working).unwrap_or_default();
+        let mut latest_cpu = initial_cpu;
+        let mut idle_polls = 0;
         read_message(&self.stream, &mut || {
-            // A process that has ended is not there any more, and its parent is about to say so.
+            // A process that has ended has no entry in `/proc`, and its parent is about to report that.
             let Some(cpu) = cpu_time(working) else { return };
-            idle_polls = if cpu == latest { idle_polls + 1 } else { 0 };
-            latest = cpu;
-            if idle_polls > MAX_IDLE_POLLS || !may_continue(Usage { pid: working, cpu: cpu.saturating_sub(began) }) {
+            idle_polls = if cpu == latest_cpu { idle_polls + 1 } else { 0 };
+            latest_cpu = cpu;
+
+            let is_deadlocked = idle_polls > MAX_IDLE_POLLS;
+            if is_deadlocked || !may_continue(Usage { pid: working, cpu: cpu.saturating_sub(initial_cpu) }) {
                 kill(working);
             }
         })
     }
 
-    /// Waits for the child's next message without limits, for a process whose own parent supervises that child.
+    /// Waits for the child's next message without limits. This is for a caller whose own parent supervises the child.
     pub fn receive_unsupervised(&self) -> Option<Vec<u8>> {
         read_message(&self.stream, &mut || {})
     }
@@ -146,12 +153,16 @@ impl Child {
     /// Kills the child and waits for it, which adds its CPU time to that of this process's children.
     pub fn end(&self) {
         let mut is_reaped = self.is_reaped.lock().unwrap_or_else(PoisonError::into_inner);
-        if !std::mem::replace(&mut *is_reaped, true) {
-            kill(self.pid);
-            // SAFETY: the status may be null.
-            let wait = || unsafe { libc::waitpid(self.pid as i32, std::ptr::null_mut(), 0) };
-            while wait() == -1 && io::Error::last_os_error().kind() == ErrorKind::Interrupted {}
+        // Once the child is reaped, its id may belong to another process.
+        if *is_reaped {
+            return;
         }
+        *is_reaped = true;
+
+        kill(self.pid);
+        // SAFETY: waitpid(2) accepts a null pointer for the status, and then accesses no memory.
+        let wait = || unsafe { libc::waitpid(self.pid as i32, std::ptr::null_mut(), 0) };
+        while wait() == -1 && io::Error::last_os_error().kind() == ErrorKind::Interrupted {}
     }
 }
 
@@ -182,14 +193,16 @@ impl Parent {
     /// That happens as soon as the *thread* that has forked it exits (see `PR_SET_PDEATHSIG` in prctl(2)). A child that
     /// must outlive that thread calls this function later, when the main thread has adopted it.
     pub fn die_with(&self) {
-        // SAFETY: the call takes numbers.
+        // SAFETY: the arguments are integers, so the call accesses no memory.
         #[cfg(target_os = "linux")]
         unsafe {
             libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL)
         };
-        // A parent that has died before the call sends no signal, but its end of the socket is closed.
+
+        // A parent that has died before the call sends no signal, but its end of the socket is closed. poll(2) reports
+        // that as `POLLHUP` even if no events are requested.
         let mut socket = libc::pollfd { fd: self.0.as_raw_fd(), events: 0, revents: 0 };
-        // SAFETY: the array has one element.
+        // SAFETY: the pointer refers to one `pollfd`, and the count is 1.
         if unsafe { libc::poll(&raw mut socket, 1, 0) } == 1 {
             self.exit();
         }
@@ -208,11 +221,12 @@ impl Drop for Parent {
 }
 
 fn kill(pid: u32) {
-    // SAFETY: the call takes numbers.
+    // SAFETY: the arguments are integers, so the call accesses no memory.
     unsafe { libc::kill(pid as i32, libc::SIGKILL) };
 }
 
-/// The CPU time of the calling thread, whose calls must reach the host. That is what a snapshot of its run would save.
+/// The CPU time of the calling thread, which is the time that a snapshot of its run would save. Its calls of the C
+/// library must reach the host.
 pub fn cpu_time_of_thread() -> Option<Duration> {
     cpu_time("thread-self")
 }
@@ -248,5 +262,6 @@ fn read_message(mut stream: &UnixStream, on_timeout: &mut dyn FnMut()) -> Option
     let mut len = [0; size_of::<u64>()];
     fill(&mut len)?;
     let mut message = vec![0; u64::from_le_bytes(len) as usize];
-    fill(&mut message).map(|()| message)
+    fill(&mut message)?;
+    Some(message)
 }

@@ -3,6 +3,9 @@
 //! A switch exchanges the registers, the stack and the base of FS. While FS is the program's, no Rust code may run: it
 //! would use the wrong thread-locals. So all ways back are assembly, and end in [`leave`]. They leave no address of the
 //! simulator in the program's memory or general registers, since those addresses differ between processes.
+//!
+//! The way in is [`switch`] and then [`enter`]. The way back is either the [`gate`], to which the program jumps, or one
+//! of the handlers in [`signals`].
 
 mod signals;
 mod ticks;
@@ -23,14 +26,19 @@ use crate::base::{
     BUDGET, CLOCK, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR, THREADS_END, VDSO, is_denial, simulator_libraries,
 };
 
-/// The suspended simulator. Only the thread that has address spaces uses it.
+/// The state of the simulator while a program runs, and the variables of the assembly routines. Only the thread that
+/// has last called [`prepare_thread`] changes it.
 #[repr(C)]
 struct Host {
+    /// The simulator's stack pointer.
     stack: usize,
+    /// The simulator's thread pointer.
     fs: usize,
+    /// The address in [`switch`] to which [`leave`] jumps.
     continuation: usize,
-    /// The address of the registers of the running thread, and its first instruction.
+    /// The address of the [`Registers`] of the running thread.
     registers: usize,
+    /// The address to which [`enter`] jumps. It is kept here because no register is free by then.
     target: usize,
     /// The operands of `iretq` for a single step: the instruction, CS, the flags, the stack pointer and SS.
     step: [usize; 5],
@@ -38,6 +46,7 @@ struct Host {
     fault: Option<Fault>,
     /// The first address and the length of [`simulator_libraries`].
     libraries: [usize; 2],
+    /// The simulator's control word of SSE, which the gate restores.
     mxcsr: u32,
     has_avx512: bool,
 }
@@ -61,38 +70,47 @@ const FIXED_FLAGS: usize = 0x202;
 /// The components of `xsave` that a thread keeps: x87, SSE, AVX, AVX-512 and APX.
 pub(crate) const COMPONENTS: u64 = 0x800E7;
 
-/// Those of the [`COMPONENTS`] that this host has.
+/// The subset of [`COMPONENTS`] that this host has enabled in the register XCR0.
 pub(crate) fn enabled_components() -> u64 {
     let low: u32;
-    // SAFETY: the instruction only reads a register, which each processor with FSGSBASE has.
+    // SAFETY: the instruction only reads XCR0, which each processor with FSGSBASE has.
     unsafe { asm!("xgetbv", in("ecx") 0, out("eax") low, out("edx") _, options(nomem, nostack)) };
     u64::from(low) & COMPONENTS
 }
 
-/// The bit of each enabled component after those of x87 and SSE, and its bytes in the area of `xsave`.
+/// For each enabled component after those of x87 and SSE: its bit, and the range of its bytes in the `xsave` area.
 pub(crate) fn extended_components() -> &'static [(u64, Range<usize>)] {
+    /// The leaf of `cpuid` that has the size of a component in eax, and its offset in ebx.
+    const XSAVE_LEAF: u32 = 0xD;
     static LAYOUT: OnceLock<Vec<(u64, Range<usize>)>> = OnceLock::new();
+
+    let is_enabled = |index: &u32| enabled_components() & (1 << index) != 0;
     let describe = |index: u32| {
-        let leaf = std::arch::x86_64::__cpuid_count(0xD, index);
-        (1 << index, leaf.ebx as usize..(leaf.ebx + leaf.eax) as usize)
+        let CpuidResult { eax: size, ebx: offset, .. } = std::arch::x86_64::__cpuid_count(XSAVE_LEAF, index);
+        (1 << index, offset as usize..(offset + size) as usize)
     };
-    LAYOUT.get_or_init(|| (2..u64::BITS).filter(|index| enabled_components() >> index & 1 == 1).map(describe).collect())
+    LAYOUT.get_or_init(|| (2..u64::BITS).filter(is_enabled).map(describe).collect())
 }
 
 /// Checks that this host can run programs. The calling thread must not be one that traps its calls.
 pub fn check_platform() -> Result<(), LoadError> {
-    // SAFETY: the call takes numbers, and switches off what is off.
-    require(unsafe { libc::prctl(signals::PR_SET_SYSCALL_USER_DISPATCH, 0usize, 0usize, 0usize, 0usize) } == 0)
+    // Switching Syscall User Dispatch off changes nothing in this thread, but fails if the kernel lacks the feature.
+    // SAFETY: all arguments are integers, so the call accesses no memory.
+    let result = unsafe { libc::prctl(signals::PR_SET_SYSCALL_USER_DISPATCH, 0usize, 0usize, 0usize, 0usize) };
+    require_features(result == 0)
 }
 
-/// `has_dispatch` is the result of the latest call, whose error is still in `errno`.
-fn require(has_dispatch: bool) -> Result<(), LoadError> {
+/// Fails unless the host has both Syscall User Dispatch and FSGSBASE.
+///
+/// `has_dispatch` is whether the caller's prctl(2) has succeeded. If not, its error must still be in `errno`.
+fn require_features(has_dispatch: bool) -> Result<(), LoadError> {
     const HWCAP2_FSGSBASE: u64 = 2;
     let error = std::io::Error::last_os_error();
     if !has_dispatch && error.raw_os_error().is_some_and(is_denial) {
         return Err(LoadError::denied("prctl(PR_SET_SYSCALL_USER_DISPATCH)", &error));
     }
-    // SAFETY: the call only reads a value of the process.
+
+    // SAFETY: the call only reads the auxiliary vector of the process.
     if has_dispatch && unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE != 0 {
         return Ok(());
     }
@@ -103,15 +121,18 @@ fn require(has_dispatch: bool) -> Result<(), LoadError> {
 
 /// Maps the page of the simulator, and the vDSO after it.
 fn map_shared_pages() -> Result<(), LoadError> {
-    let (flags, image) = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE, vdso::image());
+    let image = vdso::image();
     assert!(image.len() <= PAGE);
-    // SAFETY: the call replaces no mapping.
+
+    let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
+    // SAFETY: with `MAP_FIXED_NOREPLACE`, the call replaces no existing mapping.
     let pages =
         unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
     if pages as usize != PAGE_OF_SIMULATOR {
         let help = "which is in use: run without sanitizers";
         return Err(LoadError::Host(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
     }
+
     // SAFETY: the page has just been mapped, and has room for the image.
     let result = unsafe {
         (VDSO as *mut u8).copy_from_nonoverlapping(image.as_ptr(), image.len());
@@ -120,38 +141,44 @@ fn map_shared_pages() -> Result<(), LoadError> {
     if result == 0 { Ok(()) } else { Err(LoadError::denied("mprotect", &std::io::Error::last_os_error())) }
 }
 
-/// Prepares the calling thread for programs, and starts its timer.
+/// Prepares the calling thread for running programs, and starts its timer. `interrupt` is a signal that may stop a
+/// running program.
 ///
 /// # Safety
 ///
-/// No other thread runs programs from now on.
+/// No other thread may run programs, or call this function, for as long as the calling thread runs programs.
 pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<Ticks, LoadError> {
     static PAGES: OnceLock<Result<(), LoadError>> = OnceLock::new();
-    require(trap_system_calls())?;
+    require_features(trap_system_calls())?;
     PAGES.get_or_init(map_shared_pages).clone()?;
-    // SAFETY: the page is mapped, the processor has the instruction, and the caller is alone with `HOST`.
+    // SAFETY: the two steps above have mapped the page of `GATE`, and checked that the processor has `rdfsbase`. The
+    // caller guarantees that no other thread changes `HOST`.
     unsafe {
         (GATE as *mut usize).write(gate as *const () as usize);
         asm!("rdfsbase {}", out(reg) HOST.fs);
         HOST.libraries = [simulator_libraries().start, simulator_libraries().len()];
         HOST.has_avx512 = is_x86_feature_detected!("avx512vl");
     }
-    signals::catch(interrupt)?;
+    signals::install_handlers(interrupt)?;
     Ticks::start()
 }
 
-/// Runs a thread up to a call, which gives `None`, or up to another signal.
+/// Runs a thread until it returns to the simulator. Returns `None` if it has made a system call or jumped to the gate,
+/// and otherwise the signal that has stopped it.
 ///
-/// It jumps and is inlined, so that the processor's predictions of returns stay right on both sides.
+/// The function is inlined, and uses jumps instead of `call` and `ret`, so that the processor's prediction of return
+/// addresses stays right on both sides.
 ///
 /// # Safety
 ///
-/// The calling thread was the last to call [`prepare_thread`].
+/// The calling thread must be the last that has called [`prepare_thread`].
 #[inline(always)]
 pub(crate) unsafe fn switch(thread: &mut Registers, counters: &mut Counters) -> Option<Fault> {
     let vectors = if thread.is_trapped { &raw const *thread.vectors } else { std::ptr::null() };
     let signal: i32;
-    // SAFETY: `leave` comes back with this stack and these thread-locals. All other registers are saved or declared.
+    // SAFETY: `prepare_thread` has mapped the page of the counters. `leave` comes back to the label with this stack and
+    // these thread-locals. rbp and rbx, which cannot be operands, are saved on the stack, and all other registers are
+    // declared as clobbered.
     unsafe {
         (BUDGET as *mut i64).write_volatile(counters.budget);
         (CLOCK as *mut u64).write_volatile(counters.clock);
@@ -176,7 +203,7 @@ pub(crate) unsafe fn switch(thread: &mut Registers, counters: &mut Counters) -> 
         counters.clock = (CLOCK as *const u64).read_volatile();
     }
     thread.is_trapped = signal != 0;
-    // SAFETY: the caller is alone with `HOST`.
+    // SAFETY: only this thread changes `HOST`, as the caller guarantees.
     if thread.is_trapped { unsafe { HOST.fault } } else { None }
 }
 
@@ -187,12 +214,15 @@ pub(crate) unsafe fn switch(thread: &mut Registers, counters: &mut Counters) -> 
 /// As for [`switch`]. A signal must have stopped the thread, and its next instruction must not be a system call.
 pub(crate) unsafe fn step(thread: &mut Registers, counters: &mut Counters) -> Option<Fault> {
     const TRAP_FLAG: usize = 0x100;
-    const USER_SEGMENTS: [usize; 2] = [0x33, 0x2B];
-    let (state, [code, stack]) = (thread.state(), USER_SEGMENTS);
+    // Linux's `__USER_CS` and `__USER_DS`.
+    const CODE_SEGMENT: usize = 0x33;
+    const STACK_SEGMENT: usize = 0x2B;
+
+    let state = thread.state();
     thread.general[RIP] = enter_for_step as *const () as usize;
-    // SAFETY: guaranteed by the caller.
+    // SAFETY: the caller guarantees what `switch` requires, and so only this thread changes `HOST`.
     let stop = unsafe {
-        HOST.step = [state[RIP], code, state[FLAGS] | FIXED_FLAGS | TRAP_FLAG, state[RSP], stack];
+        HOST.step = [state[RIP], CODE_SEGMENT, state[FLAGS] | FIXED_FLAGS | TRAP_FLAG, state[RSP], STACK_SEGMENT];
         switch(thread, counters)
     };
     thread.general[FLAGS] &= !TRAP_FLAG;
@@ -206,6 +236,7 @@ pub(crate) unsafe fn step(thread: &mut Registers, counters: &mut Counters) -> Op
 unsafe extern "C" fn is_of_program() {
     naked_asm!(
         "movabs r11, {end}; cmp rax, r11; jae 2f",
+        // In unusual layouts the simulator's libraries lie below that address too, so the address must be outside them.
         "sub rax, [rip + {host} + {libraries}]; cmp rax, [rip + {host} + {libraries} + 8]; cmc",
         "2: ret",
         end = const THREADS_END,
@@ -220,8 +251,10 @@ unsafe extern "C" fn enter_for_step() {
     naked_asm!("lea rsp, [rip + {host} + {step}]; iretq", host = sym HOST, step = const offset_of!(Host, step))
 }
 
-/// Loads the [`Registers`] at `rdi`. With vector registers at `rsi` it loads those and the flags, and otherwise clears
-/// what the simulator has left there.
+/// Loads the [`Registers`] to which `rdi` points, and jumps to the thread's next instruction.
+///
+/// If a signal has stopped the thread, `rsi` points to its vector registers, which are restored together with the
+/// flags. Otherwise `rsi` is null, and the vector registers are cleared of what the simulator has left in them.
 #[unsafe(naked)]
 unsafe extern "C" fn enter() {
     naked_asm!(
@@ -252,7 +285,8 @@ unsafe extern "C" fn enter() {
     )
 }
 
-/// The way back without a signal: see `guest/abi.rs`.
+/// Saves the registers of the running thread, and returns to the simulator without a signal. A program jumps here with
+/// the registers of a system call, and with its return address in `rcx`: see `guest/abi.rs`.
 #[unsafe(naked)]
 unsafe extern "C" fn gate() {
     naked_asm!(
@@ -275,7 +309,8 @@ unsafe extern "C" fn gate() {
     )
 }
 
-/// Traps, and returns to the simulator. To a debugger it is a function without a frame, which returns to `rcx`.
+/// Executes `int3`, and returns to the simulator. Its call frame information makes a debugger see a function without a
+/// frame that returns to `rcx`, so that a backtrace continues in the program.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn breakpoint() {
     naked_asm!(".cfi_startproc; .cfi_def_cfa rsp, 0; .cfi_register rip, rcx", "int3; jmp {}", ".cfi_endproc", sym gate)
@@ -302,7 +337,7 @@ pub(crate) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     const FEATURES: u32 = 1;
     const TOPOLOGIES: [u32; 3] = [0xB, 0x1F, 0x8000_0026];
     const AMD_IDENTIFIERS: u32 = 0x8000_001E;
-    /// A program may leave any value in ecx for a leaf that ignores it.
+    /// The cache needs a limit, because a program may leave any value in ecx for a leaf that ignores it.
     const MAX_KEPT: usize = 1024;
     static KEPT: Mutex<BTreeMap<(u32, u32), [u32; 4]>> = Mutex::new(BTreeMap::new());
 
@@ -312,7 +347,8 @@ pub(crate) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     }
     *kept.entry((leaf, subleaf)).or_insert_with(|| {
         let CpuidResult { eax, ebx, ecx, edx } = std::arch::x86_64::__cpuid_count(leaf, subleaf);
-        // These fields number the processor that happens to execute the instruction.
+        // The fields that are cleared here, such as the APIC id, identify the processor that happens to execute the
+        // instruction.
         match leaf {
             FEATURES => [eax, ebx & 0x00FF_FFFF, ecx, edx],
             AMD_IDENTIFIERS => [0, ebx & !0xFF, ecx & !0xFF, edx],
@@ -322,15 +358,18 @@ pub(crate) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     })
 }
 
-/// Copies bytes, and returns how many are left. After a fault, the handler skips the second instruction.
+/// Copies bytes, and returns how many were not copied, like Linux's `copy_from_user`.
+///
+/// A fault ends the copy early: the signal handler then skips `rep movsb`, which leaves the remaining count in `rcx`.
 ///
 /// # Safety
 ///
-/// Each range is valid for its access, or lies in an address space.
+/// Each of the two ranges must either be valid for its access, or lie in the address space of a program.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn copy(to: *mut u8, from: *const u8, len: usize) -> usize {
     naked_asm!("mov rcx, rdx", "rep movsb", "mov rax, rcx", "ret")
 }
 
-/// The offset and the length of `rep movsb` in [`copy`].
-const COPYING: (usize, usize) = (3, 2);
+// The offset and the length in bytes of `rep movsb` in `copy`.
+const REP_MOVSB_OFFSET: usize = 3;
+const REP_MOVSB_LEN: usize = 2;

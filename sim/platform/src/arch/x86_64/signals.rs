@@ -1,8 +1,9 @@
 //! The signals by which a program returns to the simulator: system calls, faults, and reads of the counter.
 //!
-//! One handler stands in front of those that the process had. If a program was running, the handler never returns: it
-//! copies the registers out of the signal's frame, and switches to the simulator. That frame is on an alternate
-//! stack, so a system call uses none of the program's own.
+//! One handler replaces those that the process had. If a program was running, the handler never returns: it copies the
+//! registers out of the signal's frame, and switches to the simulator. That frame is on an alternate stack, so a system
+//! call uses none of the program's stack. If the simulator was running, the handler deals with the few faults that the
+//! loader expects there, and passes all other signals to the previous handler.
 
 use std::arch::naked_asm;
 use std::cell::RefCell;
@@ -14,7 +15,7 @@ use std::sync::OnceLock;
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_t, ucontext_t};
 
 use super::ticks::{TICK, on_tick};
-use super::{COPYING, FIXED_FLAGS, HOST, Host, copy, is_of_program, leave};
+use super::{FIXED_FLAGS, HOST, Host, REP_MOVSB_LEN, REP_MOVSB_OFFSET, copy, is_of_program, leave};
 use crate::arch::registers::{Fault, RIP, Registers, complete_counter_read, counter_read};
 use crate::base::{LoadError, PARKING, simulator_libraries};
 
@@ -22,9 +23,10 @@ use crate::base::{LoadError, PARKING, simulator_libraries};
 pub(super) const PR_SET_SYSCALL_USER_DISPATCH: c_int = 59;
 const PR_SYS_DISPATCH_ON: usize = 1;
 
+/// The signals that an instruction of the thread itself raises.
 const SYNCHRONOUS: [c_int; 6] = [SIGSYS, SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP];
 
-/// The action that each signal had before.
+/// The action that each signal had before [`install_handlers`], indexed by the number of the signal.
 static PREVIOUS: [OnceLock<sigaction>; 65] = [const { OnceLock::new() }; 65];
 
 /// The size of the alternate signal stack. The one that std installs is too small to symbolize a backtrace.
@@ -39,18 +41,23 @@ thread_local! {
 ///
 /// The process must have a handler for the calls of its own executable.
 pub fn trap_system_calls() -> bool {
-    // A host that denies this is reported once a program needs it.
+    // A failure is ignored here. `install_handlers` repeats the call, and reports it once a program needs the stack.
     set_alternate_stack();
+
     let libraries = simulator_libraries();
-    // In the usual layout, everything above the parking area is the simulator's, including the host's vDSO.
-    let passing =
-        if libraries.start > PARKING.start { PARKING.end.min(libraries.start)..usize::MAX } else { libraries };
-    let (start, len) = (passing.start, passing.len());
-    // SAFETY: the call takes numbers, and no selector.
+    let exempt = if libraries.start > PARKING.start {
+        // In the usual layout, everything above the parking area is the simulator's, including the host's vDSO.
+        PARKING.end.min(libraries.start)..usize::MAX
+    } else {
+        libraries
+    };
+    let (start, len) = (exempt.start, exempt.len());
+    // SAFETY: the kernel only compares addresses with the range, and the selector is null, so it accesses no memory.
     len > 0 && unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, len, 0usize) } == 0
 }
 
-/// Gives this thread its alternate stack. Each thread that traps needs one, since any other may install the handler.
+/// Gives this thread its alternate signal stack, and returns whether that has worked. Each thread that traps its system
+/// calls needs one, since another thread may install the handler for the whole process at any time.
 fn set_alternate_stack() -> bool {
     let ss_sp = SIGNAL_STACK.with_borrow_mut(|stack| stack.as_mut_ptr().cast());
     let stack = libc::stack_t { ss_sp, ss_flags: 0, ss_size: SIGNAL_STACK_SIZE };
@@ -58,48 +65,70 @@ fn set_alternate_stack() -> bool {
     unsafe { libc::sigaltstack(&raw const stack, std::ptr::null_mut()) == 0 }
 }
 
-/// Installs the handler, and makes this thread's `rdtsc` a fault. All other signals go to other threads from now on:
-/// their handlers would run with the thread-locals of a program.
-pub(super) fn catch(interrupt: Option<c_int>) -> Result<(), LoadError> {
-    let check =
-        |call, result| if result == 0 { Ok(()) } else { Err(LoadError::denied(call, &io::Error::last_os_error())) };
-    // SAFETY: all fields of these structs may be zero, and the handler has the type that `SA_SIGINFO` asks for.
+/// Installs the handlers, and makes this thread's `rdtsc` a fault. The thread blocks all other signals from now on,
+/// because their handlers would run with the thread-locals of a program.
+pub(super) fn install_handlers(interrupt: Option<c_int>) -> Result<(), LoadError> {
+    let denied = |call| LoadError::denied(call, &io::Error::last_os_error());
+    let check = |call, result| if result == 0 { Ok(()) } else { Err(denied(call)) };
+
+    // SAFETY: zero is a valid value for these C structs, and all pointers refer to locals that outlive the calls. Each
+    // handler takes the three arguments of `SA_SIGINFO` in their registers.
     unsafe {
-        check("sigaltstack", if set_alternate_stack() { 0 } else { -1 })?;
+        if !set_alternate_stack() {
+            return Err(denied("sigaltstack"));
+        }
+
         let mut blocked: libc::sigset_t = std::mem::zeroed();
         libc::sigfillset(&raw mut blocked);
         for signal in SYNCHRONOUS.into_iter().chain([TICK]).chain(interrupt) {
             libc::sigdelset(&raw mut blocked, signal);
+
+            // Actions belong to the whole process, so only the first thread that comes here installs one.
             let mut installed = Ok(());
             PREVIOUS[signal as usize].get_or_init(|| {
-                let (mut action, mut previous): (sigaction, sigaction) = std::mem::zeroed();
-                action.sa_sigaction = match signal {
+                let is_interrupt = Some(signal) == interrupt;
+                let handler = match signal {
                     TICK => on_tick,
-                    _ if Some(signal) == interrupt => on_interrupt,
+                    _ if is_interrupt => on_interrupt,
                     _ => on_signal,
-                } as *const () as usize;
-                // Only the return of a handler would unblock the signal, and a handler may make calls that trap again.
-                let unblocked = if Some(signal) == interrupt { 0 } else { libc::SA_NODEFER };
-                let restarts = if SYNCHRONOUS.contains(&signal) { 0 } else { libc::SA_RESTART };
-                action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | unblocked | restarts;
+                };
+
+                let mut action: sigaction = std::mem::zeroed();
+                action.sa_sigaction = handler as *const () as usize;
+                action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
+                // Without this flag, Linux blocks the signal until its handler returns. These handlers often do not
+                // return, and may make calls that trap again.
+                if !is_interrupt {
+                    action.sa_flags |= libc::SA_NODEFER;
+                }
+                if !SYNCHRONOUS.contains(&signal) {
+                    action.sa_flags |= libc::SA_RESTART;
+                }
+
+                let mut previous: sigaction = std::mem::zeroed();
                 libc::sigaction(signal, std::ptr::null(), &raw mut previous);
                 installed = check("sigaction", libc::sigaction(signal, &raw const action, std::ptr::null_mut()));
                 previous
             });
             installed?;
         }
+
         // On Linux this changes only the calling thread, and unlike `pthread_sigmask` it sets `errno`.
         check("sigprocmask", libc::sigprocmask(libc::SIG_SETMASK, &raw const blocked, std::ptr::null_mut()))?;
         check("prctl(PR_SET_TSC)", libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV))
     }
 }
 
-/// A program was running if the thread pointer lies in an address space. A static Go executable has it in its data.
+/// The handler of the [`SYNCHRONOUS`] signals. It saves the registers and continues the simulator if a program was
+/// running, and otherwise goes on to [`in_simulator`].
+///
+/// A program was running if the thread pointer lies at an address of programs. That need not be in a slot: a static Go
+/// executable has its thread-locals in its data.
 #[unsafe(naked)]
 pub(super) unsafe extern "C" fn on_signal() {
     naked_asm!(
         "rdfsbase rax; call {is_of_program}; jnc {in_simulator}",
-        // The kernel leaves the flag with which a program asks for faults at unaligned accesses.
+        // The kernel does not clear the alignment check flag, with which a program makes unaligned accesses fault.
         "push {flags}; popfq",
         // The frame is copied first: once the stack pointer has left the alternate stack, the timer may overwrite it.
         "mov rax, [rip + {host} + {fs}]; wrfsbase rax",
@@ -129,26 +158,34 @@ unsafe extern "C" fn on_interrupt() {
     )
 }
 
-/// Handles a signal that has interrupted the simulator's own code.
+/// Handles a signal that has interrupted the simulator's own code. It must not allocate, since it may have interrupted
+/// the allocator.
+///
+/// # Safety
+///
+/// The arguments must be those that the kernel has passed to the handler.
 unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, context: *mut ucontext_t) {
-    // SAFETY: the kernel passes valid structs, whose registers are words.
+    // SAFETY: the kernel passes valid structs, which only this handler uses. `gregs` begins with these 18 words.
     let (general, code) =
         unsafe { (&mut *(&raw mut (*context).uc_mcontext.gregs).cast::<[usize; 18]>(), (*information).si_code) };
-    if matches!(signal, SIGSEGV | SIGBUS) && general[RIP] == copy as *const () as usize + COPYING.0 {
-        general[RIP] += COPYING.1;
+
+    // A fault in `copy` only ends the copy.
+    if matches!(signal, SIGSEGV | SIGBUS) && general[RIP] == copy as *const () as usize + REP_MOVSB_OFFSET {
+        general[RIP] += REP_MOVSB_LEN;
         return;
     }
+
     let byte_of_instruction = |offset: usize| {
         let mut byte = 0;
         // SAFETY: the simulator's code is never written, and a bad address only ends the copy.
         let left = unsafe { copy(&raw mut byte, general[RIP].wrapping_add(offset) as *const u8, 1) };
         (left == 0).then_some(byte)
     };
-    // The host's vDSO reads the counter for the real clocks.
+    // `rdtsc` faults in the simulator too, and the host's vDSO needs it for the real clocks. It gets the real value.
     if (signal, code) == (SIGSEGV, libc::SI_KERNEL)
         && let Some(len) = counter_read(byte_of_instruction)
     {
-        // SAFETY: the calls take numbers, and the instruction is allowed between them.
+        // SAFETY: the arguments of both calls are integers, and `rdtsc` is enabled between them.
         unsafe {
             libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_ENABLE);
             complete_counter_read(general, len, std::arch::x86_64::_rdtsc());
@@ -156,8 +193,11 @@ unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, co
         }
         return;
     }
+
+    // Any other signal is not the loader's, and gets the action that it had before.
     let previous = PREVIOUS[signal as usize].wait();
-    // SAFETY: the action is one that the process had. A handler without `SA_SIGINFO` ignores the further arguments.
+    // SAFETY: sigaction(2) has returned the action, so any value but these two is the address of a handler. One that
+    // was installed without `SA_SIGINFO` ignores the further arguments.
     unsafe {
         if let libc::SIG_DFL | libc::SIG_IGN = previous.sa_sigaction {
             libc::sigaction(signal, previous, std::ptr::null_mut());
@@ -169,23 +209,26 @@ unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, co
     }
 }
 
-/// Moves the registers from a signal's frame to the running thread, and notes the signal unless it is a call.
+/// Copies the registers from a signal's frame to the [`Registers`] of the running thread. It also records the signal in
+/// `HOST.fault`, unless the thread has made a system call.
 ///
 /// # Safety
 ///
-/// The arguments are those of the handler, which has interrupted a program.
+/// The arguments must be those that the kernel has passed to a handler that has interrupted a program.
 unsafe extern "C" fn save(signal: c_int, information: *const siginfo_t, context: *const ucontext_t) {
     /// The offset of `_fpx_sw_bytes.extended_size` in the saved vector registers.
     const EXTENDED_SIZE: usize = 468;
-    // SAFETY: the suspended simulator has lent the registers to the switch. The frame ends with the vector registers,
-    // and states their size.
+    // SAFETY: `HOST.registers` comes from the mutable reference that `switch` holds, and `switch` is suspended. The
+    // kernel's frame is valid, and states the size of its vector registers. The copy exceeds neither side.
     unsafe {
         let thread = &mut *(HOST.registers as *mut Registers);
         let vectors = (*context).uc_mcontext.fpregs;
         let len = vectors.byte_add(EXTENDED_SIZE).cast::<u32>().read() as usize;
         thread.general = (&raw const (*context).uc_mcontext.gregs).cast::<[usize; 18]>().read();
-        (thread.mxcsr, thread.fcw) = ((*vectors).mxcsr, (*vectors).cwd.into());
+        thread.mxcsr = (*vectors).mxcsr;
+        thread.fcw = (*vectors).cwd.into();
         thread.vectors.0.as_mut_ptr().copy_from_nonoverlapping(vectors.cast(), len.min(thread.vectors.0.len()));
+
         let register = |name: c_int| (*context).uc_mcontext.gregs[name as usize] as usize;
         HOST.fault = (signal != SIGSYS).then(|| Fault {
             signal,

@@ -21,43 +21,49 @@ const INTERVAL: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 2_000_000 
 pub(crate) struct Ticks(Cell<libc::timer_t>);
 
 impl Ticks {
-    /// Starts the timer of the calling thread, which must have the handler.
+    /// Starts a timer that measures the CPU time of the calling thread, and signals that thread. The handler of
+    /// [`TICK`] must be installed.
     pub(super) fn start() -> Result<Ticks, LoadError> {
         let denied = |call| LoadError::denied(call, &io::Error::last_os_error());
-        // SAFETY: all fields of the event may be zero, and the pointers are valid during the calls.
+        // SAFETY: zero is a valid value for both C types, and all pointers refer to locals that outlive the calls.
         unsafe {
-            let (mut event, mut timer): (libc::sigevent, libc::timer_t) = std::mem::zeroed();
-            (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, TICK);
+            let mut event: libc::sigevent = std::mem::zeroed();
+            event.sigev_notify = libc::SIGEV_THREAD_ID;
+            event.sigev_signo = TICK;
             event.sigev_notify_thread_id = libc::gettid();
+            let mut timer: libc::timer_t = std::mem::zeroed();
             if libc::timer_create(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut event, &raw mut timer) != 0 {
                 return Err(denied("timer_create"));
             }
-            let (ticks, setting) =
-                (Ticks(Cell::new(timer)), libc::itimerspec { it_interval: INTERVAL, it_value: INTERVAL });
-            match libc::timer_settime(timer, 0, &raw const setting, std::ptr::null_mut()) {
-                0 => Ok(ticks),
-                _ => Err(denied("timer_settime")),
+            // From here on, an error deletes the timer.
+            let ticks = Ticks(Cell::new(timer));
+
+            let setting = libc::itimerspec { it_interval: INTERVAL, it_value: INTERVAL };
+            if libc::timer_settime(timer, 0, &raw const setting, std::ptr::null_mut()) != 0 {
+                return Err(denied("timer_settime"));
             }
+            Ok(ticks)
         }
     }
 
-    /// Starts the timer again in the child of a fork(2), which has none.
+    /// Starts the timer again in the child of a fork(2), which inherits no timers.
     pub(crate) fn restart(&self) -> Result<(), LoadError> {
         // The old id must not be deleted, since the new timer may have the same one.
-        self.0.set(std::mem::ManuallyDrop::new(Ticks::start()?).0.get());
+        let new = std::mem::ManuallyDrop::new(Ticks::start()?);
+        self.0.set(new.0.get());
         Ok(())
     }
 }
 
 impl Drop for Ticks {
     fn drop(&mut self) {
-        // SAFETY: the timer is this value's.
+        // SAFETY: this value owns the timer, so nothing else uses or deletes it.
         unsafe { libc::timer_delete(self.0.get()) };
     }
 }
 
-/// The handler. It returns at once unless the interrupted instruction is a program's. The thread pointer does not tell
-/// that, because the timer may expire in the middle of a switch.
+/// The handler of [`TICK`]. It returns at once unless the interrupted instruction belongs to a program. Unlike
+/// [`on_signal`], it cannot go by the thread pointer, because the timer may expire in the middle of a switch.
 #[unsafe(naked)]
 pub(super) unsafe extern "C" fn on_tick() {
     naked_asm!(

@@ -68,6 +68,8 @@ seedbed_vdso:
 7:
 
     // As in the preloaded library, a reading of the monotonic clock takes 16 steps and adds a nanosecond.
+    // Other clocks than CLOCK_MONOTONIC (1) go to the gate, as does a reading that would use up the budget. 228, 96 and
+    // 201 are the numbers of the three system calls.
 .Lvdso_clock_gettime:
     movabs r11, {budget}
     mov eax, 228
@@ -98,6 +100,6 @@ pub(super) fn image() -> &'static [u8] {
         /// The length of the image, which follows it.
         static seedbed_vdso: [usize; 1];
     }
-    // SAFETY: the assembler has put that many bytes after the length.
+    // SAFETY: the assembler has put that many bytes after the length, in a read-only section of the executable.
     unsafe { std::slice::from_raw_parts((&raw const seedbed_vdso).add(1).cast(), seedbed_vdso[0]) }
 }
