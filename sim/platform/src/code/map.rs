@@ -21,7 +21,7 @@ pub struct CodeMap {
 /// A function of the source code. If there are line tables, it comprises all copies that the compiler has made of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MappedFunction {
-    /// Its name. Without a symbol, this is the address that the executable states for it, such as `0x4a10`.
+    /// Its name. Without a symbol, this is its link-time address, such as `0x4a10`.
     pub name: String,
     /// Whether the executable has a name for it.
     pub is_named: bool,

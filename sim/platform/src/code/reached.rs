@@ -16,7 +16,7 @@ pub struct ReachedCode {
 /// The blocks of one executable that runs have reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReachedBlocks {
-    /// The path of the executable on the host. Of several paths with the same contents, it is the least.
+    /// The path of the executable on the host. Of several paths with the same contents, it is the first in sort order.
     pub path: PathBuf,
     /// One bit for each block.
     pub(crate) bits: Vec<u64>,
@@ -27,7 +27,9 @@ impl ReachedCode {
     pub fn add(&mut self, other: ReachedCode) {
         for (hash, blocks) in other.executables {
             match self.executables.entry(hash) {
-                Entry::Vacant(entry) => _ = entry.insert(blocks),
+                Entry::Vacant(entry) => {
+                    entry.insert(blocks);
+                }
                 Entry::Occupied(entry) => entry.into_mut().add(blocks),
             }
         }
@@ -36,7 +38,9 @@ impl ReachedCode {
 
 impl ReachedBlocks {
     fn add(&mut self, other: ReachedBlocks) {
-        self.bits.iter_mut().zip(other.bits).for_each(|(word, other)| *word |= other);
+        for (word, other_word) in self.bits.iter_mut().zip(other.bits) {
+            *word |= other_word;
+        }
         if other.path < self.path {
             self.path = other.path;
         }
@@ -44,6 +48,8 @@ impl ReachedBlocks {
 
     /// Returns whether the block with this number has been reached.
     pub fn contains(&self, block: u32) -> bool {
-        self.bits.get((block / u64::BITS) as usize).is_some_and(|word| word >> (block % u64::BITS) & 1 == 1)
+        let index = (block / u64::BITS) as usize;
+        let mask = 1 << (block % u64::BITS);
+        self.bits.get(index).is_some_and(|word| word & mask != 0)
     }
 }

@@ -1,4 +1,4 @@
-//! The plain loads and stores in the own code of an executable.
+//! Finds the plain loads and stores in an executable's own code, which are candidates for breakpoints.
 //!
 //! On x86-64, an atomic load or a release store is an ordinary `mov`, so a race may lie between two of these even in a
 //! program without data races. A large program has hundreds of thousands, so their names are made only on request.
@@ -15,15 +15,15 @@ use super::{Elf, MappedFile};
 
 /// The accesses of one function.
 #[derive(Debug)]
-struct OfFunction {
+struct FunctionAccesses {
     name: String,
     start: u64,
     addresses: Vec<u64>,
 }
 
-/// The accesses of an executable, by the addresses that the file states.
+/// The accesses of an executable, by their link-time addresses.
 #[derive(Debug, Default)]
-pub(crate) struct Accesses(Vec<OfFunction>);
+pub(crate) struct Accesses(Vec<FunctionAccesses>);
 
 impl Accesses {
     /// Decodes the own code of an executable. In Go, the source files tell which code that is. Otherwise it is all code
@@ -33,9 +33,11 @@ impl Accesses {
         let go = FunctionTable::of(file);
         let own_go_functions = go.as_ref().map(FunctionTable::own_functions);
         let has_symbols = file.has_symbol_table();
-        let is_own = |function: &Function<'_>| {
-            own_go_functions.as_ref().map_or(has_symbols, |own| own.contains(&function.addresses.start))
+        let is_own = |function: &Function<'_>| match &own_go_functions {
+            Some(own) => own.contains(&function.addresses.start),
+            None => has_symbols,
         };
+
         // A call such as that of `WaitGroup.Done` stands for the accesses within it. It may be the only thing that a
         // goroutine does.
         let calls_sync = |it: &Instruction| {
@@ -46,12 +48,12 @@ impl Accesses {
             let code = function.pure_code()?.into_iter();
             let accesses = code.filter(|it| may_access_shared_memory(it, function.is_go, &elf) || calls_sync(it));
             let addresses = accesses.map(|it| it.ip()).collect();
-            Some(OfFunction { name: demangled(function.symbol?), start: function.addresses.start, addresses })
+            Some(FunctionAccesses { name: demangled(function.symbol?), start: function.addresses.start, addresses })
         };
         Accesses(file.functions().into_iter().filter(is_own).filter_map(of_function).collect())
     }
 
-    /// Their number.
+    /// The number of accesses in all functions.
     pub(crate) fn len(&self) -> usize {
         self.0.iter().map(|function| function.addresses.len()).sum()
     }
@@ -59,11 +61,15 @@ impl Accesses {
     /// The address and the name of each access that is chosen by its address, or that has one of these names.
     pub(crate) fn select(&self, is_chosen: impl Fn(u64) -> bool, names: &[String]) -> Vec<(u64, String)> {
         let mut selected = Vec::new();
-        for OfFunction { name: function, start, addresses } in &self.0 {
+        for FunctionAccesses { name: function, start, addresses } in &self.0 {
             let name_of = |address: u64| format!("{function}+{:#x}", address - start);
+            // This check avoids formatting a name for each access of the other functions.
             let may_be_named = names.iter().any(|name| name.starts_with(function));
-            let is_wanted = |address: &u64| is_chosen(*address) || may_be_named && names.contains(&name_of(*address));
-            selected.extend(addresses.iter().copied().filter(is_wanted).map(|address| (address, name_of(address))));
+            for &address in addresses {
+                if is_chosen(address) || (may_be_named && names.contains(&name_of(address))) {
+                    selected.push((address, name_of(address)));
+                }
+            }
         }
         selected
     }
@@ -79,11 +85,13 @@ fn may_access_shared_memory(instruction: &Instruction, is_go: bool, elf: &Elf<'_
         // Go keeps the address of the running goroutine here.
         Register::R14 => is_go,
         Register::RIP => !is_writable(elf, instruction.ip_rel_memory_address()),
+        // Thread-locals are addressed through FS.
         _ => instruction.segment_prefix() == Register::FS,
     };
     has_operand && is_access && !is_private && !is_atomic(instruction)
 }
 
+/// Whether an address lies in a writable segment.
 fn is_writable(elf: &Elf<'_>, address: u64) -> bool {
     let mut writable = elf.loads().filter(|load| load.p_flags(Le) & PF_W == PF_W);
     writable.any(|load| address.wrapping_sub(load.p_vaddr(Le)) < load.p_memsz(Le))

@@ -6,7 +6,7 @@ use std::fmt::{self, Display, Formatter};
 use addr2line::gimli::{self, BaseAddresses, EhFrame, EhFrameHdr, EndianSlice, ParsedEhFrameHdr, UnwindSection};
 use object::LittleEndian as Le;
 use object::elf::{FileHeader64, SHT_DYNSYM, SHT_SYMTAB};
-use object::read::elf::{FileHeader, SectionHeader, SectionTable, Sym};
+use object::read::elf::{SectionHeader, SectionTable, Sym};
 
 use super::MappedFile;
 use super::functions::{Function, demangled};
@@ -32,11 +32,11 @@ impl Display for Frame {
     }
 }
 
-/// An executable or a library, for reading.
+/// An executable or a library, with the tables that describe its code. Those of DWARF are parsed on first use.
 pub(crate) struct Object<'a> {
     pub file: &'a MappedFile,
     sections: SectionTable<'a, FileHeader64<Le>>,
-    debug: OnceCell<Option<Debug<'a>>>,
+    debug: OnceCell<Option<DebugContext<'a>>>,
     unwind_tables: OnceCell<Option<UnwindTables<'a>>>,
     pub go: Option<FunctionTable<'a>>,
 }
@@ -48,16 +48,17 @@ pub(crate) struct UnwindTables<'a> {
     pub bases: BaseAddresses,
 }
 
-pub(crate) type Debug<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
+/// The parsed DWARF of a file, which maps addresses to functions and source lines.
+pub(crate) type DebugContext<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
 
 /// The DWARF of a file. Compressed sections count as empty.
-pub(crate) fn debug_information(file: &MappedFile) -> Option<Debug<'_>> {
+pub(crate) fn debug_information(file: &MappedFile) -> Option<DebugContext<'_>> {
     Object::read(file)?.read_debug()
 }
 
 impl<'a> Object<'a> {
     pub(crate) fn read(file: &'a MappedFile) -> Option<Object<'a>> {
-        let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
+        let sections = file.sections()?;
         Some(Object {
             file,
             sections,
@@ -67,26 +68,29 @@ impl<'a> Object<'a> {
         })
     }
 
-    fn debug(&self) -> Option<&Debug<'a>> {
+    fn debug(&self) -> Option<&DebugContext<'a>> {
         self.debug.get_or_init(|| self.read_debug()).as_ref()
     }
 
-    fn read_debug(&self) -> Option<Debug<'a>> {
+    fn read_debug(&self) -> Option<DebugContext<'a>> {
         let load = |id: gimli::SectionId| {
             let bytes = self.section(id.name()).map_or(&[][..], |(_, bytes)| bytes);
             Ok::<_, ()>(EndianSlice::new(bytes, gimli::LittleEndian))
         };
-        Debug::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()
+        DebugContext::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()
     }
 
     /// The address and the bytes of a section, unless it is compressed.
     fn section(&self, name: &str) -> Option<(u64, &'a [u8])> {
         let (_, section) = self.sections.section_by_name(Le, name.as_bytes())?;
-        let is_plain = section.compression(Le, self.file.bytes()).ok()?.is_none();
-        Some((section.sh_addr(Le), section.data(Le, self.file.bytes()).ok().filter(|_| is_plain)?))
+        if section.compression(Le, self.file.bytes()).ok()?.is_some() {
+            return None;
+        }
+        Some((section.sh_addr(Le), section.data(Le, self.file.bytes()).ok()?))
     }
 
-    /// The function that has an address, by Go's table or by the unwind tables. Only one of Go has its symbol.
+    /// The function that contains an address, according to Go's table or the unwind tables. The symbol is set only for
+    /// a Go function.
     pub(super) fn function_at(&self, address: u64) -> Option<Function<'a>> {
         let file = self.file;
         if let Some(function) = self.go.as_ref().and_then(|table| table.function_at(address)) {
@@ -99,7 +103,8 @@ impl<'a> Object<'a> {
 
     pub(crate) fn unwind_tables(&self) -> Option<&UnwindTables<'a>> {
         let read = || {
-            let ((index_at, index), (frames_at, frames)) = (self.section(".eh_frame_hdr")?, self.section(".eh_frame")?);
+            let (index_at, index) = self.section(".eh_frame_hdr")?;
+            let (frames_at, frames) = self.section(".eh_frame")?;
             let bases = BaseAddresses::default().set_eh_frame_hdr(index_at).set_eh_frame(frames_at);
             let index = EhFrameHdr::new(index, gimli::LittleEndian).parse(&bases, 8).ok()?;
             Some(UnwindTables { index, frames: EhFrame::new(frames, gimli::LittleEndian), bases })
@@ -107,27 +112,35 @@ impl<'a> Object<'a> {
         self.unwind_tables.get_or_init(read).as_ref()
     }
 
-    /// The function at an address, after those that are inlined there.
+    /// The frames at an address, innermost first: the functions that are inlined there, and then the one that contains
+    /// them.
     pub(crate) fn frames(&self, address: u64, is_in_executable: bool) -> Vec<Frame> {
         if let Some(table) = &self.go
             && let Some(function) = table.function_at(address)
         {
             return table.frames(&function, address, is_in_executable);
         }
+
         let mut frames = Vec::new();
-        let mut inlined = self.debug().and_then(|debug| debug.find_frames(address).skip_all_loads().ok());
-        while let Some(Ok(Some(frame))) = inlined.as_mut().map(addr2line::FrameIter::next) {
-            let function = frame.function.map_or(String::new(), |function| demangled(&function.name));
-            let site = frame.location.and_then(|location| Some((location.file?.to_owned(), location.line?)));
-            frames.push(Frame { function, site, is_in_executable });
+        if let Some(debug) = self.debug()
+            && let Ok(mut inlined) = debug.find_frames(address).skip_all_loads()
+        {
+            while let Ok(Some(frame)) = inlined.next() {
+                let function = frame.function.map_or(String::new(), |function| demangled(&function.name));
+                let site = frame.location.and_then(|location| Some((location.file?.to_owned(), location.line?)));
+                frames.push(Frame { function, site, is_in_executable });
+            }
         }
-        // With line tables alone, only the symbol has the path of the function.
+
+        // The outermost frame is named by its symbol. If the debug information has only line tables, it lacks the
+        // module path of the function.
         let site = frames.pop().and_then(|frame| frame.site);
         let function = self.symbol(address).map_or_else(|| self.file.name_of(address), demangled);
         frames.push(Frame { function, site, is_in_executable });
         frames
     }
 
+    /// The name of the symbol that covers an address.
     fn symbol(&self, address: u64) -> Option<&'a [u8]> {
         [SHT_SYMTAB, SHT_DYNSYM].into_iter().find_map(|kind| {
             let table = self.sections.symbols(Le, self.file.bytes(), kind).ok()?;

@@ -25,7 +25,7 @@ const SELF_CHECK: &[u8] = b"FIPS integrity test failed";
 /// What an emulated instruction does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Emulation {
-    /// `cpuid`, some of whose results number the processor.
+    /// `cpuid`, some of whose results contain the number of the processor that executes it.
     Identify,
     /// `rdpid`, or `lsl`, which reads that number from the limit of a segment.
     ProcessorNumber,
@@ -39,19 +39,29 @@ pub(crate) enum Emulation {
 #[derive(Debug)]
 pub(crate) struct Emulated {
     pub kind: Emulation,
-    /// Its address is the one that the file states.
+    /// The instruction, decoded at its link-time address.
     pub instruction: Instruction,
     /// The byte that its breakpoint replaces.
     pub first_byte: u8,
 }
 
-/// The first two bytes of each opcode, and the least value of the byte after them. A ModR/M byte from 0xC0 on names a
-/// register, and one from 0xF0 on selects `rdrand`, `rdseed` or `rdpid` among the instructions with that opcode.
-const OPCODES: [([u8; 2], u8); 4] = [([0x0F, 0xA2], 0), ([0x0F, 0x03], 0xC0), ([0x0F, 0xC7], 0xF0), ([0xF3, 0x90], 0)];
+/// The first two bytes of each opcode, and the least value of the byte after them.
+const OPCODES: [([u8; 2], u8); 4] = [
+    // `cpuid`.
+    ([0x0F, 0xA2], 0),
+    // `lsl`. A ModR/M byte from 0xC0 on names a register.
+    ([0x0F, 0x03], 0xC0),
+    // A ModR/M byte from 0xF0 on selects `rdrand`, `rdseed` or `rdpid` among the instructions with this opcode.
+    ([0x0F, 0xC7], 0xF0),
+    // `pause`.
+    ([0xF3, 0x90], 0),
+];
 
 /// The emulated instructions of a file, in the order of their addresses.
 pub(super) fn find(file: &MappedFile) -> Vec<Emulated> {
     let (Ok(elf), Some(object)) = (file.elf(), Object::read(file)) else { return Vec::new() };
+
+    // The candidates are the functions that contain the bytes of an opcode, perhaps only within another instruction.
     let mut functions = BTreeMap::new();
     for load in elf.loads().filter(|load| load.p_flags(Le) & PF_X == PF_X) {
         let code = load.data(Le, file.bytes()).unwrap_or_default();
@@ -70,13 +80,16 @@ pub(super) fn find(file: &MappedFile) -> Vec<Emulated> {
             all.insert(instruction.ip(), Emulated { kind, instruction, first_byte });
         }
     }
+
+    // Breakpoints would make a library that checks its own code fail that check.
     if !all.is_empty() && memmem::find(file.bytes(), SELF_CHECK).is_some() {
         return Vec::new();
     }
     all.into_values().collect()
 }
 
-/// What the last of some instructions shows to need emulation: itself, or the `pause` of the loop that it closes.
+/// Examines the last instruction of `code`. Returns that instruction if it needs emulation, or the first `pause` of the
+/// loop if it is the branch that closes a delay loop.
 fn classify(code: &[Instruction]) -> Option<(Emulation, Instruction)> {
     let (last, before) = code.split_last()?;
     match last.mnemonic() {
@@ -94,8 +107,12 @@ fn classify(code: &[Instruction]) -> Option<(Emulation, Instruction)> {
 fn delay_in_loop(before: &[Instruction], branch: &Instruction) -> Option<Instruction> {
     let start = branch.near_branch_target();
     let is_short_loop = start < branch.ip() && branch.ip() - start <= MAX_LOOP;
+    if !is_short_loop {
+        return None;
+    }
+
     let body = &before[before.partition_point(|instruction| instruction.ip() < start)..];
-    let pause = body.iter().filter(|_| is_short_loop).find(|instruction| instruction.mnemonic() == Mnemonic::Pause)?;
+    let pause = body.iter().find(|instruction| instruction.mnemonic() == Mnemonic::Pause)?;
     body.iter().all(only_counts).then_some(*pause)
 }
 

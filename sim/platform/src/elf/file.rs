@@ -10,7 +10,7 @@ use std::sync::{Mutex, OnceLock};
 
 use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64};
-use object::read::elf::{FileHeader, ProgramHeader};
+use object::read::elf::{FileHeader, ProgramHeader, SectionTable};
 
 use super::Frame;
 use super::accesses::Accesses;
@@ -28,15 +28,16 @@ pub struct MappedFile {
     path: PathBuf,
     /// Only ELF files stay open: a process may have few descriptors, and a mounted directory many files.
     pub(crate) file: Option<File>,
-    /// Whether the host has no such path.
+    /// Whether it is a copy in memory, so that its path does not exist on the host.
     pub(crate) is_in_memory: bool,
     /// The numbers of its device and its inode.
     identity: (u64, u64),
+    /// The address of the simulator's mapping of the file.
     address: usize,
     len: usize,
-    /// The functions at each address that a backtrace has had.
+    /// A cache of the frames at each address that has occurred in a backtrace.
     pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
-    /// The functions of each name that a run has asked for.
+    /// A cache of the functions with each name that a run has asked for.
     pub(crate) entries: Mutex<BTreeMap<String, Vec<Entry>>>,
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
@@ -56,12 +57,13 @@ impl Elf<'_> {
         self.header.e_type(Le) == ET_EXEC
     }
 
-    /// The end of its last page, by the addresses that the file states.
+    /// The link-time address at which its last page ends.
     pub(crate) fn end(&self) -> usize {
         let end = self.loads().map(|load| load.p_vaddr(Le) + load.p_memsz(Le)).max().unwrap_or(0);
         (end as usize).next_multiple_of(PAGE)
     }
 
+    /// The `PT_LOAD` segments.
     pub(crate) fn loads(&self) -> impl Iterator<Item = &ProgramHeader64<Le>> {
         self.segments.iter().filter(|segment| segment.p_type(Le) == PT_LOAD)
     }
@@ -82,7 +84,7 @@ impl Elf<'_> {
         })
     }
 
-    /// The virtual address, as the file states it, of the byte at an offset.
+    /// The virtual address of the byte at an offset.
     pub(crate) fn address_of(&self, offset: u64) -> Option<u64> {
         self.loads().find_map(|load| {
             let within = offset.checked_sub(load.p_offset(Le)).filter(|within| *within < load.p_filesz(Le))?;
@@ -97,7 +99,7 @@ impl MappedFile {
         MappedFile::of(path, File::open(path)?)
     }
 
-    /// The library that takes frequent calls past the trap: see `guest/preload.rs`.
+    /// The library that makes frequent system calls through the gate, without a trap: see `guest/preload.rs`.
     pub fn preloaded_library() -> io::Result<MappedFile> {
         MappedFile::in_memory(Path::new(""), include_bytes!(concat!(env!("OUT_DIR"), "/preload.so")))
     }
@@ -113,8 +115,10 @@ impl MappedFile {
 
     fn of(path: &Path, file: File) -> io::Result<MappedFile> {
         let metadata = file.metadata()?;
-        let (len, identity) = (metadata.len() as usize, (metadata.dev(), metadata.ino()));
-        // SAFETY: the kernel chooses free addresses. A mapping cannot be empty.
+        let len = metadata.len() as usize;
+        let identity = (metadata.dev(), metadata.ino());
+        // mmap(2) refuses a length of 0, so an empty file gets a mapping of one byte, which is never read.
+        // SAFETY: without `MAP_FIXED`, the kernel chooses addresses that are not in use.
         let address =
             unsafe { libc::mmap(0 as _, len.max(1), libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0) };
         if address == libc::MAP_FAILED {
@@ -135,7 +139,9 @@ impl MappedFile {
             emulated: OnceLock::new(),
             sanitizer: OnceLock::new(),
         };
-        mapped.file = mapped.is_elf().then_some(file);
+        if mapped.is_elf() {
+            mapped.file = Some(file);
+        }
         Ok(mapped)
     }
 
@@ -190,7 +196,7 @@ impl MappedFile {
         format!("{}+{address:#x}", self.path.file_name().unwrap_or_default().display())
     }
 
-    /// Opens the file again. Fails with `ESTALE` if its name has another file by now.
+    /// Opens the file again. Fails with `ESTALE` if its path refers to another file by now.
     pub(crate) fn reopen(&self) -> io::Result<File> {
         let file = File::open(&self.path)?;
         let metadata = file.metadata()?;
@@ -213,9 +219,11 @@ impl MappedFile {
     pub fn interpreter(&self) -> Result<Option<&str>, LoadError> {
         self.check_sanitizer()?;
         let mut paths = self.elf()?.segments.iter().map(|segment| segment.interpreter(Le, self.bytes()));
-        let path = paths.find_map(Result::transpose).map(|path| path.ok().and_then(|path| str::from_utf8(path).ok()));
-        path.map(|path| path.ok_or_else(|| self.error("is damaged: the path of its dynamic linker is invalid")))
-            .transpose()
+        let Some(path) = paths.find_map(Result::transpose) else { return Ok(None) };
+        match path.map(str::from_utf8) {
+            Ok(Ok(path)) => Ok(Some(path)),
+            _ => Err(self.error("is damaged: the path of its dynamic linker is invalid")),
+        }
     }
 
     fn error(&self, what: &str) -> LoadError {
@@ -238,6 +246,12 @@ impl MappedFile {
         LoadError::Host(format!("the host refuses to map {} as code: {error}; {help}", self.path.display()))
     }
 
+    /// Its section headers, or `None` if it is not a valid ELF file.
+    pub(crate) fn sections(&self) -> Option<SectionTable<'_, FileHeader64<Le>>> {
+        self.elf().ok()?.header.sections(Le, self.bytes()).ok()
+    }
+
+    /// Parses its ELF headers, and checks that its segments can be loaded.
     pub(crate) fn elf(&self) -> Result<Elf<'_>, LoadError> {
         let bytes = self.bytes();
         let header = FileHeader64::<Le>::parse(bytes).ok().filter(|header| header.e_machine(Le) == EM_X86_64);
@@ -245,15 +259,18 @@ impl MappedFile {
             return Err(self.error("is not an ELF executable for x86-64: build it for x86_64-unknown-linux-gnu"));
         };
         let elf = Elf { header, segments: header.program_headers(Le, bytes).unwrap_or_default() };
-        let is_whole = |load: &ProgramHeader64<Le>| {
+        let is_valid = |load: &ProgramHeader64<Le>| {
+            // The limit is 8 GiB, half of a slot.
             let is_small = load.p_vaddr(Le).saturating_add(load.p_memsz(Le)) < 1 << 33;
+            // elf(5) requires the address and the offset to be congruent modulo the size of a page.
             let is_aligned = load.p_vaddr(Le).wrapping_sub(load.p_offset(Le)).is_multiple_of(PAGE as u64);
             is_small && is_aligned && load.p_filesz(Le) <= load.p_memsz(Le) && load.data(Le, bytes).is_ok()
         };
+
         if ![ET_DYN, ET_EXEC].contains(&header.e_type(Le)) {
             return Err(self.error("is an object file, expected an executable: link it"));
         }
-        if elf.loads().next().is_none() || !elf.loads().all(is_whole) {
+        if elf.loads().next().is_none() || !elf.loads().all(is_valid) {
             return Err(self.error("is truncated or damaged: build or install it again"));
         }
         if elf.has_fixed_addresses() && elf.end() > FIXED.end {
@@ -265,7 +282,7 @@ impl MappedFile {
 
 impl Drop for MappedFile {
     fn drop(&mut self) {
-        // SAFETY: the mapping is this value's, and no borrow of it is left.
+        // SAFETY: this value owns the mapping, and no borrow of it is left.
         unsafe { libc::munmap(self.address as _, self.len.max(1)) };
     }
 }

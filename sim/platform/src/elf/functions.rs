@@ -11,14 +11,14 @@ use addr2line::gimli::{self, BaseAddresses, CieOrFde, EhFrame, UnwindSection};
 use iced_x86::{Decoder, DecoderOptions, Instruction};
 use object::LittleEndian as Le;
 use object::elf::{SHT_DYNSYM, SHT_SYMTAB, STT_FUNC};
-use object::read::elf::{FileHeader, SectionHeader, Sym};
+use object::read::elf::{SectionHeader, Sym};
 
 use super::MappedFile;
 use super::go::FunctionTable;
 
 /// A function of a file.
 pub(crate) struct Function<'a> {
-    /// The addresses that the file states for it.
+    /// Its link-time addresses.
     pub addresses: Range<u64>,
     /// Its symbol, unless the file is stripped of it.
     pub symbol: Option<&'a [u8]>,
@@ -29,7 +29,7 @@ pub(crate) struct Function<'a> {
 /// The beginning of a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
-    /// The address that the file states.
+    /// Its link-time address.
     pub address: u64,
     pub is_go: bool,
 }
@@ -44,7 +44,8 @@ impl MappedFile {
             all.insert(addresses.start, Function { addresses, symbol, is_go: false, file: self });
         }
         for function in FunctionTable::of(self).iter().flat_map(FunctionTable::functions) {
-            let (symbol, addresses) = (Some(function.name), function.addresses);
+            let symbol = Some(function.name);
+            let addresses = function.addresses;
             all.entry(addresses.start).or_insert(Function { addresses, symbol, is_go: true, file: self });
         }
         all.into_values().collect()
@@ -56,12 +57,14 @@ impl MappedFile {
             let entry = |address| Entry { address, is_go: true };
             return table.functions().map(|it| (demangled(it.name), entry(it.addresses.start))).collect();
         }
-        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+
+        let sections = self.sections().unwrap_or_default();
         let mut entries = Vec::new();
         for table in [SHT_SYMTAB, SHT_DYNSYM].into_iter().flat_map(|kind| sections.symbols(Le, self.bytes(), kind)) {
             for symbol in table.iter().filter(|symbol| symbol.st_type() == STT_FUNC && symbol.st_size(Le) > 0) {
-                let entry = Entry { address: symbol.st_value(Le), is_go: false };
-                entries.extend(table.symbol_name(Le, symbol).map(|name| (demangled(name), entry)));
+                if let Ok(name) = table.symbol_name(Le, symbol) {
+                    entries.push((demangled(name), Entry { address: symbol.st_value(Le), is_go: false }));
+                }
             }
         }
         entries
@@ -72,7 +75,9 @@ impl MappedFile {
         let search = || {
             let all = self.named_entries().into_iter();
             let found = all.filter(|(name, _)| name == wanted || short_name(name) == wanted);
-            Vec::from_iter(found.map(|(_, entry)| entry).collect::<BTreeSet<Entry>>())
+            // A function may be in both symbol tables.
+            let distinct: BTreeSet<Entry> = found.map(|(_, entry)| entry).collect();
+            Vec::from_iter(distinct)
         };
         let mut known = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         known.entry(wanted.to_owned()).or_insert_with(search).clone()
@@ -80,17 +85,19 @@ impl MappedFile {
 
     /// Whether it has not been stripped.
     pub(super) fn has_symbol_table(&self) -> bool {
-        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+        let sections = self.sections().unwrap_or_default();
         sections.iter().any(|section| section.sh_type(Le) == SHT_SYMTAB)
     }
 
-    /// The addresses of each entry of `.eh_frame`.
+    /// The addresses that each frame description entry (FDE) of `.eh_frame` covers.
     fn unwound_ranges(&self) -> Option<Vec<Range<u64>>> {
-        let sections = self.elf().ok()?.header.sections(Le, self.bytes()).ok()?;
+        let sections = self.sections()?;
         let (_, section) = sections.section_by_name(Le, b".eh_frame")?;
         let frames = EhFrame::new(section.data(Le, self.bytes()).ok()?, gimli::LittleEndian);
         let bases = BaseAddresses::default().set_eh_frame(section.sh_addr(Le));
-        let (mut entries, mut ranges) = (frames.entries(&bases), Vec::new());
+
+        let mut entries = frames.entries(&bases);
+        let mut ranges = Vec::new();
         while let Ok(Some(entry)) = entries.next() {
             if let CieOrFde::Fde(partial) = entry
                 && let Ok(entry) = partial.parse(EhFrame::cie_from_offset)
@@ -105,7 +112,7 @@ impl MappedFile {
 
     /// The first symbol at each address.
     fn symbols(&self) -> BTreeMap<u64, &[u8]> {
-        let sections = self.elf().ok().and_then(|elf| elf.header.sections(Le, self.bytes()).ok()).unwrap_or_default();
+        let sections = self.sections().unwrap_or_default();
         let mut names = BTreeMap::new();
         for table in [SHT_SYMTAB, SHT_DYNSYM].into_iter().flat_map(|kind| sections.symbols(Le, self.bytes(), kind)) {
             for symbol in table.iter().filter(|symbol| symbol.st_size(Le) > 0) {
@@ -119,22 +126,32 @@ impl MappedFile {
 }
 
 impl Function<'_> {
+    /// Its bytes, or `None` if the file does not have all of them.
+    fn bytes(&self) -> Option<&[u8]> {
+        let Range { start, end } = self.addresses;
+        let len = end.checked_sub(start)? as usize;
+        self.file.elf().ok()?.bytes_at(self.file, start)?.get(..len)
+    }
+
     /// Its instructions. They end early at bytes that are not an instruction.
     pub(crate) fn instructions(&self) -> impl Iterator<Item = Instruction> {
-        let Range { start, end } = self.addresses;
-        let bytes = self.file.elf().ok().and_then(|elf| elf.bytes_at(self.file, start));
-        let bytes = bytes.and_then(|bytes| bytes.get(..end.checked_sub(start)? as usize)).unwrap_or_default();
-        Decoder::with_ip(64, bytes, start, DecoderOptions::NONE).into_iter().take_while(|it| !it.is_invalid())
+        let bytes = self.bytes().unwrap_or_default();
+        let decoder = Decoder::with_ip(64, bytes, self.addresses.start, DecoderOptions::NONE);
+        decoder.into_iter().take_while(|it| !it.is_invalid())
     }
 
     /// Its instructions, unless it refers to its own bytes or does not decode up to its end. It may then hold data,
     /// which a breakpoint would corrupt.
     pub(crate) fn pure_code(&self) -> Option<Vec<Instruction>> {
-        let (code, body) =
-            (Vec::from_iter(self.instructions()), self.addresses.start.saturating_add(1)..self.addresses.end);
-        let has_table =
-            code.iter().any(|it| it.is_ip_rel_memory_operand() && body.contains(&it.ip_rel_memory_address()));
-        (code.last()?.next_ip() == body.end && !has_table).then_some(code)
+        let code = Vec::from_iter(self.instructions());
+        let decodes_to_end = code.last()?.next_ip() == self.addresses.end;
+
+        // A reference to the first byte only takes the address of the function.
+        let body = self.addresses.start.saturating_add(1)..self.addresses.end;
+        let refers_to_body =
+            |it: &Instruction| it.is_ip_rel_memory_operand() && body.contains(&it.ip_rel_memory_address());
+        let may_hold_data = !decodes_to_end || code.iter().any(refers_to_body);
+        if may_hold_data { None } else { Some(code) }
     }
 
     /// The name of one of its instructions, as gdb and perf write it: `main.vote+0x4a`. Without a symbol it is the name
@@ -148,7 +165,8 @@ impl Function<'_> {
 
     /// The address that has this [name](Function::name_of), if it lies in the function.
     pub(crate) fn address_of(&self, name: &str) -> Option<u64> {
-        let number = u64::from_str_radix(name.rsplit_once("+0x")?.1, 16).ok()?;
+        let (_, digits) = name.rsplit_once("+0x")?;
+        let number = u64::from_str_radix(digits, 16).ok()?;
         let address = if self.symbol.is_some() { self.addresses.start.checked_add(number)? } else { number };
         (self.addresses.contains(&address) && self.name_of(address) == name).then_some(address)
     }

@@ -1,5 +1,8 @@
 //! Executables and libraries as files. Nothing here knows where a file is loaded, so all runs share the results.
 //!
+//! All addresses here are *link-time addresses*: the virtual addresses that the file itself states. Those in memory
+//! differ from them by the load bias, unless the executable has fixed addresses.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `file` | a [`MappedFile`] of the host, and its ELF headers |
@@ -21,7 +24,7 @@ mod sanitizer;
 pub(crate) mod sites;
 
 pub use debug::Frame;
-pub(crate) use debug::{Debug, Object, UnwindTables, debug_information};
+pub(crate) use debug::{DebugContext, Object, UnwindTables, debug_information};
 pub(crate) use file::Elf;
 pub use file::MappedFile;
 pub use sanitizer::Sanitizer;

@@ -1,8 +1,9 @@
-//! The sanitizers of GCC, Clang and Go, which need addresses and features of their own.
+//! Detects the sanitizer of GCC, Clang or Go with which an executable was built.
+//!
+//! Sanitizers need particular addresses and features of the kernel, so some of them cannot run in the simulator.
 
 use object::LittleEndian as Le;
 use object::elf::SHT_DYNSYM;
-use object::read::elf::FileHeader;
 
 use super::MappedFile;
 
@@ -23,7 +24,8 @@ pub enum Sanitizer {
     GoRace,
 }
 
-/// The function that initialises each runtime. That of AddressSanitizer contains LeakSanitizer, so it comes first.
+/// The function that initialises each runtime. The first match counts. AddressSanitizer precedes LeakSanitizer,
+/// because its runtime contains both.
 const INITIALISERS: [(&[u8], Sanitizer); 4] = [
     (b"__asan_init", Sanitizer::Address),
     (b"__tsan_init", Sanitizer::Thread),
@@ -34,14 +36,19 @@ const INITIALISERS: [(&[u8], Sanitizer); 4] = [
 /// UndefinedBehaviorSanitizer has no such function, but one with this prefix for each kind of error.
 const UNDEFINED: &[u8] = b"__ubsan_handle_";
 
+/// The sanitizer of a file, as its dynamic symbols or Go's table of functions show it.
 pub(super) fn find(file: &MappedFile) -> Option<Sanitizer> {
     if file.go_sites().is_some_and(|sites| sites.has_race_detector) {
         return Some(Sanitizer::GoRace);
     }
-    let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
-    let symbols = sections.symbols(Le, file.bytes(), SHT_DYNSYM).ok()?;
+
+    let symbols = file.sections()?.symbols(Le, file.bytes(), SHT_DYNSYM).ok()?;
     let names = symbols.iter().filter_map(|symbol| symbols.symbol_name(Le, symbol).ok());
     let names = Vec::from_iter(names.filter(|name| name.ends_with(b"san_init") || name.starts_with(UNDEFINED)));
-    let initialised = INITIALISERS.into_iter().find(|(name, _)| names.contains(name)).map(|(_, sanitizer)| sanitizer);
-    initialised.or(names.iter().any(|name| name.starts_with(UNDEFINED)).then_some(Sanitizer::Undefined))
+    for (initialiser, sanitizer) in INITIALISERS {
+        if names.contains(&initialiser) {
+            return Some(sanitizer);
+        }
+    }
+    names.iter().any(|name| name.starts_with(UNDEFINED)).then_some(Sanitizer::Undefined)
 }

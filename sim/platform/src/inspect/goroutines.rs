@@ -8,7 +8,8 @@ use crate::elf::go::FunctionTable;
 use crate::space::AddressSpace;
 use crate::thread::Context;
 
-// The fields of the runtime's `g`, in words. They have been at these places since before Go 1.18.
+// The offsets in words of `stack.lo`, `stack.hi`, `sched.sp` and `sched.pc` in `g`, the runtime's descriptor of a
+// goroutine. They have not changed since before Go 1.18.
 const STACK_LOW: usize = 0;
 const STACK_HIGH: usize = 1;
 const SAVED_STACK: usize = 7;
@@ -20,7 +21,7 @@ const MAX_GOROUTINES: usize = 100_000;
 /// The words of a `g` after `atomicstatus` within which `gopc` lies.
 const CREATOR_WITHIN: usize = 32;
 
-/// The bit of `atomicstatus` that is set while the garbage collector scans the stack.
+/// `_Gscan`: the bit of `atomicstatus` that is set while the garbage collector scans the stack.
 const SCANNED: u32 = 0x1000;
 
 /// A goroutine of a process.
@@ -52,21 +53,40 @@ impl AddressSpace {
     pub fn goroutines(&self, threads: &[&Context]) -> Vec<Goroutine> {
         let Some(text) = self.texts.first() else { return Vec::new() };
         let Some(table) = FunctionTable::of(&text.file) else { return Vec::new() };
-        let context_of = |address: usize| {
-            let g: [usize; SAVED_INSTRUCTION + 1] = self.memory().read(address).ok()?;
-            if let Some(running) = threads.iter().find(|it| (g[STACK_LOW]..g[STACK_HIGH]).contains(&it.stack())) {
-                return Some(Context::clone(running));
+
+        let mut readable = Vec::new();
+        let mut contexts = Vec::new();
+        for (g, status) in self.living_goroutines() {
+            if let Some(context) = self.context_of(g, threads, &table) {
+                readable.push((g, status));
+                contexts.push(context);
             }
-            // The saved instruction follows a call, unless the goroutine has not begun yet.
-            let (_, saved) = self.locate(g[SAVED_INSTRUCTION])?;
-            let has_begun = table.function_at(saved)?.addresses.start != saved;
-            Some(Context::new(g[SAVED_INSTRUCTION] - usize::from(has_begun), g[SAVED_STACK], 0))
-        };
-        let readable = self.living_goroutines().filter_map(|(g, status)| Some(((g, status), context_of(g)?)));
-        let (goroutines, contexts): (Vec<_>, Vec<_>) = readable.unzip();
-        let stacks = goroutines.into_iter().zip(self.backtraces(&Vec::from_iter(&contexts)));
-        let goroutine = |((g, status), frames)| Goroutine { status, frames, created_at: self.creator_of(g, &table) };
-        stacks.map(goroutine).collect()
+        }
+
+        let backtraces = self.backtraces(&Vec::from_iter(&contexts));
+        let mut goroutines = Vec::new();
+        for ((g, status), frames) in readable.into_iter().zip(backtraces) {
+            goroutines.push(Goroutine { status, frames, created_at: self.creator_of(g, &table) });
+        }
+        goroutines
+    }
+
+    /// The registers with which the backtrace of the `g` at an address begins. They are those of the thread that is on
+    /// its stack, or else those that the scheduler has saved.
+    fn context_of(&self, g: usize, threads: &[&Context], table: &FunctionTable<'_>) -> Option<Context> {
+        let fields: [usize; SAVED_INSTRUCTION + 1] = self.memory().read(g).ok()?;
+        let stack = fields[STACK_LOW]..fields[STACK_HIGH];
+        if let Some(running) = threads.iter().find(|thread| stack.contains(&thread.stack())) {
+            return Some(Context::clone(running));
+        }
+
+        // The saved instruction is a return address, unless the goroutine has not begun yet. The backtrace needs an
+        // address in the call that precedes it.
+        let saved = fields[SAVED_INSTRUCTION];
+        let (_, linked) = self.locate(saved)?;
+        let has_begun = table.function_at(linked)?.addresses.start != linked;
+        let instruction = if has_begun { saved - 1 } else { saved };
+        Some(Context::new(instruction, fields[SAVED_STACK], 0))
     }
 
     /// The numbers and the states of the goroutines. This is much cheaper than [`AddressSpace::goroutines`].
@@ -74,7 +94,8 @@ impl AddressSpace {
         self.living_goroutines().map(|(_, status)| status).collect()
     }
 
-    /// Notes this reading of the monotonic clock in each goroutine that waits, unless it has an earlier one.
+    /// Writes this reading of the monotonic clock to the field `waitsince` of each waiting goroutine, unless that is
+    /// already set.
     ///
     /// Go's garbage collector does the same for the line `[chan receive, 5 minutes]` of a traceback, and the scheduler
     /// clears the field whenever it runs the goroutine. The runtime has no other use for it.
@@ -84,7 +105,7 @@ impl AddressSpace {
         let Some(offset) = self.status_offset() else { return };
         for (g, status) in self.living_goroutines() {
             if status.state == "waiting" && status.waiting_since.is_none() {
-                // The field has just been read.
+                // The field has just been read, so its address is valid.
                 _ = self.memory().write(g + offset + WAITING_SINCE, now_ns);
             }
         }
@@ -98,8 +119,13 @@ impl AddressSpace {
     /// the sleep is over.
     pub fn sleep_instead_of_exit(&self, thread: &mut Context, duration: Duration) -> bool {
         let sleep = self.texts.first().and_then(|text| text.loaded_address(text.file.go_sites()?.sleep?));
+        // Go passes the first argument in rax, and the main goroutine has the number 1.
         let is_successful_exit = thread.registers.general[RAX] == 0 && self.running_goroutine(thread) == Some(1);
-        let Some(sleep) = sleep.filter(|_| is_successful_exit) else { return false };
+        if !is_successful_exit {
+            return false;
+        }
+        let Some(sleep) = sleep else { return false };
+
         thread.registers.general[RAX] = duration.as_nanos() as usize;
         thread.registers.general[RIP] = sleep;
         true
@@ -112,7 +138,9 @@ impl AddressSpace {
         let g = thread.registers.state()[R14];
         let status = self.status_at(g)?;
         let stack: [usize; STACK_HIGH + 1] = self.memory().read(g).ok()?;
-        ((stack[STACK_LOW]..stack[STACK_HIGH]).contains(&thread.stack()) && status.id > 0).then_some(status.id)
+        let is_on_its_stack = (stack[STACK_LOW]..stack[STACK_HIGH]).contains(&thread.stack());
+        // The runtime's own stacks have a `g` with the number 0.
+        (is_on_its_stack && status.id > 0).then_some(status.id)
     }
 
     fn status_offset(&self) -> Option<usize> {
@@ -122,7 +150,9 @@ impl AddressSpace {
     /// Reads the `g` at an address, in which `stackLock`, `goid`, `schedlink` and `waitsince` follow `atomicstatus`.
     /// `None` if its goroutine has ended; the `g` then stays in the runtime's list until it is used again.
     fn status_at(&self, g: usize) -> Option<GoroutineStatus> {
-        let [status, id, _, since]: [u64; 4] = self.memory().read(g.checked_add(self.status_offset()?)?).ok()?;
+        let address = g.checked_add(self.status_offset()?)?;
+        // `atomicstatus` and `stackLock` have 32 bits each, and share the first word.
+        let [status, id, _schedlink, since]: [u64; 4] = self.memory().read(address).ok()?;
         let state = match status as u32 & !SCANNED {
             // `_Gidle`, `_Gdead` and `_Gdeadextra`.
             0 | 6 | 11 => return None,
@@ -133,7 +163,8 @@ impl AddressSpace {
             3 => "syscall",
             _ => "waiting",
         };
-        Some(GoroutineStatus { id, state, waiting_since: Some(since).filter(|it| *it != 0 && state == "waiting") })
+        let waiting_since = (state == "waiting" && since != 0).then_some(since);
+        Some(GoroutineStatus { id, state, waiting_since })
     }
 
     /// The `go` statement of the `g` at an address. The offset of its field `gopc` differs between releases, but the
@@ -141,14 +172,19 @@ impl AddressSpace {
     fn creator_of(&self, g: usize, table: &FunctionTable<'_>) -> Option<Frame> {
         let fields: [usize; CREATOR_WITHIN] = self.memory().read(g + self.status_offset()?).ok()?;
         let function_at = |address| {
-            let (_, stated) = self.locate(address)?;
-            Some((table.function_at(stated)?, stated))
+            let (_, linked) = self.locate(address)?;
+            Some((table.function_at(linked)?, linked))
         };
         fields.windows(3).find_map(|fields| {
-            let &[return_address, 0, start] = fields else { return None };
-            function_at(start).filter(|(function, stated)| function.addresses.start == *stated)?;
-            let (creator, call) = function_at(return_address.checked_sub(1)?)?;
-            table.frames(&creator, call, true).into_iter().next()
+            let &[gopc, 0, startpc] = fields else { return None };
+            let (started, start) = function_at(startpc)?;
+            if started.addresses.start != start {
+                return None;
+            }
+            // `gopc` is the return address of the call that the `go` statement compiles to.
+            let (creator, call) = function_at(gopc.checked_sub(1)?)?;
+            let is_in_executable = true;
+            table.frames(&creator, call, is_in_executable).into_iter().next()
         })
     }
 
@@ -161,8 +197,9 @@ impl AddressSpace {
     fn all_goroutines(&self) -> Option<Vec<usize>> {
         let text = self.texts.first()?;
         let slice = text.file.go_sites()?.all_goroutines?;
-        let (_, stated) = self.locate(text.range.start)?;
-        let address = text.range.start.wrapping_add(slice.wrapping_sub(stated) as usize);
+        // The slice is in the data, which has the same load bias as the code.
+        let (_, linked_start) = self.locate(text.range.start)?;
+        let address = text.range.start.wrapping_add(slice.wrapping_sub(linked_start) as usize);
         let [first, len]: [usize; 2] = self.memory().read(address).ok()?;
         let pointer = |index| self.memory().read(first.wrapping_add(index * size_of::<usize>())).ok();
         (0..len.min(MAX_GOROUTINES)).map(pointer).collect()

@@ -8,7 +8,7 @@ use std::ops::Range;
 use iced_x86::{Instruction, Mnemonic, OpKind};
 use object::LittleEndian as Le;
 use object::elf::SHF_EXECINSTR;
-use object::read::elf::{FileHeader, SectionHeader};
+use object::read::elf::SectionHeader;
 
 use crate::elf::MappedFile;
 use crate::elf::functions::Function;
@@ -16,16 +16,24 @@ use crate::elf::go::{self, CHECKSUMMED};
 
 /// The functions of a file, without the stubs through which it calls its libraries. They do not overlap.
 pub(super) fn functions(file: &MappedFile) -> Vec<Function<'_>> {
-    let sections = file.elf().ok().and_then(|elf| elf.header.sections(Le, file.bytes()).ok()).unwrap_or_default();
-    let code = sections.iter().filter(|section| {
+    let sections = file.sections().unwrap_or_default();
+    let mut code = Vec::new();
+    for section in sections.iter() {
+        let is_executable = section.sh_flags(Le) & SHF_EXECINSTR == SHF_EXECINSTR;
         let has_stubs = sections.section_name(Le, section).is_ok_and(|name| name.starts_with(b".plt"));
-        section.sh_flags(Le) & SHF_EXECINSTR == SHF_EXECINSTR && !has_stubs
-    });
-    let code = Vec::from_iter(code.map(|it| it.sh_addr(Le)..it.sh_addr(Le).saturating_add(it.sh_size(Le))));
-    let (mut functions, mut end) = (file.functions(), 0);
+        if is_executable && !has_stubs {
+            let start = section.sh_addr(Le);
+            code.push(start..start.saturating_add(section.sh_size(Le)));
+        }
+    }
+
+    let mut functions = file.functions();
+    let mut previous_end = 0;
     functions.retain(|Function { addresses, .. }| {
-        let is_kept = addresses.start >= end && code.iter().any(|section| section.contains(&addresses.start));
-        end = if is_kept { addresses.end } else { end };
+        let is_kept = addresses.start >= previous_end && code.iter().any(|section| section.contains(&addresses.start));
+        if is_kept {
+            previous_end = addresses.end;
+        }
         is_kept
     });
     functions
@@ -35,9 +43,16 @@ pub(super) fn functions(file: &MappedFile) -> Vec<Function<'_>> {
 pub(super) fn blocks(file: &MappedFile, functions: &[Function<'_>]) -> Vec<Range<u64>> {
     let replaced = file.go_sites().map(go::Sites::replaced).unwrap_or_default();
     let is_checksummed = |it: &Function<'_>| it.symbol.is_some_and(|name| name.starts_with(CHECKSUMMED.as_bytes()));
-    let (mut runs, mut instructions, mut targets) = (Vec::<Range<u64>>::new(), Vec::new(), Vec::new());
+
+    // The first pass finds the runs of instructions that end with a branch or a call, and the targets of all branches.
+    let mut runs = Vec::<Range<u64>>::new();
+    let mut instructions = Vec::new();
+    let mut targets = Vec::new();
     for code in functions.iter().filter(|function| !is_checksummed(function)).filter_map(Function::pure_code) {
-        let (mut is_open, mut is_reachable) = (false, true);
+        // Whether the next instruction continues the last run.
+        let mut is_open = false;
+        // Whether the previous instruction can fall through to the next.
+        let mut is_reachable = true;
         for instruction in code {
             let (start, end) = (instruction.ip(), instruction.next_ip());
             let is_padding = match instruction.mnemonic() {
@@ -47,20 +62,28 @@ pub(super) fn blocks(file: &MappedFile, functions: &[Function<'_>]) -> Vec<Range
             };
             // The loader would overwrite the breakpoint of an instruction that it replaces.
             if is_padding || replaced.contains(&start) {
-                (is_open, is_reachable) = (false, !is_padding);
+                is_open = false;
+                is_reachable = !is_padding;
                 continue;
             }
+
             match runs.last_mut() {
                 Some(run) if is_open => run.end = end,
                 _ => runs.push(start..end),
             }
             instructions.push(start);
-            targets.extend(target_of(&instruction));
+            let target = target_of(&instruction);
+            if let Some(target) = target {
+                targets.push(target);
+            }
+
             is_reachable = !matches!(instruction.mnemonic(), Mnemonic::Jmp | Mnemonic::Ret | Mnemonic::Ud2);
-            let may_leave = matches!(instruction.mnemonic(), Mnemonic::Call | Mnemonic::Syscall);
-            is_open = is_reachable && !may_leave && target_of(&instruction).is_none();
+            let may_not_return = matches!(instruction.mnemonic(), Mnemonic::Call | Mnemonic::Syscall);
+            is_open = is_reachable && !may_not_return && target.is_none();
         }
     }
+
+    // The second pass begins a new block at each target.
     targets.sort_unstable();
     targets.dedup();
     // A branch may skip the prefix of an instruction, and a breakpoint after that prefix would corrupt it.
@@ -68,13 +91,15 @@ pub(super) fn blocks(file: &MappedFile, functions: &[Function<'_>]) -> Vec<Range
     split(runs, &targets)
 }
 
+/// The target of a direct jump or call.
 fn target_of(instruction: &Instruction) -> Option<u64> {
     (instruction.op0_kind() == OpKind::NearBranch64).then(|| instruction.near_branch_target())
 }
 
 /// Divides sorted ranges at sorted addresses.
 fn split(ranges: Vec<Range<u64>>, addresses: &[u64]) -> Vec<Range<u64>> {
-    let (mut parts, mut addresses) = (Vec::new(), addresses.iter().copied().peekable());
+    let mut parts = Vec::new();
+    let mut addresses = addresses.iter().copied().peekable();
     for Range { mut start, end } in ranges {
         while let Some(address) = addresses.next_if(|address| *address < end) {
             if address > start {

@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use crate::elf::functions::Function;
 use crate::elf::go::{FunctionTable, Line};
-use crate::elf::{Debug, MappedFile, debug_information};
+use crate::elf::{DebugContext, MappedFile, debug_information};
 
 /// The line tables of an executable. One that uses cgo may have both kinds.
 pub(super) struct LineTables<'a> {
     go: Option<FunctionTable<'a>>,
-    dwarf: Option<Debug<'a>>,
+    dwarf: Option<DebugContext<'a>>,
 }
 
 /// Some instructions, and their line. The lines of the calls by which they were inlined follow it, innermost first.
@@ -22,27 +22,36 @@ impl<'a> LineTables<'a> {
 
     /// The rows of a function, in the order of their addresses. An unknown file is empty, and an unknown line is 0.
     pub(super) fn rows(&self, function: &Function<'_>) -> Vec<Row<'_>> {
-        let rows = match function.is_go {
-            true => self.go.as_ref().and_then(|go| Some(go.rows(&go.function_at(function.addresses.start)?))),
-            false => self.dwarf.as_ref().and_then(|dwarf| dwarf_rows(dwarf, &function.addresses)),
+        let rows = if function.is_go {
+            self.go.as_ref().and_then(|table| go_rows(table, function.addresses.start))
+        } else {
+            self.dwarf.as_ref().and_then(|dwarf| dwarf_rows(dwarf, &function.addresses))
         };
         rows.unwrap_or_default()
     }
 }
 
-fn dwarf_rows<'a>(dwarf: &'a Debug<'_>, function: &Range<u64>) -> Option<Vec<Row<'a>>> {
-    let rows = dwarf.find_location_range(function.start, function.end).ok()?.map(|(start, len, _)| {
-        let (addresses, mut lines) = (start.max(function.start)..start.saturating_add(len).min(function.end), vec![]);
-        let mut frames = dwarf.find_frames(addresses.start).skip_all_loads().ok();
-        while let Some(Ok(Some(frame))) = frames.as_mut().map(addr2line::FrameIter::next) {
-            let (file, number) = frame.location.map_or((None, None), |location| (location.file, location.line));
-            lines.push(Line {
-                function: frame.function.map_or(&[], |function| function.name.slice()),
-                file: file.unwrap_or_default().as_bytes(),
-                number: number.unwrap_or(0),
-            });
+fn go_rows<'a>(table: &FunctionTable<'a>, start: u64) -> Option<Vec<Row<'a>>> {
+    let function = table.function_at(start)?;
+    Some(table.rows(&function))
+}
+
+fn dwarf_rows<'a>(dwarf: &'a DebugContext<'_>, function: &Range<u64>) -> Option<Vec<Row<'a>>> {
+    let mut rows = Vec::new();
+    for (start, len, _) in dwarf.find_location_range(function.start, function.end).ok()? {
+        let addresses = start.max(function.start)..start.saturating_add(len).min(function.end);
+        let mut lines = Vec::new();
+        if let Ok(mut frames) = dwarf.find_frames(addresses.start).skip_all_loads() {
+            while let Ok(Some(frame)) = frames.next() {
+                let (file, number) = frame.location.map_or((None, None), |location| (location.file, location.line));
+                lines.push(Line {
+                    function: frame.function.map_or(&[], |function| function.name.slice()),
+                    file: file.unwrap_or_default().as_bytes(),
+                    number: number.unwrap_or(0),
+                });
+            }
         }
-        (addresses, lines)
-    });
-    Some(rows.collect())
+        rows.push((addresses, lines));
+    }
+    Some(rows)
 }

@@ -33,7 +33,7 @@ pub(crate) struct OneShots {
     pub copy: File,
     /// The address of the simulator's own, writable mapping of the copy.
     address: usize,
-    /// For each block, the address that the file states for it.
+    /// The link-time address of each block, in ascending order.
     starts: Vec<u64>,
     /// One bit for each block that has been hit.
     hits: Vec<AtomicU64>,
@@ -54,12 +54,14 @@ impl CodeMeter {
 
 impl OneShots {
     fn new(file: &Arc<MappedFile>) -> Result<OneShots, LoadError> {
-        let (elf, original) = (file.elf()?, file.bytes());
+        let elf = file.elf()?;
+        let original = file.bytes();
         let starts = Vec::from_iter(blocks::blocks(file, &blocks::functions(file)).into_iter().map(|it| it.start));
+
         let denied = |error| LoadError::denied("a shared mapping of a memfd_create file for --coverage", &error);
         let copy = memory_file().map_err(denied)?;
         copy.set_len(original.len() as u64).map_err(denied)?;
-        // SAFETY: the kernel chooses free addresses.
+        // SAFETY: without `MAP_FIXED`, the kernel chooses addresses that are not in use.
         let address = unsafe {
             libc::mmap(0 as _, original.len(), PROT_READ | PROT_WRITE, libc::MAP_SHARED, copy.as_raw_fd(), 0)
         };
@@ -68,6 +70,8 @@ impl OneShots {
         }
         // SAFETY: the new mapping has this length, and nothing else refers to it yet.
         let bytes = unsafe { std::slice::from_raw_parts_mut(address.cast::<u8>(), original.len()) };
+
+        // Programs map whole pages, so the copy also needs the bytes around each executable segment.
         for load in elf.loads().filter(|load| load.p_flags(Le) & PF_X == PF_X) {
             let (start, len) = (load.p_offset(Le) as usize, load.p_filesz(Le) as usize);
             let end = (start + len).next_multiple_of(PAGE).min(original.len());
@@ -77,13 +81,15 @@ impl OneShots {
         for offset in starts.iter().filter_map(|start| elf.offset_of(*start)) {
             bytes[offset as usize] = HLT;
         }
+
         let hits = (0..starts.len().div_ceil(u64::BITS as usize)).map(|_| AtomicU64::new(0)).collect();
         Ok(OneShots { file: file.clone(), hash: hash_of(file), copy, address: address as usize, starts, hits })
     }
 
     /// The breakpoint of the block that begins at an offset in the file.
     pub(crate) fn at(&self, offset: u64) -> Option<OneShot<'_>> {
-        let block = self.starts.binary_search(&self.file.elf().ok()?.address_of(offset)?).ok()?;
+        let address = self.file.elf().ok()?.address_of(offset)?;
+        let block = self.starts.binary_search(&address).ok()?;
         Some(OneShot { all: self, block, offset: offset as usize })
     }
 
@@ -97,7 +103,7 @@ impl OneShots {
 
 impl Drop for OneShots {
     fn drop(&mut self) {
-        // SAFETY: the mapping is this value's, and no borrow of it is left.
+        // SAFETY: this value owns the mapping, and no borrow of it is left.
         unsafe { libc::munmap(self.address as _, self.file.bytes().len()) };
     }
 }
@@ -116,11 +122,14 @@ impl OneShot<'_> {
         self.all.file.bytes()[self.offset]
     }
 
-    /// Notes the hit, and restores the instruction in all pages that still follow the copy.
+    /// Records the hit, and restores the instruction in the copy. That reaches all processes, except those that have a
+    /// private version of the page.
     pub(crate) fn remove(&self) {
-        let (bits, original) = (u64::BITS as usize, self.original());
-        self.all.hits[self.block / bits].fetch_or(1 << (self.block % bits), Relaxed);
-        // SAFETY: the mapping is as long as the file, which has this offset. All stores to it are atomic by now.
+        const BITS: usize = u64::BITS as usize;
+        let original = self.original();
+        self.all.hits[self.block / BITS].fetch_or(1 << (self.block % BITS), Relaxed);
+        // SAFETY: the mapping is as long as the file, which has this offset. Since `OneShots::new` has returned, the
+        // simulator accesses the mapping only by these atomic stores.
         unsafe { AtomicU8::from_ptr((self.all.address + self.offset) as *mut u8) }.store(original, Relaxed);
     }
 }

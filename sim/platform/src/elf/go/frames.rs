@@ -1,4 +1,6 @@
-//! The frames of Go code, which has no unwind tables and only compressed debug information.
+//! The functions and source files of Go code, for backtraces and to tell a program's own code from its libraries.
+//!
+//! They come from Go's table of functions, because Go code has no unwind tables, and its DWARF is compressed.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +8,13 @@ use super::FunctionTable;
 use super::pclntab::GoFunction;
 use crate::elf::Frame;
 
-/// How a [`Frame`] begins the path of a file of Go's standard library.
+/// The prefix that the path of a file of Go's standard library has in a [`Frame`].
 pub const GOROOT: &str = "$GOROOT/";
 
-/// A function that each program has, and its file in the standard library.
-const LANDMARK: (&str, &str) = ("runtime.main", "runtime/proc.go");
+// A function that each program has, and its file in the standard library. Its recorded path reveals the directory of
+// that library.
+const LANDMARK_FUNCTION: &str = "runtime.main";
+const LANDMARK_FILE: &str = "runtime/proc.go";
 
 /// The directories of the standard library in which goroutines usually wait or synchronize. With `-trimpath`, nothing
 /// but these names tells its files from those of a module.
@@ -18,7 +22,7 @@ const STANDARD: &str = "bufio context crypto database encoding fmt internal io l
                         syscall testing time vendor";
 
 impl<'a> FunctionTable<'a> {
-    /// The function at an address, after those that are inlined there.
+    /// The frames at an address, innermost first: the functions that are inlined there, and then `function` itself.
     pub(crate) fn frames(&self, function: &GoFunction<'a>, address: u64, is_in_executable: bool) -> Vec<Frame> {
         let root = self.standard_library().unwrap_or_default();
         let frames = self.lines(function, address).into_iter().map(|line| {
@@ -37,7 +41,7 @@ impl<'a> FunctionTable<'a> {
             let path = source_path(root, line.file);
             // The directory of a downloaded module has its version after an at sign.
             let is_dependency = path.starts_with(GOROOT) || path.contains("@v") || path.contains("/vendor/");
-            path.ends_with("_test.go") || path.ends_with(".go") && !is_dependency && !is_generated(&path)
+            path.ends_with("_test.go") || (path.ends_with(".go") && !is_dependency && !is_generated(&path))
         };
         self.functions().filter(is_own).map(|function| function.addresses.start).collect()
     }
@@ -45,9 +49,9 @@ impl<'a> FunctionTable<'a> {
     /// The directory that had the sources of the standard library, with a slash at its end.
     fn standard_library(&self) -> Option<&'a str> {
         *self.standard_library.get_or_init(|| {
-            let function = self.function_named(LANDMARK.0)?;
+            let function = self.function_named(LANDMARK_FUNCTION)?;
             let line = self.lines(&function, function.addresses.start).pop()?;
-            str::from_utf8(line.file).ok()?.strip_suffix(LANDMARK.1)
+            str::from_utf8(line.file).ok()?.strip_suffix(LANDMARK_FILE)
         })
     }
 }
@@ -60,9 +64,11 @@ pub fn is_generated(path: &str) -> bool {
 /// The path of a source file, which begins with [`GOROOT`] if it is below `root`, the directory of the standard
 /// library.
 fn source_path(root: &str, file: &[u8]) -> String {
-    let is_standard = |path: &&str| {
-        !root.is_empty() || STANDARD.split(' ').any(|name| path.split_once('/').is_some_and(|(top, _)| top == name))
-    };
     let path = String::from_utf8_lossy(file);
-    path.strip_prefix(root).filter(is_standard).map_or_else(|| path.to_string(), |path| format!("{GOROOT}{path}"))
+    let Some(relative) = path.strip_prefix(root) else { return path.into_owned() };
+
+    // With `-trimpath` the root is empty, so only the first directory of the path can tell.
+    let is_standard_directory = |(directory, _)| STANDARD.split(' ').any(|name| name == directory);
+    let is_standard = !root.is_empty() || relative.split_once('/').is_some_and(is_standard_directory);
+    if is_standard { format!("{GOROOT}{relative}") } else { path.into_owned() }
 }

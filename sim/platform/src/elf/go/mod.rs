@@ -1,4 +1,5 @@
-//! What a Go executable says about itself.
+//! Reads the tables that Go's linker puts into each executable, and finds the parts of the runtime that the loader
+//! needs.
 //!
 //! | file | contents |
 //! |---|---|

@@ -9,7 +9,7 @@ use std::ops::Range;
 use addr2line::gimli::{self, EndianSlice, Reader};
 use object::LittleEndian as Le;
 use object::elf::{FileHeader64, R_X86_64_RELATIVE};
-use object::read::elf::{FileHeader, Rela, SectionHeader, SectionTable};
+use object::read::elf::{Rela, SectionHeader, SectionTable};
 
 use crate::elf::MappedFile;
 
@@ -50,7 +50,8 @@ const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.
 /// The sections that may have `moduledata`.
 const MODULE_SECTIONS: [&str; 2] = [".go.module", ".noptrdata"];
 
-// The fields of the header, in words.
+// The offsets in words of `nfunc`, `funcnameOffset`, `cuOffset`, `filetabOffset`, `pctabOffset` and `pclnOffset` in
+// `pcHeader`.
 const FUNCTION_COUNT: usize = 1;
 const NAMES: usize = 4;
 const UNITS: usize = 5;
@@ -61,7 +62,7 @@ const FUNCTIONS: usize = 8;
 /// The offset of the field `text` of `moduledata`.
 const MODULE_TEXT: u64 = 8 * 22;
 
-// The fields of `_func`, in units of four bytes.
+// The offsets of `nameOff`, `pcsp`, `pcfile`, `pcln`, `npcdata` and `cuOffset` in `_func`, in units of four bytes.
 const NAME: usize = 1;
 const STACK_TABLE: usize = 4;
 const FILE_TABLE: usize = 5;
@@ -80,23 +81,26 @@ const ENDS_STACK: u8 = 0b11;
 /// The most calls that are followed within one function. It ends a cycle in a damaged table.
 const MAX_INLINED: usize = 64;
 
-/// Returns what the table in a field of `_func` has for an address.
+/// Looks up an address in one of a function's pc-value tables, which is given by the index of its field in `_func`.
 type Lookup<'a> = &'a dyn Fn(usize, u64) -> Option<usize>;
 
 type Sections<'a> = SectionTable<'a, FileHeader64<Le>>;
 
-/// The table of one executable. All addresses are those that the file states.
+/// The table of one executable. All addresses are link-time addresses.
 pub(crate) struct FunctionTable<'a> {
     file: &'a MappedFile,
     sections: Sections<'a>,
     format: &'static Format,
     /// The table from its header on.
     bytes: &'a [u8],
-    /// The addresses of `moduledata` and of the first function.
+    /// The address of `moduledata`.
     module: u64,
+    /// The address from which the offsets of the functions count.
     text: u64,
+    /// The number of functions.
     count: usize,
-    /// For each function its offset in the text, and the offset of its description from here. Then the end of the text.
+    /// The runtime's `functab`. Each function has two numbers of four bytes: its offset from `text`, and the offset of
+    /// its `_func` in this slice. A final number is the offset at which the last function ends.
     functions: &'a [u8],
     /// The data that the offsets of `funcdata` refer to.
     function_data: OnceCell<Option<&'a [u8]>>,
@@ -120,6 +124,7 @@ pub(crate) struct Line<'a> {
     pub number: u32,
 }
 
+/// Reads the element with this index from an array of little-endian numbers of `N` bytes.
 fn number<const N: usize>(bytes: &[u8], index: usize) -> Option<usize> {
     let bytes = bytes.get(index.checked_mul(N)?..)?.first_chunk::<N>()?;
     Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
@@ -135,37 +140,54 @@ fn relocated<'a>(file: &'a MappedFile, sections: &Sections<'a>) -> impl Iterator
 
 /// The pointer at an address, as it would be if the file were loaded at 0.
 fn pointer_at(file: &MappedFile, sections: &Sections<'_>, address: u64) -> Option<u64> {
-    let stored = || Some(number::<8>(file.elf().ok()?.bytes_at(file, address)?, 0)? as u64);
-    relocated(file, sections).find(|(at, _)| *at == address).map(|(_, value)| value).or_else(stored)
+    if let Some((_, value)) = relocated(file, sections).find(|(at, _)| *at == address) {
+        return Some(value);
+    }
+    let bytes = file.elf().ok()?.bytes_at(file, address)?;
+    Some(number::<8>(bytes, 0)? as u64)
 }
 
 /// The address of `moduledata`, which begins with a pointer to the header of the table.
 fn find_module(file: &MappedFile, sections: &Sections<'_>, header: u64) -> Option<u64> {
     let stored = |name: &str| {
         let (_, section) = sections.section_by_name(Le, name.as_bytes())?;
-        let words = section.data(Le, file.bytes()).ok()?.as_chunks().0;
-        section.sh_addr(Le).checked_add(8 * words.iter().position(|word| *word == header.to_le_bytes())? as u64)
+        let (words, _) = section.data(Le, file.bytes()).ok()?.as_chunks();
+        let index = words.iter().position(|word| *word == header.to_le_bytes())?;
+        section.sh_addr(Le).checked_add(8 * index as u64)
     };
     let by_relocation = || relocated(file, sections).find(|(_, value)| *value == header).map(|(at, _)| at);
     MODULE_SECTIONS.into_iter().find_map(stored).or_else(by_relocation)
 }
 
+/// Searches a section for the header of the table, and returns the offset and the format of the first one.
+fn find_header(section: &[u8]) -> Option<(usize, &'static Format)> {
+    let (words, _) = section.as_chunks::<8>();
+    for (index, word) in words.iter().enumerate() {
+        if let Some(format) = FORMATS.iter().find(|format| format.header == *word) {
+            return Some((8 * index, format));
+        }
+    }
+    None
+}
+
 impl<'a> FunctionTable<'a> {
     /// The table of an executable, unless Go has not built it or its format is unknown.
     pub(crate) fn of(file: &'a MappedFile) -> Option<FunctionTable<'a>> {
-        let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
+        let sections = file.sections()?;
         let named = |name: &str| sections.section_by_name(Le, name.as_bytes()).map(|(_, section)| section);
+        // Only Go executables have this section, so no other file is searched for a header.
         named(".go.buildinfo")?;
+
         let (address, bytes, format) = SECTIONS.into_iter().filter_map(named).find_map(|section| {
             let bytes = section.data(Le, file.bytes()).ok()?;
-            let format_at = |(index, word)| Some((8 * index, FORMATS.iter().find(|format| format.header.eq(word))?));
-            let (offset, format) = bytes.as_chunks::<8>().0.iter().enumerate().find_map(format_at)?;
-            Some((section.sh_addr(Le).checked_add(offset as u64)?, &bytes[offset..], format))
+            let (offset, format) = find_header(bytes)?;
+            let address = section.sh_addr(Le).checked_add(offset as u64)?;
+            Some((address, &bytes[offset..], format))
         })?;
         let module = find_module(file, &sections, address)?;
         let text = pointer_at(file, &sections, module.checked_add(MODULE_TEXT)?)?;
-        let (count, functions) = (number::<8>(bytes, FUNCTION_COUNT)?, bytes.get(number::<8>(bytes, FUNCTIONS)?..)?);
-        let (function_data, standard_library) = Default::default();
+        let count = number::<8>(bytes, FUNCTION_COUNT)?;
+        let functions = bytes.get(number::<8>(bytes, FUNCTIONS)?..)?;
         Some(FunctionTable {
             file,
             sections,
@@ -175,20 +197,22 @@ impl<'a> FunctionTable<'a> {
             text,
             count,
             functions,
-            function_data,
-            standard_library,
+            function_data: OnceCell::new(),
+            standard_library: OnceCell::new(),
         })
     }
 
-    /// One of the parts that the header lists, from an offset on.
+    /// The bytes from `offset` on in one of the subtables. `field` is the field of the header that locates it.
     fn part(&self, field: usize, offset: usize) -> Option<&'a [u8]> {
         self.bytes.get(number::<8>(self.bytes, field)?.checked_add(offset)?..)
     }
 
+    /// The NUL-terminated string at an offset in one of the subtables.
     fn string(&self, field: usize, offset: usize) -> Option<&'a [u8]> {
         self.part(field, offset)?.split(|byte| *byte == 0).next()
     }
 
+    /// The address at which the function with this index begins, and the previous one ends.
     fn entry(&self, index: usize) -> Option<u64> {
         self.text.checked_add(number::<4>(self.functions, index.checked_mul(2)?)? as u64)
     }
@@ -214,53 +238,71 @@ impl<'a> FunctionTable<'a> {
     }
 
     pub(crate) fn function_at(&self, address: u64) -> Option<GoFunction<'a>> {
-        let entries = self.functions.as_chunks::<8>().0.get(..self.count)?;
+        let (entries, _) = self.functions.as_chunks::<8>();
+        let entries = entries.get(..self.count)?;
         let offset = address.checked_sub(self.text)? as usize;
         let after = entries.partition_point(|entry| number::<4>(entry, 0) <= Some(offset));
         self.function(after.checked_sub(1)?).filter(|function| function.addresses.contains(&address))
     }
 
-    /// The values of a table of a function, each with the address at which it ends. The field of `_func` with this
-    /// index has the offset of the table, which consists of pairs of varints: the change of the value in zigzag
-    /// encoding, and that of the address.
+    /// Decodes a pc-value table of a function, like the runtime's `step`. Returns each value with the address at which
+    /// it ceases to apply. `field` is the field of `_func` that has the offset of the table, or 0 if there is none.
+    ///
+    /// The table consists of pairs of varints: the change of the value in zigzag encoding, and that of the address. The
+    /// value begins at -1.
     fn table(&self, function: &GoFunction<'_>, field: usize) -> impl Iterator<Item = (u64, i64)> {
         let offset = number::<4>(function.description, field).filter(|offset| *offset != 0);
         let bytes = offset.and_then(|offset| self.part(VALUES, offset)).unwrap_or_default();
-        let (mut pairs, start) = (EndianSlice::new(bytes, gimli::LittleEndian), function.addresses.start);
-        let (mut value, mut end) = (-1i64, start);
+        let mut pairs = EndianSlice::new(bytes, gimli::LittleEndian);
+        let start = function.addresses.start;
+        let mut value = -1i64;
+        let mut end = start;
         std::iter::from_fn(move || {
-            let change = pairs.read_uleb128().ok().filter(|change| *change != 0 || end == start)?;
-            value = value.checked_add((change >> 1) as i64 ^ -((change & 1) as i64))?;
+            let zigzag = pairs.read_uleb128().ok()?;
+            // A change of 0 ends the table, except in the first pair.
+            if zigzag == 0 && end != start {
+                return None;
+            }
+            let change = ((zigzag >> 1) as i64) ^ -((zigzag & 1) as i64);
+            value = value.checked_add(change)?;
             end = end.checked_add(pairs.read_uleb128().ok()?)?;
             Some((end, value))
         })
     }
 
-    /// What a table of a function has for an address.
+    /// The value that a pc-value table of a function has for an address.
     fn signed_value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<i64> {
         self.table(function, field).find(|(end, _)| address < *end).map(|(_, value)| value)
     }
 
+    /// Like [`FunctionTable::signed_value`], but a negative value, which stands for "none", gives `None`.
     fn value(&self, function: &GoFunction<'_>, field: usize, address: u64) -> Option<usize> {
         self.signed_value(function, field, address)?.try_into().ok()
     }
 
-    /// The field of `_func` that has the offset of one of its optional tables.
+    /// The field that has the offset of the `pcdata` table with this index, if the function has that table. These
+    /// offsets follow the fixed part of `_func`.
     fn optional_table(&self, function: &GoFunction<'_>, index: usize) -> Option<usize> {
-        (index < number::<4>(function.description, TABLE_COUNT)?).then_some(self.format.function_size / 4 + index)
+        let count = number::<4>(function.description, TABLE_COUNT)?;
+        (index < count).then_some(self.format.function_size / 4 + index)
     }
 
     /// Whether the runtime refuses to preempt a goroutine at an instruction, as it does within a write barrier.
     pub(crate) fn is_unsafe_point(&self, address: u64) -> bool {
+        /// `UnsafePointSafe`.
         const SAFE: i64 = -1;
-        let kind = |function| self.signed_value(&function, self.optional_table(&function, UNSAFE_POINT)?, address);
-        self.function_at(address).and_then(kind).is_some_and(|kind| kind != SAFE)
+        let Some(function) = self.function_at(address) else { return false };
+        let Some(field) = self.optional_table(&function, UNSAFE_POINT) else { return false };
+        self.signed_value(&function, field, address).is_some_and(|kind| kind != SAFE)
     }
 
     /// The distance from the stack pointer to the return address at an instruction, if the function has a caller there.
     pub(crate) fn frame_size(&self, function: &GoFunction<'_>, address: u64) -> Option<usize> {
         let flags = function.description.get(self.format.function_size - 3)?;
-        self.value(function, STACK_TABLE, address).filter(|_| flags & ENDS_STACK == 0)
+        if flags & ENDS_STACK != 0 {
+            return None;
+        }
+        self.value(function, STACK_TABLE, address)
     }
 
     /// The source line of an instruction, followed by those of the calls by which it was inlined into its function.
@@ -275,8 +317,11 @@ impl<'a> FunctionTable<'a> {
         let tables = Vec::from_iter(fields.map(|field| (field, Vec::from_iter(self.table(function, field)))));
         let value = |field, address| {
             let (_, table) = tables.iter().find(|(known, _)| *known == field)?;
-            table.get(table.partition_point(|(end, _)| *end <= address))?.1.try_into().ok()
+            let (_, value) = table.get(table.partition_point(|(end, _)| *end <= address))?;
+            usize::try_from(*value).ok()
         };
+
+        // A new row begins wherever the value of any table changes.
         let ends = tables.iter().flat_map(|(_, table)| table).map(|(end, _)| *end);
         let mut bounds = Vec::from_iter(ends.chain([function.addresses.start]));
         bounds.sort_unstable();
@@ -284,20 +329,25 @@ impl<'a> FunctionTable<'a> {
         bounds.windows(2).map(|pair| (pair[0]..pair[1], self.lines_by(function, pair[0], &value))).collect()
     }
 
+    /// Like [`FunctionTable::lines`], but reads the tables through `value`.
     fn lines_by(&self, function: &GoFunction<'a>, mut address: u64, value: Lookup<'_>) -> Vec<Line<'a>> {
         let mut lines = Vec::new();
         for _ in 0..MAX_INLINED {
-            let inlined = self.inlined_call(function, address, value);
-            lines.extend(self.line(function, inlined.map_or(function.name, |(name, _)| name), address, value));
-            let Some((_, call)) = inlined else { break };
+            let Some((name, call)) = self.inlined_call(function, address, value) else {
+                lines.extend(self.line(function, function.name, address, value));
+                break;
+            };
+            lines.extend(self.line(function, name, address, value));
             address = call;
         }
         lines
     }
 
     fn line(&self, function: &GoFunction<'_>, name: &'a [u8], address: u64, value: Lookup<'_>) -> Option<Line<'a>> {
+        // Files are numbered within each compilation unit, and the table of units has the offsets of their names.
         let index = number::<4>(function.description, UNIT)? + value(FILE_TABLE, address)?;
-        let file = self.string(FILES, number::<4>(self.part(UNITS, 0)?, index)?)?;
+        let name_offset = number::<4>(self.part(UNITS, 0)?, index)?;
+        let file = self.string(FILES, name_offset)?;
         Some(Line { function: name, file, number: value(LINE_TABLE, address)? as u32 })
     }
 
@@ -306,13 +356,17 @@ impl<'a> FunctionTable<'a> {
         let Format { function_size, inlined_size, inlined_name, module_gofunc, .. } = *self.format;
         let tables = number::<4>(function.description, TABLE_COUNT)?;
         let index = value(self.optional_table(function, INLINED_INDEX)?, address)?;
+        // The offsets of `funcdata` follow those of the `pcdata` tables.
         let tree = number::<4>(function.description, function_size / 4 + tables + INLINED_TREE)?;
         let data = (*self.function_data.get_or_init(|| {
             let start = pointer_at(self.file, &self.sections, self.module.checked_add(module_gofunc)?)?;
             self.file.elf().ok()?.bytes_at(self.file, start)
         }))?;
+
+        // These bytes begin with the name of an `inlinedCall`, and continue with its `parentPc`.
         let call = data.get(tree + index.checked_mul(inlined_size)? + inlined_name..)?;
         let parent = function.addresses.start.checked_add(number::<4>(call, 1)? as u64)?;
-        Some((self.string(NAMES, number::<4>(call, 0)?)?, parent)).filter(|_| function.addresses.contains(&parent))
+        let name = self.string(NAMES, number::<4>(call, 0)?)?;
+        function.addresses.contains(&parent).then_some((name, parent))
     }
 }

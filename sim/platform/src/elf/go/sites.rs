@@ -1,5 +1,7 @@
 //! The places in a Go executable that the loader changes or reads.
 
+use std::ops::Range;
+
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic};
 use rangemap::RangeSet;
 
@@ -30,9 +32,12 @@ pub enum TestEvent {
     Exit,
 }
 
-/// The function that begins at each of these moments. Only a test executable has the first.
+/// A function that only a test executable has.
+const TEST_FAIL: &str = "testing.(*common).Fail";
+
+/// The function that begins at each of these moments.
 const TEST_EVENTS: [(&str, TestEvent); 4] = [
-    ("testing.(*common).Fail", TestEvent::Failure),
+    (TEST_FAIL, TestEvent::Failure),
     ("testing.(*M).Run", TestEvent::Start),
     ("testing.(*M).startAlarm.func1", TestEvent::Timeout),
     ("os.Exit", TestEvent::Exit),
@@ -41,20 +46,21 @@ const TEST_EVENTS: [(&str, TestEvent); 4] = [
 /// The function through which Go calls its race detector.
 const RACE_DETECTOR: &str = "runtime.racecall";
 
-/// The beginning of the names in the cryptographic module, which verifies a checksum of its code. It must therefore
+/// The prefix of the names in the cryptographic module, which verifies a checksum of its code. It must therefore
 /// have no breakpoints.
 pub(crate) const CHECKSUMMED: &str = "crypto/internal/fips140";
 
-/// The beginnings of the names of the functions that are searched for `syscall` instructions.
+/// The prefixes of the names of the functions that are searched for `syscall` instructions.
 const WITH_CALLS: [&str; 4] = ["runtime.", "syscall.", "runtime/internal/syscall", "internal/runtime/syscall"];
 
+/// The opcode of `call` with a displacement of 32 bits.
 pub(crate) const CALL: u8 = 0xE8;
 pub(crate) const SYSCALL: [u8; 2] = [0x0F, 0x05];
 
 /// The length of a call or a jump with a displacement of 32 bits.
 pub(crate) const BRANCH_LEN: usize = 5;
 
-/// What is to be changed in an executable, by the addresses that the file states.
+/// The places in an executable that the loader changes or reads, by their link-time addresses.
 #[derive(Debug)]
 pub(crate) struct Sites {
     /// The address of the moves in front of each `syscall`, and their bytes.
@@ -88,33 +94,21 @@ impl Sites {
         let bytes = file.elf().ok()?.bytes_at(file, code.start)?.get(..code.end.checked_sub(code.start)? as usize)?;
         let code = code.start as usize..code.end as usize;
         let entry = |name| table.function_named(name).map(|function| function.addresses.start);
-        let has_tests = entry(TEST_EVENTS[0].0).is_some();
-        let test_events = TEST_EVENTS.into_iter().filter(|_| has_tests);
-        let test_events = test_events.filter_map(|(name, event)| Some((entry(name)?, event))).collect();
-        // A server works only as fast as its simulated clients ask.
-        let names = WAITING.into_iter().chain(has_tests.then_some(ALLOCATING));
-        let find = |(name, steps)| Some(Counted { address: entry(name)? as usize, steps });
-        let functions = Vec::from_iter(names.filter_map(find));
-        // No decoder is needed: other bytes look like a call of exactly this function with a chance of 2⁻⁴⁰.
-        let call_at = |(site, bytes): (usize, &[u8])| {
-            let [CALL, displacement @ ..] = bytes else { return None };
-            let displacement = i32::from_le_bytes(displacement.try_into().ok()?);
-            let target = (site + BRANCH_LEN).wrapping_add_signed(displacement as isize);
-            functions.iter().find(|function| function.address == target).map(|function| (site, *function))
-        };
-        let counted = code.clone().zip(bytes.windows(BRANCH_LEN)).filter_map(call_at).collect();
+        let has_tests = entry(TEST_FAIL).is_some();
 
-        let has_calls = |name: &[u8]| WITH_CALLS.iter().any(|start| name.starts_with(start.as_bytes()));
-        let moves_at = |address: usize| {
-            let (before, after) = bytes.split_at_checked(address.checked_sub(code.start)?)?;
-            let moves = moves_before(before.last_chunk().filter(|_| after.starts_with(&SYSCALL))?)?;
-            Some((address - moves.len(), moves.to_vec()))
-        };
-        let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
-        let calls = searched.filter_map(|address| moves_at(address as usize)).collect();
+        let mut test_events = Vec::new();
+        let mut counted_names = Vec::from(WAITING);
+        if has_tests {
+            test_events.extend(TEST_EVENTS.into_iter().filter_map(|(name, event)| Some((entry(name)?, event))));
+            // Only a test needs this. A server works only as fast as its simulated clients ask.
+            counted_names.push(ALLOCATING);
+        }
+        let find = |(name, steps)| Some(Counted { address: entry(name)? as usize, steps });
+        let counted_functions = Vec::from_iter(counted_names.into_iter().filter_map(find));
+
         Some(Sites {
-            calls,
-            counted,
+            counted: counted_calls(&code, bytes, &counted_functions),
+            calls: system_calls(&table, &code, bytes),
             test_events,
             sleep: entry("time.Sleep"),
             all_goroutines: all_goroutines(&table, file),
@@ -131,10 +125,47 @@ impl Sites {
     }
 }
 
+/// Finds the calls of some functions in `bytes`, the code at the addresses `code`.
+///
+/// It needs no decoder: other bytes look like a call of a particular function with a chance of 2⁻⁴⁰.
+fn counted_calls(code: &Range<usize>, bytes: &[u8], functions: &[Counted]) -> Vec<(usize, Counted)> {
+    let mut calls = Vec::new();
+    for (site, window) in code.clone().zip(bytes.windows(BRANCH_LEN)) {
+        let &[CALL, a, b, c, d] = window else { continue };
+        let displacement = i32::from_le_bytes([a, b, c, d]);
+        let target = (site + BRANCH_LEN).wrapping_add_signed(displacement as isize);
+        if let Some(function) = functions.iter().find(|function| function.address == target) {
+            calls.push((site, *function));
+        }
+    }
+    calls
+}
+
+/// Finds the `syscall` instructions of the standard library in `bytes`, the code at the addresses `code`. Returns the
+/// address and the bytes of the [moves](moves_before) in front of each.
+fn system_calls(table: &FunctionTable<'_>, code: &Range<usize>, bytes: &[u8]) -> Vec<(usize, Vec<u8>)> {
+    let has_calls = |name: &[u8]| WITH_CALLS.iter().any(|prefix| name.starts_with(prefix.as_bytes()));
+    let moves_at = |address: usize| {
+        let (before, after) = bytes.split_at_checked(address.checked_sub(code.start)?)?;
+        if !after.starts_with(&SYSCALL) {
+            return None;
+        }
+        let moves = moves_before(before.last_chunk()?)?;
+        Some((address - moves.len(), moves.to_vec()))
+    };
+    let searched = table.functions().filter(|it| has_calls(it.name)).flat_map(|it| it.addresses);
+    searched.filter_map(|address| moves_at(address as usize)).collect()
+}
+
 /// The instructions that load the registers of a system call and end just before its `syscall`, if they are one of the
-/// forms that Go's assembly uses. None of them depends on its own address.
+/// forms that Go's assembly uses.
+///
+/// `syscall` itself is too short for a jump to a stub, so the jump replaces these instructions. Each form has at least
+/// [`BRANCH_LEN`] bytes, and none depends on its own address.
 fn moves_before(before: &[u8; 7]) -> Option<&[u8]> {
+    /// With this prefix, the opcode of `mov eax` would load r8d.
     const REX_B: u8 = 0x41;
+    // The instruction ends with an immediate of 32 bits whose value is below 512.
     let loads_number = matches!(before, [.., 0 | 1, 0, 0]);
     match before {
         // `mov rsi, rcx; mov rdi, rbx`, in `Syscall6`.
