@@ -4,8 +4,8 @@
 //! parent, and any process may ask for [common](crate::base::COMMON) ones, as each executable does that is not
 //! position-independent. Such a range of addresses is a [`Window`], and the mappings that one process has there are its
 //! [`Bank`]. Before a process runs, or the simulator touches its memory, its banks are shown. The mappings of other
-//! processes that are in its way are then *parked* at other addresses. So a system call crosses nothing, and only a
-//! switch between two users of the same addresses has a cost.
+//! processes that are in its way are then *parked* at other addresses. So a system call stays within this process,
+//! and only a switch between two users of the same addresses has a cost.
 //!
 //! A bank consists of [`Segment`]s. Banks share the segments that neither has changed, such as all code, and those stay
 //! where they are in a switch. The first store to a shared segment copies it.
@@ -32,7 +32,7 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::{Rc, Weak};
 
-pub(crate) use pages::{Parking, allocated, checked, map_zeros, protect, relocate, remap_in_parts, unmap};
+pub(crate) use pages::{Parking, check_errno, check_mapping, map_zeros, protect, relocate, remap_in_parts, unmap};
 use rangemap::{RangeMap, RangeSet};
 use segment::Segment;
 
@@ -41,22 +41,30 @@ use crate::base::{Area, Backing, intersection};
 /// Addresses that several processes use.
 pub(crate) struct Window {
     parking: Rc<Parking>,
+    /// The bank that was last shown.
     shown: RefCell<Weak<Bank>>,
     /// The segments that are in the window although the shown bank does not have them, sorted by their addresses.
     bystanders: RefCell<Vec<Bystander>>,
 }
 
-/// The first address of a segment, and the segment unless its last bank has dropped it.
-type Bystander = (usize, Weak<Segment>);
+/// A segment of another bank that can stay in the window, because it is not in the way of the shown bank.
+struct Bystander {
+    /// The first address of the segment, by which bystanders are sorted.
+    start: usize,
+    /// The segment, unless its last bank has dropped it.
+    segment: Weak<Segment>,
+}
+
+impl Bystander {
+    fn new(segment: &Rc<Segment>) -> Bystander {
+        Bystander { start: segment.range.start, segment: Rc::downgrade(segment) }
+    }
+}
 
 impl Window {
     pub(crate) fn new(parking: Rc<Parking>) -> Rc<Window> {
         Rc::new(Window { parking, shown: RefCell::default(), bystanders: RefCell::default() })
     }
-}
-
-fn bystander(segment: &Rc<Segment>) -> Bystander {
-    (segment.range.start, Rc::downgrade(segment))
 }
 
 /// The mappings that one process has in a window.
@@ -76,7 +84,9 @@ impl Bank {
 
     /// A bank with the same contents. Nothing is copied until one of the two is changed.
     pub(crate) fn fork(&self) -> Rc<Bank> {
-        self.segments.borrow().iter().for_each(|segment| segment.write_protect());
+        for segment in self.segments.borrow().iter() {
+            segment.write_protect();
+        }
         Rc::new(Bank { window: self.window.clone(), segments: self.segments.clone(), claims: self.claims.clone() })
     }
 
@@ -103,47 +113,63 @@ impl Bank {
         if self.is_shown() {
             return;
         }
-        match self.window.shown.replace(Rc::downgrade(self)).upgrade() {
+        let previous = self.window.shown.replace(Rc::downgrade(self));
+        match previous.upgrade() {
             Some(previous) => self.make_way(&previous.segments.borrow()),
             None => self.make_way(&[]),
         }
-        self.segments.borrow().iter().filter(|segment| segment.is_parked()).for_each(|segment| segment.unpark());
+
+        for segment in self.segments.borrow().iter() {
+            if segment.is_parked() {
+                segment.unpark();
+            }
+        }
     }
 
     /// Parks those of the bystanders and of the previous bank's segments that lie in this bank's claims. The others
     /// stay in the window, so that processes whose addresses differ cost each other no system call.
     fn make_way(&self, previous: &[Rc<Segment>]) {
         let mut bystanders = self.window.bystanders.borrow_mut();
-        let earlier = Vec::from_iter(bystanders.drain(..).filter_map(|(_, segment)| segment.upgrade()));
-        let (segments, claims) = (self.segments.borrow(), self.claims.borrow());
+        let earlier = Vec::from_iter(bystanders.drain(..).filter_map(|bystander| bystander.segment.upgrade()));
+        let segments = self.segments.borrow();
+        let claims = self.claims.borrow();
+
         for outgoing in [previous, &earlier] {
             // All three lists are sorted, so one pass over each is enough.
-            let (mut incoming, mut claims) = (segments.iter().peekable(), claims.iter().peekable());
+            let mut incoming = segments.iter().peekable();
+            let mut claims = claims.iter().peekable();
             for old in outgoing {
+                // Skip the segments that begin before `old`, and the claims that end before it.
                 while incoming.next_if(|new| new.range.start < old.range.start).is_some() {}
                 while claims.next_if(|claim| claim.end <= old.range.start).is_some() {}
+                let is_in_the_way = claims.peek().is_some_and(|claim| claim.start < old.range.end);
+
                 match incoming.peek() {
+                    // This bank shares the segment, so it stays.
                     Some(new) if Rc::ptr_eq(new, old) => {}
                     Some(new) if old.can_exchange_with(new) => old.exchange_with(new),
-                    _ if claims.peek().is_some_and(|claim| claim.start < old.range.end) => old.park(),
-                    _ => bystanders.push(bystander(old)),
+                    _ if is_in_the_way => old.park(),
+                    _ => bystanders.push(Bystander::new(old)),
                 }
             }
         }
-        bystanders.sort_by_key(|(start, _)| *start);
+        bystanders.sort_by_key(|bystander| bystander.start);
     }
 
-    /// The indices of the segments that have a part of a range.
+    /// The indices of the segments that overlap a range.
     fn overlapping(&self, range: &Range<usize>) -> Range<usize> {
         let segments = self.segments.borrow();
         let first = segments.partition_point(|segment| segment.range.end <= range.start);
-        first..segments.partition_point(|segment| segment.range.start < range.end).max(first)
+        let end = segments.partition_point(|segment| segment.range.start < range.end);
+        first..end.max(first)
     }
 
-    /// Allows the stores to a range that only [`Bank::fork`] has forbidden. Returns whether there were any.
+    /// Makes the segments in a range writable again that [`Bank::fork`] has write-protected, and copies those that are
+    /// still shared. Returns whether any segment was write-protected.
     pub(crate) fn copy_on_write(&self, range: &Range<usize>) -> bool {
         assert!(self.is_shown(), "a process stores to a bank that is not shown");
-        let (indices, mut has_changed) = (self.overlapping(range), false);
+        let indices = self.overlapping(range);
+        let mut has_changed = false;
         for segment in self.segments.borrow_mut()[indices].iter_mut().filter(|it| it.is_write_protected()) {
             Segment::unshare(segment);
             has_changed = true;
@@ -151,17 +177,26 @@ impl Bank {
         has_changed
     }
 
-    /// Prepares a change of the mappings in a range: they are then this bank's alone, and belong to no segment. Returns
-    /// the range to [attach](Bank::attach) afterwards.
+    /// Prepares a change of the mappings in a range. It copies the shared segments there, and removes all segments
+    /// there from the bank, but leaves their pages mapped. Returns the range to [attach](Bank::attach) after the
+    /// change, which also covers all of these segments.
     pub(crate) fn detach(&self, range: &Range<usize>) -> Range<usize> {
         assert!(self.is_shown(), "a process changes a bank that is not shown");
-        let (mut indices, mut segments) = (self.overlapping(range), self.segments.borrow_mut());
+        let mut indices = self.overlapping(range);
+        let mut segments = self.segments.borrow_mut();
+
         // A heap that grows in steps should stay one segment, so the neighbours are taken too if that copies nothing.
-        let is_neighbour = |segment: &Rc<Segment>| {
-            Rc::strong_count(segment) == 1 && (segment.range.end == range.start || segment.range.start == range.end)
+        let is_unshared_neighbour = |segment: &Rc<Segment>| {
+            let is_adjacent = segment.range.end == range.start || segment.range.start == range.end;
+            is_adjacent && Rc::strong_count(segment) == 1
         };
-        indices.start -= usize::from(segments[..indices.start].last().is_some_and(is_neighbour));
-        indices.end += usize::from(segments.get(indices.end).is_some_and(is_neighbour));
+        if segments[..indices.start].last().is_some_and(is_unshared_neighbour) {
+            indices.start -= 1;
+        }
+        if segments.get(indices.end).is_some_and(is_unshared_neighbour) {
+            indices.end += 1;
+        }
+
         let mut detached = range.clone();
         for mut segment in segments.drain(indices) {
             detached = detached.start.min(segment.range.start)..detached.end.max(segment.range.end);
@@ -171,14 +206,17 @@ impl Bank {
         detached
     }
 
-    /// Makes segments of the areas in a range that have none. The host must have mapped all of them.
+    /// Creates segments for the parts of `areas` that lie in a range and belong to no segment. The host must have
+    /// mapped all of these parts.
     pub(crate) fn attach(&self, range: &Range<usize>, areas: &RangeMap<usize, Area>) {
         assert!(self.is_shown(), "a process changes a bank that is not shown");
         let indices = self.overlapping(range);
         let attached = RangeSet::from_iter(self.segments.borrow()[indices].iter().map(|segment| segment.range.clone()));
         for gap in attached.gaps(range) {
             for (whole, area) in areas.overlapping(&gap).filter(|(_, area)| area.backing != Backing::Reserved) {
-                pieces(intersection(whole, &gap), whole.len(), area).for_each(|piece| self.add(piece, area.clone()));
+                for piece in pieces(intersection(whole, &gap), whole.len(), area) {
+                    self.add(piece, area.clone());
+                }
             }
         }
     }
@@ -186,19 +224,21 @@ impl Bank {
     /// Makes one segment of pages that the host has mapped.
     pub(crate) fn add(&self, range: Range<usize>, area: Area) {
         assert!(self.is_shown() && self.has_claimed(&range), "a process maps pages that are not its own");
-        let (indices, mut segments) = (self.overlapping(&range), self.segments.borrow_mut());
+        let indices = self.overlapping(&range);
+        let mut segments = self.segments.borrow_mut();
         assert!(indices.is_empty(), "two segments overlap");
         segments.insert(indices.start, Segment::new(range, area, self.window.parking.clone()));
     }
 }
 
-/// Divides a part of an area of `len` bytes. A store copies a whole segment, and a switch moves each one that was
-/// copied, so a large heap should be neither one segment nor very many.
-fn pieces(part: Range<usize>, len: usize, area: &Area) -> impl Iterator<Item = Range<usize>> {
+/// Divides a part of an area into the ranges of its segments. Only writable anonymous memory is divided. A store copies
+/// a whole segment, and a switch moves each one that was copied, so a large heap should be neither one segment nor very
+/// many.
+fn pieces(part: Range<usize>, area_len: usize, area: &Area) -> impl Iterator<Item = Range<usize>> {
     const MIN_PIECE: usize = 8 << 20;
     const MAX_PIECES: usize = 64;
     let is_heap = area.backing == Backing::Anonymous && area.protection & libc::PROT_WRITE != 0;
-    let step = if is_heap { (len / MAX_PIECES).next_power_of_two().max(MIN_PIECE) } else { len };
+    let step = if is_heap { (area_len / MAX_PIECES).next_power_of_two().max(MIN_PIECE) } else { area_len };
     part.clone().step_by(step).map(move |start| start..part.end.min(start + step))
 }
 
@@ -207,8 +247,8 @@ impl Drop for Bank {
         if self.is_shown() {
             // The segments that it shares with other banks stay where they are.
             let mut bystanders = self.window.bystanders.borrow_mut();
-            bystanders.extend(self.segments.get_mut().iter().map(bystander));
-            bystanders.sort_by_key(|(start, _)| *start);
+            bystanders.extend(self.segments.get_mut().iter().map(Bystander::new));
+            bystanders.sort_by_key(|bystander| bystander.start);
         }
     }
 }

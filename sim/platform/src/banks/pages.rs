@@ -1,4 +1,8 @@
-//! The operations of the host on the pages of programs, and the addresses at which those are parked.
+//! Wrappers of the host's system calls that map, move, protect and copy the pages of programs, and the allocator of the
+//! parking area.
+//!
+//! The wrappers are safe because [`program_pointer`] asserts that each range lies at addresses of programs, where there
+//! is no Rust value that they could invalidate.
 
 use std::alloc::{self, handle_alloc_error};
 use std::cell::RefCell;
@@ -18,11 +22,12 @@ use zerocopy::IntoBytes;
 use crate::arch;
 use crate::base::{FIXED, LoadError, PAGE, PARKING, SLOTTED, contains, is_common, memory_file};
 
-/// What one page table maps. Linux moves a whole table at once if both of its addresses are aligned.
+/// The number of bytes that one page table maps. Linux moves a whole table at once if both addresses are aligned.
 const PAGE_TABLE: usize = 2 << 20;
 
 /// The addresses for the segments that are not shown.
 pub(crate) struct Parking {
+    /// The addresses that are allocated to segments.
     taken: RefCell<RangeSet<usize>>,
     /// See proc_pid_pagemap(5).
     pagemap: RefCell<File>,
@@ -34,21 +39,25 @@ fn open_pagemap() -> Result<File, LoadError> {
 }
 
 impl Parking {
-    /// Checks that the host can switch banks. No other parking area may exist.
+    /// Creates the parking area, after checking that the host can switch banks. Only one may exist at a time.
     pub(crate) fn new() -> Result<Parking, LoadError> {
         let pagemap = RefCell::new(open_pagemap()?);
         let file = memory_file().map_err(|error| LoadError::denied("memfd_create", &error))?;
         let claim = |range: &Range<usize>| {
             let flags = MAP_PRIVATE | MAP_FIXED_NOREPLACE;
-            // SAFETY: the call replaces no mapping.
-            match unsafe { libc::mmap(range.start as _, range.len(), PROT_NONE, flags, file.as_raw_fd(), 0) } {
-                MAP_FAILED => {
-                    Err(LoadError::denied(&format!("the addresses {range:#x?}"), &io::Error::last_os_error()))
-                }
-                _ => Ok(()),
+            // SAFETY: with `MAP_FIXED_NOREPLACE`, the call replaces no existing mapping.
+            let mapped = unsafe { libc::mmap(range.start as _, range.len(), PROT_NONE, flags, file.as_raw_fd(), 0) };
+            if mapped == MAP_FAILED {
+                return Err(LoadError::denied(&format!("the addresses {range:#x?}"), &io::Error::last_os_error()));
             }
+            Ok(())
         };
-        claim(&FIXED).map(|()| unmap(&FIXED))?;
+
+        // The addresses of fixed executables must be free, and the host must allow mappings there.
+        claim(&FIXED)?;
+        unmap(&FIXED);
+
+        // The probe maps a file, because before Linux 5.13 `MREMAP_DONTUNMAP` worked only on anonymous memory.
         let probe = PARKING.start..PARKING.start + 2 * PAGE;
         claim(&probe)?;
         let moved = try_relocate(&(probe.start..probe.start + PAGE), probe.start + PAGE, MREMAP_DONTUNMAP);
@@ -60,15 +69,19 @@ impl Parking {
 
     /// Opens the pagemap again in the child of a fork(2), whose inherited descriptor still shows the parent.
     pub(crate) fn reopen_pagemap(&self) -> Result<(), LoadError> {
-        open_pagemap().map(|pagemap| drop(self.pagemap.replace(pagemap)))
+        self.pagemap.replace(open_pagemap()?);
+        Ok(())
     }
 
-    /// The first address of a place for these pages. An unused page follows, so that Linux merges no parked mappings.
+    /// Allocates room for these pages, and returns its first address. An unused page follows, so that Linux merges no
+    /// parked mappings.
     pub(super) fn allocate(&self, pages: &Range<usize>) -> usize {
         let alignment = if pages.len() >= PAGE_TABLE { PAGE_TABLE } else { PAGE };
         let place_in = |gap: Range<usize>| {
+            // Large mappings keep their offset within a page table, so that Linux can move whole tables.
             let start = gap.start + pages.start.wrapping_sub(gap.start) % alignment;
-            Some(start..start + pages.len() + PAGE).filter(|place| place.end <= gap.end)
+            let end = start + pages.len() + PAGE;
+            (end <= gap.end).then_some(start..end)
         };
         let mut taken = self.taken.borrow_mut();
         let place = taken.gaps(&PARKING).find_map(place_in).unwrap_or_else(|| out_of_memory(pages.len()));
@@ -76,6 +89,7 @@ impl Parking {
         place.start
     }
 
+    /// Frees the room of some parked pages, together with the unused page after them.
     pub(super) fn free(&self, place: Range<usize>) {
         self.taken.borrow_mut().remove(place.start..place.end + PAGE);
     }
@@ -86,14 +100,17 @@ impl Parking {
         const PRESENT: u64 = 1 << 63;
         const SWAPPED: u64 = 1 << 62;
         const OF_FILE: u64 = 1 << 61;
+        /// The number of entries that are read at a time.
         const BATCH: usize = 1 << 14;
         let is_private = |entry: &u64| entry & (PRESENT | SWAPPED) != 0 && entry & OF_FILE == 0;
+
         let mut address = from.start;
         while address < from.end {
             let mut entries = vec![0u64; BATCH.min((from.end - address) / PAGE)];
             let offset = (address / PAGE * size_of::<u64>()) as u64;
             let read = self.pagemap.borrow().read_exact_at(entries.as_mut_bytes(), offset);
             read.expect("a process can read its own pagemap");
+
             for run in entries.chunk_by(|one, next| is_private(one) == is_private(next)) {
                 let pages = address..address + run.len() * PAGE;
                 if is_private(&run[0]) {
@@ -105,17 +122,19 @@ impl Parking {
     }
 }
 
-/// The first of `len` bytes, which must lie where only programs have memory. No Rust value does.
-fn of_program(address: usize, len: usize) -> *mut libc::c_void {
+/// Converts an address to a pointer, and asserts that the `len` bytes there lie where only programs have memory.
+fn program_pointer(address: usize, len: usize) -> *mut libc::c_void {
     let range = address..address + len;
     assert!(len == 0 || contains(&SLOTTED, &range) || contains(&PARKING, &range) || is_common(&range));
     address as _
 }
 
 fn try_relocate(from: &Range<usize>, to: usize, flags: i32) -> Result<(), i32> {
-    let (len, flags) = (from.len(), flags | MREMAP_MAYMOVE | MREMAP_FIXED);
-    // SAFETY: neither range holds a Rust value.
-    allocated(unsafe { libc::mremap(of_program(from.start, len), len, len, flags, of_program(to, len)) }, len)
+    let len = from.len();
+    let flags = flags | MREMAP_MAYMOVE | MREMAP_FIXED;
+    // SAFETY: both ranges are checked to belong to programs, so they hold no Rust value.
+    let moved = unsafe { libc::mremap(program_pointer(from.start, len), len, len, flags, program_pointer(to, len)) };
+    check_mapping(moved, len)
 }
 
 /// Moves pages with their mapping, by mremap(2) with these further flags.
@@ -131,8 +150,8 @@ pub(crate) fn relocate(from: Range<usize>, to: usize, flags: i32) {
     }
 }
 
-/// mremap(2) for pages that are one mapping to their program, but that copies have made several on the host. The new
-/// range begins where the old one does, or does not overlap it.
+/// mremap(2) for pages that the program sees as one mapping, but that copy-on-write has split into several on the host.
+/// The new range must either begin where the old one does, or not overlap it.
 pub(crate) fn remap_in_parts(old: &Range<usize>, new: &Range<usize>) -> Result<(), i32> {
     let kept = old.len().min(new.len());
     if new.start != old.start {
@@ -140,33 +159,39 @@ pub(crate) fn remap_in_parts(old: &Range<usize>, new: &Range<usize>) -> Result<(
         relocate(old.start..old.start + kept, new.start, 0);
     }
     unmap(&(old.start + kept..old.end));
+
+    // Growing the last page that is kept extends its mapping to the end of the new range.
     let last = new.start + kept - PAGE..new.end;
-    // SAFETY: the range holds no Rust value, and the last page grows only within it.
-    allocated(unsafe { libc::mremap(of_program(last.start, last.len()), PAGE, last.len(), 0) }, last.len())
+    // SAFETY: the range is checked to belong to programs, so it holds no Rust value. The page grows only within it.
+    let grown = unsafe { libc::mremap(program_pointer(last.start, last.len()), PAGE, last.len(), 0) };
+    check_mapping(grown, last.len())
 }
 
 pub(crate) fn protect(range: &Range<usize>, protection: i32) {
-    // SAFETY: the range holds no Rust value.
-    let result = unsafe { libc::mprotect(of_program(range.start, range.len()), range.len(), protection) };
-    allocated(result as isize as _, range.len()).expect("the pages of a segment are mapped");
+    // SAFETY: the range is checked to belong to programs, so it holds no Rust value.
+    let result = unsafe { libc::mprotect(program_pointer(range.start, range.len()), range.len(), protection) };
+    check_mapping(result as isize as _, range.len()).expect("the pages of a segment are mapped");
 }
 
 pub(crate) fn unmap(range: &Range<usize>) {
-    // SAFETY: the range holds no Rust value.
-    unsafe { libc::munmap(of_program(range.start, range.len()), range.len()) };
+    // SAFETY: the range is checked to belong to programs, so it holds no Rust value.
+    unsafe { libc::munmap(program_pointer(range.start, range.len()), range.len()) };
 }
 
 /// Maps private zeros in place of whatever is there.
 pub(crate) fn map_zeros(range: &Range<usize>, protection: i32) -> Result<(), i32> {
-    let (len, flags) = (range.len(), MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED | libc::MAP_NORESERVE);
-    // SAFETY: the range holds no Rust value.
-    allocated(unsafe { libc::mmap(of_program(range.start, len), len, protection, flags, -1, 0) }, len)
+    let len = range.len();
+    let flags = MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED | libc::MAP_NORESERVE;
+    // SAFETY: the range is checked to belong to programs, so it holds no Rust value.
+    let mapped = unsafe { libc::mmap(program_pointer(range.start, len), len, protection, flags, -1, 0) };
+    check_mapping(mapped, len)
 }
 
 fn copy(from: &Range<usize>, to: usize) {
-    let [source, target] = [from.start, to].map(|address| of_program(address, from.len()));
-    // SAFETY: neither range holds a Rust value, and a fault only ends the copy. The advice saves a fault for each page,
-    // and a kernel may lack it.
+    let source = program_pointer(from.start, from.len());
+    let target = program_pointer(to, from.len());
+    // The advice only saves a page fault for each page. Older kernels lack it, so its result is ignored.
+    // SAFETY: both ranges are checked to belong to programs, so they hold no Rust value. A fault only ends the copy.
     let left = unsafe {
         libc::madvise(target, from.len(), libc::MADV_POPULATE_WRITE);
         arch::copy(target.cast(), source.cast(), from.len())
@@ -179,22 +204,28 @@ pub(super) fn exchange(one: Range<usize>, other: usize) {
     let mut buffer = [0u8; PAGE];
     let buffer = buffer.as_mut_ptr();
     for offset in (0..one.len()).step_by(PAGE) {
-        let [one, other] = [one.start, other].map(|start| of_program(start + offset, PAGE).cast::<u8>());
-        // SAFETY: the buffer has this length, the pages hold no Rust value, and a fault only ends a copy.
-        let copy = |(to, from)| unsafe { arch::copy(to, from, PAGE) } == 0;
-        if ![(buffer, one.cast_const()), (one, other), (other, buffer)].into_iter().all(copy) {
+        let one = program_pointer(one.start + offset, PAGE).cast::<u8>();
+        let other = program_pointer(other + offset, PAGE).cast::<u8>();
+        // SAFETY: each pointer is either the buffer, which has this length, or a page of a program, which holds no Rust
+        // value. A fault only ends the copy.
+        let copy_page = |to: *mut u8, from: *mut u8| unsafe { arch::copy(to, from, PAGE) } == 0;
+        if !copy_page(buffer, one) || !copy_page(one, other) || !copy_page(other, buffer) {
             return;
         }
     }
 }
 
-pub(crate) fn checked(result: i32) -> Result<(), i32> {
+/// Converts the result of a system call that returns -1 on failure. The error is the value of `errno`.
+pub(crate) fn check_errno(result: i32) -> Result<(), i32> {
     if result == -1 { Err(io::Error::last_os_error().raw_os_error().unwrap_or(EINVAL)) } else { Ok(()) }
 }
 
-/// A program must not learn that the host is out of memory: its run would depend on the host.
-pub(crate) fn allocated(result: *mut libc::c_void, len: usize) -> Result<(), i32> {
-    match checked(if result == libc::MAP_FAILED { -1 } else { 0 }) {
+/// Converts the result of a system call that maps `len` bytes, and returns `MAP_FAILED` (-1) on failure.
+///
+/// `ENOMEM` counts as a failed allocation of the simulator. A program must not learn that the host is out of memory,
+/// because its run would then depend on the host.
+pub(crate) fn check_mapping(result: *mut libc::c_void, len: usize) -> Result<(), i32> {
+    match check_errno(if result == libc::MAP_FAILED { -1 } else { 0 }) {
         Err(ENOMEM) => out_of_memory(len),
         result => result,
     }

@@ -16,7 +16,7 @@ const MAX_EXCHANGED: usize = 32 * PAGE;
 enum State {
     InWindow,
     Parked,
-    /// Its pages are in the window, and no longer its own.
+    /// Its pages are in the window, but the segment no longer owns them, and does not unmap them.
     Detached,
 }
 
@@ -35,14 +35,22 @@ pub(super) struct Segment {
 impl Segment {
     /// Takes over pages that are mapped in a window.
     pub(super) fn new(range: Range<usize>, area: Area, parking: Rc<Parking>) -> Rc<Segment> {
-        let (state, is_write_protected) = (Cell::new(State::InWindow), Cell::new(false));
-        Rc::new(Segment { range, area, state, is_write_protected, parking, parked_at: Cell::new(None) })
+        Rc::new(Segment {
+            range,
+            area,
+            state: Cell::new(State::InWindow),
+            is_write_protected: Cell::new(false),
+            parking,
+            parked_at: Cell::new(None),
+        })
     }
 
-    fn go(&self, from: State, to: State) {
+    /// Changes the state, and asserts what it was.
+    fn transition(&self, from: State, to: State) {
         assert_eq!(self.state.replace(to), from, "the segment at {:#x} is in the wrong place", self.range.start);
     }
 
+    /// Its addresses in the parking area, which the first call allocates.
     fn parked_range(&self) -> Range<usize> {
         let start = self.parked_at.get().unwrap_or_else(|| self.parking.allocate(&self.range));
         self.parked_at.set(Some(start));
@@ -54,22 +62,24 @@ impl Segment {
     }
 
     pub(super) fn park(&self) {
-        self.go(State::InWindow, State::Parked);
+        self.transition(State::InWindow, State::Parked);
         pages::relocate(self.range.clone(), self.parked_range().start, 0);
     }
 
     pub(super) fn unpark(&self) {
-        self.go(State::Parked, State::InWindow);
+        self.transition(State::Parked, State::InWindow);
         pages::relocate(self.parked_range(), self.range.start, 0);
     }
 
-    /// Lets its pages outlive it.
+    /// Gives up the ownership of its pages, so that they stay mapped when it is dropped.
     pub(super) fn leave_mapped(&self) {
-        self.go(State::InWindow, State::Detached);
+        self.transition(State::InWindow, State::Detached);
     }
 
-    /// Whether the two differ only in their bytes. The pages of a file that can change also differ in whether they
-    /// still follow that file.
+    /// Whether the two segments are small and differ only in their bytes, so that [`Segment::exchange_with`] applies.
+    ///
+    /// Private mappings of a file that can change are excluded. A page that was never written still shows later changes
+    /// of the file, and exchanging its bytes would end that.
     pub(super) fn can_exchange_with(&self, other: &Segment) -> bool {
         self.range.len() <= MAX_EXCHANGED
             && (&self.range, &self.area) == (&other.range, &other.area)
@@ -78,28 +88,29 @@ impl Segment {
             && !matches!(self.area.backing, Backing::File { can_change: true, .. })
     }
 
-    /// Parks this segment and brings another one into the window, without a system call.
+    /// Parks this segment and brings another one into the window by exchanging their bytes, without a system call.
     pub(super) fn exchange_with(&self, parked: &Segment) {
-        self.go(State::InWindow, State::Parked);
-        parked.go(State::Parked, State::InWindow);
+        self.transition(State::InWindow, State::Parked);
+        parked.transition(State::Parked, State::InWindow);
         pages::exchange(self.range.clone(), parked.parked_range().start);
         self.parked_at.swap(&parked.parked_at);
     }
 
+    /// Whether it is a private mapping that is currently writable on the host.
     fn takes_private_stores(&self) -> bool {
         !self.area.is_shared && self.protection() & PROT_WRITE != 0
     }
 
     /// The protection that its pages have on the host.
     fn protection(&self) -> i32 {
-        if self.is_write_protected() { self.area.protection & !PROT_WRITE | PROT_READ } else { self.area.protection }
+        if self.is_write_protected() { (self.area.protection & !PROT_WRITE) | PROT_READ } else { self.area.protection }
     }
 
     pub(super) fn is_write_protected(&self) -> bool {
         self.is_write_protected.get()
     }
 
-    /// Makes each private store fault from now on.
+    /// Makes a private, writable segment read-only on the host, so that the next store faults and can copy it.
     pub(super) fn write_protect(&self) {
         if self.takes_private_stores() {
             assert!(!self.is_parked(), "a bank that takes stores is forked while it is not shown");
@@ -112,7 +123,8 @@ impl Segment {
     pub(super) fn unshare(this: &mut Rc<Segment>) {
         if Rc::strong_count(this) > 1 {
             *this = this.leave_copy();
-        } else if this.is_write_protected.take() {
+        } else if this.is_write_protected() {
+            this.is_write_protected.set(false);
             pages::protect(&this.range, this.protection());
         }
     }
@@ -120,17 +132,22 @@ impl Segment {
     /// Parks the segment, and returns a copy of it that is in the window.
     fn leave_copy(&self) -> Rc<Segment> {
         assert!(!self.takes_private_stores(), "two banks share a segment that takes stores");
-        self.go(State::InWindow, State::Parked);
-        let (window, parked) = (&self.range, self.parked_range());
-        // That leaves a fresh mapping of the same file, or of zeros. It only lacks the private stores.
+        self.transition(State::InWindow, State::Parked);
+        let window = &self.range;
+        let parked = self.parked_range();
+        // `MREMAP_DONTUNMAP` leaves a fresh mapping of the same file, or of zeros, in the window. That is already a
+        // complete copy of a shared mapping. A private one still lacks the pages that have been written.
         pages::relocate(window.clone(), parked.start, MREMAP_DONTUNMAP);
+
         if !self.area.is_shared {
             let is_readable = self.protection() & PROT_READ != 0;
             if !is_readable {
                 pages::protect(&parked, PROT_READ);
             }
             pages::protect(window, PROT_READ | PROT_WRITE);
+
             self.parking.copy_private_pages(parked.clone(), window.start);
+
             if self.area.protection != PROT_READ | PROT_WRITE {
                 pages::protect(window, self.area.protection);
             }

@@ -40,28 +40,32 @@ impl Functions {
         all.map(|(name, _)| short_name(&name).to_owned()).collect()
     }
 
-    /// The entries of the selected functions in a file, each with its name.
+    /// Returns the entries of the selected functions in a file, each with its name, and records the file as searched.
     pub(crate) fn search(&self, file: &Arc<MappedFile>) -> Vec<(Entry, Rc<str>)> {
         let mut searched = self.searched.borrow_mut();
         if !searched.iter().any(|known| Arc::ptr_eq(known, file)) {
             searched.push(file.clone());
         }
-        let entries_of = |name: &String| {
+
+        let mut found = Vec::new();
+        for name in &self.names {
             let name = Rc::<str>::from(name.as_str());
-            file.entries_named(&name).into_iter().map(move |entry| (entry, name.clone()))
-        };
-        self.names.iter().flat_map(entries_of).collect()
+            for entry in file.entries_named(&name) {
+                found.push((entry, name.clone()));
+            }
+        }
+        found
     }
 }
 
 /// The functions whose first calls a run announces.
 #[derive(Default)]
 pub(crate) struct FirstCalls {
-    /// The beginnings of their names.
+    /// The prefixes that select these functions by name.
     pub prefixes: Vec<String>,
-    /// The prefixes that some function has had.
+    /// The prefixes that have matched at least one function.
     pub found: RefCell<BTreeSet<String>>,
-    /// The names of those that have been called.
+    /// The names of the functions that have been called.
     pub called: RefCell<BTreeSet<Rc<str>>>,
 }
 
@@ -70,7 +74,8 @@ impl FirstCalls {
         FirstCalls { prefixes, ..FirstCalls::default() }
     }
 
-    /// Whether a function needs a breakpoint.
+    /// Whether a function needs a breakpoint, because it is selected and has not been called yet. This also records the
+    /// prefixes that match it as found.
     pub(crate) fn awaits(&self, name: &str) -> bool {
         let mut is_selected = false;
         for prefix in self.prefixes.iter().filter(|prefix| has_prefix(name, prefix)) {

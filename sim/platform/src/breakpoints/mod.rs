@@ -30,9 +30,9 @@ pub enum Breakpoint {
     Access(Rc<Access>),
     /// It is part of a loop that would otherwise never return to the simulator.
     SpinLoop,
-    /// A Go test executable has reached this moment.
+    /// Reaching it marks an event in a Go test executable.
     Test(TestEvent),
-    /// The function with these names begins there.
+    /// A selected function begins there. It may have been selected under several names.
     Function(Vec<Rc<str>>),
 }
 
@@ -48,13 +48,13 @@ pub struct Access {
 
 /// Chooses among the plain loads and stores of an executable.
 pub struct AccessFilter {
-    /// Tells whether an instruction is meant, given its address and the number of all such instructions.
+    /// Whether an instruction gets a breakpoint, given its link-time address and the total number of loads and stores.
     pub is_chosen: Box<dyn Fn(u64, usize) -> bool>,
-    /// The names of further instructions that are meant.
+    /// The names of further instructions that get one.
     pub named: Vec<String>,
 }
 
-/// Tells by its name whether an instruction is meant.
+/// Decides by the name of an instruction whether it gets a breakpoint.
 pub type SiteFilter = Box<dyn Fn(&str) -> bool>;
 
 /// The instructions that get a breakpoint, in an executable and in the libraries that it loads.
@@ -73,21 +73,36 @@ pub struct Selection {
 /// The breakpoints in one mapping of code.
 #[derive(Clone, Default)]
 pub(crate) struct Breakpoints {
-    /// By the address of its instruction: each breakpoint, and the address of the copy.
-    pub by_address: BTreeMap<usize, (Breakpoint, usize)>,
-    /// By the address of its copy: the address of each instruction.
+    /// The permanent breakpoints, by the addresses of their instructions.
+    pub by_address: BTreeMap<usize, Installed>,
+    /// Maps the address of each displaced copy to that of its instruction.
     pub by_copy: BTreeMap<usize, usize>,
-    /// The mappings that have the copies.
+    /// The mappings that hold the copies.
     pub mappings: Vec<Range<usize>>,
-    /// The start of the one among them that is for the entries of functions.
-    pub of_entries: Option<usize>,
-    /// Those that last only until their first hit.
-    pub of_first_calls: Option<Rc<Stops>>,
+    /// The start of the mapping that holds the copies for the entries of functions. It is hidden from the program.
+    pub entry_copies: Option<usize>,
+    /// The breakpoints that announce first calls, and last only until their first hit.
+    pub first_calls: Option<Rc<FirstCallBreakpoints>>,
+}
+
+/// A permanent breakpoint that has been set.
+#[derive(Clone)]
+pub(crate) struct Installed {
+    pub breakpoint: Breakpoint,
+    /// The address of the displaced copy of its instruction, at which a thread continues.
+    pub copy: usize,
 }
 
 /// The breakpoints in one executable that announce first calls.
-pub(crate) struct Stops {
+pub(crate) struct FirstCallBreakpoints {
+    /// The state that all processes of the run share.
     pub run: Rc<FirstCalls>,
-    /// By its address: the name of each function, and the byte that its breakpoint replaces.
-    pub by_address: BTreeMap<usize, (Rc<str>, u8)>,
+    pub by_address: BTreeMap<usize, FirstCallBreakpoint>,
+}
+
+/// The breakpoint that announces the first call of one function.
+pub(crate) struct FirstCallBreakpoint {
+    pub function: Rc<str>,
+    /// The byte that the breakpoint replaces.
+    pub first_byte: u8,
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use iced_x86::Mnemonic;
 
-use super::displaced::{Original, SLOT};
+use super::displaced::{COPY_SIZE, Original};
 use crate::breakpoints::{Breakpoint, Functions};
 use crate::space::AddressSpace;
 
@@ -17,10 +17,11 @@ const STACK_CHECK: usize = 6;
 impl AddressSpace {
     /// Sets breakpoints at the entries of the selected functions in the text with this index.
     pub(super) fn set_entry_breakpoints(&mut self, index: usize, functions: &Functions) -> Result<(), i32> {
-        let (text, mut wanted) = (&self.texts[index], Vec::<(usize, Breakpoint)>::new());
+        let text = &self.texts[index];
+        let mut wanted = Vec::<(usize, Breakpoint)>::new();
         for (entry, name) in functions.search(&text.file) {
-            let start = text.loaded_address(entry.address);
-            let Some(address) = start.and_then(|start| first_stop(self, start, entry.is_go)) else { continue };
+            let Some(start) = text.loaded_address(entry.address) else { continue };
+            let Some(address) = entry_breakpoint_address(self, start, entry.is_go) else { continue };
             // Two names may be those of one function.
             match wanted.iter_mut().find(|(known, _)| *known == address) {
                 Some((_, Breakpoint::Function(names))) => names.push(name),
@@ -30,23 +31,36 @@ impl AddressSpace {
         if wanted.is_empty() {
             return Ok(());
         }
-        let copies = self.find_last(wanted.len() * SLOT)?;
-        Rc::make_mut(&mut self.texts[index].breakpoints).of_entries = Some(copies.start);
+
+        let copies = self.find_last(wanted.len() * COPY_SIZE)?;
+        Rc::make_mut(&mut self.texts[index].breakpoints).entry_copies = Some(copies.start);
         self.set_breakpoints(index, wanted, copies)
     }
 }
 
-/// The first instruction that each call of a function executes exactly once, and whose copy can be far away.
-pub(super) fn first_stop(space: &AddressSpace, start: usize, is_go: bool) -> Option<usize> {
-    let from = |address| {
+/// Where the breakpoint of the function that begins at `start` goes: at the first instruction that each call executes
+/// exactly once, and whose copy can be far away. Returns `None` if control may leave the function before that.
+pub(super) fn entry_breakpoint_address(space: &AddressSpace, start: usize, is_go: bool) -> Option<usize> {
+    let instructions_from = |address| {
         let next = move |previous: &Original| Original::at(space, previous.instruction.next_ip() as usize);
         std::iter::successors(Original::at(space, address), next)
     };
-    // A Go function starts again after its stack has grown, or after the runtime has preempted it at that check.
-    let stack_check = from(start).take(STACK_CHECK).find(|it| is_go && it.instruction.mnemonic() == Mnemonic::Jbe);
-    let body = stack_check.map_or(start, |branch| branch.instruction.next_ip() as usize);
-    let leaves =
-        |it: &Original| matches!(it.instruction.mnemonic(), Mnemonic::Call | Mnemonic::Jmp | Mnemonic::Syscall);
-    let stop = from(body).find(|it| it.can_be_displaced() || leaves(it))?;
-    stop.can_be_displaced().then(|| stop.instruction.ip() as usize)
+
+    // A Go function starts again after its stack has grown, or after the runtime has preempted it at that check. So its
+    // breakpoint must follow the `jbe` that ends the check.
+    let is_stack_check = |it: &Original| is_go && it.instruction.mnemonic() == Mnemonic::Jbe;
+    let body = match instructions_from(start).take(STACK_CHECK).find(is_stack_check) {
+        Some(branch) => branch.instruction.next_ip() as usize,
+        None => start,
+    };
+
+    for original in instructions_from(body) {
+        if original.can_be_displaced() {
+            return Some(original.instruction.ip() as usize);
+        }
+        if matches!(original.instruction.mnemonic(), Mnemonic::Call | Mnemonic::Jmp | Mnemonic::Syscall) {
+            return None;
+        }
+    }
+    None
 }

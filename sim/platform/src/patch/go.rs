@@ -6,8 +6,8 @@
 //! | The calls of two functions of the runtime count as steps. | Its loops that wait for another thread end. |
 //! | In a test executable, so does allocation. | Computation takes virtual time. |
 //!
-//! All lead to stubs in pages that follow the executable. An executable of an unknown release is left as it is.
-//! All changes are made before the program starts, so its processes can share their code.
+//! Each change redirects an instruction to a stub in the pages that follow the executable. An executable of an unknown
+//! release is left as it is. All changes are made before the program starts, so its processes can share the code.
 
 use libc::{PROT_EXEC, PROT_READ};
 
@@ -15,6 +15,7 @@ use crate::base::{BUDGET, GATE, PAGE, SYS_PREEMPT};
 use crate::elf::go::{BRANCH_LEN, CALL, SYSCALL, Sites};
 use crate::space::{AddressSpace, MapRequest, Source};
 
+/// The opcode of `jmp` with a displacement of 32 bits.
 const JUMP: u8 = 0xE9;
 
 /// The room for the stubs of one process, in bytes. The runtime has fewer than a hundred `syscall` instructions.
@@ -26,8 +27,10 @@ fn branch(opcode: u8, from: usize, to: usize) -> Vec<u8> {
     [&[opcode][..], &displacement.to_le_bytes()].concat()
 }
 
-/// A stub at an address that takes some steps, goes to the gate if they end the budget, and then on to a function. That
-/// must have at most two arguments, since the gate takes the register of the third.
+/// The code of a stub at `address` that subtracts `steps` from the budget and jumps to `function`. If the budget is
+/// spent, it first goes through the gate to be preempted.
+///
+/// The function must have at most two arguments, because Go passes the third in rcx, which the gate uses.
 fn counting_stub(address: usize, function: usize, steps: u32) -> Vec<u8> {
     let preempt = [
         &[0x50, 0xB8][..], // push rax; mov eax, SYS_PREEMPT
@@ -50,10 +53,11 @@ fn counting_stub(address: usize, function: usize, steps: u32) -> Vec<u8> {
     code
 }
 
-/// A stub that repeats the moves at a site, and makes their system call through the gate.
+/// The code of a stub that makes a system call through the gate. The jump to the stub overwrites the `moves` at `site`,
+/// which precede a `syscall`, so the stub repeats them. The gate returns to the instruction after that `syscall`.
 ///
 /// The `syscall` itself stays, so that an interrupted call can be restarted. The gate clears the vector registers,
-/// which Go keeps in no call.
+/// which is harmless because Go keeps no values in them across a call.
 fn calling_stub(site: usize, moves: &[u8]) -> Vec<u8> {
     let after = site + moves.len() + SYSCALL.len();
     // movabs rcx, after; movabs r11, GATE; jmp [r11]
@@ -64,7 +68,8 @@ impl AddressSpace {
     /// Prepares the Go executable that has just been loaded at `base`, with its stubs at the address `stubs`. Only the
     /// pages that are changed become private.
     pub(crate) fn patch_go(&mut self, base: usize, stubs: usize, sites: &Sites) -> Result<(), i32> {
-        let (mut code, mut branches) = (Vec::new(), Vec::new());
+        let mut code = Vec::new();
+        let mut branches = Vec::new();
         let mut redirect = |opcode, site, assemble: &dyn Fn(usize) -> Vec<u8>| {
             let address = stubs + code.len();
             let stub = assemble(address);
@@ -80,6 +85,7 @@ impl AddressSpace {
         for (site, moves) in &sites.calls {
             redirect(JUMP, base + site, &|_| calling_stub(base + site, moves));
         }
+
         let Some(&(first, _)) = branches.first() else { return Ok(()) };
         self.mmap(MapRequest::fixed(stubs..stubs + STUBS, PROT_READ | PROT_EXEC), Source::Zeros)?;
         self.with_writable(stubs, |memory| memory.write_bytes(stubs, &code))?;

@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `breakpoints` | lasting breakpoints |
+//! | `breakpoints` | permanent breakpoints |
 //! | `displaced` | the copies of their instructions |
 //! | `entries` | the breakpoints at the entries of named functions |
 //! | `first_calls` | those that announce only the first call of a function |
@@ -23,7 +23,7 @@ pub(crate) use first_calls::Call;
 use libc::{PROT_READ, PROT_WRITE};
 
 use crate::banks;
-use crate::base::PAGE;
+use crate::base::{HLT, PAGE};
 use crate::space::{AddressSpace, BadAddress, MapRequest, Memory, Source};
 
 impl AddressSpace {
@@ -41,7 +41,7 @@ impl AddressSpace {
         Ok(address)
     }
 
-    /// Lets a function write to the area that has an address, whatever its protection.
+    /// Makes the whole area that contains an address writable, calls `write`, and restores the protection.
     pub(crate) fn with_writable(
         &mut self,
         address: usize,
@@ -54,15 +54,28 @@ impl AddressSpace {
         self.mprotect(range.start, range.len(), protection)
     }
 
-    /// Writes a byte of code in place. Banks may share its page, which is right because the breakpoint is to leave all
-    /// of them. [`AddressSpace::with_writable`] would copy all of the code instead.
-    pub(crate) fn restore(&self, address: usize, byte: u8) {
+    /// Replaces the bytes at some addresses with `hlt`. They must all lie in the area that contains `first`.
+    fn write_hlt(&mut self, first: usize, addresses: impl IntoIterator<Item = usize>) -> Result<(), i32> {
+        self.with_writable(first, |memory| addresses.into_iter().try_for_each(|address| memory.write(address, HLT)))
+    }
+
+    /// Removes a breakpoint by writing the original byte in place.
+    ///
+    /// The write also reaches the banks that share the page. That is intended, since the breakpoint is to be removed
+    /// from all of them. [`AddressSpace::with_writable`] would copy all of the code instead.
+    pub(crate) fn restore_byte(&self, address: usize, byte: u8) {
         let Some((_, area)) = self.area_at(address) else { return };
-        let (start, is_writable) = (address - address % PAGE, area.protection & PROT_WRITE != 0);
-        let protect = |protection| (!is_writable).then(|| banks::protect(&(start..start + PAGE), protection));
-        protect(PROT_READ | PROT_WRITE);
-        // The caller sees whether this has worked.
+        let page_start = address - address % PAGE;
+        let page = page_start..page_start + PAGE;
+        let is_read_only = area.protection & PROT_WRITE == 0;
+
+        if is_read_only {
+            banks::protect(&page, PROT_READ | PROT_WRITE);
+        }
+        // A caller that needs to know whether this has worked reads the byte again.
         _ = self.memory().write(address, byte);
-        protect(area.protection);
+        if is_read_only {
+            banks::protect(&page, area.protection);
+        }
     }
 }

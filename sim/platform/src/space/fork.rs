@@ -26,6 +26,7 @@ impl AddressSpace {
     /// If the host is older than Linux 5.13, or has no `/proc`.
     pub fn fork(&mut self) -> Result<AddressSpace, LoadError> {
         self.enter();
+        // A slot needs no bank until its first fork.
         if self.pages.forked.get().is_none() {
             let bank = Bank::new(self.slot.registry.new_window()?);
             bank.show();
@@ -33,6 +34,7 @@ impl AddressSpace {
             self.pages.attach(&bank, &self.slot.range, &self.areas);
             _ = self.pages.forked.set(bank);
         }
+
         let pages = Rc::new(self.pages.fork());
         let mut child = AddressSpace {
             memory: Memory { space: self.slot.registry.add(pages.clone()), ..self.memory },
@@ -44,6 +46,7 @@ impl AddressSpace {
             layout: self.layout.clone(),
             selection: self.selection.clone(),
         };
+
         for (range, area) in self.areas() {
             if area.on_fork.is_omitted {
                 child.munmap(range.start, range.len()).expect("the area is mapped");
@@ -54,7 +57,7 @@ impl AddressSpace {
         Ok(child)
     }
 
-    /// Changes what later children get of some pages. Fails with `ENOMEM` if they have a hole.
+    /// Changes how later children inherit some pages. Fails with `ENOMEM` if any of the pages is not mapped.
     pub fn set_on_fork(&mut self, address: usize, len: usize, change: impl Fn(&mut OnFork)) -> Result<(), i32> {
         if let Some(range) = self.mapped(address, len)? {
             self.update(&range, |area| change(&mut area.on_fork));
@@ -62,8 +65,11 @@ impl AddressSpace {
         Ok(())
     }
 
-    /// Gives this address space an executable with fixed addresses. `load` maps it, once in a run. All its processes
-    /// begin as forks of that, so they share its code, and a switch between two of them moves only their data.
+    /// Gives this address space an executable with fixed addresses.
+    ///
+    /// `load` maps the executable, and is called only for its first start in a run. The result is kept as a template.
+    /// All processes of the executable begin as forks of that template, so they share its code, and a switch between
+    /// two of them moves only their data.
     pub(crate) fn load_fixed(
         &mut self,
         file: &Arc<MappedFile>,
@@ -78,13 +84,16 @@ impl AddressSpace {
         self.enter();
         bank.show();
         bank.claim(FIXED);
-        assert!(self.pages.common.set(bank.clone()).is_ok(), "the executable is the first to get common addresses");
+        let is_first = self.pages.common.set(bank.clone()).is_ok();
+        assert!(is_first, "the executable is the first to get common addresses");
         self.memory.has_fixed_addresses = true;
+
         if let Some(loaded) = known {
             self.areas.extend(loaded.areas.clone());
             self.texts.clone_from(&loaded.texts);
             return Ok(());
         }
+
         load(self)?;
         let areas = self.areas.overlapping(&FIXED).map(|(range, area)| (range.clone(), area.clone())).collect();
         let loaded = LoadedExecutable { file: file.clone(), bank: bank.fork(), areas, texts: self.texts.clone() };
@@ -92,7 +101,8 @@ impl AddressSpace {
         Ok(())
     }
 
-    /// Makes a range this address space's own, unless it lies in the slot, which always is.
+    /// Claims a range of common addresses, which moves the mappings of other processes out of it. A range in the slot
+    /// needs no claim.
     ///
     /// Fails with `ENOSYS` if the host cannot switch banks, and with `EADDRINUSE` if Linux has put the simulator at
     /// these addresses, which takes unusual settings.
@@ -103,6 +113,7 @@ impl AddressSpace {
         if [simulator_executable(), simulator_libraries()].iter().any(|own| !intersection(own, range).is_empty()) {
             return Err(libc::EADDRINUSE);
         }
+
         let window = self.slot.registry.common_window().map_err(|_| libc::ENOSYS)?;
         self.enter();
         let bank = self.pages.common.get_or_init(|| Bank::new(window));
@@ -111,13 +122,16 @@ impl AddressSpace {
         Ok(())
     }
 
-    /// The cause of an error for which [`is_denial`](crate::loader::is_denial) holds, if it is not the call itself.
+    /// Why the host cannot switch banks, if the run has tried to. That is then the real cause of an error for which
+    /// [`is_denial`](crate::loader::is_denial) holds.
     pub fn host_error(&self) -> Option<LoadError> {
         self.slot.registry.parking_error()
     }
 
-    /// Changes the mappings of a claimed range on the host and in the list of areas, so that no other process sees
-    /// that.
+    /// Runs `change`, which may alter the mappings of a claimed range on the host and in the list of areas.
+    ///
+    /// If the range is in a bank, its segments are unshared before, so that no other process sees the change. They are
+    /// rebuilt from the areas afterwards.
     pub(super) fn change<T>(&mut self, range: &Range<usize>, change: impl FnOnce(&mut AddressSpace) -> T) -> T {
         let Some(bank) = self.pages.bank_at(range.start).cloned() else { return change(self) };
         self.enter();

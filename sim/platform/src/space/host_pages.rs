@@ -14,13 +14,13 @@ use rangemap::RangeMap;
 use crate::banks::{self, Bank};
 use crate::base::{Area, SLOTTED, intersection};
 
-/// Accessible memory is deferred from this length on. Smaller mappings would gain nothing for their faults.
+/// Accessible memory is deferred from this length on. For smaller mappings, the additional faults would not pay off.
 const MIN_DEFERRED: usize = 1 << 30;
 
 /// The first access to deferred memory maps this many bytes around it.
 const PIECE: usize = 16 << 20;
 
-/// The banks of an address space, of which most have none, and its deferred memory.
+/// The banks and the deferred memory of an address space. Most address spaces have no bank.
 #[derive(Default)]
 pub(super) struct HostPages {
     /// For the common addresses, once it has any.
@@ -34,12 +34,20 @@ pub(super) struct HostPages {
 impl HostPages {
     /// The pages of a child. The slot must have a bank.
     pub(super) fn fork(&self) -> HostPages {
-        let fork = |bank: &OnceCell<Rc<Bank>>| bank.get().map_or_else(OnceCell::new, |bank| bank.fork().into());
+        let fork = |bank: &OnceCell<Rc<Bank>>| match bank.get() {
+            Some(bank) => OnceCell::from(bank.fork()),
+            None => OnceCell::new(),
+        };
         HostPages { common: fork(&self.common), forked: fork(&self.forked), deferred: self.deferred.clone() }
     }
 
     pub(super) fn show(&self) {
-        [&self.common, &self.forked].into_iter().filter_map(OnceCell::get).for_each(Bank::show);
+        if let Some(bank) = self.common.get() {
+            bank.show();
+        }
+        if let Some(bank) = self.forked.get() {
+            bank.show();
+        }
     }
 
     pub(super) fn bank_at(&self, address: usize) -> Option<&Rc<Bank>> {
@@ -68,14 +76,18 @@ impl HostPages {
             self.deferred.borrow_mut().insert(range, protection);
             return Ok(());
         }
-        banks::map_zeros(&range, protection).map(|()| self.forget_deferred(&range))
+        banks::map_zeros(&range, protection)?;
+        self.forget_deferred(&range);
+        Ok(())
     }
 
     /// Maps the deferred memory of a range that the program may access. Returns whether there was any.
     pub(super) fn map_deferred(&self, range: &Range<usize>) -> bool {
-        let around = range.start / PIECE * PIECE..range.end.checked_next_multiple_of(PIECE).unwrap_or(usize::MAX);
-        let mut pieces = self.deferred(&around);
+        let start = range.start / PIECE * PIECE;
+        let end = range.end.checked_next_multiple_of(PIECE).unwrap_or(usize::MAX);
+        let mut pieces = self.deferred(&(start..end));
         pieces.retain(|(piece, protection)| *protection != PROT_NONE && !intersection(piece, range).is_empty());
+
         for (piece, protection) in &pieces {
             banks::map_zeros(piece, *protection).expect("the host has mapped the stack in the same way");
             self.forget_deferred(piece);
@@ -93,7 +105,9 @@ impl HostPages {
 
     /// Makes segments of the areas in a range of a bank.
     pub(super) fn attach(&self, bank: &Bank, range: &Range<usize>, areas: &RangeMap<usize, Area>) {
-        self.undeferred(range).iter().for_each(|part| bank.attach(part, areas));
+        for part in self.undeferred(range) {
+            bank.attach(&part, areas);
+        }
     }
 }
 

@@ -22,9 +22,12 @@ impl<T: FromBytes + IntoBytes + Immutable + Copy> Plain for T {}
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
     pub(crate) space: SpaceId,
+    /// The bounds of its slot.
     pub(crate) start: usize,
     pub(crate) end: usize,
+    /// Whether it has claimed all of [`FIXED`]. This saves a lookup of the claims for the data of such an executable.
     pub(crate) has_fixed_addresses: bool,
+    /// See [`Memory::with_unprotect`].
     pub(crate) unprotect: fn(usize, usize) -> bool,
 }
 
@@ -33,7 +36,8 @@ impl Memory {
         Memory { space, start, end, has_fixed_addresses: false, unprotect: |_, _| false }
     }
 
-    /// Its address space. Relatives have the same addresses, so an address alone names no memory.
+    /// Its address space. A process and its forks have the same addresses, so an address alone does not identify a
+    /// location.
     #[inline]
     pub fn space(self) -> SpaceId {
         self.space
@@ -51,25 +55,41 @@ impl Memory {
         let Some(end) = address.checked_add(len) else { return false };
         let lies_in = |start, limit| start <= address && end <= limit;
         lies_in(self.start, self.end)
-            || self.has_fixed_addresses && lies_in(FIXED.start, FIXED.end)
+            || (self.has_fixed_addresses && lies_in(FIXED.start, FIXED.end))
             || self.space.has_claimed(address..end)
     }
 
-    /// Copies `len` bytes between the caller's `address` and a buffer.
+    /// Copies `len` bytes between the program's memory at `address` and a buffer of the simulator.
     ///
     /// # Safety
     ///
-    /// One of the pointers is `address`, and the other is valid for the copy.
+    /// One of the pointers must be `address`, and the other must be valid for its access of `len` bytes.
     #[inline]
     unsafe fn copy(self, address: usize, to: *mut u8, from: *const u8, len: usize) -> Result<(), BadAddress> {
-        // SAFETY: an address space holds no Rust value, and a fault in it only ends the copy.
-        let copy = || unsafe { arch::copy(to, from, len) } == 0;
-        let again = || self.prepare(address, len, to.addr() == address) && self.space.enter() && copy();
-        let is_copied = len == 0 || self.has(address, len) && self.space.enter() && (copy() || again());
-        if is_copied { Ok(()) } else { Err(BadAddress) }
+        if len == 0 {
+            return Ok(());
+        }
+        if !self.has(address, len) || !self.space.enter() {
+            return Err(BadAddress);
+        }
+
+        // SAFETY: the caller vouches for the buffer. The other range has been checked to lie in the address space,
+        // which holds no Rust value, and a fault there only ends the copy.
+        let try_copy = || unsafe { arch::copy(to, from, len) } == 0;
+        if try_copy() {
+            return Ok(());
+        }
+
+        let is_store = to.addr() == address;
+        if !self.prepare(address, len, is_store) {
+            return Err(BadAddress);
+        }
+        // `unprotect` is code of the loader's caller, so the address space is entered again after it.
+        if self.space.enter() && try_copy() { Ok(()) } else { Err(BadAddress) }
     }
 
-    /// Removes the causes of a fault that are not the program's. Returns whether there were any.
+    /// Removes the causes of a fault for which the program is not to blame: deferred memory, copy-on-write, and the
+    /// protection that `unprotect` lifts. Returns whether there were any.
     #[cold]
     fn prepare(self, address: usize, len: usize, is_store: bool) -> bool {
         let is_handled = self.space.handle_fault(address..address + len, is_store);
@@ -81,7 +101,7 @@ impl Memory {
     #[inline]
     pub fn read<T: Plain>(self, address: usize) -> Result<T, BadAddress> {
         let mut value = T::new_zeroed();
-        // SAFETY: the value has this size, and takes any bytes.
+        // SAFETY: the value has this size, and any bytes are valid for a `Plain` type.
         unsafe { self.copy(address, (&raw mut value).cast(), address as *const u8, size_of::<T>()) }?;
         Ok(value)
     }
@@ -89,7 +109,7 @@ impl Memory {
     /// Writes a value, which need not be aligned.
     #[inline]
     pub fn write<T: Plain>(self, address: usize, value: T) -> Result<(), BadAddress> {
-        // SAFETY: the value has this size.
+        // SAFETY: the value has this size, and a `Plain` type has no uninitialized padding.
         unsafe { self.copy(address, address as *mut u8, (&raw const value).cast(), size_of::<T>()) }
     }
 
@@ -108,17 +128,21 @@ impl Memory {
     /// Writes bytes. After an error, some of them may have been written.
     #[inline]
     pub fn write_bytes(self, address: usize, bytes: &[u8]) -> Result<(), BadAddress> {
-        // SAFETY: pointer and length are those of a slice.
+        // SAFETY: the source and its length come from a slice.
         unsafe { self.copy(address, address as *mut u8, bytes.as_ptr(), bytes.len()) }
     }
 
     /// Reads a C string without its NUL, or the first `limit` bytes of a longer one.
     pub fn read_string(self, address: usize, limit: usize) -> Result<Vec<u8>, BadAddress> {
+        /// The string is read in aligned chunks of this size. It divides the size of a page, so that no chunk reaches
+        /// into the next page, which may be unmapped.
+        const CHUNK: usize = 128;
+
         let mut bytes = Vec::new();
         while bytes.len() < limit {
-            // A part never crosses into the next page, which may be unmapped.
-            let (before, at) = (bytes.len(), address.checked_add(bytes.len()).ok_or(BadAddress)?);
-            self.read_bytes(at, (limit - before).min(128 - at % 128), &mut bytes)?;
+            let before = bytes.len();
+            let at = address.checked_add(before).ok_or(BadAddress)?;
+            self.read_bytes(at, (limit - before).min(CHUNK - at % CHUNK), &mut bytes)?;
             if let Some(end) = bytes[before..].iter().position(|byte| *byte == 0) {
                 bytes.truncate(before + end);
                 break;

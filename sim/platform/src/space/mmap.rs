@@ -14,12 +14,12 @@ use rangemap::RangeSet;
 
 use super::host_pages::is_deferred;
 use super::{AddressSpace, Text};
-use crate::banks::{self, allocated, checked};
+use crate::banks::{self, check_errno, check_mapping};
 use crate::base::{Area, Backing, OnFork, PAGE, intersection};
 use crate::code::OneShots;
 use crate::elf::MappedFile;
 
-/// What a mapping shows. A file comes with an offset.
+/// The contents of a new mapping. The number that follows a file is the offset at which the mapping begins.
 #[derive(Clone, Copy)]
 pub enum Source<'a> {
     /// Zeros.
@@ -56,16 +56,18 @@ impl MapRequest {
 }
 
 impl AddressSpace {
-    /// Maps pages, and sets no breakpoints in them. With `one_shots`, which are those of the source, the pages come
-    /// from their copy.
+    /// Like [`AddressSpace::mmap`], but sets no breakpoints. If the code coverage of the source is measured,
+    /// `one_shots` are its breakpoints, and the pages are mapped from their copy of the file.
     pub(crate) fn map(
         &mut self,
         request: MapRequest,
         source: Source<'_>,
         one_shots: Option<&Arc<OneShots>>,
     ) -> Result<usize, i32> {
-        let (range, protection) = (self.place(request)?, request.protection);
+        let protection = request.protection;
+        let range = self.place(request)?;
         self.claim(&range)?;
+
         let sharing = if request.is_shared() { MAP_SHARED } else { MAP_PRIVATE };
         let of_file = |name: &str, offset: u64| Backing::File {
             name: name.into(),
@@ -75,11 +77,14 @@ impl AddressSpace {
         let reopened;
         let (kind, descriptor, offset, backing) = match source {
             Source::Zeros if !request.is_shared() && is_deferred(range.len(), protection) => {
-                return self.map_deferred(&range, protection).map(|()| range.start);
+                self.map_deferred(&range, protection)?;
+                return Ok(range.start);
             }
             Source::Zeros => (sharing | MAP_ANONYMOUS, -1, 0, Backing::Anonymous),
             Source::Host(file, offset) => {
-                let open = if let Some(open) = one_shots.map(|it| &it.copy).or(file.file.as_ref()) {
+                let open = if let Some(one_shots) = one_shots {
+                    &one_shots.copy
+                } else if let Some(open) = &file.file {
                     open
                 } else {
                     reopened = file.reopen().map_err(|error| error.raw_os_error().unwrap_or(libc::ESTALE))?;
@@ -89,21 +94,30 @@ impl AddressSpace {
             }
             Source::Memory(file, offset, name) => (sharing, file.as_raw_fd(), offset, of_file(name, offset)),
         };
-        let (flags, len) = (kind | MAP_FIXED | MAP_NORESERVE, range.len());
+
+        let flags = kind | MAP_FIXED | MAP_NORESERVE;
+        let len = range.len();
         let area = Area { protection, is_shared: request.is_shared(), backing, on_fork: OnFork::default() };
-        self.change(&range, |space| {
-            // SAFETY: the range is the address space's own, and holds no Rust value.
+        self.change(&range, |space| -> Result<(), i32> {
+            // SAFETY: the range lies in the slot, or in common addresses that this address space has claimed. The
+            // simulator has no memory there, so the call affects no Rust value.
             let mapped = unsafe { libc::mmap(range.start as _, len, protection, flags, descriptor, offset as i64) };
-            allocated(mapped, len).map(|()| {
-                space.pages.forget_deferred(&range);
-                space.areas.insert(range.clone(), area);
-            })
+            check_mapping(mapped, len)?;
+            space.pages.forget_deferred(&range);
+            space.areas.insert(range.clone(), area);
+            Ok(())
         })?;
+
         if let Source::Host(file, offset) = source
             && protection & libc::PROT_EXEC != 0
         {
-            let (breakpoints, one_shots) = (Rc::default(), one_shots.cloned());
-            self.texts.push(Text { range: range.clone(), file: file.clone(), offset, breakpoints, one_shots });
+            self.texts.push(Text {
+                range: range.clone(),
+                file: file.clone(),
+                offset,
+                breakpoints: Rc::default(),
+                one_shots: one_shots.cloned(),
+            });
         }
         Ok(range.start)
     }
@@ -121,23 +135,32 @@ impl AddressSpace {
 
     /// munmap(2). Addresses that are not mapped are not an error.
     pub fn munmap(&mut self, address: usize, len: usize) -> Result<(), i32> {
+        /// Linux's `TASK_SIZE` on x86-64 with four levels of page tables.
         const USER_ADDRESSES: usize = (1 << 47) - PAGE;
         let end = address.checked_add(len).filter(|end| *end <= USER_ADDRESSES).ok_or(EINVAL)?;
         if !address.is_multiple_of(PAGE) || len == 0 {
             return Err(EINVAL);
         }
         let range = address..end.next_multiple_of(PAGE);
-        // Between its own areas, the host may have the mappings of other processes, or of the simulator.
+
+        // Only the program's areas are unmapped. Between them, the host may have mappings of other processes, or of the
+        // simulator.
         let parts = self.areas.overlapping(&range).map(|(area, _)| intersection(area, &range));
         for own in RangeSet::from_iter(parts) {
-            self.change(&own, |space| {
-                // SAFETY: as in `map`.
-                checked(unsafe { libc::munmap(own.start as _, own.len()) }).map(|()| space.release(own.clone()))
+            self.change(&own, |space| -> Result<(), i32> {
+                // SAFETY: the range consists of areas of this address space, which hold no Rust value.
+                check_errno(unsafe { libc::munmap(own.start as _, own.len()) })?;
+                space.release(own.clone());
+                Ok(())
             })?;
         }
+
+        // The displaced copies of instructions are unmapped together with their code.
         let unmapped = Vec::from_iter(self.texts.extract_if(.., |text| range.contains(&text.range.start)));
-        let mut copies = unmapped.iter().flat_map(|text| &text.breakpoints.mappings);
-        copies.try_for_each(|copies| self.munmap(copies.start, copies.len()))
+        for copies in unmapped.iter().flat_map(|text| &text.breakpoints.mappings) {
+            self.munmap(copies.start, copies.len())?;
+        }
+        Ok(())
     }
 
     /// mprotect(2). It changes nothing if the range has a hole.
@@ -145,8 +168,9 @@ impl AddressSpace {
         let Some(range) = self.mapped(address, len)? else { return Ok(()) };
         self.change(&range, |space| {
             for part in space.pages.undeferred(&range) {
-                // SAFETY: as in `map`.
-                allocated(unsafe { libc::mprotect(part.start as _, part.len(), protection) } as isize as _, len)?;
+                // SAFETY: the range consists of areas of this address space, which hold no Rust value.
+                let result = unsafe { libc::mprotect(part.start as _, part.len(), protection) };
+                check_mapping(result as isize as _, len)?;
             }
             for (part, _) in space.pages.deferred(&range) {
                 space.pages.provide_zeros(part, protection)?;
@@ -156,7 +180,8 @@ impl AddressSpace {
         })
     }
 
-    /// The pages of these bytes, if there are any. Fails with `ENOMEM` if they have a hole.
+    /// The pages that contain `len` bytes at an aligned address, or `None` if `len` is 0. Fails with `ENOMEM` if any of
+    /// them is not mapped.
     pub fn mapped(&self, address: usize, len: usize) -> Result<Option<Range<usize>>, i32> {
         if len == 0 && address.is_multiple_of(PAGE) {
             return Ok(None);
@@ -167,27 +192,39 @@ impl AddressSpace {
         if has_hole { Err(ENOMEM) } else { Ok(Some(range)) }
     }
 
-    /// mremap(2), with the flags `MREMAP_MAYMOVE` and `MREMAP_FIXED`. `target` matters only with the second.
+    /// mremap(2), with the flags `MREMAP_MAYMOVE` and `MREMAP_FIXED`. `old` is the address and the length of the
+    /// mapping, and `target` is its new address under `MREMAP_FIXED`.
     pub fn mremap(&mut self, old: (usize, usize), new_len: usize, flags: i32, target: usize) -> Result<usize, i32> {
-        let old = self.mapped(old.0, old.1).map_err(|errno| if errno == ENOMEM { EFAULT } else { errno })?;
-        let old = old.filter(|_| new_len > 0).ok_or(EINVAL)?;
+        let (old_address, old_len) = old;
+        let old = match self.mapped(old_address, old_len) {
+            Ok(Some(old)) if new_len > 0 => old,
+            Ok(_) => return Err(EINVAL),
+            // Unlike its relatives, mremap(2) reports pages that are not mapped with `EFAULT`.
+            Err(ENOMEM) => return Err(EFAULT),
+            Err(errno) => return Err(errno),
+        };
         let (whole, area) = self.areas.get_key_value(&old.start).expect("the range is mapped");
         // Only recent versions of Linux move several areas at once, and a run must not depend on that.
         if whole.end < old.end {
             return Err(EFAULT);
         }
         let mut area = area.clone();
+
         let is_free = |new: &Range<usize>| new.end <= old.end || !self.areas.overlaps(&(old.end..new.end));
-        let new = match self.pages(old.start, new_len).ok().filter(is_free) {
-            _ if flags & MREMAP_FIXED != 0 => self.pages(target, new_len)?,
-            Some(in_place) => in_place,
-            None if flags & MREMAP_MAYMOVE != 0 => self.find(new_len)?,
-            None => return Err(ENOMEM),
+        let new = if flags & MREMAP_FIXED != 0 {
+            self.pages(target, new_len)?
+        } else if let Some(in_place) = self.pages(old.start, new_len).ok().filter(is_free) {
+            in_place
+        } else if flags & MREMAP_MAYMOVE != 0 {
+            self.find(new_len)?
+        } else {
+            return Err(ENOMEM);
         };
         if flags & MREMAP_FIXED != 0 && !intersection(&old, &new).is_empty() {
             return Err(EINVAL);
         }
         self.claim(&new)?;
+
         if let Backing::File { origin, .. } = &mut area.backing {
             *origin = origin.wrapping_add(new.start.wrapping_sub(old.start));
         }
@@ -195,7 +232,9 @@ impl AddressSpace {
             let deferred = space.move_pages(&old, &new)?;
             space.release(old.clone());
             space.pages.forget_deferred(&new);
-            deferred.into_iter().try_for_each(|part| space.pages.provide_zeros(part, area.protection))?;
+            for part in deferred {
+                space.pages.provide_zeros(part, area.protection)?;
+            }
             space.areas.insert(new.clone(), area);
             Ok(new.start)
         };
@@ -207,16 +246,20 @@ impl AddressSpace {
         let is_moved = new.start != old.start;
         if self.pages.deferred(old).is_empty() {
             let flags = if is_moved { MREMAP_MAYMOVE | MREMAP_FIXED } else { 0 };
-            // SAFETY: as in `map`, for both ranges.
+            // SAFETY: the old range is an area of this address space, and `mremap` has claimed the new one. So neither
+            // holds a Rust value.
             let moved = unsafe { libc::mremap(old.start as _, old.len(), new.len(), flags, new.start) };
-            return match allocated(moved, new.len()) {
-                Err(EFAULT) => banks::remap_in_parts(old, new),
-                result => result,
+            match check_mapping(moved, new.len()) {
+                // The area consists of several mappings on the host.
+                Err(EFAULT) => banks::remap_in_parts(old, new)?,
+                result => result?,
             }
-            .map(|()| Vec::new());
+            return Ok(Vec::new());
         }
-        // The area is anonymous, so only the pieces that were used have contents.
-        let (kept, mut arrived) = (old.start..old.start + old.len().min(new.len()), RangeSet::new());
+
+        // A partly deferred area is anonymous, so only the pieces that were used have contents to move.
+        let kept = old.start..old.start + old.len().min(new.len());
+        let mut arrived = RangeSet::new();
         if is_moved {
             banks::unmap(new);
         }
@@ -231,19 +274,24 @@ impl AddressSpace {
         Ok(arrived.gaps(new).collect())
     }
 
-    /// `MADV_DONTNEED`: private pages are fresh again.
+    /// madvise(2) with `MADV_DONTNEED`: private pages revert to the contents of their file, or to zeros.
     pub fn discard(&mut self, address: usize, len: usize) -> Result<(), i32> {
         let Some(range) = self.mapped(address, len)? else { return Ok(()) };
-        // SAFETY: as in `map`.
-        let discard =
-            |part: Range<usize>| checked(unsafe { libc::madvise(part.start as _, part.len(), libc::MADV_DONTNEED) });
-        self.change(&range, |space| space.pages.undeferred(&range).into_iter().try_for_each(discard))
+        self.change(&range, |space| {
+            for part in space.pages.undeferred(&range) {
+                // SAFETY: the range consists of areas of this address space, which hold no Rust value.
+                check_errno(unsafe { libc::madvise(part.start as _, part.len(), libc::MADV_DONTNEED) })?;
+            }
+            Ok(())
+        })
     }
 
     /// brk(2): moves the program break if it can, and returns it.
     pub fn brk(&mut self, wanted: usize) -> usize {
         if (self.layout.heap.start..=self.layout.heap_limit).contains(&wanted) {
-            let [old, new] = [self.layout.heap.end, wanted].map(|end| end.next_multiple_of(PAGE));
+            let old = self.layout.heap.end.next_multiple_of(PAGE);
+            let new = wanted.next_multiple_of(PAGE);
+            // Pages that the heap gives up become inaccessible instead of unmapped, so that no other mapping gets them.
             let protection = if new > old { libc::PROT_READ | libc::PROT_WRITE } else { libc::PROT_NONE };
             let request = MapRequest::fixed(old.min(new)..old.max(new), protection);
             if old == new || self.map(request, Source::Zeros, None).is_ok() {

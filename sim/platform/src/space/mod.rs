@@ -47,26 +47,30 @@ use crate::breakpoints::Selection;
 /// Where the start of a program has put its parts.
 #[derive(Clone, Default)]
 pub(crate) struct Layout {
-    /// From the start of the heap to the program break, and the limit of the break.
+    /// From the start of the heap to the program break.
     pub heap: Range<usize>,
+    /// The highest address to which the program break can move.
     pub heap_limit: usize,
+    /// See [`AddressSpace::linker`].
     pub linker: Range<usize>,
     /// The strings of the arguments. Those of the environment follow them.
     pub arguments: Range<usize>,
-    /// Whether the hints of its reservations are ignored, because the program is known to need none.
+    /// Whether a mapping with `PROT_NONE` that gives a common address as its hint is placed elsewhere. It is set for
+    /// programs that are known to work at any address.
     pub ignores_hints: bool,
 }
 
 /// The memory of one process. Dropping it unmaps all of it, and runs none of its code.
 pub struct AddressSpace {
     memory: Memory,
-    /// They are dropped before the slot in which they lie.
+    /// This field precedes `slot`, so that the pages are dropped before the slot in which they lie.
     pages: Rc<HostPages>,
     slot: Rc<Slot>,
+    /// The mappings as the program sees them, and the reserved ranges.
     areas: RangeMap<usize, Area>,
     /// Where the search for a free range may begin.
     cursor: Cursor,
-    /// The latest mapping last.
+    /// The mappings of code, in the order in which they were made. The executable comes first.
     pub(crate) texts: Vec<Text>,
     pub(crate) layout: Layout,
     /// The breakpoints that libraries get when they are mapped.
@@ -74,11 +78,12 @@ pub struct AddressSpace {
 }
 
 impl AddressSpace {
-    /// An empty address space in the first free one of some slots below [`SLOTS`], or else in another. It waits while
-    /// another thread has address spaces.
+    /// Creates an empty address space. It gets the first free slot of `slots`, which must be below [`SLOTS`], or
+    /// another slot if all of those are taken. The call blocks while another thread has address spaces.
     ///
-    /// From now on the calling thread gets no asynchronous signal but `interrupt`, which ends
-    /// [`Context::resume`](crate::loader::Context::resume), and otherwise goes to the handler that it has now.
+    /// From now on the calling thread blocks asynchronous signals, except for `interrupt`. If that arrives while a
+    /// program runs, [`Context::resume`](crate::loader::Context::resume) returns. Otherwise it goes to the handler that
+    /// was installed before.
     pub fn new(slots: impl Iterator<Item = usize>, interrupt: Option<i32>) -> Result<AddressSpace, LoadError> {
         let exhausted = || LoadError::Host("no address space is left for another program: run fewer at a time".into());
         let slot = Slot::take(Registry::take(interrupt)?, slots).ok_or_else(exhausted)?;
@@ -95,13 +100,13 @@ impl AddressSpace {
         })
     }
 
-    /// What the pointers of the program may reach.
+    /// A handle for reading and writing the program's memory.
     #[inline]
     pub fn memory(&self) -> Memory {
         self.memory
     }
 
-    /// Makes its addresses show its memory, until another address space is entered.
+    /// Puts its mappings at their addresses, where they stay until another address space is entered.
     #[inline(always)]
     pub(crate) fn enter(&self) {
         assert!(self.memory.space.enter(), "an address space is known as long as it exists");
@@ -116,8 +121,11 @@ impl AddressSpace {
     /// The arguments as proc_pid_cmdline(5) shows them, each followed by a NUL. A program may have written a title over
     /// them, and on into its environment.
     pub fn command_line(&self) -> Vec<u8> {
-        let (Range { start, end }, mut bytes) = (self.layout.arguments.clone(), Vec::new());
-        if self.memory.read_bytes(start, end - start, &mut bytes).is_ok() && !bytes.ends_with(&[0]) {
+        let Range { start, end } = self.layout.arguments;
+        let mut bytes = Vec::new();
+        let is_readable = self.memory.read_bytes(start, end - start, &mut bytes).is_ok();
+        // As in Linux's `get_mm_cmdline`, an overwritten final NUL indicates a title, which has at most a page.
+        if is_readable && !bytes.ends_with(&[0]) {
             bytes = self.memory.read_string(start, PAGE - 1).unwrap_or_default();
             bytes.push(0);
         }
@@ -132,29 +140,36 @@ impl AddressSpace {
     /// The writable pages that are in the host's memory. They include all that the program has recently used.
     pub fn resident_pages(&self) -> Vec<usize> {
         self.enter();
-        let (mut pages, mut states) = (Vec::new(), vec![0u8; 64 << 10]);
+        let mut pages = Vec::new();
+        // mincore(2) sets the lowest bit in the byte of each resident page.
+        let mut states = vec![0u8; 64 << 10];
         let step = states.len() * PAGE;
+
         let writable = self.areas().filter(|(_, area)| area.protection & libc::PROT_WRITE != 0);
         for range in writable.flat_map(|(range, _)| self.pages.undeferred(range)) {
             for start in range.clone().step_by(step) {
                 let part = start..range.end.min(start + step);
                 // SAFETY: the buffer has a byte for each page of the part.
                 if unsafe { libc::mincore(start as _, part.len(), states.as_mut_ptr()) } != 0 {
+                    // If the host cannot tell, all pages count as resident.
                     states.fill(1);
                 }
-                pages
-                    .extend(part.step_by(PAGE).zip(&states).filter(|(_, state)| *state & 1 == 1).map(|(page, _)| page));
+                for (page, state) in part.step_by(PAGE).zip(&states) {
+                    if state & 1 == 1 {
+                        pages.push(page);
+                    }
+                }
             }
         }
         pages
     }
 
-    /// The mapped area that has an address.
+    /// The mapped area that contains an address.
     pub fn area_at(&self, address: usize) -> Option<(&Range<usize>, &Area)> {
         self.areas.get_key_value(&address).filter(|(_, area)| area.backing != Backing::Reserved)
     }
 
-    /// Changes the areas of a range, which must be mapped.
+    /// Changes the recorded properties of a range, which must be mapped. It leaves the host's mappings as they are.
     pub(crate) fn update(&mut self, range: &Range<usize>, change: impl Fn(&mut Area)) {
         let clip = |(part, area): (&Range<usize>, &Area)| (intersection(part, range), area.clone());
         for (part, mut area) in Vec::from_iter(self.areas.overlapping(range).map(clip)) {

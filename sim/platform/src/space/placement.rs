@@ -16,8 +16,8 @@ const LOW: Range<usize> = 1 << 30..FIXED.end;
 const OVERFLOW_STARTS: [usize; 6] =
     [0x0100_0000_0000, 0x0A00_0000_0000, 0x1600_0000_0000, 0x2000_0000_0000, 0x2C00_0000_0000, 0x3600_0000_0000];
 
-/// No gap of at least `len` bytes lies below `address`. This keeps a long series of mappings from taking quadratic
-/// time.
+/// The result of the last search in the slot: no gap of at least `len` bytes lies below `address`. Starting the next
+/// search there keeps a long series of mappings from taking quadratic time.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Cursor {
     address: usize,
@@ -30,16 +30,20 @@ fn room_for(len: usize) -> Result<usize, i32> {
 }
 
 impl AddressSpace {
-    /// Whole pages from an aligned address on, if there are any and the address space may have them.
+    /// The range of `len` bytes at an address, rounded up to whole pages.
+    ///
+    /// Fails with `EINVAL` if the address is not aligned or the length is 0, and with `ENOMEM` unless the range lies in
+    /// the slot or in the common addresses.
     pub(super) fn pages(&self, address: usize, len: usize) -> Result<Range<usize>, i32> {
         if !address.is_multiple_of(PAGE) || len == 0 {
             return Err(EINVAL);
         }
         let end = address.checked_add(len).and_then(|end| end.checked_next_multiple_of(PAGE)).ok_or(ENOMEM)?;
-        Some(address..end).filter(|range| contains(&self.slot.range, range) || is_common(range)).ok_or(ENOMEM)
+        let range = address..end;
+        if contains(&self.slot.range, &range) || is_common(&range) { Ok(range) } else { Err(ENOMEM) }
     }
 
-    /// The pages that a request gets.
+    /// Chooses the pages for a request, by the rules of mmap(2).
     pub(super) fn place(&mut self, request: MapRequest) -> Result<Range<usize>, i32> {
         let MapRequest { address, len, protection, flags } = request;
         if flags & (MAP_FIXED | MAP_FIXED_NOREPLACE) != 0 {
@@ -47,12 +51,14 @@ impl AddressSpace {
             let is_refused = flags & MAP_FIXED_NOREPLACE != 0 && self.areas.overlaps(&range);
             return if is_refused { Err(EEXIST) } else { Ok(range) };
         }
-        let is_ignored = |hint: &Range<usize>| self.layout.ignores_hints && protection == PROT_NONE && is_common(hint);
-        match self.pages(address / PAGE * PAGE, len) {
-            Ok(hint) if !self.areas.overlaps(&hint) && !is_ignored(&hint) => Ok(hint),
-            _ if flags & MAP_32BIT != 0 => self.find_in(&LOW, len),
-            _ => self.find(len),
+
+        if let Ok(hint) = self.pages(address / PAGE * PAGE, len) {
+            let is_ignored = self.layout.ignores_hints && protection == PROT_NONE && is_common(&hint);
+            if !is_ignored && !self.areas.overlaps(&hint) {
+                return Ok(hint);
+            }
         }
+        if flags & MAP_32BIT != 0 { self.find_in(&LOW, len) } else { self.find(len) }
     }
 
     /// The first free range of this length within some addresses.
@@ -64,12 +70,14 @@ impl AddressSpace {
 
     /// The first free range of this length in the slot, or else among the common addresses.
     pub(super) fn find(&mut self, len: usize) -> Result<Range<usize>, i32> {
-        let (room, slot) = (room_for(len)?, &self.slot.range);
+        let room = room_for(len)?;
+        let slot = &self.slot.range;
         let lowest = if room >= self.cursor.len { self.cursor.address.max(slot.start) } else { slot.start };
         if let Ok(range) = self.find_in(&(lowest..slot.end), len) {
             self.cursor = Cursor { address: range.start - PAGE, len: room };
             return Ok(range);
         }
+
         let (earlier, later) = OVERFLOW_STARTS.split_at(self.slot.index % OVERFLOW_STARTS.len());
         let find_from = |start: &usize| {
             let common = COMMON.iter().find(|common| common.contains(start))?;
@@ -80,14 +88,16 @@ impl AddressSpace {
 
     /// A free range of this length that a displacement of 32 bits reaches from an address, or else any free range.
     pub(crate) fn find_near(&mut self, address: usize, len: usize) -> Result<Range<usize>, i32> {
-        /// It leaves room for the data of the file that has the address.
+        /// 1.5 GiB of the 2 GiB that a displacement reaches. The rest is for the distance between the address and the
+        /// data of its file.
         const REACH: usize = 3 << 29;
         // AddressSanitizer needs the addresses above those of a fixed executable.
         let end = if FIXED.contains(&address) { FIXED.end.min(address + REACH) } else { address + REACH };
         self.find_in(&(address..end), len).or_else(|_| self.find(len))
     }
 
-    /// The last free range of this length in the slot. Unlike the others, it does not change where later mappings go.
+    /// The last free range of this length in the slot. Other searches begin at the start of the slot, so a mapping in
+    /// this range does not change where later mappings go.
     pub fn find_last(&self, len: usize) -> Result<Range<usize>, i32> {
         let room = room_for(len)?;
         let gap = self.areas.gaps(&self.slot.range).filter(|gap| gap.len() >= room).last().ok_or(ENOMEM)?;
@@ -103,6 +113,7 @@ impl AddressSpace {
 
     /// Makes the addresses of unmapped pages available again.
     pub(super) fn release(&mut self, range: Range<usize>) {
+        // A new gap below the cursor invalidates it.
         if range.start <= self.cursor.address && self.slot.range.contains(&range.start) {
             self.cursor = Cursor::default();
         }

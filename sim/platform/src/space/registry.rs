@@ -13,9 +13,11 @@ use crate::banks::{Parking, Window};
 use crate::base::LoadError;
 
 thread_local! {
+    /// The registry, while this thread has address spaces.
     static HELD: RefCell<Weak<Registry>> = const { RefCell::new(Weak::new()) };
-    /// The address space whose banks are shown, and the one that was created last.
+    /// The address space whose banks are shown.
     static CURRENT: Cell<SpaceId> = const { Cell::new(SpaceId::NONE) };
+    /// The address space that was created last. Ids are never reused.
     static LAST: Cell<SpaceId> = const { Cell::new(SpaceId::NONE) };
 }
 
@@ -30,11 +32,12 @@ pub(crate) struct Registry {
     parking: OnceCell<Result<Rc<Parking>, LoadError>>,
     common_window: OnceCell<Rc<Window>>,
     ticks: arch::Ticks,
-    /// It comes last, so that it is released when all pages are unmapped.
+    /// This field comes last, so that the lock is released only after all pages are unmapped.
     _lock: MutexGuard<'static, ()>,
 }
 
 impl Registry {
+    /// Returns the registry of this thread. If it has none, this waits until no other thread has one, and creates it.
     pub(super) fn take(interrupt: Option<i32>) -> Result<Rc<Registry>, LoadError> {
         static LOCK: Mutex<()> = Mutex::new(());
         if let Some(registry) = HELD.with_borrow(Weak::upgrade) {
@@ -47,7 +50,8 @@ impl Registry {
             spaces: RefCell::default(),
             parking: OnceCell::new(),
             common_window: OnceCell::new(),
-            // SAFETY: this thread holds the lock.
+            // SAFETY: only a thread with a registry runs programs, and the lock excludes all others until this registry
+            // is dropped.
             ticks: unsafe { arch::prepare_thread(interrupt) }?,
             _lock: lock,
         });
@@ -55,9 +59,11 @@ impl Registry {
         Ok(registry)
     }
 
-    /// A new window. Only a run that has one depends on what the host must offer for that.
+    /// Creates a window. The first call also creates the parking area, so only a run that switches banks depends on the
+    /// features of the host that this needs.
     pub(super) fn new_window(&self) -> Result<Rc<Window>, LoadError> {
-        self.parking.get_or_init(|| Parking::new().map(Rc::new)).clone().map(Window::new)
+        let parking = self.parking.get_or_init(|| Parking::new().map(Rc::new)).clone()?;
+        Ok(Window::new(parking))
     }
 
     /// The window of the common addresses.
@@ -72,9 +78,10 @@ impl Registry {
     }
 
     pub(super) fn add(&self, pages: Rc<HostPages>) -> SpaceId {
-        LAST.set(SpaceId(LAST.get().0 + 1));
-        self.spaces.borrow_mut().insert(LAST.get(), pages);
-        LAST.get()
+        let id = SpaceId(LAST.get().0 + 1);
+        LAST.set(id);
+        self.spaces.borrow_mut().insert(id, pages);
+        id
     }
 
     pub(super) fn remove(&self, id: SpaceId) {
@@ -89,10 +96,13 @@ pub(crate) fn restore_after_fork() -> Result<(), LoadError> {
     arch::trap_system_calls();
     let Some(registry) = HELD.with_borrow(Weak::upgrade) else { return Ok(()) };
     registry.ticks.restart()?;
-    registry.parking.get().into_iter().flatten().try_for_each(|parking| parking.reopen_pagemap())
+    if let Some(Ok(parking)) = registry.parking.get() {
+        parking.reopen_pagemap()?;
+    }
+    Ok(())
 }
 
-/// Tells an address space from all others of its thread, also from those that are gone.
+/// Identifies an address space among all that its thread has ever created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpaceId(u64);
 
@@ -104,7 +114,7 @@ impl SpaceId {
         HELD.with_borrow(Weak::upgrade)?.spaces.borrow().get(&self).cloned()
     }
 
-    /// Makes the addresses of this address space show its memory. Returns false if it is gone.
+    /// Puts the mappings of this address space at their addresses. Returns false if it no longer exists.
     #[inline(always)]
     pub(crate) fn enter(self) -> bool {
         CURRENT.get() == self || self.switch()
@@ -123,11 +133,14 @@ impl SpaceId {
         self.pages().is_some_and(|pages| pages.common.get().is_some_and(|bank| bank.has_claimed(&range)))
     }
 
-    /// Handles a fault of the address space, which must be entered, in these bytes. It maps those that were deferred,
-    /// and for a store copies those that a fork has left shared. Returns whether the access should be repeated.
+    /// Handles a page fault in a range of this address space, which must be entered. It maps deferred memory, and for a
+    /// store it copies the pages that a fork has left shared. Returns whether the access should be repeated.
     #[cold]
     pub(crate) fn handle_fault(self, range: Range<usize>, is_store: bool) -> bool {
-        let Some(pages) = self.pages().filter(|_| !range.is_empty()) else { return false };
+        let Some(pages) = self.pages() else { return false };
+        if range.is_empty() {
+            return false;
+        }
         let has_mapped = pages.map_deferred(&range);
         let has_copied = is_store && pages.copy_on_write(&range);
         has_mapped || has_copied

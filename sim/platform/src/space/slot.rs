@@ -13,7 +13,7 @@ pub const SLOTS: usize = 1024;
 /// The size of a slot: 16 GiB.
 const STRIDE: usize = (SLOTTED.end - SLOTTED.start) / SLOTS;
 
-/// Dropping it unmaps it.
+/// A slot that is in use. Dropping it unmaps all of its pages, and frees it for another address space.
 pub(super) struct Slot {
     pub index: usize,
     /// The part that a program may use.
@@ -24,11 +24,15 @@ pub(super) struct Slot {
 impl Slot {
     /// The first of the preferred slots that is free, or else the last free one of all. `None` if all are taken.
     pub(super) fn take(registry: Rc<Registry>, preferred: impl Iterator<Item = usize>) -> Option<Slot> {
-        let index = preferred.chain((0..SLOTS).rev()).find(|index| registry.slots.borrow_mut().insert(*index))?;
+        let mut candidates = preferred.chain((0..SLOTS).rev());
+        let index = candidates.find(|index| !registry.slots.borrow().contains(index))?;
+        registry.slots.borrow_mut().insert(index);
         assert!(index < SLOTS, "there is no slot {index}");
-        // The first slot begins with pages of the simulator. And copies of one program should differ in the low bits of
-        // their addresses too, which index the processor's caches.
-        let unused = (16 + index * 0x357 % 0x1_0000) * PAGE;
+
+        // Each slot skips some pages. The first 16 leave room for the simulator's pages at the start of slot 0. The
+        // others make copies of one program differ in the low bits of their addresses too, which index the processor's
+        // caches. The factor is odd, so no two slots skip the same number.
+        let unused = (16 + (index * 0x357) % 0x1_0000) * PAGE;
         let start = SLOTTED.start + index * STRIDE;
         Some(Slot { index, range: start + unused..start + STRIDE, registry })
     }
@@ -36,7 +40,7 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        // No thread runs there, since that would borrow an address space.
+        // No thread is running in the slot: that would borrow an address space, which keeps the slot alive.
         banks::unmap(&self.range);
         self.registry.slots.borrow_mut().remove(&self.index);
     }

@@ -13,6 +13,9 @@ const READ_WRITE: i32 = PROT_READ | PROT_WRITE;
 const GIB: usize = 1 << 30;
 const TIB: usize = 1 << 40;
 
+/// The random tests write and read one byte in each unit of their arena, at this offset.
+const PROBE_OFFSET: usize = 7;
+
 fn new_space(slot: usize) -> AddressSpace {
     AddressSpace::new(std::iter::once(slot), None).unwrap()
 }
@@ -37,7 +40,8 @@ fn host_mappings() -> RangeMap<usize, i32> {
 /// deferred. Shared pages lack the right to write until their first store.
 fn assert_host_agrees(space: &AddressSpace, within: &Range<usize>) {
     space.enter();
-    let (host, mut expected) = (host_mappings(), RangeMap::new());
+    let host = host_mappings();
+    let mut expected = RangeMap::new();
     for (range, area) in space.areas().filter(|(range, _)| !intersection(range, within).is_empty()) {
         let parts = space.pages.undeferred(&intersection(range, within));
         expected.extend(parts.into_iter().map(|part| (part, area.protection)));
@@ -61,7 +65,7 @@ impl Subject {
         self.bytes.retain(|address, _| !range.contains(address));
     }
 
-    /// Makes one call with a range of the arena. `draw` returns a number below its argument.
+    /// Makes one random change to a range of the arena. `draw` returns a number below its argument.
     fn change(&mut self, arena: &Range<usize>, unit: usize, draw: &mut impl FnMut(usize) -> usize) {
         let mut draw_range = || {
             let start = arena.start + draw(arena.len() / unit) * unit;
@@ -83,15 +87,20 @@ impl Subject {
             }
             3 => {
                 assert_eq!(self.space.mprotect(range.start, range.len(), protection).is_err(), has_hole);
-                self.protections.extend((!has_hole).then_some((range, protection)));
+                if !has_hole {
+                    self.protections.insert(range, protection);
+                }
             }
             4 if self.space.discard(range.start, range.len()).is_ok() => self.clear(&range),
             5 => self.remap(range.start..range.start + unit, target),
             _ => {
-                let (address, byte) = (range.start + 7, 1 + draw(255) as u8);
+                let address = range.start + PROBE_OFFSET;
+                let byte = 1 + draw(255) as u8;
                 let is_writable = self.protections.get(&address) == Some(&READ_WRITE);
                 assert_eq!(self.space.memory().write(address, byte).is_ok(), is_writable);
-                self.bytes.extend(is_writable.then_some((address, byte)));
+                if is_writable {
+                    self.bytes.insert(address, byte);
+                }
             }
         }
     }
@@ -101,15 +110,17 @@ impl Subject {
         let protection = self.protections.get(&old.start).copied().filter(|_| intersection(&old, &new).is_empty());
         assert_eq!(result.ok(), protection.map(|_| new.start));
         let Some(protection) = protection else { return };
-        let moved = self.bytes.remove(&(old.start + 7));
+        let moved = self.bytes.remove(&(old.start + PROBE_OFFSET));
         self.clear(&new);
-        self.bytes.extend(moved.map(|byte| (new.start + 7, byte)));
+        if let Some(byte) = moved {
+            self.bytes.insert(new.start + PROBE_OFFSET, byte);
+        }
         self.protections.remove(old);
         self.protections.insert(new, protection);
     }
 
     fn assert_contents(&self, arena: &Range<usize>, unit: usize) {
-        for address in arena.clone().step_by(unit).map(|start| start + 7) {
+        for address in arena.clone().step_by(unit).map(|start| start + PROBE_OFFSET) {
             let expected = match self.protections.get(&address) {
                 None | Some(&PROT_NONE) => Err(BadAddress),
                 Some(_) => Ok(self.bytes.get(&address).copied().unwrap_or(0)),
@@ -120,7 +131,10 @@ impl Subject {
 }
 
 /// Changes the mappings of some processes at random. They fork, end, and take turns at the addresses of one arena.
-fn change_at_random(seed: u64, is_common: bool, unit: usize) {
+///
+/// The arena has 12 units of `unit` bytes. It lies in the common addresses for even seeds, and in a slot for odd ones.
+fn change_at_random(seed: u64, unit: usize) {
+    let is_common = seed.is_multiple_of(2);
     let mut state = seed;
     let mut draw = |below: usize| {
         // Knuth's generator for MMIX.
@@ -134,9 +148,13 @@ fn change_at_random(seed: u64, is_common: bool, unit: usize) {
         map(&mut space, arena.start, arena.len(), PROT_NONE, MAP_FIXED).unwrap();
         Subject { space, protections: RangeMap::from_iter([(arena.clone(), PROT_NONE)]), bytes: BTreeMap::new() }
     };
-    let mut subjects = Vec::from_iter((0..if is_common { 2 } else { 1 }).map(unrelated));
+    // Processes that are not forks of each other can share only common addresses.
+    let unrelated_count = if is_common { 2 } else { 1 };
+    let mut subjects = Vec::from_iter((0..unrelated_count).map(unrelated));
+
     for _ in 0..200 {
-        let (index, count) = (draw(subjects.len()), subjects.len());
+        let count = subjects.len();
+        let index = draw(count);
         let subject = &mut subjects[index];
         subject.change(&arena, unit, &mut draw);
         assert_host_agrees(&subject.space, &arena);
@@ -152,7 +170,10 @@ fn change_at_random(seed: u64, is_common: bool, unit: usize) {
             _ => {}
         }
     }
-    subjects.iter().for_each(|subject| subject.assert_contents(&arena, unit));
+    for subject in &subjects {
+        subject.assert_contents(&arena, unit);
+    }
+
     // This address space keeps the other tests waiting, which use the same addresses.
     let _last = new_space(9);
     drop(subjects);
@@ -162,14 +183,14 @@ fn change_at_random(seed: u64, is_common: bool, unit: usize) {
 #[test]
 fn the_host_has_the_mappings_of_the_model_after_random_changes() {
     for seed in 0..8 {
-        change_at_random(seed, seed % 2 == 0, PAGE);
+        change_at_random(seed, PAGE);
     }
 }
 
 #[test]
-fn so_it_does_if_the_mappings_are_large_enough_to_be_deferred() {
+fn the_host_has_the_mappings_of_the_model_if_they_are_large_enough_to_be_deferred() {
     for seed in 0..4 {
-        change_at_random(seed, seed % 2 == 0, GIB / 2);
+        change_at_random(seed, GIB / 2);
     }
 }
 

@@ -21,6 +21,7 @@ use crate::elf::MappedFile;
 pub(crate) struct Text {
     pub range: Range<usize>,
     pub file: Arc<MappedFile>,
+    /// The offset in the file at which the mapping begins.
     pub offset: u64,
     pub breakpoints: Rc<Breakpoints>,
     /// Present if its coverage is measured.
@@ -28,40 +29,56 @@ pub(crate) struct Text {
 }
 
 impl Text {
-    /// Where this mapping has the byte for which its file states this address.
+    /// Converts a link-time address to an address in memory. Returns `None` if it lies outside of this mapping.
     pub(crate) fn loaded_address(&self, address: u64) -> Option<usize> {
         let Range { start, end } = self.range;
         let within = self.file.elf().ok()?.offset_of(address)?.checked_sub(self.offset)?;
-        Some(start + within as usize).filter(|loaded| *loaded < end)
+        let loaded = start + within as usize;
+        (loaded < end).then_some(loaded)
+    }
+
+    /// The offset in the file of an address in this mapping.
+    pub(crate) fn file_offset(&self, address: usize) -> u64 {
+        self.offset + (address - self.range.start) as u64
+    }
+
+    /// A path by which a debugger can open the file, and its load bias.
+    fn object(&self) -> Option<(PathBuf, usize)> {
+        let file = &self.file;
+        // The segment is found by its flags and not by the offset, since other segments may share its pages in the
+        // file.
+        let code = *file.elf().ok()?.loads().find(|load| load.p_flags(Le) & PF_X == PF_X)?;
+        let code_start = self.range.start.wrapping_add(code.p_offset(Le).wrapping_sub(self.offset) as usize);
+        let path = if file.is_in_memory {
+            format!("/proc/{}/fd/{}", std::process::id(), file.file.as_ref()?.as_raw_fd()).into()
+        } else {
+            file.path().to_owned()
+        };
+        Some((path, code_start.wrapping_sub(code.p_vaddr(Le) as usize)))
     }
 }
 
 impl AddressSpace {
     /// The executable and its libraries, each with the address at which it is loaded. A debugger can open the paths.
     pub fn objects(&self) -> Vec<(PathBuf, usize)> {
-        let bases = self.texts.iter().filter_map(|text| {
-            // Other segments may share the pages of the code in the file.
-            let file = &text.file;
-            let code = *file.elf().ok()?.loads().find(|load| load.p_flags(Le) & PF_X == PF_X)?;
-            let start = text.range.start.wrapping_add(code.p_offset(Le).wrapping_sub(text.offset) as usize);
-            let path = match file.is_in_memory {
-                true => format!("/proc/{}/fd/{}", std::process::id(), file.file.as_ref()?.as_raw_fd()).into(),
-                false => file.path().to_owned(),
-            };
-            Some((path, start.wrapping_sub(code.p_vaddr(Le) as usize)))
-        });
-        bases.collect()
+        self.texts.iter().filter_map(Text::object).collect()
     }
 
-    /// The file that has an instruction, and the address that the file states for it.
+    /// The code that contains an address. If several mappings were made there, it is the latest.
+    pub(crate) fn text_at(&self, address: usize) -> Option<&Text> {
+        self.texts.iter().rfind(|text| text.range.contains(&address))
+    }
+
+    /// The file that contains an instruction, and the link-time address of the instruction.
     pub(crate) fn locate(&self, instruction: usize) -> Option<(&MappedFile, u64)> {
-        let text = self.texts.iter().rfind(|text| text.range.contains(&instruction))?;
-        Some((&text.file, text.file.elf().ok()?.address_of(text.offset + (instruction - text.range.start) as u64)?))
+        let text = self.text_at(instruction)?;
+        let address = text.file.elf().ok()?.address_of(text.file_offset(instruction))?;
+        Some((&text.file, address))
     }
 
     /// The [areas](AddressSpace::areas) that the program may learn of, for example from `/proc/self/maps`.
     pub fn visible_areas(&self) -> impl Iterator<Item = (&Range<usize>, &Area)> {
-        let is_hidden = |start: usize| self.texts.iter().any(|text| text.breakpoints.of_entries == Some(start));
+        let is_hidden = |start: usize| self.texts.iter().any(|text| text.breakpoints.entry_copies == Some(start));
         self.areas().filter(move |(range, _)| !is_hidden(range.start))
     }
 }
