@@ -9,11 +9,12 @@ use crate::arch::registers::*;
 use crate::elf::emulated::{Emulated, Emulation};
 use crate::space::{AddressSpace, Memory};
 
-/// The place of each general register in [`Registers::general`], in the order of their encodings.
-const BY_ENCODING: [usize; 16] = [RAX, RCX, RDX, RBX, RSP, RBP, RSI, RDI, R8, R9, R10, 3, R12, 5, R14, 7];
+/// The index of each general register in [`Registers::general`], in the order of their encodings.
+const BY_ENCODING: [usize; 16] = [RAX, RCX, RDX, RBX, RSP, RBP, RSI, RDI, R8, R9, R10, R11, R12, R13, R14, R15];
 
 const CARRY_FLAG: usize = 0x1;
 const ZERO_FLAG: usize = 0x40;
+/// The carry, parity, auxiliary carry, zero, sign and overflow flags.
 const ARITHMETIC_FLAGS: usize = 0x8D5;
 
 impl Context {
@@ -30,7 +31,9 @@ impl Context {
             }
             Emulation::ProcessorNumber => {
                 // `lsl` reports its success in this flag.
-                general[FLAGS] |= if instruction.mnemonic() == Mnemonic::Lsl { ZERO_FLAG } else { 0 };
+                if instruction.mnemonic() == Mnemonic::Lsl {
+                    general[FLAGS] |= ZERO_FLAG;
+                }
                 self.complete(instruction, 0);
             }
         }
@@ -40,7 +43,9 @@ impl Context {
     /// Completes the instruction of a [`Trap::Random`], which reports success and this value.
     pub fn set_random(&mut self, space: &AddressSpace, value: u64) {
         let emulated = space.emulated_at(self.instruction()).expect("the thread has stopped at `rdrand`");
-        self.registers.general[FLAGS] = self.registers.general[FLAGS] & !ARITHMETIC_FLAGS | CARRY_FLAG;
+        // `rdrand` and `rdseed` report success in the carry flag, and clear the other arithmetic flags.
+        self.registers.general[FLAGS] &= !ARITHMETIC_FLAGS;
+        self.registers.general[FLAGS] |= CARRY_FLAG;
         self.complete(&emulated.instruction, value as usize);
     }
 
@@ -54,13 +59,17 @@ impl Context {
     fn complete(&mut self, instruction: &Instruction, value: usize) {
         // The decoder lists the registers by width, and then by encoding. A write to 32 bits clears the upper half.
         let register = instruction.op0_register();
-        let (first, written, kept) = match register {
-            _ if register >= Register::RAX => (Register::RAX, usize::MAX, 0),
-            _ if register >= Register::EAX => (Register::EAX, 0xFFFF_FFFF, 0),
-            _ => (Register::AX, 0xFFFF, !0xFFFF),
+        let (first_of_width, written_bits, kept_bits) = if register >= Register::RAX {
+            (Register::RAX, usize::MAX, 0)
+        } else if register >= Register::EAX {
+            (Register::EAX, 0xFFFF_FFFF, 0)
+        } else {
+            (Register::AX, 0xFFFF, !0xFFFF)
         };
-        let destination = &mut self.registers.general[BY_ENCODING[register as usize - first as usize]];
-        *destination = *destination & kept | value & written;
+        let encoding = register as usize - first_of_width as usize;
+
+        let destination = &mut self.registers.general[BY_ENCODING[encoding]];
+        *destination = (*destination & kept_bits) | (value & written_bits);
         self.registers.general[RIP] += instruction.len();
     }
 

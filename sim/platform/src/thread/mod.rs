@@ -11,7 +11,7 @@ mod sigframe;
 mod spin;
 
 pub use sigframe::{Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState};
-use spin::{Finding, Samples};
+use spin::{Outcome, Samples};
 use zerocopy::IntoBytes;
 
 use crate::arch::registers::*;
@@ -28,7 +28,8 @@ const SEGV_ACCERR: i32 = 2;
 #[derive(Clone)]
 pub struct Context {
     pub(crate) registers: Registers,
-    /// The address of the breakpoint that has stopped the thread, and that it passes when it is resumed there.
+    /// The address of the breakpoint that has stopped the thread. If it is resumed at that address, it continues in the
+    /// copy of the instruction, and does not trap again.
     breakpoint: Option<usize>,
 }
 
@@ -53,7 +54,7 @@ pub enum Trap {
     /// It is in a loop that changes nothing, and that only another thread can end: see
     /// [`AddressSpace::break_spin_loop`].
     Spin,
-    /// An instruction has faulted, or the signal that interrupts it has come.
+    /// An instruction has faulted, or the signal `interrupt` of [`AddressSpace::new`] has arrived.
     Signal(Fault),
 }
 
@@ -69,22 +70,29 @@ impl Context {
         if self.breakpoint.is_some() {
             self.pass_breakpoint(space);
         }
-        // SAFETY: an address space proves that this thread is prepared, and that no other thread runs programs.
+        // SAFETY: an address space cannot leave its thread, and keeps the registry alive. So this thread has called
+        // `prepare_thread`, and holds the lock that keeps all others from doing so.
         match unsafe { arch::switch(&mut self.registers, counters) } {
+            // The common case. The numbers of the loader's own calls are above all those of Linux.
             None if self.registers.general[RAX] < SYS_ATTACH => Trap::Call,
             stop => self.resume_until_trap(stop, space, counters),
         }
     }
 
-    /// A handler of a signal may run first. The thread then meets the breakpoint again when that returns.
+    /// Moves a thread from the breakpoint that has stopped it to the copy of the instruction.
+    ///
+    /// A thread that has entered a signal handler since is left alone. It hits the breakpoint again when the handler
+    /// returns.
     fn pass_breakpoint(&mut self, space: &AddressSpace) {
-        let passed = self.breakpoint.take().filter(|address| *address == self.instruction());
-        if let Some(copy) = passed.and_then(|address| space.copy_of(address)) {
+        let Some(address) = self.breakpoint.take() else { return };
+        if address == self.instruction()
+            && let Some(copy) = space.copy_of(address)
+        {
             self.registers.general[RIP] = copy;
         }
     }
 
-    /// Goes on after each stop that is of no concern to the caller.
+    /// Resumes the thread after each stop that the loader handles itself, and returns the first that it does not.
     fn resume_until_trap(&mut self, mut stop: Option<Fault>, space: &AddressSpace, counters: &mut Counters) -> Trap {
         let mut samples = Samples::default();
         loop {
@@ -93,9 +101,9 @@ impl Context {
                 None if self.registers.general[RAX] == SYS_ATTACH => self.set_result(0),
                 None => return Trap::Call,
                 Some(Fault { signal: arch::TICK, .. }) => match samples.examine(self, space, counters) {
-                    Finding::Spins => return Trap::Spin,
-                    Finding::Runs => {}
-                    Finding::Stopped(other) => {
+                    Outcome::Spins => return Trap::Spin,
+                    Outcome::Runs => {}
+                    Outcome::Stopped(other) => {
                         stop = other;
                         continue;
                     }
@@ -111,7 +119,7 @@ impl Context {
         }
     }
 
-    /// What a signal means. `None` if the thread only has to go on.
+    /// Translates a signal into a trap. Returns `None` if the loader has handled it, and the thread can continue.
     fn trap_of(&mut self, fault: Fault, space: &AddressSpace) -> Option<Trap> {
         /// The bit of a page fault's error code that says that the access was a write.
         const WRITE: usize = 2;
@@ -121,10 +129,12 @@ impl Context {
             (libc::SIGSEGV, libc::SI_KERNEL) => self.trap_of_instruction(fault, space),
             (libc::SIGSEGV, _) => {
                 let accessed = address..address.saturating_add(1);
-                if space.memory().space.handle_fault(accessed, error_code & WRITE != 0) {
+                let is_store = error_code & WRITE != 0;
+                if space.memory().space.handle_fault(accessed, is_store) {
                     return None;
                 }
-                // The host has no mapping for deferred memory, and may have one of another process anywhere else.
+                // The host's code may be wrong for the program: the host has no mapping for deferred memory, and may
+                // have a mapping of another process where this one has none.
                 let code = if space.area_at(address).is_some() { SEGV_ACCERR } else { SEGV_MAPERR };
                 Some(self.signal(Fault { code, ..fault }, space))
             }
@@ -132,16 +142,25 @@ impl Context {
         }
     }
 
-    /// As [`Context::trap_of`], for an instruction that is not allowed. Several kinds of breakpoint may share one.
+    /// As [`Context::trap_of`], for a general protection fault. Several kinds of breakpoint may be set on the same
+    /// instruction, so the order of the checks matters.
     fn trap_of_instruction(&mut self, fault: Fault, space: &AddressSpace) -> Option<Trap> {
         let instruction = self.instruction();
-        if let Some(call) = space.pass_first_call(instruction) {
-            return matches!(call, Call::First).then_some(Trap::FirstCall);
+        match space.pass_first_call(instruction) {
+            Some(Call::First) => return Some(Trap::FirstCall),
+            Some(Call::Later) => return None,
+            None => {}
         }
-        if let Some(emulated) = space.emulated_at(instruction).filter(|_| space.copy_of(instruction).is_none()) {
-            space.one_shot_at(instruction).inspect(|block| block.remove());
+
+        if let Some(emulated) = space.emulated_at(instruction)
+            && space.copy_of(instruction).is_none()
+        {
+            if let Some(one_shot) = space.one_shot_at(instruction) {
+                one_shot.remove();
+            }
             return self.emulate(emulated);
         }
+
         if space.pass_one_shot(instruction) {
             None
         } else if space.copy_of(instruction).is_some() {
@@ -154,10 +173,13 @@ impl Context {
         }
     }
 
-    /// The trap for a signal that is the program's own. Its handler must see the original instruction, and not a copy.
+    /// The trap for a signal that the loader does not handle. A thread that is at the copy of an instruction moves back
+    /// to the original, because the program's handler must not see the address of the copy.
     fn signal(&mut self, fault: Fault, space: &AddressSpace) -> Trap {
         self.breakpoint = space.original_of(self.instruction());
-        self.registers.general[RIP] = self.breakpoint.unwrap_or(self.instruction());
+        if let Some(original) = self.breakpoint {
+            self.registers.general[RIP] = original;
+        }
         Trap::Signal(fault)
     }
 
@@ -166,8 +188,8 @@ impl Context {
     pub fn stop_debugger(&self, space: &AddressSpace) {
         space.enter();
         let mut copy = self.clone();
-        (copy.registers.general[RCX], copy.registers.general[RIP]) =
-            (self.instruction(), arch::breakpoint as *const () as usize);
+        copy.registers.general[RCX] = self.instruction();
+        copy.registers.general[RIP] = arch::breakpoint as *const () as usize;
         // SAFETY: as in `resume`.
         unsafe { arch::switch(&mut copy.registers, &mut Counters { budget: 0, clock: 0 }) };
     }
@@ -199,8 +221,8 @@ impl Context {
             into.extend(self.registers.state().as_bytes());
             into.extend(self.saved_vectors().0);
         } else {
-            let preserved = [RBX, RBP, R12, R12 + 1, R14, R12 + 3, RSP, RIP];
-            into.extend(preserved.map(|place| self.registers.general[place]).as_bytes());
+            let preserved = [RBX, RBP, R12, R13, R14, R15, RSP, RIP];
+            into.extend(preserved.map(|index| self.registers.general[index]).as_bytes());
         }
     }
 
@@ -232,7 +254,8 @@ impl Context {
     /// The child of a call of clone(2): it continues in the same place, with this stack pointer and the result 0.
     pub fn child(&self, stack: usize) -> Context {
         let mut child = self.clone();
-        (child.registers.general[RAX], child.registers.general[RSP]) = (0, stack);
+        child.registers.general[RAX] = 0;
+        child.registers.general[RSP] = stack;
         child
     }
 }

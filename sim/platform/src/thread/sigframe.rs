@@ -26,8 +26,9 @@ const LEGACY_REGISTERS: std::ops::Range<usize> = 0..416;
 const SOFTWARE_BYTES: usize = 464;
 const HEADER: std::ops::Range<usize> = 512..576;
 
-/// The marks that Linux puts before and after the extended components.
-const MAGIC: [u32; 2] = [0x4650_5853, 0x4650_5845];
+// Linux stores these numbers before and after the extended components, to mark them as present.
+const FP_XSTATE_MAGIC1: u32 = 0x4650_5853;
+const FP_XSTATE_MAGIC2: u32 = 0x4650_5845;
 
 /// A `stack_t`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, FromBytes, IntoBytes, Immutable)]
@@ -61,6 +62,7 @@ struct UserContext {
     mask: u64,
 }
 
+/// The kernel's `struct rt_sigframe`. The vector registers lie above it on the stack.
 #[derive(Clone, Copy, FromBytes, IntoBytes, Immutable)]
 #[repr(C)]
 struct Frame {
@@ -111,14 +113,18 @@ impl Context {
     ///
     /// If the stack has no room for the frame. The thread is then unchanged.
     pub fn enter_handler(&mut self, memory: Memory, delivery: &Delivery) -> Result<(), BadAddress> {
+        /// `UC_FP_XSTATE | UC_SIGCONTEXT_SS | UC_STRICT_RESTORE_SS`.
         const UC_FP_XSTATE_AND_SS: usize = 7;
+        /// The selectors CS, GS, FS and SS.
         const USER_SEGMENTS: [u16; 4] = [0x33, 0, 0, 0x2B];
 
+        // The placement follows Linux's `get_sigframe`. A thread that is already on the alternate stack stays there.
         let top = match &delivery.alternate_stack {
             Some(stack) if !stack.contains(&self.stack()) => stack.end,
             _ => self.stack().wrapping_sub(RED_ZONE),
         };
-        let vectors_at = top.wrapping_sub(size_of::<Vectors>() + size_of_val(&MAGIC[1])) & !63;
+        // An `xsave` area is aligned to 64 bytes.
+        let vectors_at = top.wrapping_sub(size_of::<Vectors>() + size_of_val(&FP_XSTATE_MAGIC2)) & !63;
         // At the entry of a function, the stack pointer is one word below a multiple of 16.
         let frame_at = (vectors_at.wrapping_sub(size_of::<Frame>()) & !15).wrapping_sub(size_of::<usize>());
         if delivery.alternate_stack.as_ref().is_some_and(|stack| !stack.contains(&frame_at)) {
@@ -136,15 +142,19 @@ impl Context {
             ..UserContext::new_zeroed()
         };
         if let Some(fault) = delivery.fault {
-            (context.error_code, context.trap_number) = (fault.error_code, fault.trap_number);
+            context.error_code = fault.error_code;
+            context.trap_number = fault.trap_number;
             context.fault_address = fault.address;
         }
         memory.write_bytes(vectors_at, &self.saved_vectors().0)?;
-        memory.write(vectors_at + size_of::<Vectors>(), MAGIC[1])?;
+        memory.write(vectors_at + size_of::<Vectors>(), FP_XSTATE_MAGIC2)?;
         memory.write(frame_at, Frame { restorer: delivery.restorer, context, information: delivery.information })?;
 
         let general = &mut self.registers.general;
-        (general[RIP], general[RSP], general[RAX]) = (delivery.handler, frame_at, 0);
+        general[RIP] = delivery.handler;
+        general[RSP] = frame_at;
+        // Linux clears rax, in case the handler was declared without a prototype.
+        general[RAX] = 0;
         general[RDI] = delivery.signal as usize;
         general[RSI] = frame_at + offset_of!(Frame, information);
         general[RDX] = frame_at + offset_of!(Frame, context);
@@ -155,8 +165,8 @@ impl Context {
     /// The vector registers as a frame has them. The area has the same size on every processor.
     pub(crate) fn saved_vectors(&self) -> Vectors {
         let mut vectors = Vectors([0; _]);
-        // A thread that has called the gate expects only its control words back. Of the others, only the registers
-        // are copied: the rest of the host's area has its own state, such as protection keys.
+        // A thread that has called the gate expects only its control words back. For one that a signal has stopped,
+        // only the registers are copied: the rest of the saved area holds state of the host, such as protection keys.
         if self.registers.is_trapped {
             let used = u64::from_ne_bytes(get(&self.registers.vectors, HEADER.start));
             let extended = arch::extended_components().iter().filter(|(bit, _)| used & bit != 0);
@@ -164,14 +174,18 @@ impl Context {
                 vectors.0[range.clone()].copy_from_slice(&self.registers.vectors.0[range]);
             }
         }
-        // Whether the processor marks a component of zeros as unused depends on when it was last saved.
+
+        // All components are marked as used. Whether the processor marks one that has only zeros depends on when it was
+        // last saved, which differs between runs.
         set(&mut vectors, HEADER.start, arch::enabled_components().to_ne_bytes());
         set(&mut vectors, FCW, (self.registers.fcw as u16).to_ne_bytes());
         set(&mut vectors, MXCSR, self.registers.mxcsr.to_ne_bytes());
-        // It may be an instruction of the simulator, whose addresses differ between processes.
+        // The last x87 instruction may be one of the simulator, whose addresses differ between processes.
         vectors.0[LAST_X87_INSTRUCTION].fill(0);
+
+        // Linux's `struct _fpx_sw_bytes`: `magic1`, `extended_size`, the two halves of `xfeatures`, and `xstate_size`.
         let size = size_of::<Vectors>() as u32;
-        let software = [MAGIC[0], size + 4, arch::COMPONENTS as u32, 0, size];
+        let software = [FP_XSTATE_MAGIC1, size + 4, arch::COMPONENTS as u32, 0, size];
         for (index, word) in software.into_iter().enumerate() {
             set(&mut vectors, SOFTWARE_BYTES + 4 * index, word.to_ne_bytes());
         }
@@ -187,9 +201,11 @@ impl Context {
         let context: UserContext = memory.read(self.stack())?;
         self.registers.reset_vectors();
         let mut vectors = self.saved_vectors();
+        // As on Linux, a null pointer gives the vector registers their initial values.
         if context.vectors != 0 {
             vectors.0 = memory.read(context.vectors)?;
         }
+
         // `xrstor` faults on a reserved bit, and on a component that the processor lacks.
         let components = u64::from_ne_bytes(get(&vectors, HEADER.start)) & arch::enabled_components();
         vectors.0[HEADER].fill(0);
@@ -198,7 +214,10 @@ impl Context {
         self.registers.fcw = u16::from_ne_bytes(get(&vectors, FCW)).into();
         set(&mut vectors, MXCSR, self.registers.mxcsr.to_ne_bytes());
 
-        (self.registers.general, *self.registers.vectors, self.registers.is_trapped) = (context.general, vectors, true);
+        self.registers.general = context.general;
+        *self.registers.vectors = vectors;
+        // This makes the next switch restore the vector registers and the flags too.
+        self.registers.is_trapped = true;
         Ok(SignalState { mask: context.mask, stack: context.stack })
     }
 }
