@@ -63,12 +63,19 @@ fn sparse_copy(original: &File) -> io::Result<File> {
     let (from, to) = (original.as_raw_fd(), copy.as_raw_fd());
     // SAFETY: the arguments are integers, so the call accesses no memory. It moves the file offset, which the parent
     // shares, but nothing reads or writes these files at that offset.
-    let seek = |offset, whence| unsafe { libc::lseek(from, offset, whence) };
+    let seek = |offset, whence| match unsafe { libc::lseek(from, offset, whence) } {
+        -1 => Err(io::Error::last_os_error()),
+        found => Ok(found),
+    };
 
     let mut end = 0;
-    // The search for data fails with ENXIO after the last extent.
-    while let start @ 0.. = seek(end, libc::SEEK_DATA) {
-        end = seek(start, libc::SEEK_HOLE);
+    loop {
+        let start = match seek(end, libc::SEEK_DATA) {
+            // There is no data after the last extent.
+            Err(error) if error.raw_os_error() == Some(libc::ENXIO) => return Ok(copy),
+            start => start?,
+        };
+        end = seek(start, libc::SEEK_HOLE)?;
         let (mut read, mut written) = (start, start);
         while read < end {
             // SAFETY: both pointers refer to local offsets, which the call advances.
@@ -79,7 +86,6 @@ fn sparse_copy(original: &File) -> io::Result<File> {
             }
         }
     }
-    Ok(copy)
 }
 
 /// Maps a copy in place of the mapping that a line of proc_pid_maps(5) describes.
