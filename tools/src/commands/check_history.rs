@@ -31,12 +31,9 @@ pub(crate) struct CheckHistoryArgs {
     #[arg(long, value_name = "LEVEL")]
     pub level: Option<String>,
     /// Check one independent object per key, reading each `:value` as `[key value]` unless the operations have a `:key`
-    /// field [default: on if the history is unambiguous]
-    #[arg(long)]
-    pub independent: bool,
-    /// Check a single object, even if the operations have a `:key` field or their values look like `[key value]`
-    #[arg(long, conflicts_with = "independent")]
-    pub no_independent: bool,
+    /// field. With `=false`, check a single object [default: on if the history is unambiguous]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub independent: Option<bool>,
     /// The initial value, count or elements of each object, in EDN or JSON; for a bank, the total balance
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
     pub initial: Option<Value>,
@@ -104,7 +101,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     let options = Options {
         model: args.model,
         level: args.level.clone(),
-        independent: (args.independent || args.no_independent).then_some(args.independent),
+        independent: args.independent,
         initial: args.initial.clone(),
         allow_negative_balances: args.allow_negative_balances,
         budget: args.budget,

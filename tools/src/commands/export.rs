@@ -14,11 +14,11 @@ use crate::commands::flags::{LimitFlags, RunArgs};
 use crate::commands::origin;
 use crate::exec::recording::RecordOptions;
 use crate::exec::worker::Workers;
-use crate::report::export::{events, history, pcap, perfetto};
+use crate::report::export::{history, pcap, perfetto};
 
 /// `dst export`
 #[derive(Clone, Debug, Args)]
-#[command(after_help = EXAMPLES, group = ArgGroup::new("written").args(["pcap", "perfetto", "history", "events"])
+#[command(after_help = EXAMPLES, group = ArgGroup::new("written").args(["pcap", "perfetto", "history"])
     .multiple(true).required(true))]
 pub(crate) struct ExportArgs {
     /// The run; or a history, to write it in the other format.
@@ -33,9 +33,6 @@ pub(crate) struct ExportArgs {
     /// Write the client operations, as Jepsen's EDN if FILE ends in `.edn` and as JSON lines otherwise
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// Write the events that the system reported, as JSON lines
-    #[arg(long, value_name = "FILE")]
-    pub events: Option<PathBuf>,
     /// Overwrite existing files
     #[arg(long)]
     pub force: bool,
@@ -70,16 +67,16 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     let check = |file: &Option<PathBuf>| {
         file.as_deref().map(|file| Destination::check_or_force(file, Kind::Record, args.force)).transpose()
     };
-    let files = [check(&args.pcap)?, check(&args.perfetto)?, check(&args.history)?, check(&args.events)?];
+    let files = [check(&args.pcap)?, check(&args.perfetto)?, check(&args.history)?];
     output::check_distinct(files.iter().flatten())?;
-    let [pcap_file, perfetto_file, history_file, events_file] = &files;
+    let [pcap_file, perfetto_file, history_file] = &files;
     let write = |file: &Destination, bytes: &[u8], what: &str| -> Result<()> {
         file.write(bytes)?;
         console.print(&format!("{what}: {}\n", text::quoted(&file.path().display().to_string())))
     };
     if history::is_history(&args.run.scenario) {
         let lines = history::read(&args.run.scenario)?;
-        return match (history_file, args.pcap.is_some() || args.perfetto.is_some() || args.events.is_some()) {
+        return match (history_file, args.pcap.is_some() || args.perfetto.is_some()) {
             (Some(file), false) => {
                 write(file, history::serialize(&lines, file.path()).as_bytes(), "history").map(|()| Exit::Passed)
             }
@@ -105,9 +102,6 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     if let Some(file) = history_file {
         let lines = check::jepsen::renumbered(run.report.history.as_deref().unwrap_or_default());
         write(file, history::serialize(&lines, file.path()).as_bytes(), "history")?;
-    }
-    if let Some(file) = events_file {
-        write(file, events::lines(&run).as_bytes(), "events")?;
     }
     Ok(Exit::Passed)
 }

@@ -124,7 +124,7 @@ impl<'a> Run<'a> {
             seed: Seed(self.setup_seed()),
             date: table.date,
             policy: table.schedule,
-            cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
+            cpu: CpuModel { wake_jitter: table.wake_jitter.duration(), ..CpuModel::default() },
             preemptions: PreemptionPlan {
                 breakpoints: table.breakpoints,
                 memory_breakpoints: table.memory_breakpoints,

@@ -205,8 +205,6 @@ pub struct RunTable {
     pub date: Date,
     /// The policy that orders runnable tasks.
     pub schedule: Policy,
-    /// The virtual time that one poll of a task takes. It is always zero under the `fifo` schedule.
-    pub cpu_poll: Time,
     /// The maximum random delay with which a task is woken.
     pub wake_jitter: Time,
     /// The fraction of a program's atomic instructions and channel operations at which a thread can be preempted, from
@@ -272,7 +270,6 @@ impl Default for RunTable {
             seeds_per_setup: 1,
             date: Date::default(),
             schedule: Policy::default(),
-            cpu_poll: Time::new(cpu.poll),
             wake_jitter: Time::new(cpu.wake_jitter),
             breakpoints: 0.0,
             memory_breakpoints: 0.0,

@@ -5,9 +5,7 @@
 //! | `pcap` | messages as UDP and TCP packets, for Wireshark |
 //! | `perfetto` | tasks, messages and faults on a timeline, for Perfetto |
 //! | `history` | the operations of clients, for other checkers: JSON lines and Jepsen's EDN |
-//! | `events` | what the system reported about itself, as JSON lines |
 
-pub(crate) mod events;
 pub(crate) mod history;
 pub(crate) mod pcap;
 pub(crate) mod perfetto;

@@ -50,11 +50,11 @@ fn each_flag_has_its_effect() {
     for (history, model, flag) in [
         (call("read", "nil", "-1"), "cas-register", "--initial -1"),
         (call("write", "[1 2]", "[1 2]") + &call("read", "nil", "[3 nil]"), "register", "--independent"),
-        (call("write", "1", "1") + &call("read", "[1 nil]", "1"), "register --initial 0", "--no-independent"),
+        (call("write", "1", "1") + &call("read", "[1 nil]", "1"), "register --initial 0", "--independent=false"),
         (call("add", "1", "1") + &call("read", "nil", "[]") + &call("read", "nil", "[1]"), "set", "--level eventual"),
         (call("read", "nil", "[-1 2]"), "bank --initial 1", "--allow-negative-balances"),
     ] {
-        let without = if flag == "--no-independent" { Exit::BadInput } else { Exit::BugFound };
+        let without = if flag == "--independent=false" { Exit::BadInput } else { Exit::BugFound };
         judged(&history, &format!("--model {model}"), without);
         judged(&history, &format!("--model {model} {flag}"), Exit::Passed);
     }

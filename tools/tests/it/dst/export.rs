@@ -84,15 +84,12 @@ fn a_timeline_is_as_perfetto_reads_it() {
 fn a_history_goes_from_one_format_to_the_other() {
     let directory = tempfile::tempdir().unwrap();
     let name = |file: &str| directory.path().join(file).display().to_string();
-    dst(&format!("export {} --history {} --events {}", crash(), name("a.jsonl"), name("events.jsonl")))
-        .expect(Exit::Passed);
+    dst(&format!("export {} --history {}", crash(), name("a.jsonl"))).expect(Exit::Passed);
     dst(&format!("export {} --history {}", name("a.jsonl"), name("b.edn"))).expect(Exit::Passed);
     dst(&format!("export {} --history {}", name("b.edn"), name("c.jsonl"))).expect(Exit::Passed);
     let text = |file: &str| fs::read_to_string(name(file)).unwrap();
     assert!(text("a.jsonl").lines().count() > 50);
     assert_eq!(text("c.jsonl"), text("a.jsonl"));
-    let event: Value = serde_json::from_str(text("events.jsonl").lines().last().unwrap()).unwrap();
-    assert!(event["at_ns"].is_u64() && event["fields"].is_object(), "{event}");
 
     fs::write(name("cut.edn"), &text("b.edn")[..500]).unwrap();
     let ended = dst(&format!("export {} --history {}", name("cut.edn"), name("d.jsonl"))).expect(Exit::BadInput);

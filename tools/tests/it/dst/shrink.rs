@@ -147,7 +147,7 @@ fn bad_input_gives_one_error() {
     for line in [
         "shrink @",
         "explain @ --text",
-        "export @ --events @/e.jsonl",
+        "export @ --history @/e.jsonl",
         "explain @ --likelihood --text",
         "explain @ --diff @",
         "explain @ --diff nearest",

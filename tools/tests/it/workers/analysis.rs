@@ -7,7 +7,7 @@ use super::{dst, scenarios};
 #[test]
 fn a_run_that_aborts_is_bad_input() {
     let directory = scenarios(&[("s", "seeds = { abort = [1] }")]);
-    for command in ["explain", "export --events e.jsonl", "shrink", "explain --likelihood --text"] {
+    for command in ["explain", "export --history e.jsonl", "shrink", "explain --likelihood --text"] {
         let ended = dst(&directory, &format!("{command} s.toml 1")).end().expect(2);
         assert!(ended.err.concat().contains("the run did not finish"), "{command}: {:?}", ended.err);
     }

@@ -40,7 +40,7 @@ const FILES: [(&str, Again); 20] = [
     ("export calm.toml 0 --pcap OUT", Refuses),
     ("export calm.toml 0 --perfetto OUT", Refuses),
     ("export calm.toml 0 --history OUT", Refuses),
-    ("export calm.toml 0 --history history.jsonl --force --events OUT", Replaces),
+    ("export calm.toml 0 --history history.jsonl --force --perfetto OUT", Replaces),
 ];
 
 /// The commands that write below the directory `OUT`.
@@ -178,7 +178,7 @@ fn two_outputs_cannot_be_one_file() {
     for (command, out) in [
         ("sweep calm.toml --seeds 1 --junit a --markdown OUT", "directory/../a"),
         ("merge results --markdown b --trends OUT", "./b"),
-        ("export calm.toml 0 --force --pcap c --events OUT", "./c"),
+        ("export calm.toml 0 --force --pcap c --history OUT", "./c"),
     ] {
         refuses(&project, command, out);
     }

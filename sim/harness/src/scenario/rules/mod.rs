@@ -149,7 +149,7 @@ impl Rules<'_> {
                 );
             }
         }
-        for (key, time) in [("cpu_poll", run.cpu_poll), ("wake_jitter", run.wake_jitter), ("stall", run.stall)] {
+        for (key, time) in [("wake_jitter", run.wake_jitter), ("stall", run.stall)] {
             self.within_a_year(key, time, self.span(&["run", key]));
         }
         for (key, share) in [("breakpoints", run.breakpoints), ("memory_breakpoints", run.memory_breakpoints)] {
