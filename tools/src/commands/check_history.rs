@@ -40,7 +40,7 @@ pub(crate) struct CheckHistoryArgs {
     /// Allow negative account balances in a bank
     #[arg(long)]
     pub allow_negative_balances: bool,
-    /// The maximum number of steps that a search may take
+    /// The maximum number of steps that a search may take (unstable)
     #[arg(long, value_name = "N", default_value_t = check::BUDGET)]
     pub budget: u64,
     /// If the check fails, write an HTML page with a diagram of the violation to FILE

@@ -60,7 +60,7 @@ pub struct Plan {
     /// Bounds on counters, which verify that the runs tested something, and expected failures.
     #[serde(default)]
     pub expect: Expect,
-    /// Identifies the original run. Only frozen files have this table.
+    /// (Unstable) Identifies the original run. Only frozen files have this table.
     #[serde(default)]
     pub frozen: Option<Frozen>,
     /// The run that a command uses if it is given this file without a seed. A sweep ignores the table unless it has a
@@ -196,8 +196,9 @@ pub struct RunTable {
     /// The liveness bound. After all faults are healed, the system must make progress and the final workloads must
     /// finish within this time.
     pub quiet: Time,
-    /// The number of consecutive seeds that share one setup phase, with the same parameters of the system. They differ
-    /// from the main phase on. A sweep then boots servers that start slowly only once for all of these seeds.
+    /// (Unstable) The number of consecutive seeds that share one setup phase, with the same parameters of the system.
+    /// They differ from the main phase on. A sweep then boots servers that start slowly only once for all of these
+    /// seeds.
     #[schemars(range(min = 1))]
     #[serde(skip_serializing_if = "is_one")]
     pub seeds_per_setup: u64,
@@ -205,33 +206,34 @@ pub struct RunTable {
     pub date: Date,
     /// The policy that orders runnable tasks.
     pub schedule: Policy,
-    /// The maximum random delay with which a task is woken.
+    /// (Unstable) The maximum random delay with which a task is woken.
     pub wake_jitter: Time,
-    /// The fraction of a program's atomic instructions and channel operations at which a thread can be preempted, from
-    /// 0 to 1. The seed selects them.
+    /// (Unstable) The fraction of a program's atomic instructions and channel operations at which a thread can be
+    /// preempted, from 0 to 1. The seed selects them.
     #[schemars(range(min = 0, max = 1))]
     #[serde(skip_serializing_if = "is_zero")]
     pub breakpoints: f64,
-    /// The fraction of the plain loads and stores in a program's own code at which a thread can be preempted, from 0 to
-    /// 1. The seed selects them, and selects at most about 512 in each executable.
+    /// (Unstable) The fraction of the plain loads and stores in a program's own code at which a thread can be
+    /// preempted, from 0 to 1. The seed selects them, and selects at most about 512 in each executable.
     #[schemars(range(min = 0, max = 1))]
     #[serde(skip_serializing_if = "is_zero")]
     pub memory_breakpoints: f64,
-    /// How long one thread of a program is suspended, at a moment that the seed chooses. A short run may have none.
+    /// (Unstable) How long one thread of a program is suspended, at a moment that the seed chooses. A short run may
+    /// have none.
     #[serde(skip_serializing_if = "is_no_time")]
     pub stall: Time,
-    /// An explicit list of thread preemptions in programs, as `dst shrink` writes it. If it is set, no others occur.
-    /// Otherwise the seed draws them.
+    /// (Unstable) An explicit list of thread preemptions in programs, as `dst shrink` writes it. If it is set, no
+    /// others occur. Otherwise the seed draws them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preemptions: Option<Vec<ListedPreemption>>,
-    /// Instructions, such as `main.work+0x1c`, in loops that count their iterations while they wait for another thread.
-    /// The report of a hang lists the names to use.
+    /// (Unstable) Instructions, such as `main.work+0x1c`, in loops that count their iterations while they wait for
+    /// another thread. The report of a hang lists the names to use.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spin_loops: Vec<String>,
     /// The fault budget: how many nodes of one group may be down at the same time.
     pub max_down: MaxDown,
-    /// The number of times that faults may take a node down in one run, after which such faults are skipped. It bounds
-    /// the cost of a run whose servers start slowly. By default there is no limit.
+    /// (Unstable) The number of times that faults may take a node down in one run, after which such faults are skipped.
+    /// It bounds the cost of a run whose servers start slowly. By default there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_budget: Option<u64>,
     /// Whether to skip faults that would destroy the last copy of data that the system declares as protected.
@@ -242,9 +244,10 @@ pub struct RunTable {
     pub zones: u16,
     /// Whether failpoints (`buggify!`) may be enabled.
     pub buggify: bool,
-    /// The number of steps that a check may take before it gives up with the verdict `unknown`.
+    /// (Unstable) The number of steps that a check may take before it gives up with the verdict `unknown`.
     pub check_budget: u64,
-    /// The maximum number of events per virtual second. A run that exceeds it fails with the signature `runaway`.
+    /// (Unstable) The maximum number of events per virtual second. A run that exceeds it fails with the signature
+    /// `runaway`.
     pub event_budget: u64,
 }
 
@@ -390,7 +393,7 @@ pub struct FaultRule {
     #[serde(rename = "do")]
     #[schemars(with = "Action")]
     pub what: Spanned<Action>,
-    /// The exact moment at which the fault fires. It is allowed only in frozen files.
+    /// (Unstable) The exact moment at which the fault fires. It is allowed only in frozen files.
     #[serde(default)]
     pub exact: Option<Exact>,
 }

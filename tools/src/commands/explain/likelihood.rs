@@ -25,14 +25,14 @@ pub(super) struct LikelihoodArgs {
     /// the HTML page
     #[arg(id = "likelihood", long = "likelihood")]
     pub is_wanted: bool,
-    /// Reseed only this random stream
+    /// Reseed only this random stream (unstable)
     #[arg(long, value_name = "STREAM", requires = "likelihood", value_parser = stream())]
     only: Option<Stream>,
-    /// The number of points in time at which to reseed the run
+    /// The number of points in time at which to reseed the run (unstable)
     #[arg(long, value_name = "N", requires = "likelihood", default_value_t = MOMENTS)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     moments: u16,
-    /// The number of reseeded runs at each point
+    /// The number of reseeded runs at each point (unstable)
     #[arg(long, value_name = "N", requires = "likelihood", default_value_t = TRIES)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     tries: u16,

@@ -70,10 +70,10 @@ pub(crate) struct ReplayArgs {
     /// Print a backtrace at a virtual time or at the N-th occurrence of an event; under gdb or lldb, also stop there
     #[arg(long, value_name = "TIME|EVENT[:N]", value_parser = break_at)]
     pub break_at: Option<BreakAt>,
-    /// Make different random choices after this virtual time; each N selects a different continuation
+    /// Make different random choices after this virtual time; each N selects a different continuation (unstable)
     #[arg(long, value_name = "TIME:N", value_parser = reseed, conflicts_with = "freeze")]
     pub reseed_at: Option<Reseed>,
-    /// Restrict --reseed-at to this random stream
+    /// Restrict --reseed-at to this random stream (unstable)
     #[arg(long, value_name = "STREAM", value_parser = stream(), requires = "reseed_at")]
     pub only: Option<Stream>,
     /// Simulate this file system instead of the scenario's `[disk] model`

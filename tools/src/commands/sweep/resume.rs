@@ -31,7 +31,7 @@ pub(crate) struct ResumeArgs {
     #[arg(value_name = "SHARD", value_parser = shards)]
     shards: Shards,
     /// Run as a cluster task: select the N-th shard of the list, starting at 0, and exit with 3 if the shard should be
-    /// retried, or with 0 otherwise
+    /// retried, or with 0 otherwise (unstable)
     #[arg(long, value_name = "N")]
     index: Option<usize>,
     #[command(flatten)]
