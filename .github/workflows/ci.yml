@@ -20,13 +20,13 @@ jobs:
     timeout-minutes: 90
     # `.ci/run` installs Debian's packages as root, and starts Slurm in namespaces. Tests leave orphans to `init`.
     container:
-      image: rust:1-bookworm
+      image: rust:1.95.0-bookworm
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v3
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
       - name: Let git read the checkout, which belongs to another user

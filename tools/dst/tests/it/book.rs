@@ -138,7 +138,7 @@ fn check_page(text: &str) -> usize {
             ("console", body) => commands += shell.check_block(body),
             // A small scenario, which `examples` sweeps.
             ("toml", body) if body.starts_with("# cargo dst ") => {}
-            // A part of a scenario for installed servers, which `.ci/programs` sweeps.
+            // A part of a scenario for installed servers, which `.ci/run` sweeps.
             ("toml", body) if body.starts_with("# systems/") || body.starts_with("# tools/") => {
                 let (file, shown) = body["# ".len()..].split_once('\n').unwrap();
                 let real = fs::read_to_string(root().join(file)).unwrap();
@@ -199,7 +199,7 @@ impl Shell {
     }
 
     fn check(&mut self, command: &str, shown: &str) {
-        // These build programs first: `.ci/adapters`, `.ci/programs` and the tests of `tools` run them.
+        // These build programs first: `.ci/adapters`, the module `programs` and the tests of `tools` run them.
         if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/") {
             return;
         }

@@ -7,6 +7,7 @@
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
 //! | [`minimal`] | shrinking of the planted bugs |
+//! | [`programs`] | the example programs, the presets and the published failures, with what `.ci/run` installs |
 //! | [`reference`] | the pages of the book that are generated from the code |
 //! | [`repository`] | every step of CI and every unit test is run |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
@@ -26,6 +27,7 @@ mod exports;
 mod github;
 mod minimal;
 mod new;
+mod programs;
 mod reference;
 mod repository;
 mod schema;

@@ -1,0 +1,103 @@
+//! The example programs do what their README and the guides say.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{Dst, examples, lines_after};
+use crate::{files, root};
+
+#[test]
+#[ignore = "builds the example programs: .ci/run programs"]
+fn shown_commands_pass() {
+    let readme = fs::read_to_string(examples().join("README.md")).unwrap();
+    let guides = files(&root().join("tools/book/guides"), "md");
+    let guides: String = guides.iter().map(|guide| fs::read_to_string(guide).unwrap()).collect();
+    let dst = Dst::in_examples();
+    for line in
+        [lines_after("cargo dst ", &readme), lines_after("$ cd systems/examples && cargo dst ", &guides)].concat()
+    {
+        dst.run(&line).expect(0);
+    }
+}
+
+#[test]
+#[ignore = "builds the example programs: .ci/run programs"]
+fn shown_bugs_are_found_shrunk_and_explained() {
+    for (name, cause) in
+        [("axum/planted/retry", "prints to stderr: retrying `"), ("threads/planted/half-open", "fault: crash server-0")]
+    {
+        let dst = Dst::in_examples();
+        let flags = format!("--seeds 20 --fail-fast --jobs 1 --bundles {}", dst.file("bugs"));
+        let failure = dst.sweep(&dst.failing_scenario(name), &flags).first_failure();
+        dst.assert_narrative(&format!("{}/minimal.toml", failure["bundle"].as_str().unwrap()), &[cause]);
+    }
+}
+
+/// A narrative shows the preemption only if the read that fails follows it closely, which is not so in every run.
+#[test]
+#[ignore = "builds the example programs: .ci/run programs"]
+fn shown_race_is_explained_by_its_preemption() {
+    let dst = Dst::in_examples();
+    let cause = regex_lite::Regex::new("was preempted for .* at store/src/lib.rs").unwrap();
+    let narrative =
+        |seed| dst.run(&format!("explain scenarios/threads/planted/lost-update.toml {seed} --text")).expect(0);
+    assert!((0..20).any(|seed| cause.is_match(&narrative(seed).out)));
+}
+
+#[test]
+#[ignore = "builds the example programs: .ci/run programs_assertions"]
+fn assertions_that_never_hold_are_listed() {
+    let summary = Dst::in_examples().run("sweep scenarios/assertions/swarm.toml --seeds 5 --json").expect(0).json();
+    let [never] = &summary["never"].as_array().unwrap()[..] else { panic!("{}", summary["never"]) };
+    assert_eq!([&never["name"], &never["kind"]], [&json!("antithesis:a value is appended"), &json!("reachable")]);
+    assert!(never["at"].as_str().unwrap().starts_with("asserting/src/main.rs:"), "{never}");
+}
+
+#[test]
+#[ignore = "builds the example programs: .ci/run programs_assertions"]
+fn assertions_fail_each_run_of_a_worker_whatever_the_host_has() {
+    let dst = Dst::in_examples();
+    // The SDK reports only the first failure of a process, and here one worker makes all runs.
+    let flags = format!("--seeds 20 --jobs 1 --bundles {}", dst.file("bugs"));
+    let failure = dst.sweep(&dst.failing_scenario("assertions/waits-once"), &flags).first_failure();
+    assert_eq!(failure["signature"], "always:the limit holds");
+    assert!(failure["count"].as_u64().unwrap() > 1, "{failure}");
+
+    // On a machine with Antithesis' library, the SDK would report to that.
+    let bundle = failure["bundle"].as_str().unwrap();
+    let source = dst.file("voidstar.c");
+    fs::write(&source, "void fuzz_json_data() {} void fuzz_flush() {} long fuzz_get_random() { return 0; }").unwrap();
+    fs::create_dir_all(format!("{bundle}/root/usr/lib")).unwrap();
+    dst.prepare("cc", &format!("-shared {source} -o {bundle}/root/usr/lib/libvoidstar.so"));
+    let cause = r#"`the limit holds` does not hold at asserting/src/main.rs:\d+ \{"left":3,"right":2\}"#;
+    dst.assert_narrative(&format!("{bundle}/minimal.toml"), &[cause]);
+}
+
+/// The planted races of the Raft in Go: the build tag, the test that finds the race, its message, and the function
+/// that must be preempted.
+const RACES: [[&str; 4]; 3] = [
+    ["double_vote", "TestSimultaneousElections", "has two leaders", "RequestVote"],
+    ["stale_start", "TestStartDuringElection", r"entry \d+ is .* on another", "Start"],
+    ["two_appliers", "TestConcurrentStarts", r"applied entry \d+ before entry", "applyCommitted"],
+];
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn races_in_go_are_found_and_shrunk_to_three_preemptions() {
+    let dst = Dst::at(examples().join("apps/go-raft"));
+    _ = fs::remove_dir_all(dst.directory.join(".dst-test"));
+    dst.run("test --seeds 100").expect(0);
+    for [tag, test, message, function] in RACES {
+        dst.run(&format!("test -tags {tag} -run {test} --seeds 100")).expect(1);
+
+        // The command has left the scenario of the test that failed.
+        let scenario = format!(".dst-test/{test}.toml");
+        let failure = dst.run(&format!("sweep {scenario} --seeds 100 --fail-fast --jobs 1 --json")).first_failure();
+        let small = format!(".dst-test/{tag}.toml");
+        let shrunk =
+            dst.run(&format!("shrink {scenario} {} --output {small} --json", failure["seed"])).expect(0).json();
+        assert!((1..=3).contains(&shrunk["after"]["preemptions"].as_u64().unwrap()), "{shrunk}");
+        dst.assert_narrative(&small, &[message, &format!(r"(?m)was preempted .* in raft.\(\*Raft\).{function}$")]);
+    }
+}

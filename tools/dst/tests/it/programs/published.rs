@@ -1,0 +1,129 @@
+//! The rows of "Reproducing published failures" in the book.
+
+use std::env;
+
+use toml::{Table, toml};
+
+use super::{Dst, keep_isolation_levels, key};
+
+/// The documented limits: the scenario, the beginning of its signature, and what its narrative must mention.
+const LIMITS: [(&str, &str, &[&str]); 8] = [
+    ("published/etcd-serializable", "linearizable", &["partition"]),
+    ("published/etcd-lock", "linearizable", &["pause"]),
+    ("published/zookeeper-reads", "linearizable", &[]),
+    ("published/jetstream-power-loss", "history:lost", &["crash"]),
+    ("redis-sentinel", "history:lost", &["partition"]),
+    ("redis-cluster", "history:lost", &["partition"]),
+    ("published/postgres-repeatable-read", "isolation:G2-item", &[]),
+    ("published/postgres-asynchronous", "isolation", &["promote"]),
+];
+
+const CONTROLS: [&str; 8] = [
+    "zookeeper",
+    "postgres-standby",
+    "redis/always",
+    "published/etcd-linearizable",
+    "published/etcd-lock-guarded",
+    "published/jetstream-kill",
+    "published/postgres-snapshot-isolation",
+    "published/postgres-serializable",
+];
+
+#[test]
+#[ignore = "needs five servers: .ci/run programs_published"]
+fn limits_are_found_shrunk_and_explained() {
+    for (name, signature, causes) in LIMITS {
+        let dst = Dst::in_examples();
+        let swept = dst.sweep(&dst.failing_scenario(name), "--seeds 40 --fail-fast --jobs 1");
+        let cpu_seconds = swept.json()["cpu_seconds"].take();
+        let seed = swept.first_failure()["seed"].take();
+        println!("{name}: found with seed {seed} in {cpu_seconds} CPU seconds");
+
+        let (scenario, minimal) = (dst.file("swept.toml"), dst.file("minimal.toml"));
+        let shrunk = dst.run(&format!("shrink {scenario} {seed} --for 1m --output {minimal} --json")).expect(0).json();
+        assert!(shrunk["signature"].as_str().unwrap().starts_with(signature), "{name}: {shrunk}");
+        dst.assert_narrative(&minimal, causes);
+    }
+}
+
+#[test]
+#[ignore = "needs five servers: .ci/run programs_controls"]
+fn controls_pass() {
+    let dst = Dst::in_examples();
+    for name in CONTROLS {
+        let summary = dst.sweep(&dst.scenario(name), "--seeds 200 --for 3m --jobs 1 --strict").expect(0).json();
+        println!("{name}: {} runs have passed", summary["passed"]);
+    }
+}
+
+/// Prefers an old release, whose directory `.ci/run` has put into a variable.
+fn with_release(variable: &str) -> Dst {
+    Dst::in_examples().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
+}
+
+/// Requires a failure whose signature begins with one of these among the first seeds of a scenario.
+#[track_caller]
+fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&str]) {
+    let summary = dst.sweep(scenario, &format!("--seeds {seeds}")).expect(1).json();
+    let found: Vec<_> =
+        summary["failures"].as_array().unwrap().iter().map(|it| it["signature"].as_str().unwrap()).collect();
+    let is_wanted = |signature: &&str| wanted.iter().any(|wanted| signature.starts_with(wanted));
+    assert!(found.iter().any(is_wanted), "expected one of {wanted:?}, found {found:?}");
+}
+
+/// Requires that no run of a control fails. It may miss the bounds of a scenario that is written for the bug.
+#[track_caller]
+fn assert_finds_nothing(dst: &Dst, scenario: &Table, seeds: u64) {
+    let summary = dst.sweep(scenario, &format!("--seeds {seeds}")).json();
+    assert_eq!(summary["passed"], seeds, "{}", summary["failures"]);
+}
+
+#[test]
+#[ignore = "needs two releases of etcd: .ci/run programs_bugs"]
+fn bugs_of_etcd_are_found_only_in_their_releases() {
+    let (old, packaged) = (with_release("OLD_ETCD"), Dst::in_examples());
+    let bug = |name: &str| packaged.failing_scenario(&format!("bugs/etcd-{name}"));
+    assert_finds(&old, &bug("acknowledges-before-its-sync"), 10, &["version:order"]);
+    assert_finds_nothing(&packaged, &bug("acknowledges-before-its-sync"), 40);
+    assert_finds(&packaged, &bug("revision-decreases"), 100, &["version:order"]);
+    assert_finds(&packaged, &bug("watch-goes-back"), 2, &["watch:duplicate"]);
+    assert_finds(&packaged, &bug("watch-skips-a-deletion"), 30, &["watch:gap"]);
+    assert_finds(&packaged, &bug("stale-read"), 50, &["linearizable"]);
+    assert_finds_nothing(&old, &bug("stale-read"), 50);
+}
+
+/// The preset of a database without faults, and with many clients at one isolation level. So it needs only a few seeds,
+/// and the server's other bugs stay out of the control.
+fn dense_preset(dst: &Dst, name: &str, level: &str, main: &str) -> Table {
+    let mut preset = dst.scenario(name);
+    preset.remove("swarm");
+    keep_isolation_levels(&mut preset, &[level]);
+    *key(&mut preset, "system.roles.client.count") = 12.into();
+    *key(&mut preset, "run.main") = main.into();
+    preset
+}
+
+#[test]
+#[ignore = "needs two releases of PostgreSQL: .ci/run programs_bugs"]
+fn bugs_of_postgres_are_found_only_in_their_releases() {
+    let preset = |dst: &Dst| {
+        let mut preset = dense_preset(dst, "postgres", "SERIALIZABLE", "500ms");
+        preset.extend(
+            toml! { workload = [{ name = "mixed", args = { think = "2ms", reads = 0.5, writes_per_key = 4 } }] },
+        );
+        preset
+    };
+    let (old, packaged) = (with_release("OLD_POSTGRES"), Dst::in_examples());
+    assert_finds(&old, &preset(&old), 8, &["isolation:G2-item"]);
+    assert_finds_nothing(&packaged, &preset(&packaged), 8);
+}
+
+#[test]
+#[ignore = "needs MariaDB: .ci/run programs_bugs"]
+fn bugs_of_mariadb_are_found_only_without_snapshot_isolation() {
+    let dst = Dst::in_examples();
+    let mut preset = dense_preset(&dst, "mariadb", "REPEATABLE READ", "1s");
+    assert_finds(&dst, &preset, 4, &["isolation:G-single", "isolation:lost-update"]);
+    key(&mut preset, "system.roles.server.args").as_array_mut().unwrap().push("--innodb-snapshot-isolation".into());
+    assert_finds_nothing(&dst, &preset, 4);
+}

@@ -1,0 +1,102 @@
+//! A run of programs has one digest, whatever process makes it and whatever else the host does.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{env, hint, thread};
+
+use super::{Dst, examples, key};
+use crate::files;
+
+/// The digest of each seed, followed by the signature if its run has failed.
+type Digests = BTreeMap<u64, String>;
+
+/// Makes the runs of these seeds in one process, in this order. `shell` is the beginning of the shell line for it.
+fn digests(shell: &str, scenario: &Path, seeds: impl IntoIterator<Item = u64>) -> Digests {
+    let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/digests");
+    let mut command = Command::new("sh");
+    command.current_dir(examples()).arg("-c").arg(format!(r#"{shell} "$0" "$@""#)).arg(program).arg(scenario);
+    let output = command.args(seeds.into_iter().map(|seed| seed.to_string())).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let parse = |line: &str| {
+        let (seed, rest) = line.split_once(' ').unwrap();
+        (seed.parse().unwrap(), rest.trim().to_owned())
+    };
+    String::from_utf8(output.stdout).unwrap().lines().map(parse).collect()
+}
+
+/// Does some work while four threads compete with it for the processors.
+fn under_load<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let is_done = AtomicBool::new(false);
+    let result = thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    hint::spin_loop();
+                }
+            });
+        }
+        // The work has a thread of its own, so that the loops end after a panic too.
+        let result = scope.spawn(work).join();
+        is_done.store(true, Ordering::Relaxed);
+        result
+    });
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+#[test]
+#[ignore = "needs Redis, SQLite and Go: .ci/run programs_digests"]
+fn digests_are_the_same_in_any_order_and_layout() {
+    let mut swarms = files(&examples().join("scenarios"), "toml");
+    swarms.retain(|file| file.ends_with("swarm.toml") && file.ancestors().nth(2).unwrap().ends_with("scenarios"));
+    // This one needs conda-forge's .NET, and its own step compares its runs.
+    swarms.retain(|file| !file.ends_with("aspnet/swarm.toml"));
+    assert!(swarms.len() > 5, "{swarms:?}");
+    for swarm in swarms {
+        // Three processes, each with its order and its addresses: random ones, fixed ones, and those from the bottom up.
+        let random = digests("exec", &swarm, 0..200);
+        let fixed = digests("exec setarch -R", &swarm, (0..200).rev());
+        let odd_first = (1..200).step_by(2).chain((0..200).step_by(2));
+        let bottom_up = digests("ulimit -s unlimited && exec", &swarm, odd_first);
+        assert_eq!(random.len(), 200);
+        assert_eq!(random, fixed, "{}", swarm.display());
+        assert_eq!(random, bottom_up, "{}", swarm.display());
+    }
+}
+
+/// `PRESETS` in the environment selects some of them.
+#[test]
+#[ignore = "needs six servers: .ci/run programs_snapshots"]
+fn snapshots_change_no_run_of_a_preset() {
+    let all = "etcd nats postgres postgres-standby mariadb redis-sentinel redis-cluster zookeeper";
+    let dst = Dst::in_scratch();
+    for name in env::var("PRESETS").as_deref().unwrap_or(all).split(' ') {
+        let mut preset = dst.scenario(name);
+        *key(&mut preset, "run.seeds_per_setup") = 10.into();
+        // The second side of `--verify` takes no snapshots. A preset may find a bug of its server, which does no harm.
+        let summary = under_load(|| dst.sweep(&preset, "--seeds 20 --verify").json());
+        println!("{name}: {} runs, {} not deterministic", summary["runs"], summary["nondeterministic"]);
+        assert!(
+            summary["runs"] == 20 && summary["nondeterministic"] == 0 && summary["harness_failures"] == 0,
+            "{name}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs NATS: .ci/run programs_overload"]
+fn overload_changes_no_run() {
+    let scenario = Path::new("scenarios/nats/start.toml");
+    let idle = digests("exec", scenario, 0..100);
+    let busy: Digests = under_load(|| {
+        let start =
+            |part: u64| thread::spawn(move || digests("exec timeout 1h", scenario, 250 * part..250 * (part + 1)));
+        let processes: Vec<_> = (0..4).map(start).collect();
+        processes.into_iter().flat_map(|process| process.join().unwrap()).collect()
+    });
+    assert_eq!(busy.len(), 1000);
+    assert!(idle.iter().eq(busy.iter().take(100)));
+    let failed: Vec<_> = busy.iter().filter(|(_, digest)| digest.contains(' ')).collect();
+    assert!(failed.is_empty(), "{failed:?}");
+}
