@@ -31,14 +31,15 @@ pub fn set_commit(commit: &'static str) {
 pub(crate) struct Build {
     /// The argument of [`set_commit`], or `unknown`.
     pub commit: String,
-    /// A hash of the file that runs: 32 hexadecimal digits.
+    /// A hash of the running executable, as 32 hexadecimal digits.
     pub executable: String,
 }
 
 impl Build {
     /// The program that is running.
     pub(crate) fn this() -> Build {
-        static EXECUTABLE: LazyLock<String> = LazyLock::new(|| executable().unwrap_or_else(|_| UNKNOWN.to_owned()));
+        static EXECUTABLE: LazyLock<String> =
+            LazyLock::new(|| executable_hash().unwrap_or_else(|_| UNKNOWN.to_owned()));
         Build { commit: COMMIT.get().copied().unwrap_or(UNKNOWN).to_owned(), executable: EXECUTABLE.clone() }
     }
 
@@ -52,12 +53,12 @@ impl Build {
         is_clean(&self.commit)
     }
 
-    /// A text that is the same for builds without a [difference](Build::difference).
+    /// A string that is equal for two builds that have no [difference](Build::difference).
     pub(crate) fn identity(&self) -> String {
         if self.is_committed() { self.commit.clone() } else { format!("{} {}", self.commit, self.executable) }
     }
 
-    /// Why `other` is not known to be the same build.
+    /// Returns `None` if `other` is the same build, and otherwise explains why it is not, or may not be.
     pub(crate) fn difference(&self, other: &Build) -> Option<String> {
         if self.commit != other.commit {
             return Some(format!("expected commit {}, found {}", self.commit, other.commit));
@@ -68,10 +69,14 @@ impl Build {
         if self.executable == UNKNOWN || other.executable == UNKNOWN {
             return Some(format!("commit {} does not identify the build, and the executable is unknown", self.commit));
         }
-        (self.executable != other.executable).then(|| {
+        if self.executable != other.executable {
             let Build { commit, executable } = self;
-            format!("at commit {commit}, expected the executable {executable}, found {}", other.executable)
-        })
+            return Some(format!(
+                "at commit {commit}, expected the executable {executable}, found {}",
+                other.executable
+            ));
+        }
+        None
     }
 }
 
@@ -85,7 +90,7 @@ pub(crate) struct Revision {
 }
 
 impl Revision {
-    /// Whether the commit says what was built.
+    /// Whether the commit is known, and was built without uncommitted changes.
     pub(crate) fn is_clean(&self) -> bool {
         is_clean(&self.commit)
     }
@@ -93,16 +98,21 @@ impl Revision {
     /// The argument of [`set_commit`], or else what is checked out in the current directory.
     pub(crate) fn here() -> Revision {
         let stamped = COMMIT.get().filter(|commit| **commit != UNKNOWN).map(|commit| (*commit).to_owned());
-        // No tag is to describe the commit.
+        // Excluding all tags makes `git describe` print the hash of the commit instead of the name of a tag.
         let commit = stamped.or_else(|| git(&["describe", "--always", "--abbrev=64", "--dirty", "--exclude=*"]));
-        let time = |commit: &str| git(&["log", "-1", "--format=%ct", commit.trim_end_matches("-dirty"), "--"]);
-        let committed = commit.as_deref().and_then(time).and_then(|time| time.lines().last()?.parse().ok());
+        let committed = commit.as_deref().and_then(commit_time);
         Revision { commit: commit.unwrap_or_else(|| UNKNOWN.to_owned()), committed }
     }
 }
 
 fn is_clean(commit: &str) -> bool {
     commit != UNKNOWN && !commit.ends_with("-dirty")
+}
+
+/// The time of a commit, in seconds since 1970.
+fn commit_time(commit: &str) -> Option<u64> {
+    let output = git(&["log", "-1", "--format=%ct", commit.trim_end_matches("-dirty"), "--"])?;
+    output.lines().last()?.parse().ok()
 }
 
 /// The output of git, if it is installed and succeeds.
@@ -115,18 +125,20 @@ fn git(args: &[&str]) -> Option<String> {
 ///
 /// # Errors
 ///
-/// If the operating system does not tell.
+/// If the operating system cannot report the path.
 pub(crate) fn running() -> io::Result<PathBuf> {
     // A rebuild may have replaced the executable, but this link still leads to the running file.
     let link = PathBuf::from("/proc/self/exe");
     if link.exists() { Ok(link) } else { std::env::current_exe() }
 }
 
-fn executable() -> io::Result<String> {
+/// Hashes the running executable.
+fn executable_hash() -> io::Result<String> {
     let mut file = File::open(running()?)?;
     let mut hasher = XxHash3_128::new();
     let mut block = Vec::with_capacity(BLOCK);
-    // A debug build optimises `oneshot`, but not the streaming hasher, which is compiled into this crate.
+    // Each block is hashed with `oneshot`, and the streaming hasher sees only those hashes. In a debug build `oneshot`
+    // is optimised, whereas the streaming hasher is compiled into this crate and is slow.
     while file.by_ref().take(BLOCK as u64).read_to_end(&mut block)? > 0 {
         hasher.write(&XxHash3_128::oneshot(&block).to_le_bytes());
         block.clear();

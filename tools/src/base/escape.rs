@@ -1,16 +1,16 @@
 //! Makes text from code under test harmless to terminals, the logs of CI, and XML.
 //!
-//! A harmful character becomes `\uXXXX`. Within a string of JSON or TOML that is the same character, so these formats
-//! keep their meaning.
+//! A harmful character is replaced by `\uXXXX`. Within a JSON or TOML string this escape denotes the same character, so
+//! output in these formats keeps its meaning.
 
 use std::fmt::Write;
 
-/// Escapes control characters and workflow commands. Colours, tabs and line ends stay.
+/// Escapes control characters and the workflow commands of GitHub Actions. Colours, tabs and line ends are kept.
 pub(crate) fn for_terminal(text: &str) -> String {
     escape(text, Colors::Keep)
 }
 
-/// The same without colours and carriage returns, and with a space for a tab.
+/// Like [`for_terminal`], but also removes colours, turns CRLF into LF, and replaces each tab by a space.
 pub(crate) fn for_file(text: &str) -> String {
     escape(&text.replace("\r\n", "\n").replace('\t', " "), Colors::Remove)
 }
@@ -25,7 +25,8 @@ enum Colors {
 fn escape(text: &str, colors: Colors) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut rest = text;
-    let mut is_indent = true;
+    // Whether the current line has had only whitespace so far.
+    let mut is_line_start = true;
     while let Some(c) = rest.chars().next() {
         if let Some(length) = color_len(rest) {
             if colors == Colors::Keep {
@@ -39,13 +40,13 @@ fn escape(text: &str, colors: Colors) -> String {
             '\n' | '\t' => false,
             '\r' => !rest.starts_with('\n'),
             // GitHub obeys `::error::` at the start of a line, and `##[error]` anywhere.
-            ':' => is_indent && rest.starts_with(':') && !rest.starts_with("::"),
+            ':' => is_line_start && rest.starts_with(':') && !rest.starts_with("::"),
             '[' => escaped.ends_with("##"),
-            // XML 1.0, section 2.2, has no place for these.
+            // XML 1.0, section 2.2, does not allow these characters.
             '\u{fffe}' | '\u{ffff}' => true,
             _ => c.is_control(),
         };
-        is_indent = c == '\n' || is_indent && c.is_whitespace();
+        is_line_start = c == '\n' || is_line_start && c.is_whitespace();
         if is_harmful {
             let _ = write!(escaped, "\\u{:04x}", u32::from(c));
         } else {

@@ -1,4 +1,4 @@
-//! Exit codes, and the errors that mean bad input.
+//! The exit codes of `dst`, and the error types that make a command exit with [`Exit::BadInput`].
 
 use std::cmp::Ordering;
 use std::fmt;

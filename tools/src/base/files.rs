@@ -1,4 +1,5 @@
-//! Atomic replacement of files, and reads with a limit. The files that users name go through [`super::output`].
+//! Replaces files atomically, and reads inputs that may be endless streams. Output files that the user has named are
+//! written through [`super::output`], which also protects existing files.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
@@ -42,8 +43,10 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 ///
 /// If it cannot be read, or has more than [`MAX_STREAM_MIB`].
 pub(crate) fn read_stream(stream: impl Read) -> io::Result<Vec<u8>> {
-    let (limit, mut bytes) = (MAX_STREAM_MIB << 20, Vec::new());
-    if stream.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+    let limit = MAX_STREAM_MIB << 20;
+    let mut bytes = Vec::new();
+    let length = stream.take(limit + 1).read_to_end(&mut bytes)?;
+    if length as u64 > limit {
         let why = format!("expected at most {MAX_STREAM_MIB} MiB from a pipe or a device, found more");
         return Err(io::Error::new(ErrorKind::FileTooLarge, why));
     }
@@ -55,7 +58,7 @@ pub(crate) fn directory(file: &Path) -> &Path {
     file.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// A temporary file in a directory, gone when dropped.
+/// Creates a temporary file in a directory. The file is deleted when the value is dropped.
 pub(super) fn temporary_in(directory: &Path) -> io::Result<NamedTempFile> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(".dst-").suffix(".tmp");

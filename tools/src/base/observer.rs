@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-/// Receives what is not a result: the output of runs, and the progress of searches.
+/// Receives the messages that a command shows while it works: the output of runs, and the progress of searches.
 pub(crate) trait Observer: Send + Sync {
-    /// Takes whole lines of text.
+    /// Shows `text`, which consists of whole lines.
     fn say(&self, text: &str);
 
     /// Begins a search of at most `limit` runs. The search ends when the value is dropped.
@@ -20,7 +20,8 @@ pub(crate) trait Progress {
     fn now(&mut self, what: String);
 }
 
-/// An observer for reruns, whose output was shown already or is of no interest.
+/// An observer that passes on progress but discards output. It serves repeated runs, whose output was shown already or
+/// is of no interest.
 pub(crate) struct OnlyProgress(pub Arc<dyn Observer>);
 
 impl Observer for OnlyProgress {

@@ -42,7 +42,10 @@ pub(crate) enum Kind {
 impl Kind {
     /// The text before and after the checksum in the mark.
     fn mark(self) -> Option<(String, String)> {
-        let (markup, hash, roff) = (("<!--", " -->"), ("#", ""), (r#".\""#, ""));
+        // The delimiters of a comment in each format.
+        let markup = ("<!--", " -->");
+        let hash = ("#", "");
+        let roff = (r#".\""#, "");
         let (name, (open, close)) = match self {
             Kind::Junit => ("JUnit report", markup),
             Kind::Markdown => ("summary", markup),
@@ -69,14 +72,16 @@ impl Kind {
         content
     }
 
-    /// Whether a regular file is an output of this kind, as it was written.
+    /// Whether a regular file is an output of this kind that has not been edited since it was written.
     pub(crate) fn is_unedited(self, path: &Path) -> io::Result<bool> {
         let Some((before, _)) = self.mark() else { return Ok(false) };
         // Another `dst` may replace the file meanwhile, so everything is read from one descriptor.
         let file = File::open(path)?;
         let len = file.metadata()?.len();
-        let Some(content_len) = len.checked_sub(self.marked("").len() as u64) else { return Ok(false) };
-        // A foreign file may be huge, so the place of the mark is read first.
+        let mark_len = self.marked("").len() as u64;
+        let Some(content_len) = len.checked_sub(mark_len) else { return Ok(false) };
+
+        // A file that `dst` did not write may be huge, so look for the mark before reading the whole file.
         let mut found = vec![0; before.len()];
         file.read_exact_at(&mut found, content_len)?;
         if found != before.as_bytes() {
@@ -98,7 +103,7 @@ pub(crate) struct Destination {
 }
 
 impl Destination {
-    /// Makes sure that the file can be written. Leaves nothing behind.
+    /// Checks that the file can be written, without creating it.
     ///
     /// # Errors
     ///
@@ -113,7 +118,8 @@ impl Destination {
     }
 
     fn checked(self) -> Result<Destination> {
-        let (name, directory) = (self.path.display(), files::directory(&self.path));
+        let name = self.path.display();
+        let directory = files::directory(&self.path);
         if self.path.is_dir() || self.path.as_os_str().as_encoded_bytes().ends_with(b"/") {
             return Err(BadInput::error(format!("`{name}` is a directory"), "specify a file name"));
         }
@@ -160,7 +166,7 @@ impl Destination {
     ///
     /// # Errors
     ///
-    /// If that is not possible any more, or a file that may not be replaced has appeared since the check.
+    /// If the file can no longer be written, or a file that may not be replaced has appeared since the check.
     pub(crate) fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
         self.check_existing()?;
         files::replace(&self.path, self.kind.marked(content))
@@ -196,7 +202,8 @@ pub(crate) fn prepare_directory(directory: &Path) -> Result<()> {
     })
 }
 
-/// Writes a temporary file. Permissions alone would not show a read-only or full file system.
+/// Tests a directory by writing a temporary file to it. Its permissions alone would not reveal a read-only or full file
+/// system.
 fn probe(directory: &Path) -> io::Result<()> {
     let written = files::temporary_in(directory).and_then(|mut file| file.write_all(b"\n"));
     // The message of `tempfile` has the name of the temporary file, which means nothing to the user.

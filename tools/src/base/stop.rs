@@ -1,4 +1,5 @@
-//! The reasons to stop: Ctrl-C, SIGTERM, SIGHUP (a terminal that was closed), or enough results.
+//! Tells the threads of a command when to stop making runs: after Ctrl-C, SIGTERM or SIGHUP (the terminal was closed),
+//! or when the command has enough results.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,19 +13,22 @@ use signal_hook::flag;
 const GRACE: Duration = Duration::from_secs(1);
 
 /// How much later than its workers a sweep may get a signal that is meant for all.
-const MOMENT: Duration = Duration::from_millis(200);
+const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 
-/// Whether to go on. Shared among threads.
+/// A request to stop, which is shared among threads.
 #[derive(Default)]
 pub(crate) struct Stop {
+    /// Set by the signal handlers.
     interrupted: Arc<AtomicBool>,
-    seen: OnceLock<Instant>,
+    /// When [`Stop::drops_runs`] first saw the interruption, which is the start of the [`GRACE`] period.
+    noticed_at: OnceLock<Instant>,
+    /// Set by [`Stop::end`].
     over: AtomicBool,
 }
 
 impl Stop {
-    /// From now on the first SIGINT, SIGTERM or SIGHUP interrupts, and a SIGINT after it kills. A SIGHUP that is
-    /// ignored, as by nohup(1), stays ignored.
+    /// Installs signal handlers. The first SIGINT, SIGTERM or SIGHUP interrupts the work, and a SIGINT after that kills
+    /// the process. If SIGHUP is ignored, as under nohup(1), it stays ignored.
     ///
     /// # Errors
     ///
@@ -51,10 +55,11 @@ impl Stop {
         self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// Whether a signal has arrived, or does within a moment. An engine signals the processes of a task one by one.
+    /// Like [`Stop::is_interrupted`], but waits for [`SIGNAL_DELAY`] if no signal has arrived yet. A cluster scheduler
+    /// signals the processes of a task one by one, so a worker may die before its parent gets the same signal.
     pub(crate) fn is_interrupted_soon(&self) -> bool {
         if !self.is_interrupted() {
-            std::thread::sleep(MOMENT);
+            std::thread::sleep(SIGNAL_DELAY);
         }
         self.is_interrupted()
     }
@@ -75,15 +80,22 @@ impl Stop {
         self.over.load(Ordering::Relaxed)
     }
 
-    /// Whether runs that are under way are to be dropped.
+    /// Whether runs that are under way should be abandoned: no more results are wanted, or the grace period after an
+    /// interruption has expired.
     pub(crate) fn drops_runs(&self) -> bool {
-        let is_late = || self.seen.get_or_init(Instant::now).elapsed() >= GRACE;
-        self.is_over() || self.is_interrupted() && is_late()
+        if self.is_over() {
+            return true;
+        }
+        if !self.is_interrupted() {
+            return false;
+        }
+        let noticed_at = self.noticed_at.get_or_init(Instant::now);
+        noticed_at.elapsed() >= GRACE
     }
 }
 
-/// Whether the process that started this one asked for the signal to be ignored: the mask in proc_pid_status(5). Where
-/// there is no such file, it did not.
+/// Whether this process ignores the signal, a disposition that it may have inherited from its parent. The answer comes
+/// from the `SigIgn` mask of proc_pid_status(5), and is false on a host without that file.
 pub(super) fn is_ignored(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

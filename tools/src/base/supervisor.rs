@@ -32,8 +32,8 @@ const COMMAND: &str = "supervise";
 /// Marks the copy of `dst test` that does the work. Its value is the name by which the user has started the program.
 const SUPERVISED: &str = "DST_SUPERVISED";
 
-/// Plays the part of the supervisor, or of the first process of `dst test`, if that is what this process is. It then
-/// ends the process with the exit code of the command.
+/// Checks whether this process is a supervisor, or the outermost process of `dst test`. If so, it runs the supervised
+/// command and exits with that command's exit code. In any other process the function just returns.
 ///
 /// # Errors
 ///
@@ -53,15 +53,18 @@ pub(crate) fn intercept() -> Result<()> {
             supervise(Pid::from_raw(parent), command.args(args))?
         }
         [name, command, ..] if command == "test" && env::var_os(SUPERVISED).is_none() => {
-            wait_for_supervisor(below_supervisor(&build::running()?)?.args(&args[1..]).env(SUPERVISED, name))?
+            let mut supervisor = below_supervisor(&build::running()?)?;
+            supervisor.args(&args[1..]).env(SUPERVISED, name);
+            wait_for_supervisor(&mut supervisor)?
         }
         _ => return Ok(()),
     };
+    // Death by a signal is reported as a shell reports it.
     process::exit(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1))
 }
 
-/// A command that leaves no process behind. For callers of [`crate::run_from`], whose program is not `dst` and so
-/// cannot be a supervisor, it is a plain command.
+/// Creates a command that runs `program` below a supervisor, so that it leaves no process behind. For callers of
+/// [`crate::run_from`], whose program is not `dst` and so cannot be a supervisor, it is a plain command.
 ///
 /// # Errors
 ///
@@ -70,14 +73,16 @@ pub(crate) fn command(program: &Path) -> io::Result<Command> {
     if env::var_os(SUPERVISED).is_some() { below_supervisor(program) } else { Ok(Command::new(program)) }
 }
 
-/// Ends such a command with all of its processes, and waits for that.
+/// Ends a child that was started with [`command`], together with its descendants, and waits for it.
 ///
 /// # Errors
 ///
 /// If the process cannot be signalled.
 pub(crate) fn end(child: &mut Child) -> io::Result<()> {
     if child.try_wait()?.is_none() {
-        kill(id_of(child), if env::var_os(SUPERVISED).is_some() { Signal::SIGTERM } else { Signal::SIGKILL })?;
+        // SIGKILL would give a supervisor no chance to kill the processes below it.
+        let signal = if env::var_os(SUPERVISED).is_some() { Signal::SIGTERM } else { Signal::SIGKILL };
+        kill(id_of(child), signal)?;
     }
     child.wait().map(drop)
 }
@@ -92,7 +97,8 @@ fn id_of(child: &Child) -> Pid {
     Pid::from_raw(child.id() as i32)
 }
 
-/// The end of a child, and the signals that ask a process to end. Those that are ignored, as under nohup(1), stay so.
+/// Catches SIGCHLD and the signals that ask a process to end. A terminal signal that is ignored, as under nohup(1),
+/// stays ignored.
 fn signals() -> Result<Signals> {
     let from_terminal = [SIGINT, SIGHUP, SIGQUIT].into_iter().filter(|signal| !stop::is_ignored(*signal));
     Signals::new(from_terminal.chain([SIGTERM, SIGCHLD])).context("cannot install signal handlers")
@@ -115,7 +121,8 @@ fn wait(child: &mut Child, signals: &mut Signals) -> Result<Waited> {
     }
 }
 
-/// After a signal this process dies of it as usual, but only once the supervisor has cleaned up.
+/// Starts the supervisor and waits for it. If a signal arrives, this process lets the supervisor clean up first, and
+/// then dies of that signal as usual.
 fn wait_for_supervisor(supervisor: &mut Command) -> Result<ExitStatus> {
     let mut signals = signals()?;
     let mut child = supervisor.spawn().context("cannot start a copy of this program")?;
@@ -130,6 +137,7 @@ fn wait_for_supervisor(supervisor: &mut Command) -> Result<ExitStatus> {
     }
 }
 
+/// The body of a supervisor: runs the command until it ends or a signal arrives, and then kills all descendants.
 fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
     let mut signals = signals()?;
     #[cfg(target_os = "linux")]
@@ -138,6 +146,7 @@ fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
         prctl::set_child_subreaper(true).context("the host denies prctl(PR_SET_CHILD_SUBREAPER)")?;
         prctl::set_pdeathsig(Signal::SIGTERM).context("the host denies prctl(PR_SET_PDEATHSIG)")?;
     }
+    // The parent-death signal is not sent if the parent had already exited when it was set; see prctl(2).
     anyhow::ensure!(getppid() == parent, "the process that requested this command has exited");
     let mut child = command.spawn().with_context(|| format!("cannot start `{}`", command.get_program().display()))?;
     // The command stays in the process group that has the terminal. The supervisor must survive a kill of that group.
@@ -151,7 +160,8 @@ fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
     })
 }
 
-/// The children of a killed process become children of this one, so each round kills one generation.
+/// Kills and reaps all descendants. This process is a subreaper and adopts the children of each killed process, so
+/// every round kills one generation.
 fn kill_descendants() {
     loop {
         let killed: Vec<Pid> = children().filter(|child| kill(*child, Signal::SIGKILL).is_ok()).collect();
@@ -166,12 +176,17 @@ fn kill_descendants() {
 
 /// The children of this process, according to proc_pid_stat(5).
 fn children() -> impl Iterator<Item = Pid> {
-    let parent_of = |id: i32| {
-        let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
-        // The line is `PID (NAME) STATE PPID ...`, and NAME may contain any character.
-        String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok().map(Pid::from_raw)
-    };
-    let ids =
-        fs::read_dir("/proc").into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    ids.filter(move |id| parent_of(*id) == Some(getpid())).map(Pid::from_raw)
+    let entries = fs::read_dir("/proc").into_iter().flatten();
+    let ids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    ids.filter(|id| parent_of(*id) == Some(getpid())).map(Pid::from_raw)
+}
+
+/// The parent of a process, unless the process has disappeared.
+fn parent_of(id: i32) -> Option<Pid> {
+    let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    // The line is `PID (NAME) STATE PPID ...`, and NAME may contain any character.
+    let (_, after_name) = stat.rsplit_once(") ")?;
+    let parent = after_name.split(' ').nth(1)?;
+    parent.parse().ok().map(Pid::from_raw)
 }

@@ -3,13 +3,13 @@
 use std::env;
 use std::sync::{LazyLock, OnceLock};
 
-/// How wide a block of text is at most: files are so wide, and a terminal if it is not narrower.
+/// The maximum width of a block of text. Files always use it, and a terminal does unless it is narrower.
 pub(crate) const WIDTH: usize = 110;
 
-/// The most bytes of an explanation that a report shows. JSON and bundles have all.
+/// The maximum number of bytes of an explanation that a report shows. JSON output and bundles contain all of it.
 pub(crate) const EXCERPT_BYTES: usize = 4 << 10;
 
-/// A duration of that many nanoseconds, to three digits: `1.23ms`, `45.6s`.
+/// Formats a duration in nanoseconds with three significant digits: `1.23ms`, `45.6s`.
 pub(crate) fn short(ns: u64) -> String {
     seedbed::Time::from_nanos(ns).rounded()
 }
@@ -17,7 +17,7 @@ pub(crate) fn short(ns: u64) -> String {
 /// The path by which the user has started this program, if Cargo has no alias for it.
 static OWN_PATH: OnceLock<String> = OnceLock::new();
 
-/// Declares that this program is an installed one, which [`ALIAS`] does not start.
+/// Declares that this program was installed, so that printed commands must not begin with [`ALIAS`].
 pub(crate) fn disable_alias() {
     OWN_PATH.get_or_init(|| quoted(&env::args_os().next().unwrap_or_default().to_string_lossy()));
 }
@@ -36,7 +36,7 @@ pub(crate) fn dst() -> &'static str {
 /// The start of each command in help and hints.
 pub(crate) const ALIAS: &str = "cargo dst";
 
-/// A text whose commands begin as [`dst`] says.
+/// Replaces each [`ALIAS`] in a text by the command that actually starts this program; see [`dst`].
 pub(crate) fn with_dst(text: &str) -> String {
     text.replace(ALIAS, dst())
 }
@@ -86,7 +86,8 @@ pub(crate) fn list(
     text.trim_end().to_owned() + "\n"
 }
 
-/// The first line, cut to `width`.
+/// The first line of a text, cut to `width - 1` characters. It ends with `…` if the text has more lines, or more than
+/// `width` characters.
 pub(crate) fn one_line(width: usize, text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
     let cut = line.chars().count() > width || text.lines().nth(1).is_some();
@@ -99,7 +100,7 @@ pub(crate) fn clipped(bytes: usize, text: &str) -> String {
     if text.len() <= bytes { text.to_owned() } else { format!("{}…", &text[..text.floor_char_boundary(bytes)]) }
 }
 
-/// A signature on one line. Code under test may have made it of any length.
+/// Shortens a signature to one line. It may contain text of any length from the code under test.
 pub(crate) fn signature(signature: &str) -> String {
     clipped(300, signature).replace(['\n', '\r'], " ")
 }
@@ -110,7 +111,7 @@ pub(crate) fn toml_comment(text: &str) -> String {
     text.lines().map(|line| format!("# {}\n", line.chars().map(escaped).collect::<String>())).collect()
 }
 
-/// Every line two columns further to the right.
+/// Indents every line by two columns.
 pub(crate) fn indented(text: &str) -> String {
     text.lines().map(|line| format!("  {line}").trim_end().to_owned() + "\n").collect()
 }

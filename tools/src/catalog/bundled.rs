@@ -1,4 +1,5 @@
-//! The programs that a bundle keeps: copies of the files of the host that its run has read.
+//! Stores copies of the host files that a run has read in its bundle, and uses them when the bundle is replayed. The
+//! run can thus be repeated after a rebuild, or on another host. The layout within the bundle is:
 //!
 //! ```text
 //! programs.json                      the path of each executable, the hash of each file, the names and lengths of the
@@ -22,7 +23,7 @@ use crate::base::files;
 use crate::base::observer::{Observer, Silent};
 use crate::catalog::executables::{self, DIRECTORY, hash_of};
 
-/// The list of the files.
+/// The name of the file that lists the copies.
 pub(crate) const MANIFEST: &str = "programs.json";
 
 /// The directory that stands for `/`.
@@ -31,15 +32,21 @@ pub(crate) const ROOT: &str = "root";
 /// The content of [`MANIFEST`].
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Manifest {
+    /// The original path of each executable, by name.
     pub executables: BTreeMap<String, PathBuf>,
+    /// The hash of each file or directory that has a copy, by its original path.
     pub files: BTreeMap<PathBuf, String>,
+    /// The length of each file that is known to exist, but has no copy.
     #[serde(default)]
     pub unread: BTreeMap<PathBuf, u64>,
+    /// The modification times of the originals, in nanoseconds since 1970.
     #[serde(default)]
     pub modified: BTreeMap<PathBuf, i64>,
-    /// The symbolic links and the executable bits are listed here, since the archives of CI systems lose both.
+    /// The target of each symbolic link. Links and execute permissions are recorded here, because the archives of CI
+    /// systems lose both.
     #[serde(default)]
     pub links: BTreeMap<PathBuf, PathBuf>,
+    /// The files that their owner may execute.
     #[serde(default)]
     pub runnable: BTreeSet<PathBuf>,
     /// The directories whose entries are unknown. Only a snapshot has any.
@@ -48,16 +55,16 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
-    /// Reads the list in a directory.
+    /// Reads the manifest in a directory.
     pub(super) fn read(directory: &Path) -> io::Result<Manifest> {
         Ok(serde_json::from_slice(&fs::read(directory.join(MANIFEST))?)?)
     }
 
-    /// What makes runs use the copies in a directory.
+    /// Converts the manifest into the settings that make runs use the copies in `directory`.
     pub(super) fn into_executables(self, directory: &Path) -> io::Result<Executables> {
         Ok(Executables {
             paths: self.executables,
-            // The second process of a comparison has another working directory.
+            // The path must be absolute, because the second process of a comparison has another working directory.
             root: Some(std::path::absolute(directory.join(ROOT))?),
             unread: self.unread.into(),
             modified: self.modified.into(),
@@ -69,8 +76,8 @@ impl Manifest {
     }
 }
 
-/// Keeps the files of a run in a bundle, if it has read any. A file that one of the `others` has is a hard link to that
-/// copy. No file is a link to its original, which may be changed in place.
+/// Copies the host files that a run has read into its bundle. If one of the `others` bundles already has the same file,
+/// the copy is a hard link to that one. A copy is never a link to its original, which might be modified in place later.
 ///
 /// # Errors
 ///
@@ -85,14 +92,19 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
         let copy = copy_in(bundle, path);
         fs::create_dir_all(if expected == DIRECTORY { &copy } else { files::directory(&copy) })?;
         let is_same = |copy: &Path| hash_of(copy).is_ok_and(|found| found == *expected);
-        let is_linked = |twin: PathBuf| is_same(&twin) && fs::hard_link(twin, &copy).is_ok();
-        // A directory is complete by now, and two paths with `..` may lead to one copy.
-        if !is_same(&copy) && !others.iter().map(|other| copy_in(other, path)).any(is_linked) {
+        // The copy already exists if it is a directory, or if an earlier path with `..` has led to the same file.
+        if is_same(&copy) {
+            continue;
+        }
+
+        let mut twins = others.iter().map(|other| copy_in(other, path)).filter(|twin| is_same(twin));
+        let is_linked = twins.any(|twin| fs::hard_link(twin, &copy).is_ok());
+        if !is_linked {
             fs::copy(path, &copy).with_context(|| format!("cannot copy `{shown}`"))?;
             ensure!(is_same(&copy), "`{shown}` changed during the sweep");
         }
     }
-    let is_runnable = |path: &&PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0);
+
     let manifest = Manifest {
         executables: executables::prepare([system], &Silent)?,
         files: report.host_files.clone(),
@@ -100,12 +112,17 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
         modified: report.file_times.clone(),
         links: report.host_links.clone(),
         unlisted: BTreeSet::new(),
-        runnable: report.file_times.keys().filter(is_runnable).cloned().collect(),
+        runnable: report.file_times.keys().filter(|path| is_runnable(path)).cloned().collect(),
     };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
 }
 
-/// Where a directory has its copy of a file.
+/// Whether a path leads to a regular file that its owner may execute (`S_IXUSR`).
+pub(super) fn is_runnable(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0)
+}
+
+/// The path of the copy of a host file within a bundle or a snapshot.
 pub(super) fn copy_in(bundle: &Path, path: &Path) -> PathBuf {
     bundle.join(ROOT).join(path.strip_prefix("/").unwrap_or(path))
 }
@@ -120,8 +137,9 @@ pub(super) fn stays_below(path: &Path) -> bool {
     path.components().try_fold(0, step).is_some()
 }
 
-/// Chooses the programs for the runs of a scenario file: those of the bundle that it lies in, or else, and with
-/// `is_current`, the system's current ones. Names the files that are not those of the bundle's run.
+/// Chooses the programs with which a scenario file runs. A file in a bundle uses the bundle's copies, unless
+/// `is_current` (`--current-build`) is set. Any other file uses the system's current executables. If the chosen files
+/// differ from those that the bundle's run has read, a note lists them.
 ///
 /// # Errors
 ///
@@ -137,7 +155,8 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
         BadInput::error(title, "copy the whole bundle directory, or run with --current-build")
     };
     let manifest = Manifest::read(bundle).map_err(|error| damaged(&bundle.join(MANIFEST), &error))?;
-    let current = is_current.then(|| executables::prepare([system], observer)).transpose()?;
+    let current = if is_current { Some(executables::prepare([system], observer)?) } else { None };
+
     let mut changed = String::new();
     for (path, expected) in &manifest.files {
         let name = manifest.executables.iter().find(|(_, of)| *of == path).map(|(name, _)| name);
@@ -151,6 +170,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
             _ => changed += &format!("\n  {}", file.display()),
         }
     }
+
     if !is_current {
         observer
             .say(&format!("using the programs stored in `{}`; add --current-build to test a fix\n", bundle.display()));
@@ -164,7 +184,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     Ok(())
 }
 
-/// Ends the use of a bundle's programs.
+/// Makes later runs use the files of the host again, if a bundle's copies were in use.
 pub(crate) fn forget() {
     if Executables::provided().root.is_some() {
         Executables::default().provide();

@@ -1,4 +1,4 @@
-//! The executables of systems. A command builds or finds them once, and its workers get the table.
+//! Builds or finds the executables that systems declare. A command does this once, and passes the paths to its workers.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use twox_hash::XxHash3_128;
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
 
-/// What stands for the hash of a directory.
+/// The placeholder that a directory has instead of a hash.
 pub(crate) const DIRECTORY: &str = "00000000000000000000000000000000";
 
 /// One build of an executable.
@@ -41,13 +41,17 @@ pub(crate) fn prepare<'a>(
     for system in &systems {
         for executable in &system.executables {
             let name = executable.name().to_owned();
-            let (first, of) = declared.entry(name.clone()).or_insert((executable.clone(), system));
+            let (first, first_system) = declared.entry(name.clone()).or_insert((executable.clone(), system));
             if first != executable {
-                let title = format!("`{}` and `{}` declare different executables named `{name}`", of.name, system.name);
+                let title = format!(
+                    "`{}` and `{}` declare different executables named `{name}`",
+                    first_system.name, system.name
+                );
                 return Err(BadInput::error(title, "rename one of them"));
             }
         }
     }
+
     let known = Executables::provided().paths;
     let to_build =
         declared.iter().filter(|(name, (executable, _))| executable.is_built() && !known.contains_key(*name));
@@ -55,14 +59,16 @@ pub(crate) fn prepare<'a>(
     if !to_build.is_empty() {
         observer.say(&format!("building {}\n", to_build.join(", ")));
     }
-    let prepare = |(name, (executable, system)): (String, (Executable, &Description))| match executable.prepare() {
-        Ok(path) => Ok((name, path)),
-        Err(error) => {
+
+    let mut paths = BTreeMap::new();
+    for (name, (executable, system)) in declared {
+        let path = executable.prepare().map_err(|error| {
             let help = help_to_install(system).unwrap_or(format!("`{}` declares this executable", system.name));
-            Err(BadInput::error(error.to_string(), help))
-        }
-    };
-    let paths = declared.into_iter().map(prepare).collect::<Result<_>>()?;
+            BadInput::error(error.to_string(), help)
+        })?;
+        paths.insert(name, path);
+    }
+
     match systems.iter().find_map(missing_mount) {
         Some(MissingMount { title, help, .. }) => Err(BadInput::error(title, help)),
         None => Ok(paths),
@@ -94,7 +100,7 @@ pub(crate) fn help_to_install(system: &Description) -> Option<String> {
         .then(|| format!("install the packages of the scenario: {}", system.packages.join(" ")))
 }
 
-/// Tells these executables from other builds of them.
+/// Hashes each executable, so that it can be distinguished from other builds.
 ///
 /// # Errors
 ///
@@ -107,7 +113,8 @@ pub(crate) fn identify(paths: BTreeMap<String, PathBuf>) -> Result<BTreeMap<Stri
     paths.into_iter().map(identify).collect()
 }
 
-/// Takes over those of another process's executables that this host has unchanged, so that they need no build.
+/// Reuses the executables that another process has built, so that they need not be built again. An executable that is
+/// missing on this host, or has a different hash, is left out.
 pub(crate) fn adopt(built: &BTreeMap<String, Built>) {
     let mut executables = Executables::provided();
     let unchanged = built.iter().filter(|(_, built)| hash_of(&built.path).is_ok_and(|hash| hash == built.hash));

@@ -1,7 +1,7 @@
 //! Corpus entries: scenario files whose `[replay]` table has a digest.
 //!
-//! A sweep makes only that run of such a file. A seed gives the same run only with the same code, so the run has
-//! *drifted* when its digest differs from the recorded one.
+//! A sweep makes only one run of such a file, the one that the table names. A seed gives the same run only with the
+//! same code, so the run has *drifted* when its digest differs from the recorded one.
 
 use std::fs;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use toml::de::DeTable;
 use crate::base::output::{Destination, Kind};
 use crate::base::text;
 
-/// The file that keeps a run: the text of its scenario, with a new `[replay]` table at the end.
+/// The text of a new corpus entry for a run: its scenario, with a new `[replay]` table at the end.
 pub(crate) fn text(scenario: &Scenario, planted: &[String], report: &Report) -> String {
     let origin = text::toml_comment(&format!("Kept from {}.", scenario.path()));
     let tables = without_replay_table(scenario.source());
@@ -64,7 +64,8 @@ pub(crate) fn record_digest(file: &Path, digest: &str) -> Result<()> {
 /// If the file cannot be written.
 pub(crate) fn destination(file: &Path) -> Result<Destination> {
     let target = if file.is_symlink() { file.canonicalize()? } else { file.to_owned() };
-    Destination::check_or_force(&target, Kind::Record, true)
+    let force = true;
+    Destination::check_or_force(&target, Kind::Record, force)
 }
 
 fn digest_span(source: &str) -> Option<Range<usize>> {

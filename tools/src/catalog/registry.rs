@@ -1,4 +1,4 @@
-//! The systems, by name.
+//! Looks up the systems that this `dst` can run, by name or for a scenario, and checks the names of their planted bugs.
 
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
@@ -34,7 +34,7 @@ pub(crate) fn help_for_omitted(name: &str) -> Option<String> {
 /// All systems with their descriptions.
 pub(crate) struct Registry<'a> {
     entries: Vec<Entry<'a>>,
-    /// The systems that scenarios have declared, each by its table `[system]`.
+    /// A cache of the systems that scenario files have declared. The key is the text of the file's `[system]` table.
     declared: Mutex<BTreeMap<String, &'static Entry<'static>>>,
 }
 
@@ -55,7 +55,7 @@ impl<'a> Registry<'a> {
         Registry { entries: entries.collect(), declared: Mutex::default() }
     }
 
-    /// All, in the order in which they were given.
+    /// All systems, in the order in which they were passed to [`Registry::new`].
     pub(crate) fn entries(&self) -> &[Entry<'a>] {
         &self.entries
     }
@@ -65,7 +65,8 @@ impl<'a> Registry<'a> {
         self.entries.iter().find(|entry| entry.description.name == name)
     }
 
-    /// The system of a scenario: one of the registry or a built-in one, with what the file itself declares.
+    /// The system of a scenario. If the file adds declarations to a registered system, or names a built-in system, the
+    /// entry is created for that file, and shared with all files that have the same `[system]` table.
     pub(crate) fn of(&self, draft: &Draft) -> Option<&Entry<'a>> {
         let (name, _) = draft.system()?;
         let system = match self.get(&name) {
@@ -77,19 +78,21 @@ impl<'a> Registry<'a> {
         };
         let table = draft.source().text().parse::<toml::Table>().ok().and_then(|mut file| file.remove("system"));
         let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
-        let entry = declared.entry(table.map_or(name, |table| table.to_string()));
-        // An entry lives as long as the command.
-        Some(*entry.or_insert_with(|| Box::leak(Box::new(Entry::new(Box::leak(system))))))
+        let key = table.map_or(name, |table| table.to_string());
+        // Leaking is harmless, because an entry is needed until the command ends.
+        let entry = declared.entry(key).or_insert_with(|| Box::leak(Box::new(Entry::new(Box::leak(system)))));
+        Some(*entry)
     }
 
-    /// The built-in systems as they are without a scenario, unless a system of the registry has their name.
+    /// The built-in systems, without the declarations of any scenario. A registered system hides a built-in one of the
+    /// same name.
     pub(crate) fn built_in(&self) -> impl Iterator<Item = &Entry<'a>> {
         static ALL: LazyLock<Vec<Entry<'_>>> =
             LazyLock::new(|| builtin::all().into_iter().map(|system| Entry::new(Box::leak(system))).collect());
         ALL.iter().filter(|entry| self.get(&entry.description.name).is_none()).map(|entry| -> &Entry<'a> { entry })
     }
 
-    /// Whether the name means the system that a scenario itself declares.
+    /// Whether the name refers to a built-in system, whose executables the scenario itself declares.
     pub(crate) fn is_built_in(&self, name: &str) -> bool {
         builtin::names().any(|known| known == name) && self.get(name).is_none()
     }
@@ -124,7 +127,7 @@ impl<'a> Registry<'a> {
 impl<'a> Entry<'a> {
     fn new(system: &'a dyn DynSystem) -> Entry<'a> {
         let description = system.description();
-        // A mutation may stop any system, so liveness does not count.
+        // A mutation can keep any system from making progress, so a liveness failure does not count as detecting it.
         let breaks = [&description.checks[..], &["always".to_owned(), "panic".to_owned()]].concat();
         let as_bug = |mutation: &Mutation| PlantedInfo {
             name: mutation.name().to_owned(),
@@ -156,12 +159,14 @@ impl<'a> Entry<'a> {
         }
     }
 
+    /// Checks the system's own declarations of the planted bugs in `names`.
     fn check_declared(&self, names: &[String]) -> anyhow::Result<()> {
         let infos = self.description.planted.iter().filter(|bug| names.contains(&bug.name));
         let mut errors = infos.flat_map(|info| info.errors(&self.description));
-        errors.next().map_or(Ok(()), |error| {
-            Err(BadInput::error(error, format!("see how `{}` declares it", self.description.name)))
-        })
+        match errors.next() {
+            Some(error) => Err(BadInput::error(error, format!("see how `{}` declares it", self.description.name))),
+            None => Ok(()),
+        }
     }
 
     /// The planted bug or the mutation of that name.

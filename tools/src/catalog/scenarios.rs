@@ -35,7 +35,7 @@ pub(crate) enum Scope {
     Ordinary,
 }
 
-/// Where the scenario of that name of a system is, seen from the directory that holds [`DIRECTORY`].
+/// The path of a system's scenario `name`, relative to the directory that contains [`DIRECTORY`].
 pub(crate) fn of(system: &str, name: &str) -> PathBuf {
     Path::new(DIRECTORY).join(system).join(format!("{name}.toml"))
 }
@@ -58,7 +58,7 @@ pub(crate) struct Loaded<'a> {
     pub replay: Option<Replay>,
     /// The `[expect]` table, with its implied bounds.
     pub expect: seedbed::scenario::Expect,
-    /// The settings that can have no effect.
+    /// Warnings about settings that can have no effect.
     pub warnings: ScenarioError,
 }
 
@@ -72,8 +72,9 @@ impl Loaded<'_> {
         self.scenario.plan_for(self.entry.system, &self.entry.description, seed)
     }
 
-    /// The seed and the planted bugs that a command line means. Without a seed it means the run of `[replay]`, whose
-    /// planted bugs `planted` replaces.
+    /// Combines the seed and the planted bugs of a command line with the file's `[replay]` table. The table applies if
+    /// the command line has no seed and the file is not a frozen run. Its planted bugs apply only if `planted` is
+    /// empty.
     pub(crate) fn named_run(&self, seed: Option<u64>, planted: &[String]) -> (Option<u64>, Vec<String>) {
         match self.replay.as_ref().filter(|_| seed.is_none() && self.frozen.is_none()) {
             Some(replay) if planted.is_empty() => (Some(replay.seed), replay.planted.clone()),
@@ -87,8 +88,8 @@ impl Loaded<'_> {
         self.replay.as_ref().filter(|replay| replay.digest.is_some())
     }
 
-    /// The digest that a corpus entry must have. That of programs changes with each build and library, and is not
-    /// compared.
+    /// The digest that the run of a corpus entry must have. It is `None` for a system with programs, whose digest
+    /// changes with every build of an executable or a library.
     pub(crate) fn expected_digest(&self) -> Option<&str> {
         self.kept_run()?.digest.as_deref().filter(|_| self.entry.description.executables.is_empty())
     }
@@ -104,8 +105,8 @@ impl Loaded<'_> {
     }
 }
 
-/// The files that are named: each file itself, the `*.toml` below each directory, and those below [`DIRECTORY`] if
-/// nothing is named. Sorted, each once.
+/// Expands the paths of a command line into a sorted list of distinct scenario files. A directory stands for all
+/// `*.toml` files below it, and an empty list stands for [`DIRECTORY`].
 ///
 /// # Errors
 ///
@@ -114,11 +115,12 @@ pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
     let default = [PathBuf::from(DIRECTORY)];
     let mut found = BTreeSet::new();
     for path in if named.is_empty() { &default } else { named } {
-        // `./scenarios` and `scenarios` are the same to a reader.
+        // Remove a leading `./`, so that `./scenarios` and `scenarios` give the same paths.
         let path = path.strip_prefix(".").ok().filter(|rest| !rest.as_os_str().is_empty()).unwrap_or(path);
         if path.is_dir() {
             let before = found.len();
             walk(path, scope, &mut found)?;
+            // If several paths are named, it is enough that one of them has a scenario.
             if found.len() == before && named.len() < 2 {
                 let title = format!("there are no scenarios in the directory `{}`", path.display());
                 return Err(BadInput::error(title, HELP_IF_NONE));
@@ -161,9 +163,10 @@ fn walk(directory: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result
         let path = entry.path();
         // A link to a directory is not followed: it may lead back here.
         if entry.file_type().with_context(cannot)?.is_dir() {
-            // The copies of mounted files may end in `.toml`, too.
+            // Skip a bundle's copies of host files, whose names may end in `.toml` too.
             let has_copies = path.ends_with(bundled::ROOT) && path.with_file_name(bundled::MANIFEST).exists();
-            if !has_copies && (scope == Scope::All || path.file_name().is_none_or(|name| name != LARGE)) {
+            let is_out_of_scope = scope != Scope::All && path.file_name().is_some_and(|name| name == LARGE);
+            if !has_copies && !is_out_of_scope {
                 walk(&path, scope, found)?;
             }
         } else if path.extension().is_some_and(|extension| extension == "toml") && path.is_file() {
@@ -200,7 +203,7 @@ pub(crate) fn load_one<'a>(path: &Path, registry: &'a Registry<'_>) -> Result<Lo
     load_draft(&Draft::load(path), registry)
 }
 
-/// Reads a scenario file with the name of another system in the place of its own.
+/// Reads a scenario file as if its `[system]` table named `system`.
 ///
 /// # Errors
 ///
@@ -240,8 +243,8 @@ pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'
     examine_draft(&Draft::load(path), registry)
 }
 
-/// An error for each command of a scenario that this host cannot run, or else for its first missing mount: a package
-/// that is not installed would give both. Nothing is built.
+/// Returns an error for each command of a scenario that this host cannot run. The first missing mount is reported only
+/// if all commands exist, because a package that is not installed would cause both errors. Nothing is built.
 fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
     let place_of = |text: &str| {
         // A mount may be written as "PATH:AT".
@@ -267,14 +270,18 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
     let seedbed::scenario::Examined { scenario, mut findings } =
         seedbed::scenario::examine(draft, entry.map(|entry| entry.system));
     // A bundle has its own copies of the executables.
-    let is_kept = || Path::new(draft.source().path()).with_file_name(bundled::MANIFEST).exists();
-    if let Some(entry) = entry.filter(|entry| registry.is_built_in(&entry.description.name))
+    let is_in_bundle = || Path::new(draft.source().path()).with_file_name(bundled::MANIFEST).exists();
+    if let Some(entry) = entry
+        && registry.is_built_in(&entry.description.name)
         && !findings.has_errors()
-        && !is_kept()
-        && let unusable @ [_, ..] = &unusable(draft, &entry.description)[..]
+        && !is_in_bundle()
     {
-        findings = ScenarioError::new(draft.source().clone(), unusable.to_vec());
+        let errors = unusable(draft, &entry.description);
+        if !errors.is_empty() {
+            findings = ScenarioError::new(draft.source().clone(), errors);
+        }
     }
+
     if let (Some((name, place)), None) = (system, entry)
         && !name.is_empty()
     {

@@ -44,10 +44,14 @@ pub(crate) struct Setting {
 }
 
 impl Setting {
-    /// Whether the key has a default, and is a plain value. The other keys say what the system is.
+    /// Whether the key is a tuning parameter, which means that its default is a scalar or a non-empty array. The other
+    /// keys define the system, rather than tune it.
     pub(crate) fn is_tunable(&self) -> bool {
-        !matches!(&self.default, Value::Null | Value::Object(_))
-            && self.default.as_array().is_none_or(|it| !it.is_empty())
+        match &self.default {
+            Value::Null | Value::Object(_) => false,
+            Value::Array(items) => !items.is_empty(),
+            _ => true,
+        }
     }
 }
 
@@ -82,7 +86,7 @@ fn add(all: &mut Vec<Setting>, prefix: &str, table: &Value, defaults: Option<&Va
             continue;
         }
         let doc = value["description"].as_str().unwrap_or_default();
-        // A line break in a comment is none in its text.
+        // Keep the first paragraph, and join its lines.
         let doc = doc.split("\n\n").next().unwrap_or_default().replace('\n', " ");
         let bound =
             |of_number, of_duration| value.get(of_number).or(value.get(of_duration)).cloned().unwrap_or_default();
@@ -108,7 +112,7 @@ fn kind(schema: &Value) -> String {
     if let Some(all) = ["oneOf", "anyOf", "allOf"].iter().find_map(|key| schema[key].as_array()) {
         return alternatives(all);
     }
-    // A tuple: `items` in the drafts before 2020-12.
+    // The element types of a tuple are in `prefixItems`, or in `items` before draft 2020-12 of JSON Schema.
     let items = schema.get("prefixItems").unwrap_or(&schema["items"]);
     let named = |name: &str| match (name, items) {
         ("object", _) => "table".to_owned(),

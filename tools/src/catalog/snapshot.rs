@@ -1,8 +1,10 @@
-//! The snapshot of a sweep: copies of the files of the host that its programs need on other machines.
+//! The snapshot of a sweep: copies of the host files that its programs need, so that shards on other machines run the
+//! same programs. It is unrelated to the snapshots that a worker makes by forking.
 //!
-//! It has the layout of a [bundle's programs](super::bundled). A bundle serves one known run, but a snapshot serves
-//! runs that nobody has made yet. So it also lists the files that these are likely to look for. A run that reads one of
-//! those is void, and so is one that looks into a subdirectory whose entries were not listed.
+//! The layout is that of a [bundle's programs](super::bundled). A bundle serves one known run, but a snapshot serves
+//! runs that have not been made yet. So besides the files that it *copies*, it *lists* files that those runs are likely
+//! to look for, with their metadata only. A run stops with an error if it reads a file that is only listed, or looks
+//! into a directory whose entries were not listed. The sweep then adds that file, and resubmits the shard.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,18 +15,20 @@ use anyhow::Result;
 use seedbed::Report;
 use seedbed::program::Executables;
 
-use super::bundled::{MANIFEST, Manifest, copy_in, stays_below};
+use super::bundled::{MANIFEST, Manifest, copy_in, is_runnable, stays_below};
 use super::executables::{Built, DIRECTORY, hash_of};
 use crate::base::exit::BadInput;
 use crate::base::files;
 
-/// A mount of up to so many bytes is copied whole. Larger ones, such as `/usr/lib`, are mostly never read.
-const WHOLE_MOUNT: u64 = 256 << 20;
+/// A mount of at most this many bytes is copied completely. Most files of a larger one, such as `/usr/lib`, are never
+/// read.
+const MAX_COPIED_MOUNT: u64 = 256 << 20;
 
-/// The directories in which most programs look for something.
-const SYSTEM: [&str; 6] = ["/usr", "/usr/local", "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin"];
+/// The directories of the standard `PATH` and their parents, whose entries are always listed.
+const SYSTEM_DIRECTORIES: [&str; 6] =
+    ["/usr", "/usr/local", "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin"];
 
-/// The names in the root that lead to those, on most distributions as symbolic links.
+/// The top-level directories of commands and libraries. On most distributions they are symbolic links into `/usr`.
 const SYSTEM_LINKS: [&str; 4] = ["/bin", "/sbin", "/lib", "/lib64"];
 
 /// The snapshot in the directory of a sweep.
@@ -43,13 +47,12 @@ impl Snapshot {
     ///
     /// # Errors
     ///
-    /// If its list cannot be read.
+    /// If its manifest cannot be read.
     pub(crate) fn open(directory: &Path) -> Result<Snapshot> {
-        let manifest = match Snapshot::exists(directory) {
-            true => {
-                Manifest::read(directory).map_err(|error| damaged(&directory.join(MANIFEST), &error.to_string()))?
-            }
-            false => Manifest::default(),
+        let manifest = if Snapshot::exists(directory) {
+            Manifest::read(directory).map_err(|error| damaged(&directory.join(MANIFEST), &error.to_string()))?
+        } else {
+            Manifest::default()
         };
         Ok(Snapshot { directory: directory.to_owned(), manifest })
     }
@@ -60,31 +63,38 @@ impl Snapshot {
     ///
     /// If one has changed, so that the results of the sweep are about other programs.
     pub(crate) fn check_originals(&self) -> Result<()> {
-        let Some((path, how)) = self.first_difference(Path::to_owned) else { return Ok(()) };
+        let Some((path, how)) = self.first_mismatch(Path::to_owned) else { return Ok(()) };
         let sweep = self.directory.display();
         let title = format!("`{}` has changed since the sweep `{sweep}` began: {how}", path.display());
         Err(BadInput::error(title, "restore the file, or remove the sweep's directory to start over"))
     }
 
-    /// Checks the copies.
+    /// Checks that the copies have the hashes in the manifest.
     ///
     /// # Errors
     ///
     /// If one is missing, or has other contents.
     pub(crate) fn check_copies(&self) -> Result<()> {
-        self.first_difference(|path| copy_in(&self.directory, path))
-            .map_or(Ok(()), |(copy, how)| Err(damaged(&copy, &how)))
+        match self.first_mismatch(|path| copy_in(&self.directory, path)) {
+            Some((copy, how)) => Err(damaged(&copy, &how)),
+            None => Ok(()),
+        }
     }
 
-    fn first_difference(&self, place: impl Fn(&Path) -> PathBuf) -> Option<(PathBuf, String)> {
-        self.manifest.files.iter().filter(|(_, hash)| *hash != DIRECTORY).find_map(|(path, expected)| {
-            let file = place(path);
+    /// Returns the first file whose hash is not the one in the manifest, with a description of the difference.
+    /// `locate` maps a path in the manifest to the file to check.
+    fn first_mismatch(&self, locate: impl Fn(&Path) -> PathBuf) -> Option<(PathBuf, String)> {
+        for (path, expected) in self.manifest.files.iter().filter(|(_, hash)| *hash != DIRECTORY) {
+            let file = locate(path);
             let found = hash_of(&file).unwrap_or_else(|error| format!("none: {error}"));
-            (found != *expected).then(|| (file, format!("expected the hash {expected}, found {found}")))
-        })
+            if found != *expected {
+                return Some((file, format!("expected the hash {expected}, found {found}")));
+            }
+        }
+        None
     }
 
-    /// What makes runs use the copies, and no file of their host.
+    /// Converts the snapshot into the settings that make runs use its copies instead of the files of their host.
     ///
     /// # Errors
     ///
@@ -99,19 +109,21 @@ impl Snapshot {
         self.manifest.files.insert(path.clone(), hash.clone());
     }
 
-    /// Adds the contents of a file, unless it cannot be read.
+    /// Marks a file or directory to be copied by [`Snapshot::write`], unless it cannot be read.
     pub(crate) fn add_file(&mut self, path: &Path) {
-        if !self.manifest.files.contains_key(path) {
-            self.manifest.files.extend(hash_of(path).map(|hash| (path.to_owned(), hash)));
+        if !self.has(path)
+            && let Ok(hash) = hash_of(path)
+        {
+            self.manifest.files.insert(path.to_owned(), hash);
         }
     }
 
-    /// Whether the contents of a file were added.
+    /// Whether a file is copied, as opposed to only listed.
     pub(crate) fn has(&self, path: &Path) -> bool {
         self.manifest.files.contains_key(path)
     }
 
-    /// Adds what a run has read and found.
+    /// Adds the files that a run has read, and lists those that it has only looked up.
     pub(crate) fn add_run(&mut self, report: &Report) {
         self.manifest.files.extend(report.host_files.clone());
         self.manifest.unread.extend(report.unread_files.clone());
@@ -119,23 +131,29 @@ impl Snapshot {
         self.manifest.links.extend(report.host_links.clone());
     }
 
-    /// Lists the commands, the directories that runs have found, and the neighbours of their files, among which are the
-    /// other libraries.
+    /// Lists the files that other runs are likely to look for: the entries of [`SYSTEM_DIRECTORIES`], of each directory
+    /// added so far, and of each directory that contains an added file. The last group covers the shared libraries that
+    /// lie next to those that the trial runs have loaded.
     pub(crate) fn list_neighbours(&mut self) {
         let directory_of = |(path, hash): (&PathBuf, &String)| match hash.as_str() {
             DIRECTORY => Some(path.clone()),
             _ => path.parent().filter(|_| path.is_absolute()).map(Path::to_owned),
         };
-        let directories = self.manifest.files.iter().filter_map(directory_of).chain(SYSTEM.map(PathBuf::from));
+        let directories =
+            self.manifest.files.iter().filter_map(directory_of).chain(SYSTEM_DIRECTORIES.map(PathBuf::from));
         for directory in BTreeSet::from_iter(directories) {
             self.add_file(&directory);
-            entries(&directory).for_each(|path| self.list(path));
+            for path in entries(&directory) {
+                self.list(path);
+            }
         }
-        SYSTEM_LINKS.into_iter().for_each(|path| self.list(path.into()));
+        for path in SYSTEM_LINKS {
+            self.list(path.into());
+        }
     }
 
-    /// Notes what a path is, without its contents. The dynamic linker follows the links of the host, so a link to a
-    /// file is listed as both.
+    /// Records the metadata of a path, without copying its contents. A symbolic link to a file is recorded both as a
+    /// link and as a file, because the dynamic linker follows the links of the host.
     fn list(&mut self, path: PathBuf) {
         let target = fs::read_link(&path).ok().filter(|target| target.to_str().is_some());
         if let Ok(file) = fs::metadata(&path) {
@@ -149,26 +167,31 @@ impl Snapshot {
             let modified = own.mtime().saturating_mul(1_000_000_000).saturating_add(own.mtime_nsec());
             self.manifest.modified.entry(path.clone()).or_insert(modified);
         }
-        self.manifest.links.extend(target.map(|target| (path, target)));
+        if let Some(target) = target {
+            self.manifest.links.insert(path, target);
+        }
     }
 
-    /// Lists all that is in a mount, and adds the contents unless it is large.
+    /// Lists everything in a mount, and also copies its files unless they exceed [`MAX_COPIED_MOUNT`].
     pub(crate) fn add_mount(&mut self, mount: &Path) {
         // A mount may contain the snapshot, which must not be copied into itself.
         let excluded = Vec::from_iter(fs::metadata(&self.directory).map(|own| (own.dev(), own.ino())));
         let mut found = Vec::new();
         walk(mount.iter().collect(), &excluded, &mut found);
-        let is_whole = found.iter().map(|(_, file)| file.len()).sum::<u64>() <= WHOLE_MOUNT;
+        let is_small = found.iter().map(|(_, file)| file.len()).sum::<u64>() <= MAX_COPIED_MOUNT;
         for (path, file) in found {
-            // The dynamic linker reads a library through its link.
-            if file.is_dir() || is_whole && path.is_file() && (file.is_file() || is_within(&path, mount)) {
+            // `file` describes a symbolic link itself, whereas `path.is_file()` follows it. A link to a file in the
+            // same mount is copied like a file, because the dynamic linker reads a library through its link.
+            let is_file_of_mount = || path.is_file() && (file.is_file() || is_within(&path, mount));
+            if file.is_dir() || (is_small && is_file_of_mount()) {
                 self.add_file(&path);
             }
             self.list(path);
         }
     }
 
-    /// Copies what was added, and then replaces the list. Shards that use the earlier list are not disturbed.
+    /// Copies the added files, and then replaces the manifest atomically, so that shards which use the earlier manifest
+    /// are not disturbed.
     ///
     /// # Errors
     ///
@@ -180,9 +203,7 @@ impl Snapshot {
         }
         unread.retain(|path, _| !files.contains_key(path));
         unlisted.retain(|path| !files.contains_key(path));
-        let is_runnable =
-            |path: &&PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o100 != 0);
-        *runnable = modified.keys().filter(is_runnable).cloned().collect();
+        *runnable = modified.keys().filter(|path| is_runnable(path)).cloned().collect();
         Ok(files::replace(&self.directory.join(MANIFEST), serde_json::to_string(&self.manifest)? + "\n")?)
     }
 }
@@ -192,8 +213,10 @@ fn damaged(file: &Path, how: &str) -> anyhow::Error {
     BadInput::error(title, "remove that file, and rerun the `cargo dst sweep` command that wrote it")
 }
 
+/// Copies a file into the snapshot in `directory` unless it is there already, and checks the hash of the copy.
 fn copy(path: &Path, hash: &str, directory: &Path) -> Result<()> {
-    let (copy, shown) = (copy_in(directory, path), path.display());
+    let copy = copy_in(directory, path);
+    let shown = path.display();
     if !stays_below(path) {
         let title = format!("expected a mount within the working directory, found `{shown}`");
         return Err(BadInput::error(title, "mount it by its absolute path, so that it can be copied for the shards"));
@@ -225,7 +248,7 @@ fn is_within(path: &Path, directory: &Path) -> bool {
     path.canonicalize().is_ok_and(|path| directory.canonicalize().is_ok_and(|directory| path.starts_with(directory)))
 }
 
-/// The paths in a directory. JSON cannot hold a name that is not UTF-8.
+/// The paths in a directory, except for names that are not UTF-8, which the manifest's JSON cannot hold.
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).filter(|path| path.to_str().is_some())
